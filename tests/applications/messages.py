@@ -3,9 +3,8 @@
 import time
 
 from checks import Checks
-from patience import comes
 from redis.client import PubSub
-from three_regions import EAST, HOME, WEST, ThreeRegions
+from three_regions import EAST, WEST, ThreeRegions
 
 WAITS_S = 10
 
@@ -27,33 +26,9 @@ def messages_come_in_order(checks: Checks, world: ThreeRegions, count: int) -> N
     checks.hold(missing == 0, f"{missing} came before the result that they tell of")
 
 
-def messages_through_a_cut(checks: Checks, world: ThreeRegions) -> None:
-    """What is published during a cut is lost, and later messages come again."""
-    with (
-        world.doors[EAST].client() as reader,
-        world.doors[HOME].client() as writer,
-        reader.redis.pubsub(ignore_subscribe_messages=True) as subscription,
-    ):
-        subscription.subscribe("news")
-        subscription.get_message(timeout=WAITS_S)
-        world.fault("cut", HOME)
-        time.sleep(1)
-        writer.ask("PUBLISH", "news", "lost")
-        world.fault("heal")
-        heard: list[str] = []
-
-        def comes_again() -> bool:
-            writer.ask("PUBLISH", "news", "again")
-            heard.extend(filter(None, [next_message(subscription, 0.5)]))
-            return "again" in heard
-
-        back = comes(comes_again, 20)
-    checks.hold(back and heard.count("lost") <= 1, f"messages come again after a cut: {heard[:2]}")
-
-
-def next_message(subscription: PubSub, timeout_s: float = WAITS_S) -> str | None:
+def next_message(subscription: PubSub) -> str | None:
     """The next message's text. Confirmations count as nothing, but take their time."""
-    until = time.monotonic() + timeout_s
+    until = time.monotonic() + WAITS_S
     while (left := until - time.monotonic()) > 0:
         if message := subscription.get_message(timeout=left):
             return message["data"]

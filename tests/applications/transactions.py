@@ -2,6 +2,7 @@
 
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from checks import Checks
 from redis import WatchError
@@ -47,13 +48,14 @@ def transactions_wait_for_a_majority(checks: Checks, world: ThreeRegions) -> Non
                     refused.append(f"{command[0]}: {outcome}")
                 time.sleep(0.05)
 
-    writers = [threading.Thread(target=write, args=command) for command in (("INCR", "waits:single"), ("EXEC",))]
+    with ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, *command) for command in (("INCR", "waits:single"), ("EXEC",))]
+        try:
+            world.fault("cut", HOME)
+            time.sleep(CUT_S)
+            world.fault("heal")
+        finally:
+            done.set()
     for writer in writers:
-        writer.start()
-    world.fault("cut", HOME)
-    time.sleep(CUT_S)
-    world.fault("heal")
-    done.set()
-    for writer in writers:
-        writer.join(30)
+        writer.result()
     checks.hold(not refused, f"{len(refused)} writes and transactions at {HOME} are refused while it is alone for {CUT_S} s {refused[:1]}")

@@ -93,8 +93,8 @@ pub const STORIES: &[Story] = &[
     },
     Story {
         name: "applications",
-        usage: "queues, locks, rate limits and messages of Redis programs in three regions, one of which is lost; --messages N, --locks N, --jobs N",
-        short: &["--messages", "200", "--locks", "60", "--jobs", "30"],
+        usage: "queues, locks, rate limits and messages of Redis programs in three regions, through two cuts and a kill; --operations N, --only NAME…",
+        short: &["--operations", "80"],
         second_try: true,
         prepare: |_, command| {
             command.arg("--node").arg(node::applications()?);

@@ -3,24 +3,24 @@ import express from "express";
 import { rateLimit } from "express-rate-limit";
 import { RedisStore } from "rate-limit-redis";
 import { RateLimiterRedis, RateLimiterRes } from "rate-limiter-flexible";
-import { hold } from "./checks.mjs";
 import { HOST, ioredis, nodeRedis } from "./clients.mjs";
+import { hold, note, part, perform } from "./part.mjs";
 import { pause } from "./patience.mjs";
 import { listens } from "./spare_ports.mjs";
 
-const ALLOWED = 10;
-/** Each customer asks so often, in both regions in turns. */
-const ASKS = 2 * ALLOWED;
+/** The number is odd, so the regions compete for the last request that may pass. */
+const ALLOWED = 11;
 /** No window ends while requests are counted, even on a busy machine, but for the one that is to end. */
-const WINDOW_S = 600;
+const WINDOW_S = 86_400;
 const SHORT_WINDOW_S = 3;
+
+await (part.library === "express-rate-limit" ? webLimits : flexibleLimits)(part.ports);
 
 /**
  * rate-limiter-flexible, with ioredis in one region and node-redis in the other.
  * @param {number[]} ports
- * @param {number} requests
  */
-export async function flexibleLimits([west, east], requests) {
+async function flexibleLimits([west, east]) {
   const clients = [
     { storeClient: await ioredis(west), useRedisPackage: false },
     { storeClient: await nodeRedis(east), useRedisPackage: true },
@@ -37,15 +37,14 @@ export async function flexibleLimits([west, east], requests) {
         throw refused;
       },
     );
-  await limitsHold("rate-limiter-flexible", requests, asks(limits(WINDOW_S)), asks(limits(SHORT_WINDOW_S)));
+  await limitsHold(asks(limits(WINDOW_S)), asks(limits(SHORT_WINDOW_S)));
 }
 
 /**
  * Web servers in two regions, with express-rate-limit and rate-limit-redis.
  * @param {number[]} ports
- * @param {number} requests
  */
-export async function webLimits([west, east], requests) {
+async function webLimits([west, east]) {
   const near = await ioredis(west);
   const far = await nodeRedis(east);
   /** @type {import("rate-limit-redis").SendCommandFn[]} */
@@ -53,14 +52,14 @@ export async function webLimits([west, east], requests) {
     (command, ...args) => /** @type {Promise<import("rate-limit-redis").RedisReply>} */ (near.call(command, ...args)),
     (...command) => far.sendCommand(command),
   ];
-  const servers = await Promise.all(sends.map((sendCommand, region) => listens(webServer(sendCommand), [west, east][region])));
+  const servers = await Promise.all(sends.map((sendCommand) => listens(webServer(sendCommand))));
   /** @param {string} path */
   const asks = (path) => async (/** @type {string} */ customer, /** @type {number} */ region) => {
     const { status } = await fetch(`http://${HOST}:${servers[region]}/${path}?customer=${customer}`);
     if (status !== 200 && status !== 429) throw new Error(`the web server answers ${status}`);
     return status === 200;
   };
-  await limitsHold("express-rate-limit", requests, asks("long"), asks("short"));
+  await limitsHold(asks("long"), asks("short"));
 }
 
 /** @param {import("rate-limit-redis").SendCommandFn} sendCommand */
@@ -82,32 +81,33 @@ function webServer(sendCommand) {
  */
 
 /**
- * @param {string} library
- * @param {number} requests
  * @param {Asks} asks
  * @param {Asks} asksBriefly  with a window that ends soon
  */
-async function limitsHold(library, requests, asks, asksBriefly) {
-  const run = `${process.pid}-${Date.now()}`;
-  const passed = [];
-  for (let customer = 0; customer < requests / ASKS; customer += 1) passed.push(await passes(asks, `${run}-${customer}`));
-  const wrong = passed.filter((times) => times !== ALLOWED);
-  hold(
-    wrong.length === 0,
-    `${library}: ${passed.length} customers ask ${ASKS} times in two regions, and ${passed.length - wrong.length} of them pass exactly ${ALLOWED} times${wrong.length ? `, others ${wrong}` : ""}`,
+function limitsHold(asks, asksBriefly) {
+  return perform(
+    async (number, region) => {
+      const customer = customerOf(number);
+      note("done", number, { customer, allowed: ALLOWED, passed: await asks(customer, region) });
+    },
+    () => windowsEnd(asksBriefly),
   );
-  const first = await passes(asksBriefly, run);
-  await pause(SHORT_WINDOW_S * 1000);
-  const again = await asksBriefly(run, 0);
-  hold(first >= ALLOWED && again, `${library}: who passed ${first} times passes ${again ? "again" : "no more"} once the window has ended`);
 }
 
 /**
- * How many of a customer's requests pass that come all at once.
- * @param {Asks} asks
- * @param {string} customer
+ * Two customers take turns, one half-way ahead of the other. So every fault meets a customer below the limit, where a wrong count shows.
+ * @param {number} number
  */
-async function passes(asks, customer) {
-  const answers = await Promise.all(Array.from({ length: ASKS }, (_, turn) => asks(customer, turn % 2)));
-  return answers.filter(Boolean).length;
+function customerOf(number) {
+  const [turn, lane] = [Math.floor(number / 4), Math.floor(number / 2) % 2];
+  return `${lane}-${Math.floor((turn + 5 * lane) / 10)}`;
+}
+
+/** @param {Asks} asks */
+async function windowsEnd(asks) {
+  const answers = await Promise.all(Array.from({ length: 2 * ALLOWED }, (_, turn) => asks("brief", turn % 2)));
+  const passed = answers.filter(Boolean).length;
+  await pause(SHORT_WINDOW_S * 1000);
+  const again = await asks("brief", 0);
+  hold(passed >= ALLOWED && again, `a customer who passed ${passed} times passes ${again ? "again" : "no more"} once the window has ended`);
 }

@@ -1,73 +1,72 @@
-// node-redlock: locks that programs of two regions take in turns, and that run out.
+// node-redlock: both regions want the lock of the same room at the same moment. `../python/turns.py` explains the numbers.
 import Redlock from "redlock";
-import { hold } from "./checks.mjs";
 import { ioredis } from "./clients.mjs";
+import { complain, note, now, part, perform } from "./part.mjs";
 import { pause } from "./patience.mjs";
 
-const ROOMS = 10;
-const HELD_MS_MAX = 30_000;
-const RUNS_OUT_MS = 3000;
-/** Not for ever: a lock that ran out before it was extended would never be. */
-const TRIES_MAX = 2000;
+const ROOMS = 25;
+const STAY_MS = 300;
+const KEPT_MS = 60_000;
+const ABANDONED_MS = 5000;
+const ABANDONING = [3, 12];
+const AGAIN_MS = 100;
+
+const clients = await Promise.all(part.ports.map(ioredis));
+const patient = redlocks(-1);
+const hasty = redlocks(0);
+await perform(turn);
 
 /**
- * @param {number[]} ports
- * @param {number} count
+ * All regions are one database, so each program names its own region only, and not several for a majority.
+ * @param {number} retryCount  -1 for no end
  */
-export async function locksHaveOneOwner(ports, count) {
-  const run = `${process.pid}-${Date.now()}`;
-  // All regions are one database, so each program names its own region only, and not several for a majority.
-  const clients = await Promise.all(ports.map(ioredis));
-  const programs = clients.map((client) => {
-    // Its types know an older ioredis only.
+function redlocks(retryCount) {
+  return clients.map((client) => {
+    // The library's types know an older ioredis only.
     const servers = /** @type {ConstructorParameters<typeof Redlock>[0]} */ (/** @type {unknown} */ ([client]));
-    return new Redlock(servers, { retryCount: TRIES_MAX, retryDelay: 20, retryJitter: 20 });
+    return new Redlock(servers, { retryCount, retryDelay: AGAIN_MS, retryJitter: 20 }).on("clientError", complain);
   });
-  let entered = 0;
-  let met = 0;
-  /** @param {number} number */
-  const room = async (number) => {
-    let inside = 0;
-    const visits = programs.map(async (program) => {
-      for (let visit = 0; visit < count / ROOMS / programs.length; visit += 1) {
-        const lock = await program.lock(`locks:${run}:${number}`, HELD_MS_MAX);
-        inside += 1;
-        entered += 1;
-        if (inside > 1) met += 1;
-        await pause(2);
-        inside -= 1;
-        await lock.unlock();
-      }
-    });
-    await Promise.all(visits);
-  };
-  await Promise.all(Array.from({ length: ROOMS }, (_, number) => room(number)));
-  hold(met === 0 && entered >= count, `redlock: locks are taken ${entered} times in two regions, and ${met} times by two at once`);
-  await locksRunOut(programs, `locks:${run}:left`);
 }
 
 /**
- * @param {Redlock[]} programs
- * @param {string} name
+ * @param {number} number
+ * @param {number} region
  */
-async function locksRunOut([careless, patient], name) {
-  const left = await careless.lock(name, RUNS_OUT_MS);
-  const began = Date.now();
-  // It lasts from now on, and not from when it was taken.
-  await left.extend(RUNS_OUT_MS);
-  const taken = await patient.lock(name, HELD_MS_MAX);
-  const waited = Date.now() - began;
-  const refused = await left.unlock().then(
-    () => false,
-    (error) => error instanceof Redlock.LockError,
-  );
-  // Fails if the first owner could end it.
-  const kept = await taken.unlock().then(
-    () => true,
-    () => false,
-  );
-  hold(
-    waited >= RUNS_OUT_MS * 0.9 && refused && kept,
-    `redlock: a lock for ${RUNS_OUT_MS} ms that nobody ends has another owner after ${waited} ms, and the first one can${refused && kept ? "not" : ""} end it then`,
-  );
+async function turn(number, region) {
+  const room = Math.floor(number / 2) % ROOMS;
+  const former = ABANDONING.includes(number % 20) ? await abandoned(hasty[region], number, room) : null;
+  const lock = await patient[region].lock(`locks:${room}`, KEPT_MS);
+  const start = now();
+  if (former) {
+    note("ran out", number, { released: (await former.unlock().catch(refused)) !== null });
+    await lock.extend(KEPT_MS);
+  }
+  await pause(STAY_MS);
+  note("owned", number, { room, start, end: now() });
+  await lock.unlock();
+  note("done", number);
+}
+
+/**
+ * The lock's time began no earlier than the attempt that got it, so each attempt is timed here and not left to the library.
+ * @param {Redlock} redlock
+ * @param {number} number
+ * @param {number} room
+ */
+async function abandoned(redlock, number, room) {
+  for (;;) {
+    const asked = now();
+    const lock = await redlock.lock(`locks:${room}`, ABANDONED_MS).catch(refused);
+    if (lock) {
+      note("owned", number, { room, start: now(), end: asked + ABANDONED_MS / 1000 });
+      return lock;
+    }
+    await pause(AGAIN_MS);
+  }
+}
+
+/** @param {unknown} error */
+function refused(error) {
+  if (error instanceof Redlock.LockError) return null;
+  throw error;
 }

@@ -12,7 +12,7 @@ export async function comes(holds, ms) {
   const until = Date.now() + ms;
   while (!holds()) {
     if (Date.now() > until) return false;
-    await pause(10);
+    await pause(100);
   }
   return true;
 }

@@ -2,22 +2,24 @@
 import BeeQueue from "bee-queue";
 import Bull from "bull";
 import { Queue, QueueEvents, Worker } from "bullmq";
-import { complains, HOST } from "./clients.mjs";
+import { HOST } from "./clients.mjs";
+import { complain, note } from "./part.mjs";
+import { pause } from "./patience.mjs";
 
 /**
  * @typedef {object} Job
  * @property {number} number
- * @property {number} failures  how many of its attempts fail
- * @property {number} delay     ms
- * @property {number} added     when, in ms
+ * @property {string} kind
+ * @property {number} delay  ms
+ * @property {number} due    Unix time in seconds
  */
 
 /**
  * What one program does with a queue.
  * @typedef {object} Program
  * @property {(job: Job) => Promise<unknown>} add  settles once the job is in the queue
- * @property {(job: Job) => Promise<string>} ask  adds a job, and waits for its result
- * @property {(does: (job: Job) => Promise<string>) => void} work
+ * @property {(job: Job) => Promise<number>} ask  adds a job, and waits for its result
+ * @property {(does: (job: Job) => Promise<number>) => void} work
  * @property {() => Promise<{ done: number, failed: number, left: number }>} counts  as the library tells them
  * @property {() => Promise<number>} list  reads all jobs that are done
  * @property {() => Promise<unknown>} forget  removes the queue with all its jobs
@@ -38,13 +40,15 @@ const ATTEMPTS = 2;
 const BACKOFF_MS = 100;
 /** How many jobs a worker does at a time. */
 const AT_ONCE = 5;
+/** Bee-Queue hears of results and of delayed jobs by messages, which a fault may drop. It is made to look for both after this time. */
+const LOOK_MS = 10_000;
 const CLOSING_MS = 5000;
 const LISTED_MAX = 1_000_000;
 
 /** @type {Opens} */
 const beeQueue = async (port, name, lostMs) => {
-  const queue = new BeeQueue(name, { redis: { port, host: HOST }, activateDelayedJobs: true, stallInterval: lostMs });
-  queue.on("error", complains("Bee-Queue"));
+  const queue = new BeeQueue(name, { redis: { port, host: HOST }, activateDelayedJobs: true, nearTermWindow: LOOK_MS, stallInterval: lostMs });
+  queue.on("error", complain);
   await queue.ready();
   /** @param {Job} job */
   const made = (job) => {
@@ -53,16 +57,21 @@ const beeQueue = async (port, name, lostMs) => {
   };
   return {
     add: (job) => made(job).save(),
-    ask: (job) =>
-      new Promise((resolve, reject) => {
-        const asked = made(job);
-        asked.on("succeeded", resolve);
-        asked.on("failed", reject);
-        asked.save().catch(reject);
-      }),
+    async ask(job) {
+      const asked = made(job);
+      const told = new Promise((resolve, reject) => asked.on("succeeded", resolve).on("failed", reject));
+      await asked.save();
+      for (;;) {
+        const result = await Promise.race([told, pause(LOOK_MS)]);
+        if (result !== undefined) return result;
+        note("looked again", job.number);
+        // Bee-Queue stores no results, so without the message a customer only learns that the job has succeeded.
+        if (await asked.isInSet("succeeded")) return job.number;
+      }
+    },
     work(does) {
       queue.process(AT_ONCE, (job) => does(job.data));
-      queue.checkStalledJobs(lostMs / 3, (error) => error && complains("Bee-Queue")(error));
+      queue.checkStalledJobs(lostMs / 3, (error) => error && complain(error));
     },
     async counts() {
       const { succeeded, failed, waiting, active, delayed } = await queue.checkHealth();
@@ -77,7 +86,7 @@ const beeQueue = async (port, name, lostMs) => {
 /** @type {Opens} */
 const bull = async (port, name, lostMs) => {
   const queue = new Bull(name, { redis: { port, host: HOST }, settings: { lockDuration: lostMs, stalledInterval: lostMs / 3 } });
-  queue.on("error", complains("Bull"));
+  queue.on("error", complain);
   await queue.isReady();
   /** @param {Job} job */
   const add = (job) => queue.add(job, { attempts: ATTEMPTS, backoff: BACKOFF_MS, delay: job.delay });
@@ -85,7 +94,7 @@ const bull = async (port, name, lostMs) => {
     add,
     ask: async (job) => (await add(job)).finished(),
     work(does) {
-      queue.process(AT_ONCE, (job) => does(job.data)).catch(complains("Bull"));
+      queue.process(AT_ONCE, (job) => does(job.data)).catch(complain);
     },
     async counts() {
       const { completed, failed, waiting, active, delayed } = await queue.getJobCounts();
@@ -104,8 +113,8 @@ const bullMq = async (port, name, lostMs) => {
   const events = new QueueEvents(name, { connection });
   /** @type {Worker | undefined} */
   let worker;
-  queue.on("error", complains("BullMQ"));
-  events.on("error", complains("BullMQ"));
+  queue.on("error", complain);
+  events.on("error", complain);
   await Promise.all([queue.waitUntilReady(), events.waitUntilReady()]);
   /** @param {Job} job */
   const add = (job) => queue.add("job", job, { attempts: ATTEMPTS, backoff: BACKOFF_MS, delay: job.delay });
@@ -114,7 +123,7 @@ const bullMq = async (port, name, lostMs) => {
     ask: async (job) => (await add(job)).waitUntilFinished(events),
     work(does) {
       worker = new Worker(name, (job) => does(job.data), { connection, concurrency: AT_ONCE, lockDuration: lostMs, stalledInterval: lostMs / 3 });
-      worker.on("error", complains("BullMQ"));
+      worker.on("error", complain);
     },
     async counts() {
       const { completed, failed, waiting, active, delayed } = await queue.getJobCounts();
@@ -130,4 +139,4 @@ const bullMq = async (port, name, lostMs) => {
 };
 
 /** @type {Record<string, Opens>} */
-export const libraries = { "Bee-Queue": beeQueue, Bull: bull, BullMQ: bullMq };
+export const libraries = { "bee-queue": beeQueue, bull, bullmq: bullMq };

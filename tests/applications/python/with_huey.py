@@ -2,16 +2,25 @@
 
 from functools import partial
 
-from duties import LATER, LATER_S, RESULT_S_MAX, Duty, Place, Result
+from duties import (
+    LATER,
+    LATER_S,
+    RESULT_S_MAX,
+    URL,
+    Duty,
+    Result,
+    do,
+    fork_workers,
+    queue_all,
+)
 from huey import RedisHuey
 
-PLACE = Place.from_arguments()
-queue = RedisHuey("work", url=PLACE.url, results=True)
+queue = RedisHuey("work", url=URL, results=True)
 
 
 @queue.task(retries=3, retry_delay=0)
 def work(number: int, due: float) -> int:
-    PLACE.do(number, due)
+    do(number, due)
     return number
 
 
@@ -20,6 +29,10 @@ def put(duty: Duty) -> Result:
     return partial(result.get, blocking=True, timeout=RESULT_S_MAX)
 
 
-if __name__ == "__main__":
-    PLACE.queue_beside(put)
+def run_worker() -> None:
     queue.create_consumer(workers=4, worker_type="thread", periodic=False, initial_delay=0.05, max_delay=0.5, scheduler_interval=1).run()
+
+
+if __name__ == "__main__":
+    fork_workers(1, run_worker)
+    queue_all(put)

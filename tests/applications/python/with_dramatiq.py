@@ -1,23 +1,21 @@
 """Jobs of Dramatiq, done by the threads of a worker."""
 
-import signal
 from functools import partial
 
 import dramatiq
 from dramatiq.brokers.redis import RedisBroker
 from dramatiq.results import Results
 from dramatiq.results.backends import RedisBackend
-from duties import LATER, LATER_S, RESULT_S_MAX, Duty, Place, Result
+from duties import LATER, LATER_S, RESULT_S_MAX, URL, Duty, Result, do, queue_all
 
-PLACE = Place.from_arguments()
-broker = RedisBroker(url=PLACE.url)
-broker.add_middleware(Results(backend=RedisBackend(url=PLACE.url)))
+broker = RedisBroker(url=URL)
+broker.add_middleware(Results(backend=RedisBackend(url=URL)))
 dramatiq.set_broker(broker)
 
 
 @dramatiq.actor(max_retries=3, min_backoff=50, max_backoff=100, store_results=True)
 def work(number: int, due: float) -> int:
-    PLACE.do(number, due)
+    do(number, due)
     return number
 
 
@@ -30,6 +28,4 @@ def put(duty: Duty) -> Result:
 if __name__ == "__main__":
     worker = dramatiq.Worker(broker, worker_threads=4, worker_timeout=200)
     worker.start()
-    PLACE.queue_beside(put)
-    signal.sigwait({signal.SIGTERM})
-    worker.stop()
+    queue_all(put)

@@ -10,21 +10,21 @@ from duties import (
     LATER,
     LATER_S,
     RESULT_S_MAX,
+    URL,
     AsyncResult,
     Duty,
-    FirstAttemptError,
-    Place,
+    do,
+    queue_all_async,
 )
-from redis.exceptions import RedisError
+from part import PlannedError
 
-PLACE = Place.from_arguments()
-SETTINGS = RedisSettings(port=PLACE.port, database=PLACE.database)
+SETTINGS = RedisSettings.from_dsn(URL)
 
 
 async def work(_context: dict[str, object], number: int, due: float) -> int:
     try:
-        PLACE.do(number, due)
-    except FirstAttemptError as error:
+        do(number, due)
+    except PlannedError as error:
         raise Retry(defer=0) from error
     return number
 
@@ -36,17 +36,8 @@ async def run() -> None:
         job = await pool.enqueue_job("work", duty.number, duty.due, _defer_by=LATER_S if duty.kind == LATER else None)
         return partial(job.result, timeout=RESULT_S_MAX)
 
-    await asyncio.gather(keep_working(), PLACE.queue_all_async(put))
-
-
-async def keep_working() -> None:
-    """A worker of arq ends at the first error of Redis, so its users have a supervisor that starts another one."""
-    while True:
-        worker = Worker([work], redis_settings=SETTINGS, job_timeout=2, poll_delay=0.2, handle_signals=False)
-        try:
-            await worker.async_run()
-        except RedisError as error:
-            print(f"the worker ended: {error}", flush=True)
+    worker = Worker([work], redis_settings=SETTINGS, poll_delay=0.2, handle_signals=False)
+    await asyncio.gather(worker.async_run(), queue_all_async(put))
 
 
 if __name__ == "__main__":

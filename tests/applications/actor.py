@@ -43,7 +43,7 @@ class Actor:
             words = [*command, json.dumps({**part, "regions": regions})]
             with (self.folder / "log.txt").open("a") as log:
                 # A process group of its own lets a program end together with the workers that it forks.
-                self.processes.append(subprocess.Popen(words, bufsize=0, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True))
+                self.processes.append(subprocess.Popen(words, bufsize=0, stdin=subprocess.PIPE, stdout=log, stderr=log, process_group=0))
 
     def cue(self, allowed: int) -> None:
         for process in self.processes:

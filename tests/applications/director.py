@@ -18,7 +18,7 @@ FAULT_SHARE = 0.05
 FAULT_OPERATIONS_MIN = 8
 OPERATIONS_MIN = FAULT_OPERATIONS_MIN * (2 * len(FAULTS) + 1)
 # Each application begins so many operations in a calm second. Two cores keep up with that for all applications at once.
-CALM_PER_S = 4
+CALM_PER_S = 3
 # Operations follow each other so closely just before a fault: several fit into one round trip to the home.
 AHEAD_EACH_S = 0.05
 RELINKED_S_MAX = 10

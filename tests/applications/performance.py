@@ -2,6 +2,7 @@
 
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -20,8 +21,8 @@ STARTED_AT_ONCE = 5
 
 def applications_outlive_faults(checks: Checks, world: ThreeRegions, applications: list[Application], node: Path, count: int) -> None:
     tables = sorted({application.table for application in applications if application.table})
-    for table in tables:
-        world.declare(table, *DIALS)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda table: world.declare(table, *DIALS), tables))
     actors = [Actor(application, world.described.data.parent, count) for application in applications]
     director = Director(world, actors, count)
     with ExitStack() as running:

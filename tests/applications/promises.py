@@ -12,8 +12,6 @@ from faults import CUT_BETWEEN_CLIENTS, Outage
 ROUNDED_S = 1
 # A job counts as late when it is done so long after it was due.
 LATE_S = 5
-# A job that is later than this was not held up by a fault or a backlog: it was mislaid, and its library has found it again.
-LATE_S_MAX = 55
 # A message sent so shortly before a cut may still be on its way.
 ON_ITS_WAY_S = 1
 
@@ -41,10 +39,9 @@ def jobs(book: Book, _outages: list[Outage], may_repeat: bool = False) -> Claim:
     retried = len(book.first("failed").keys() & done.keys())
     answered = sum(note.details["result"] == note.number for note in book["answered"])
     shares = [sum(note.details["region"] == region for note in book["done"]) for region in REGIONS]
-    is_timely = early == 0 and max(late_s, default=0) <= LATE_S_MAX
     return Claim(
         lost == 0 and kinds.total() == book.count and len(book["answered"]) == kinds["awaited"],
-        (may_repeat or twice == 0) and is_timely and retried == kinds["shaky"] and answered == kinds["awaited"] and all(shares),
+        (may_repeat or twice == 0) and early == 0 and retried == kinds["shaky"] and answered == kinds["awaited"] and all(shares),
         f"of {book.count} jobs {lost} are lost, {twice} done twice, {early} early and {late} more than {LATE_S} s late,"
         f" the latest by {max(late_s, default=0):.1f} s; the regions did {shares}; {kinds['later']} were delayed,"
         f" {retried} of {kinds['shaky']} failed and were tried again, {answered} of {kinds['awaited']} awaited results came,"

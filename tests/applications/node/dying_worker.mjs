@@ -4,7 +4,10 @@ import { libraries } from "./queue_libraries.mjs";
 
 const [name, lostMs] = process.argv.slice(3);
 const program = await libraries[part.library](part.ports[1], name, Number(lostMs));
-program.work(() => {
+program.work(die, () => {});
+
+/** @returns {Promise<number>} */
+function die() {
   process.kill(process.pid, "SIGKILL");
   return new Promise(() => {});
-});
+}

@@ -18,11 +18,15 @@ export async function killedWorkersJobIsDone() {
   const [, signal] = await within(died, PATIENCE_MS, "a worker that takes a job").finally(() => victim.kill("SIGKILL"));
   const began = Date.now();
   let done = false;
-  program.work(async ({ number }) => {
-    done = true;
-    return number;
-  });
-  await comes(() => done, PATIENCE_MS);
-  hold(done && signal === "SIGKILL", `a job whose worker was killed is ${done ? "" : "not "}done in the other region after ${Date.now() - began} ms`);
+  let stalled = false;
+  program.work(
+    async ({ number }) => {
+      done = true;
+      return number;
+    },
+    () => (stalled = true),
+  );
+  await comes(() => done && stalled, PATIENCE_MS);
+  hold(done && stalled && signal === "SIGKILL", `a job whose worker was killed is ${stalled ? "" : "not "}found stalled and ${done ? "" : "not "}done in the other region after ${Date.now() - began} ms`);
   await program.close();
 }

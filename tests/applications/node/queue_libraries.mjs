@@ -19,7 +19,7 @@ import { pause } from "./patience.mjs";
  * @typedef {object} Program
  * @property {(job: Job) => Promise<unknown>} add  settles once the job is in the queue
  * @property {(job: Job) => Promise<number>} ask  adds a job, and waits for its result
- * @property {(does: (job: Job) => Promise<number>) => void} work
+ * @property {(does: (job: Job) => Promise<number>, stalled: () => void) => void} work  `stalled` hears of a job that was taken and never finished
  * @property {() => Promise<{ done: number, failed: number, left: number }>} counts  as the library tells them
  * @property {() => Promise<number>} list  reads all jobs that are done
  * @property {() => Promise<unknown>} forget  removes the queue with all its jobs
@@ -69,7 +69,8 @@ const beeQueue = async (port, name, lostMs) => {
         if (await asked.isInSet("succeeded")) return job.number;
       }
     },
-    work(does) {
+    work(does, stalled) {
+      queue.on("stalled", stalled);
       queue.process(AT_ONCE, (job) => does(job.data));
       queue.checkStalledJobs(lostMs / 3, (error) => error && complain(error));
     },
@@ -93,7 +94,8 @@ const bull = async (port, name, lostMs) => {
   return {
     add,
     ask: async (job) => (await add(job)).finished(),
-    work(does) {
+    work(does, stalled) {
+      queue.on("stalled", stalled);
       queue.process(AT_ONCE, (job) => does(job.data)).catch(complain);
     },
     async counts() {
@@ -121,9 +123,9 @@ const bullMq = async (port, name, lostMs) => {
   return {
     add,
     ask: async (job) => (await add(job)).waitUntilFinished(events),
-    work(does) {
+    work(does, stalled) {
       worker = new Worker(name, (job) => does(job.data), { connection, concurrency: AT_ONCE, lockDuration: lostMs, stalledInterval: lostMs / 3 });
-      worker.on("error", complain);
+      worker.on("error", complain).on("stalled", stalled);
     },
     async counts() {
       const { completed, failed, waiting, active, delayed } = await queue.getJobCounts();

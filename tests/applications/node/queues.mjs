@@ -27,7 +27,10 @@ await perform(queue, () => Promise.all([jobsAreCounted().then(jobsAreListedAndFo
 async function working(port, region) {
   // Bull and BullMQ keep their queues under the same prefix, so one name for both would be one queue.
   const program = await libraries[part.library](port, `many-${part.library}`, LOST_MS);
-  program.work((job) => work(job, region));
+  program.work(
+    (job) => work(job, region),
+    () => hold(false, "a job has stalled, although no worker has died"),
+  );
   return program;
 }
 

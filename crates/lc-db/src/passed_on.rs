@@ -195,8 +195,8 @@ pub(crate) fn once_for(
 const REMEMBERED_MS: u64 = 3_600_000;
 /// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.
 const REPEATED_MS: u64 = 7 * 24 * 3_600_000;
-/// The longest reply that is kept beside each write.
-const KEPT_BYTES_MAX: usize = 4 << 10;
+/// The longest reply that is kept beside each write. A popped job is in its reply alone, so this has to hold the usual ones.
+const KEPT_BYTES_MAX: usize = 64 << 10;
 
 fn queued(words: &[Bytes]) -> Result<Queued, Error> {
     let (name, args) = words.split_first().ok_or(Error::Syntax)?;

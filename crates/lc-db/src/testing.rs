@@ -105,6 +105,8 @@ pub struct Replica {
     pub ahead: Option<Beyond>,
     /// The number of writes that the journal still has no room for, and that must be executed again.
     pub crowded: u32,
+    /// The number of writes that still find the lease run out when they are decided.
+    pub without_lease: u32,
     id: ReplicaId,
     clock: HlcClock,
     session: Option<Session>,
@@ -133,6 +135,7 @@ impl Replica {
             bounds: Bounds::default(),
             ahead: None,
             crowded: 0,
+            without_lease: 0,
             id: ReplicaId(id),
             clock: HlcClock::default(),
             session: Some(Session::new(1)),
@@ -273,6 +276,10 @@ impl Engine for Replica {
         if self.crowded > 0 {
             self.crowded -= 1;
             return Err(Error::Later);
+        }
+        if self.without_lease > 0 {
+            self.without_lease -= 1;
+            return Err(Error::NoHome("no lease".to_owned()));
         }
         let before = self.rows.clone();
         let mut part = None;

@@ -281,3 +281,15 @@ fn the_next_home_begins_with_everything_that_was_decided_before() {
     assert_eq!(cluster.get(HOME, "orders:1").as_deref(), Some("7"));
     assert!(cluster.is_settled());
 }
+
+#[test]
+fn a_reply_waits_until_the_asking_node_shows_the_write() {
+    let mut cluster = three_regions();
+    // The home's next entry depends on one that has to come around a cut.
+    cluster.cut_off = Some(AFAR);
+    cluster.set(2, "plain", "x").unwrap();
+    cluster.pass(100);
+    (cluster.cut_off, cluster.lost) = (None, Some(2));
+    assert_eq!(reply(&mut cluster, AFAR, passed_on("SET orders:1 x"), 2000), Ok((Reply::OK, 1)));
+    assert_eq!(cluster.get(AFAR, "orders:1").as_deref(), Some("x"));
+}

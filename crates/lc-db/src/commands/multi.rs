@@ -226,4 +226,15 @@ mod tests {
         assert_eq!(paris.run("EXEC"), "nil");
         assert_eq!(paris.run("GET a"), "1");
     }
+
+    #[test]
+    fn a_transaction_whose_lease_runs_out_at_the_last_moment_is_prepared_once_more() {
+        for (without_lease, reply) in [(1, "[1]"), (2, "NOHOME no lease")] {
+            let mut paris = Replica::new(1);
+            paris.run("MULTI");
+            paris.run("INCR n");
+            paris.without_lease = without_lease;
+            assert_eq!((paris.run("EXEC"), paris.run("EXEC")), (reply.into(), "ERR EXEC without MULTI".into()));
+        }
+    }
 }

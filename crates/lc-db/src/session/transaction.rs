@@ -169,6 +169,10 @@ impl Session {
 
     /// `EXEC`: runs all queued commands as one entry.
     pub(crate) fn exec(&mut self, engine: &mut dyn Engine) -> Result<Reply, Error> {
+        self.attempt_exec(engine, true)
+    }
+
+    fn attempt_exec(&mut self, engine: &mut dyn Engine, may_repeat: bool) -> Result<Reply, Error> {
         let plain = self.is_plain(engine);
         let promise = match self.queue {
             Some(_) if !self.queue_broken && !plain => match self.prepare_exec(engine) {
@@ -197,6 +201,11 @@ impl Session {
             // Nothing was decided, and the same EXEC is executed again.
             (self.queue, self.watched) = (Some(queue), watched);
             return outcome;
+        }
+        if may_repeat && matches!(outcome, Err(Error::NoHome(_))) {
+            // The lease has run out, or the tables have changed, since the transaction was prepared. Nothing was decided, so it waits like a new one.
+            (self.queue, self.watched, self.resumed) = (Some(queue), watched, false);
+            return self.attempt_exec(engine, false);
         }
         self.names_in = self.database;
         self.watched_states.clear();

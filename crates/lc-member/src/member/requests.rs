@@ -14,6 +14,10 @@ use super::{Member, Outgoing, UnheldTable};
 use crate::settings::Peer;
 use crate::wire::{self, Answer, Ask, Decide, Decided};
 
+mod early_replies;
+
+use early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
+
 /// Names a request while it waits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Ticket(pub u64);
@@ -69,6 +73,7 @@ pub(super) struct Requests {
     pending: BTreeMap<Ticket, Pending>,
     /// Questions about another node itself, and whom they went to.
     pub(super) questions: BTreeMap<Ticket, NodeId>,
+    early: EarlyReplies,
     settled: Vec<(Ticket, Settled)>,
     /// When writes that were passed on are looked at again.
     writes_next: Time,
@@ -194,7 +199,7 @@ impl Member {
 
     /// How many requests wait.
     pub fn pending_requests(&self) -> usize {
-        self.exchange.requests.pending.len()
+        self.exchange.requests.pending.len() + self.exchange.requests.early.count()
     }
 
     /// How old the data here may be: the worst staleness of all other nodes, also of removed ones; `None` if that of any node is unknown.
@@ -233,10 +238,11 @@ impl Member {
     pub(super) fn advance_all(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.answer_deferred(now, out);
         self.settle_decisions(out);
-        if self.exchange.requests.pending.is_empty() {
+        let requests = &mut self.exchange.requests;
+        requests.early.release(now, self.replicator.applied(), &mut requests.settled);
+        if requests.pending.is_empty() {
             return;
         }
-        let requests = &mut self.exchange.requests;
         // Thousands of writes may be on their way to their homes, and little of what arrives concerns them before their answers.
         let looks_at_writes = now >= requests.writes_next;
         if looks_at_writes {
@@ -535,10 +541,12 @@ impl Member {
                 let of_table = || write.keys().first().map(|key| self.tables.of_key(key).policy.ack);
                 let decided = write.ack.or_else(of_table);
                 let (regions, copies, seen) = (vec![from], usize::from(held_by), entry);
-                let mut settled =
-                    Settled::Answered(reply, Delivered { regions, copies, seen, decided, ..pending.delivered });
-                settled.finish(now.saturating_sub(pending.since));
-                settled
+                let delivered = Delivered { regions, copies, seen, decided, ..pending.delivered };
+                let early = EarlyReply { ticket, reply, delivered, since: pending.since, until: now + HELD_MAX };
+                if !early.is_due(now, self.replicator.applied()) {
+                    return self.exchange.requests.early.hold(from, early);
+                }
+                early.settled(now).1
             }
         };
         self.exchange.requests.settle(ticket, settled);

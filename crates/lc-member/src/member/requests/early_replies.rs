@@ -1,0 +1,55 @@
+//! Replies of homes that have come before their entries. Programs use several connections: a worker pops a job's id on one, and reads the job on another. So a
+//! reply waits until this node shows the write, and with it everything that the home had seen.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use lc_core::{NodeId, VersionVector};
+use lc_db::Reply;
+use lc_repl::Time;
+
+use super::{Delivered, Settled, Ticket};
+
+/// For each home in the order in which they came, which is that of its entries or nearly so.
+#[derive(Default)]
+pub(super) struct EarlyReplies(BTreeMap<NodeId, VecDeque<EarlyReply>>);
+
+pub(super) struct EarlyReply {
+    pub ticket: Ticket,
+    pub reply: Reply,
+    pub delivered: Delivered,
+    /// When the request began.
+    pub since: Time,
+    /// Then the reply leaves without its entry: the write is done, and its client has to hear of that.
+    pub until: Time,
+}
+
+impl EarlyReply {
+    pub(super) fn is_due(&self, now: Time, applied: &VersionVector) -> bool {
+        now >= self.until || applied.covers_all(&self.delivered.seen)
+    }
+
+    pub(super) fn settled(self, now: Time) -> (Ticket, Settled) {
+        let delivered = Delivered { waited: now.saturating_sub(self.since), ..self.delivered };
+        (self.ticket, Settled::Answered(self.reply, delivered))
+    }
+}
+
+impl EarlyReplies {
+    pub(super) fn hold(&mut self, home: NodeId, reply: EarlyReply) {
+        self.0.entry(home).or_default().push_back(reply);
+    }
+
+    pub(super) fn release(&mut self, now: Time, applied: &VersionVector, settled: &mut Vec<(Ticket, Settled)>) {
+        for replies in self.0.values_mut() {
+            let due = replies.iter().take_while(|reply| reply.is_due(now, applied)).count();
+            settled.extend(replies.drain(..due).map(|reply| reply.settled(now)));
+        }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.0.values().map(VecDeque::len).sum()
+    }
+}
+
+/// Enough for an entry that waits for others which have to come around a cut.
+pub(super) const HELD_MAX: Time = Time::from_secs(2);

@@ -30,6 +30,7 @@ class Refusals:
             ("", "no home", ["SET", TABLE + ":", "x"]),
             ("CROSSHOME", "one write has one decider", ["MSET", one, "a", other, "b"]),
             ("CROSSHOME", "one write has one decider", ["DEL", f"{TABLE}:{HOME}:1", f"{TABLE}:{EAST}:1"]),
+            ("CROSSHOME", "one write has one decider", ["EVAL", f"return redis.call('SET', '{other}', 1)", "1", f"{TABLE}:{WEST}:2"]),
             ("CROSSHOME", "tables with a home", ["FLUSHALL"]),
             ("", "keys whose table has a home", ["WITH", "READ", "strong", "GET", "nowhere:1"]),
         ]:

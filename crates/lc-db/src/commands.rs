@@ -369,7 +369,11 @@ pub(crate) fn offered(name: &[u8], args: Args<'_>) -> Result<&'static Command, E
 /// The keys among a command's arguments. If the number of keys is invalid, only those at fixed positions: the command
 /// itself reports the error.
 pub(crate) fn keys_of<'a>(command: &Command, args: &[&'a [u8]]) -> Vec<&'a [u8]> {
-    command::keys_of(command, args).unwrap_or_else(|_| command.keys_in(args))
+    let keys = command::keys_of(command, args).unwrap_or_else(|_| command.keys_in(args));
+    match eval::database_of(command, args) {
+        Some(database) => eval::named_keys(&keys, database),
+        None => keys,
+    }
 }
 
 /// Refuses an unknown subcommand, or one with too few or too many arguments, before anything is done.

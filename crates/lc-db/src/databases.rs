@@ -2,12 +2,15 @@
 //!
 //! A command is translated when it comes in, and its reply when it leaves. In between, on disks and on links there are only keys of tables.
 
+use std::sync::LazyLock;
+
 use bytes::Bytes;
+use lc_policy::Decider;
 
 use crate::arguments::{Args, database, is};
 use crate::catalogue::{Command, Group, Run};
 use crate::commands::{eval, fcall, key_positions, rename};
-use crate::{Arity, Error, KeySpec, Part, Reply, Txn, View};
+use crate::{Arity, Error, KeySpec, Part, Reply, Txn, View, check_clears};
 
 /// A command as it runs on the keys of a table.
 pub(crate) struct Named {
@@ -19,7 +22,7 @@ pub(crate) struct Named {
 pub(crate) fn named(command: &'static Command, args: Args<'_>, number: u8) -> Result<Named, Error> {
     let mut words: Vec<Bytes> = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
     let prefix = prefix(number);
-    let with_prefix = |word: &[u8]| Bytes::from([prefix.as_slice(), word].concat());
+    let with_prefix = |word: &[u8]| Bytes::from([prefix, word].concat());
     let instead = |command, first: Bytes, rest: Vec<Bytes>| {
         Ok(Named { command, args: std::iter::once(first).chain(rest).collect() })
     };
@@ -32,7 +35,7 @@ pub(crate) fn named(command: &'static Command, args: Args<'_>, number: u8) -> Re
         "eval" | "eval_ro" | "evalsha" | "evalsha_ro" | "fcall" | "fcall_ro" if number > 0 => {
             let (command, text) = eval::within_database(command, args)?;
             words[0] = text;
-            add_prefix(command, &mut words, 1, &prefix);
+            add_prefix(command, &mut words, 1, prefix);
             return instead(command, Bytes::from(number.to_string()), words);
         }
         _ if number == 0 => return Ok(Named { command, args: words }),
@@ -42,14 +45,14 @@ pub(crate) fn named(command: &'static Command, args: Args<'_>, number: u8) -> Re
             _ => words.extend([Bytes::from_static(b"MATCH"), with_prefix(b"*")]),
         },
         "sort" | "sort_ro" => {
-            add_prefix(command, &mut words, 0, &prefix);
+            add_prefix(command, &mut words, 0, prefix);
             for at in 1..words.len().saturating_sub(1) {
                 if (is(&words[at], "by") || is(&words[at], "get")) && words[at + 1].contains(&b'*') {
                     words[at + 1] = with_prefix(&words[at + 1]);
                 }
             }
         }
-        _ => add_prefix(command, &mut words, 0, &prefix),
+        _ => add_prefix(command, &mut words, 0, prefix),
     }
     Ok(Named { command, args: words })
 }
@@ -74,7 +77,7 @@ fn moved(args: Args<'_>, number: u8) -> Result<Named, Error> {
     if to == number {
         return Err(Error::caller("source and destination objects are the same"));
     }
-    let key = |number| Bytes::from([prefix(number).as_slice(), args[0]].concat());
+    let key = |number| Bytes::from([prefix(number), args[0]].concat());
     Ok(Named { command: &rename::MOVE_KEY, args: vec![key(number), key(to)] })
 }
 
@@ -90,7 +93,7 @@ fn copied(command: &'static Command, mut words: Vec<Bytes>, number: u8) -> Resul
         }
     }
     for (word, number) in words.iter_mut().zip([number, to]) {
-        *word = [prefix(number).as_slice(), word].concat().into();
+        *word = [prefix(number), word].concat().into();
     }
     Ok(Named { command, args: words })
 }
@@ -107,7 +110,7 @@ pub(crate) fn unnamed(command: &Command, reply: Reply, number: u8) -> Reply {
     }
     let prefix = prefix(number);
     let key = |reply: Reply| match reply {
-        Reply::Bulk(key) if key.starts_with(&prefix) => Reply::Bulk(key.slice(prefix.len()..)),
+        Reply::Bulk(key) if key.starts_with(prefix) => Reply::Bulk(key.slice(prefix.len()..)),
         other => other,
     };
     let names_key = command.group == Group::Blocking && !matches!(command.name, "blmove" | "brpoplpush");
@@ -134,8 +137,10 @@ pub(crate) fn unnamed(command: &Command, reply: Reply, number: u8) -> Reply {
 }
 
 /// The prefix of the keys of a database; database 0 has none.
-pub(crate) fn prefix(number: u8) -> Vec<u8> {
-    if number == 0 { Vec::new() } else { format!("db{number}:").into_bytes() }
+pub(crate) fn prefix(number: u8) -> &'static [u8] {
+    static PREFIXES: LazyLock<Vec<String>> =
+        LazyLock::new(|| (1..COUNT_OF_DATABASES).map(|number| format!("db{number}:")).collect());
+    number.checked_sub(1).map_or(b"", |at| PREFIXES[usize::from(at)].as_bytes())
 }
 
 /// The database that a key belongs to.
@@ -143,7 +148,7 @@ pub(crate) fn number_of(key: &[u8]) -> u8 {
     let number = lc_policy::table_of(key).strip_prefix(b"db").and_then(|digits| std::str::from_utf8(digits).ok());
     let number =
         number.and_then(|digits| digits.parse().ok()).filter(|number| (1..COUNT_OF_DATABASES).contains(number));
-    number.filter(|number| key.starts_with(&prefix(*number))).unwrap_or(0)
+    number.filter(|number| key.starts_with(prefix(*number))).unwrap_or(0)
 }
 
 /// Databases 0 to 15, as Redis has them unless it is told otherwise.
@@ -225,16 +230,9 @@ fn flush(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         return Err(Error::Syntax);
     }
     let of_database = number_of(args[0]);
-    if of_database == 0 && txn.part().is_none() {
-        let mut has_others = false;
-        txn.view().each_key(0, &mut |_, key, _| {
-            has_others = number_of(key) > 0;
-            !has_others
-        })?;
-        if !has_others {
-            txn.clear()?;
-            return Ok(Reply::OK);
-        }
+    if of_database == 0 && txn.part().is_none() && !has_other_databases(txn)? {
+        txn.clear()?;
+        return Ok(Reply::OK);
     }
     let from = if let Some(Part::From(from)) = txn.part() { from } else { 0 };
     let (mut keys, mut bytes, mut last, mut next) = (Vec::new(), 0, from, None);
@@ -257,6 +255,27 @@ fn flush(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     }
     next.map_or(Ok(()), |next| txn.go_on_with(next))?;
     Ok(Reply::OK)
+}
+
+/// Whether emptying database 0 has to spare anything. A table with dials of its own counts without keys, too: these may be in other regions.
+///
+/// # Errors
+/// A table of database 0 has a home, so no single write can empty the database.
+fn has_other_databases(txn: &Txn<'_>) -> Result<bool, Error> {
+    let mut has_others = false;
+    if let Some(tables) = txn.tables() {
+        for key in tables.iter().map(|table| [table.name.as_bytes(), b":"].concat()) {
+            has_others |= number_of(&key) > 0;
+            if number_of(&key) == 0 && tables.decider(&key) != Ok(Decider::Anybody) {
+                check_clears(tables)?;
+            }
+        }
+    }
+    txn.view().each_key(0, &mut |_, key, _| {
+        has_others |= number_of(key) > 0;
+        !has_others
+    })?;
+    Ok(has_others)
 }
 
 /// About what a deletion takes in an entry beside its key.

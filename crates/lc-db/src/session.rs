@@ -345,7 +345,7 @@ impl Session {
         let bounds = engine.host().bounds();
         match command.run {
             Run::Write(run) => {
-                if keys.is_empty() && command.group != Group::Scripts {
+                if command.name == "flushall" {
                     check_clears(&engine.tables())?;
                 }
                 let (id, mut beside) = (self.request_id.clone(), Beside::default());

@@ -90,6 +90,11 @@ impl<'a> Txn<'a> {
         self.level
     }
 
+    /// The declared tables; `None`: all of them are plain.
+    pub(crate) fn tables(&self) -> Option<&'a Tables> {
+        self.tables
+    }
+
     /// The rule by which values of this key merge.
     pub fn merge_of(&self, key: &[u8]) -> &'a Merge {
         self.tables.map_or(&Merge::Typed, |tables| tables.merge_of(key))
@@ -160,6 +165,23 @@ impl<'a> Txn<'a> {
     /// The number of ops so far.
     pub fn op_count(&self) -> usize {
         self.ops.len()
+    }
+
+    /// The numbers of ops and of messages so far.
+    pub(crate) fn extent(&self) -> (usize, usize) {
+        (self.ops.len(), self.messages.len())
+    }
+
+    /// The bytes of names and values in the ops and messages that came after an earlier [`Txn::extent`].
+    pub(crate) fn bytes_since(&self, (ops, messages): (usize, usize)) -> usize {
+        let of_ops = self.ops[ops..].iter().map(|op| match op {
+            Op::Put { at, value, .. } | Op::PutOver { at, value, .. } => at.key.len() + at.field.len() + value.len(),
+            Op::Add { at, .. } | Op::Remove { at, .. } => at.key.len() + at.field.len(),
+            other => other.key().map_or(0, Bytes::len),
+        });
+        of_ops
+            .chain(self.messages[messages..].iter().map(|message| message.channel.len() + message.payload.len()))
+            .sum()
     }
 
     /// Performs the size checks of [`Txn::set_string`] for this key and value, before anything is changed.

@@ -1,7 +1,8 @@
 //! Threads of our own, each with a name.
 
+use std::cell::Cell;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Starts a thread; the name shows in debuggers and panics (15 bytes of it in the kernel).
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
@@ -16,10 +17,21 @@ pub fn pause(duration: Duration) {
     std::thread::sleep(duration);
 }
 
-/// The processor time that the calling thread has used.
+/// The processor time that the calling thread has used, to a millisecond. It may be asked for very often: the system call behind it is made once in a
+/// millisecond at most.
+#[allow(clippy::disallowed_methods, reason = "this is the seam for the clock")]
 pub fn thread_time() -> Duration {
+    thread_local! {
+        static LAST: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
+    }
+    let now = Instant::now();
+    if let Some((_, used)) = LAST.get().filter(|(until, _)| now < *until) {
+        return used;
+    }
     let used = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-    Duration::new(used.tv_sec.unsigned_abs(), u32::try_from(used.tv_nsec).unwrap_or_default())
+    let used = Duration::new(used.tv_sec.unsigned_abs(), u32::try_from(used.tv_nsec).unwrap_or_default());
+    LAST.set(Some((now + Duration::from_millis(1), used)));
+    used
 }
 
 #[cfg(test)]

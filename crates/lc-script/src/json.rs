@@ -2,7 +2,7 @@
 
 use mlua::{Error, Lua, Result, String as Text, Table, Value};
 
-use crate::number;
+use crate::{budget, number};
 
 pub(crate) fn module(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
@@ -27,15 +27,18 @@ pub(crate) fn module(lua: &Lua) -> Result<Table> {
 const DEPTH_MAX: usize = 1000;
 /// Digits of a number, as in Redis.
 const DIGITS: usize = 14;
+/// Escaping can make a text six times as long, so the budget is asked within long ones.
+const BYTES_PER_STEP: usize = 4096;
 
 fn put(value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
+    budget::gathered(out.len())?;
     match value {
         Value::Nil => out.extend_from_slice(b"null"),
         Value::LightUserData(pointer) if pointer.0.is_null() => out.extend_from_slice(b"null"),
         Value::Boolean(yes) => out.extend_from_slice(if *yes { b"true" } else { b"false" }),
         Value::Integer(number) => put_number(*number as f64, out)?,
         Value::Number(number) => put_number(*number, out)?,
-        Value::String(text) => put_text(&text.as_bytes(), out),
+        Value::String(text) => put_text(&text.as_bytes(), out)?,
         Value::Table(table) => put_table(table, depth + 1, out)?,
         other => {
             return Err(Error::runtime(format!("Cannot serialise {}: type not supported", other.type_name())));
@@ -52,9 +55,12 @@ fn put_number(value: f64, out: &mut Vec<u8>) -> Result<()> {
     Ok(())
 }
 
-fn put_text(text: &[u8], out: &mut Vec<u8>) {
+fn put_text(text: &[u8], out: &mut Vec<u8>) -> Result<()> {
     out.push(b'"');
-    for &byte in text {
+    for (at, &byte) in text.iter().enumerate() {
+        if at.is_multiple_of(BYTES_PER_STEP) {
+            budget::gathered(out.len())?;
+        }
         match byte {
             b'"' | b'\\' | b'/' => out.extend([b'\\', byte]),
             8 => out.extend_from_slice(b"\\b"),
@@ -67,14 +73,14 @@ fn put_text(text: &[u8], out: &mut Vec<u8>) {
         }
     }
     out.push(b'"');
+    Ok(())
 }
 
 fn put_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
     if depth > DEPTH_MAX {
         return Err(Error::runtime(format!("Cannot serialise, excessive depth ({depth})")));
     }
-    let pairs = table.pairs::<Value, Value>().collect::<Result<Vec<_>>>()?;
-    if let Some(length) = list_length(&pairs)? {
+    if let Some(length) = list_length(table)? {
         out.push(b'[');
         for at in 1..=length {
             if at > 1 {
@@ -86,12 +92,13 @@ fn put_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
         return Ok(());
     }
     out.push(b'{');
-    for (at, (key, value)) in pairs.iter().enumerate() {
+    for (at, pair) in table.pairs::<Value, Value>().enumerate() {
+        let (key, value) = &pair?;
         if at > 0 {
             out.push(b',');
         }
         match key {
-            Value::String(text) => put_text(&text.as_bytes(), out),
+            Value::String(text) => put_text(&text.as_bytes(), out)?,
             Value::Integer(number) => out.extend_from_slice(format!("\"{number}\"").as_bytes()),
             Value::Number(value) => {
                 out.extend_from_slice(format!("\"{}\"", number::general(*value, DIGITS)).as_bytes())
@@ -106,17 +113,19 @@ fn put_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
 }
 
 /// The length of a table that is a list; `None`: it is none, as an empty one is not either.
-fn list_length(pairs: &[(Value, Value)]) -> Result<Option<usize>> {
-    let mut longest = 0;
-    for (key, _) in pairs {
-        let place = match key {
+fn list_length(table: &Table) -> Result<Option<usize>> {
+    let (mut longest, mut count) = (0, 0);
+    for pair in table.pairs::<Value, Value>() {
+        budget::step()?;
+        count += 1;
+        let place = match &pair?.0 {
             Value::Integer(place) if *place > 0 => *place as usize,
             Value::Number(place) if *place > 0.0 && place.fract() == 0.0 => *place as usize,
             _ => return Ok(None),
         };
         longest = longest.max(place);
     }
-    if longest > SPARSE_FROM && longest / 2 > pairs.len() {
+    if longest > SPARSE_FROM && longest / 2 > count {
         return Err(Error::runtime("Cannot serialise table: excessively sparse array"));
     }
     Ok((longest > 0).then_some(longest))
@@ -154,6 +163,7 @@ impl Parser<'_> {
         if depth > DEPTH_MAX {
             return Err(Error::runtime(format!("Found too many nested data structures ({depth})")));
         }
+        budget::step()?;
         self.skip();
         let rest = &self.text[self.at..];
         for (word, value) in [("null", Value::NULL), ("true", Value::Boolean(true)), ("false", Value::Boolean(false))] {
@@ -258,7 +268,10 @@ impl Parser<'_> {
                 let code = match first {
                     0xd800..0xdc00 if self.text[self.at..].starts_with(b"\\u") => {
                         self.at += 2;
-                        0x1_0000 + ((first - 0xd800) << 10) + self.unit()?.wrapping_sub(0xdc00)
+                        match self.unit()? {
+                            second @ 0xdc00..0xe000 => 0x1_0000 + ((first - 0xd800) << 10) + (second - 0xdc00),
+                            _ => return Err(self.unexpected("unicode escape code")),
+                        }
                     }
                     unit => unit,
                 };

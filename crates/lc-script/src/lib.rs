@@ -7,13 +7,17 @@
 //! Start: [`run`] in engine.rs.
 
 mod bits;
+mod budget;
 mod engine;
 mod json;
 pub mod library;
 mod message_pack;
 mod number;
+mod shebang;
 mod structs;
 mod value;
 
-pub use engine::{Failure, Limits, Script, check, run, use_clock};
+pub use budget::{Limits, use_clock};
+pub use engine::{Failure, Script, check, run};
+pub use shebang::{FLAGS, only_reads};
 pub use value::{DEPTH_MAX, Value};

@@ -2,6 +2,8 @@
 
 use mlua::{Error, Lua, Result, String as Text, Table, Value, Variadic};
 
+use crate::budget;
+
 pub(crate) fn module(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     let pack = |lua: &Lua, values: Variadic<Value>| {
@@ -16,6 +18,7 @@ pub(crate) fn module(lua: &Lua) -> Result<Table> {
         let (data, mut found) = (data.as_bytes(), Vec::new());
         let mut reader = Reader { rest: &data };
         while !reader.rest.is_empty() {
+            budget::check_results(found.len())?;
             found.push(reader.value(lua, DEPTH_MAX)?);
         }
         Ok(found.into_iter().collect::<Variadic<Value>>())
@@ -28,6 +31,7 @@ pub(crate) fn module(lua: &Lua) -> Result<Table> {
 const DEPTH_MAX: usize = 16;
 
 fn put(value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
+    budget::gathered(out.len())?;
     match value {
         Value::Boolean(yes) => out.push(if *yes { 0xc3 } else { 0xc2 }),
         Value::Integer(number) => put_int(*number, out),
@@ -84,18 +88,19 @@ fn put_length(short: [Option<(u8, usize)>; 2], (two, four): (u8, u8), length: us
 }
 
 fn put_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
-    let pairs = table.pairs::<Value, Value>().collect::<Result<Vec<_>>>()?;
+    let count = table.pairs::<Value, Value>().try_fold(0, |count, _| budget::step().map(|()| count + 1))?;
     let length = table.raw_len();
     // A table whose keys are 1 to n is a list.
-    if pairs.len() == length {
+    if count == length {
         put_length([Some((0x90, 16)), None], (0xdc, 0xdd), length, out);
         for at in 1..=length {
             put(&table.raw_get(at)?, depth, out)?;
         }
         return Ok(());
     }
-    put_length([Some((0x80, 16)), None], (0xde, 0xdf), pairs.len(), out);
-    for (key, value) in &pairs {
+    put_length([Some((0x80, 16)), None], (0xde, 0xdf), count, out);
+    for pair in table.pairs::<Value, Value>() {
+        let (key, value) = &pair?;
         put(key, depth, out)?;
         put(value, depth, out)?;
     }
@@ -124,6 +129,7 @@ impl<'a> Reader<'a> {
     }
 
     fn value(&mut self, lua: &Lua, depth: usize) -> Result<Value> {
+        budget::step()?;
         let tag = self.take(1)?[0];
         let number = |number: f64| Ok(Value::Number(number));
         match tag {

@@ -2,6 +2,8 @@
 
 use mlua::{Error, Lua, Result, String as Text, Table, Value, Variadic};
 
+use crate::budget;
+
 pub(crate) fn module(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     table.raw_set(
@@ -12,8 +14,8 @@ pub(crate) fn module(lua: &Lua) -> Result<Table> {
     )?;
     table.raw_set(
         "unpack",
-        lua.create_function(|lua, (format, data, from): (Text, Text, Option<usize>)| {
-            unpack(lua, &format.as_bytes(), &data.as_bytes(), from.unwrap_or(1))
+        lua.create_function(|lua, (format, data, from): (Text, Text, Option<u32>)| {
+            unpack(lua, &format.as_bytes(), &data.as_bytes(), from.unwrap_or(1) as usize)
         })?,
     )?;
     table.raw_set("size", lua.create_function(|_, format: Text| size(&format.as_bytes()))?)?;
@@ -55,8 +57,8 @@ impl<'a> Format<'a> {
         if text.is_empty() {
             return Ok(None);
         }
-        let number = std::str::from_utf8(text).ok().and_then(|text| text.parse().ok());
-        number.map(Some).ok_or_else(|| Error::runtime("integral size overflow"))
+        let number = std::str::from_utf8(text).ok().and_then(|text| text.parse::<u32>().ok());
+        number.map(|number| Some(number as usize)).ok_or_else(|| Error::runtime("integral size overflow"))
     }
 
     fn int(&mut self, usual: usize, is_signed: bool) -> Result<Part> {
@@ -178,6 +180,7 @@ fn unpack(lua: &Lua, format: &[u8], data: &[u8], from: usize) -> Result<Variadic
     let (mut format, mut at, mut found) = (Format::new(format), from.saturating_sub(1), Vec::new());
     let short = || Error::runtime("data string too short");
     while let Some(part) = format.next()? {
+        budget::check_results(found.len())?;
         at += format.gap(part, at);
         let rest = data.get(at..).ok_or_else(short)?;
         let taken = match part {

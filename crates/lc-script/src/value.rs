@@ -1,8 +1,8 @@
 //! Values between a script and the records: what a command answered, and what a script returns.
 
-use mlua::{Error, Lua, Result, Table, Value as Lu};
+use mlua::{Error, IntoLua, Lua, Result, Table, Value as Lu};
 
-use crate::number;
+use crate::{budget, number};
 
 /// A value in Redis' older protocol, which scripts know.
 #[derive(Clone, PartialEq, Debug)]
@@ -48,24 +48,31 @@ impl Value {
     }
 
     /// A value that a script returns. A list ends at its first nil, as in Redis.
-    pub(crate) fn from_lua(value: &Lu, depth: usize) -> Result<Value> {
+    pub(crate) fn returned(value: &Lu) -> Result<Value> {
+        Value::from_lua(value, DEPTH_MAX, &mut 0)
+    }
+
+    /// `bytes` counts the memory of the whole reply.
+    fn from_lua(value: &Lu, depth: usize, bytes: &mut usize) -> Result<Value> {
+        *bytes += size_of::<Value>();
+        budget::gathered(*bytes)?;
         Ok(match value {
             Lu::Boolean(true) => Value::Int(1),
             Lu::Integer(number) => Value::Int(*number),
             // A fraction is cut off.
             Lu::Number(number) => Value::Int(whole(*number)),
-            Lu::String(text) => Value::Bulk(text.as_bytes().to_vec()),
-            Lu::Table(table) => Value::from_table(table, depth)?,
+            Lu::String(text) => Value::Bulk(copied(text, bytes)?),
+            Lu::Table(table) => Value::from_table(table, depth, bytes)?,
             _ => Value::Nil,
         })
     }
 
-    fn from_table(table: &Table, depth: usize) -> Result<Value> {
+    fn from_table(table: &Table, depth: usize, bytes: &mut usize) -> Result<Value> {
         if let Lu::String(text) = table.raw_get("err")? {
-            return Ok(Value::Error(text.as_bytes().to_vec()));
+            return Ok(Value::Error(copied(&text, bytes)?));
         }
         if let Lu::String(word) = table.raw_get("ok")? {
-            return Ok(Value::Status(word.as_bytes().to_vec()));
+            return Ok(Value::Status(copied(&word, bytes)?));
         }
         let depth =
             depth.checked_sub(1).ok_or_else(|| Error::runtime(format!("a reply has at most {DEPTH_MAX} levels")))?;
@@ -73,21 +80,40 @@ impl Value {
         loop {
             match table.raw_get(items.len() + 1)? {
                 Lu::Nil => return Ok(Value::Array(items)),
-                item => items.push(Value::from_lua(&item, depth)?),
+                item => items.push(Value::from_lua(&item, depth, bytes)?),
             }
         }
     }
 }
 
-/// An argument of a command: text, or a number with all of its digits.
-pub(crate) fn argument(value: &Lu) -> Result<Vec<u8>> {
-    match value {
-        Lu::String(text) => Ok(text.as_bytes().to_vec()),
+/// Bytes on their way into a Lua string.
+pub(crate) struct Text<'a>(pub &'a [u8]);
+
+impl IntoLua for Text<'_> {
+    fn into_lua(self, lua: &Lua) -> Result<Lu> {
+        lua.create_string(self.0).map(Lu::String)
+    }
+}
+
+/// The name and the arguments of a command: texts, or numbers with all of their digits.
+pub(crate) fn words_of(values: &[Lu]) -> Result<Vec<Vec<u8>>> {
+    let mut bytes = 0;
+    let word = |value: &Lu| match value {
+        Lu::String(text) => copied(text, &mut bytes),
         Lu::Integer(number) => Ok(number.to_string().into_bytes()),
         Lu::Number(number) => Ok(number::general(*number, 17).into_bytes()),
         _ => Err(Error::runtime("Lua redis lib command arguments must be strings or integers")),
-    }
+    };
+    values.iter().map(word).collect()
 }
+
+/// Copies a string out of the Lua state, and adds its length to `bytes`.
+fn copied(text: &mlua::String, bytes: &mut usize) -> Result<Vec<u8>> {
+    let text = text.as_bytes();
+    *bytes += text.len();
+    budget::gathered(*bytes).map(|()| text.to_vec())
+}
+
 /// A number without its fraction. One beyond 64 bits becomes the least, as the processors do it on which Redis runs.
 fn whole(number: f64) -> i64 {
     if (-BEYOND..BEYOND).contains(&number) { number as i64 } else { i64::MIN }

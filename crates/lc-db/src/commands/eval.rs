@@ -1,6 +1,7 @@
 //! `EVAL` and its kind: a script runs as one write or one read, and other regions get what it did, not its text.
 
 use bytes::Bytes;
+use lc_policy::{Decider, Tables};
 use lc_script::{Failure, Limits, Script, Value, library};
 
 use super::fcall::{FCALL_IN, FCALL_RO_IN};
@@ -9,7 +10,10 @@ use crate::arguments::{Args, database, int, shown};
 use crate::databases::{self, Named};
 use crate::reply_wire;
 use crate::session::run_one;
-use crate::{Arity, Command, Error, Group, KeySpec, Lookups, Reply, Run, Txn, View, commands, float, read_command};
+use crate::{
+    Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, decider_of, float,
+    read_command,
+};
 
 pub(super) static EVAL: Command = Command {
     name: "eval",
@@ -19,7 +23,7 @@ pub(super) static EVAL: Command = Command {
     syntax: "script numkeys [key [key ...]] [arg [arg ...]]",
     summary: "Runs a Lua script as one atomic write. An error that the script does not catch undoes all of it.",
     concurrent: "Each change merges by its own rule; no region ever shows a part of what the script did.",
-    run: Run::Write(|txn, args| write(txn, args, &|| Ok(args[0].to_vec()))),
+    run: Run::Write(|txn, args| write(txn, args, &|| Ok(Bytes::copy_from_slice(args[0])))),
 };
 
 pub(super) static EVALSHA: Command = Command {
@@ -34,7 +38,7 @@ pub(super) static EVAL_RO: Command = Command {
     name: "eval_ro",
     summary: "Runs a Lua script that only reads.",
     concurrent: "",
-    run: Run::Read(|view, args| read(view, args, &|| Ok(args[0].to_vec()))),
+    run: Run::Read(|view, args| read(view, args, &|| Ok(Bytes::copy_from_slice(args[0])))),
     ..EVAL
 };
 
@@ -51,13 +55,13 @@ pub(crate) static EVAL_IN: Command = Command {
     name: "db:eval",
     arity: Arity::AtLeast(3),
     syntax: "database script numkeys [key [key ...]] [arg [arg ...]]",
-    run: Run::Write(|txn, args| write_in(txn, &args[1..], &|| Ok(args[1].to_vec()), database(args[0])?)),
+    run: Run::Write(|txn, args| write_in(txn, &args[1..], &|| Ok(Bytes::copy_from_slice(args[1])), database(args[0])?)),
     ..EVAL
 };
 
 pub(crate) static EVAL_RO_IN: Command = Command {
     name: "db:eval_ro",
-    run: Run::Read(|view, args| read_in(view, &args[1..], &|| Ok(args[1].to_vec()), database(args[0])?)),
+    run: Run::Read(|view, args| read_in(view, &args[1..], &|| Ok(Bytes::copy_from_slice(args[1])), database(args[0])?)),
     ..EVAL_IN
 };
 
@@ -70,13 +74,13 @@ pub(crate) fn within_database(command: &Command, args: Args<'_>) -> Result<(&'st
         _ => &EVAL_IN,
     };
     let text = match command.name.starts_with("evalsha") {
-        true => check_name(args[0]).and_then(|()| split(args)).and_then(|_| known(args))?.into(),
+        true => check_name(args[0]).and_then(|()| split(args)).and_then(|_| known(args))?,
         false => Bytes::copy_from_slice(args[0]),
     };
     Ok((within, text))
 }
 
-fn known(args: Args<'_>) -> Result<Vec<u8>, Error> {
+fn known(args: Args<'_>) -> Result<Bytes, Error> {
     library::find(args[0]).ok_or_else(no_script)
 }
 
@@ -99,7 +103,7 @@ fn split<'a>(args: Args<'a>) -> Result<(Args<'a>, Args<'a>), Error> {
 }
 
 /// Finds the text of a script, once its keys are known to be right.
-pub(super) type Text<'a> = dyn Fn() -> Result<Vec<u8>, Error> + 'a;
+pub(super) type Text<'a> = dyn Fn() -> Result<Bytes, Error> + 'a;
 
 fn write(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error> {
     write_in(txn, args, text, 0)
@@ -107,6 +111,12 @@ fn write(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Er
 
 pub(super) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, database: u8) -> Result<Reply, Error> {
     let ((keys, arguments), text) = (split(args)?, text()?);
+    if lc_script::only_reads(&text) {
+        return read_in(&txn.view(), args, &|| Ok(text.clone()), database);
+    }
+    let (named, mut selected) = (named_keys(keys, database), database);
+    // The entry's own bound is checked at its end, and by then a loop could have filled the node's memory.
+    let written = Room::for_entry();
     txn.run_together();
     // After such an error the records are half changed, so the script must not go on, whatever it catches.
     let (mut fatal, mut lookups) = (None, Lookups::default());
@@ -114,8 +124,13 @@ pub(super) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
         if let Some(error) = &fatal {
             return Err(Error::clone(error));
         }
-        call_in(words, database, &mut |command, args| {
-            check_unnamed(&txn.view(), &commands::keys_of(command, args), keys)?;
+        let before = txn.extent();
+        let reply = call_in(words, &mut selected, &mut |command, args| {
+            let used = commands::keys_of(command, args);
+            check_unnamed(&txn.view(), &used, &named)?;
+            if let Some(tables) = txn.tables().filter(|tables| tables.has_deciders() && command.run.writes()) {
+                check_decider(tables, &used, &named)?;
+            }
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(txn.now_ms())),
                 // It is published once the script's writes are kept, so nobody can be counted yet.
@@ -133,7 +148,9 @@ pub(super) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
                 },
                 Run::Transaction(_) => Err(not_from_script(command.name)),
             }
-        })
+        });
+        written.take(txn.bytes_since(before)).inspect_err(|error| fatal = Some(error.clone()))?;
+        reply
     });
     txn.add_lookups(lookups);
     fatal.map_or(outcome, Err)
@@ -145,9 +162,10 @@ fn read(view: &View<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error
 
 pub(super) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, database: u8) -> Result<Reply, Error> {
     let ((keys, arguments), text) = (split(args)?, text()?);
+    let (named, mut selected) = (named_keys(keys, database), database);
     run(&text, &shown_keys(keys, database), arguments, &mut |words| {
-        call_in(words, database, &mut |command, args| {
-            check_unnamed(view, &commands::keys_of(command, args), keys)?;
+        call_in(words, &mut selected, &mut |command, args| {
+            check_unnamed(view, &commands::keys_of(command, args), &named)?;
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(view.now_ms())),
                 Run::Read(_) if command.group != Group::Scripts => {
@@ -160,19 +178,40 @@ pub(super) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, database
     })
 }
 
+/// The keys by whose tables' dials a script runs. A database is one table, so a script within one need not name any.
+pub(super) fn named_keys<'a>(keys: &[&'a [u8]], database: u8) -> Vec<&'a [u8]> {
+    if keys.is_empty() && database > 0 { vec![databases::prefix(database)] } else { keys.to_vec() }
+}
+
+/// The database of a command that runs a script or a function within one.
+pub(super) fn database_of(command: &Command, args: Args<'_>) -> Option<u8> {
+    let is_within = command.group == Group::Scripts && command.name.starts_with("db:");
+    database(args.first().filter(|_| is_within)?).ok()
+}
+
 /// The keys as the script knows them: without the prefix of its database.
 fn shown_keys<'a>(keys: Args<'a>, database: u8) -> Vec<&'a [u8]> {
     let prefix = databases::prefix(database);
-    keys.iter().map(|key| key.strip_prefix(prefix.as_slice()).unwrap_or(key)).collect()
+    keys.iter().map(|key| key.strip_prefix(prefix).unwrap_or(key)).collect()
 }
 
 /// Runs the command that a script calls, on the keys of its database.
 fn call_in(
     words: &[&[u8]],
-    database: u8,
+    selected: &mut u8,
     run: &mut dyn FnMut(&'static Command, Args<'_>) -> Result<Reply, Error>,
 ) -> Result<Reply, Error> {
     let (command, args) = callable(words)?;
+    match (command.name, args) {
+        ("ping", []) => return Ok(Reply::Word("PONG")),
+        ("ping" | "echo", [message]) => return Ok(Reply::bulk(message)),
+        ("select", [number]) => {
+            *selected = database(number)?;
+            return Ok(Reply::OK);
+        }
+        _ => {}
+    }
+    let database = *selected;
     if database == 0 && !databases::names_another(command) {
         return run(command, args);
     }
@@ -203,6 +242,13 @@ fn check_unnamed(view: &View<'_>, keys: &[&[u8]], named: &[&[u8]]) -> Result<(),
             shown(key)
         )))
     })
+}
+
+/// Refuses a write of a key that has another home than the keys which the script has named: no node could ever decide that script.
+fn check_decider(tables: &Tables, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
+    let Some(named) = named.first() else { return Ok(()) };
+    let mut with_home = keys.iter().filter(|key| tables.decider(key) != Ok(Decider::Anybody));
+    with_home.try_for_each(|key| decider_of(tables, &[named, key]).map(drop))
 }
 
 fn not_from_script(name: &str) -> Error {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use lc_core::limits::VALUE_BYTES_MAX;
 use lc_core::wire::{Reader, put_bytes};
 use lc_crdt::Kind;
-use lc_script::{Limits, Script, Value};
+use lc_script::{FLAGS, Limits, Script, Value};
 
 use super::eval;
 use crate::arguments::{Args, is};
@@ -46,7 +46,7 @@ pub(super) static SUBCOMMANDS: Subcommands = Subcommands {
 /// A function that was found.
 pub(super) struct Found {
     /// A script that loads its library and calls it.
-    pub script: Vec<u8>,
+    pub script: Bytes,
     /// Whether it has the flag `no-writes`.
     pub only_reads: bool,
 }
@@ -67,7 +67,10 @@ pub(super) fn find(view: &View<'_>, name: &[u8]) -> Result<Found, Error> {
     let code = view.field(KEY, &field(LIBRARY, library.as_bytes()))?.ok_or_else(missing)?;
     // The name has letters, digits and underscores only, so it needs no quoting.
     let end = format!("return __functions['{}'].callback(KEYS, ARGV)", function.name);
-    Ok(Found { script: script(&code, &end), only_reads: function.flags.split(',').any(|flag| flag == "no-writes") })
+    Ok(Found {
+        script: script(&code, &end).into(),
+        only_reads: function.flags.split(',').any(|flag| flag == "no-writes"),
+    })
 }
 
 fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
@@ -210,6 +213,10 @@ fn registered(code: &[u8]) -> Result<Vec<Function>, Error> {
     }
     if functions.iter().any(|function| !is_name(&function.name)) {
         return Err(Error::caller(WRONG_NAME));
+    }
+    let mut flags = functions.iter().flat_map(|function| function.flags.split_terminator(','));
+    if let Some(flag) = flags.find(|flag| !FLAGS.contains(flag)) {
+        return Err(Error::caller(format!("unknown flag given: {flag}; there are {}", FLAGS.join(", "))));
     }
     Ok(functions)
 }
@@ -398,6 +405,7 @@ mod tests {
             ("#!lua name=a\n", "No functions registered"),
             ("#!lua name=a\nredis.call('GET', 'a')", "can only be called from a function"),
             ("#!lua name=a\nredis.register_function('f', 1)", "needs a name and a function"),
+            ("#!lua name=a\nredis.register_function{function_name='f', callback=type, flags={'x'}}", "unknown flag"),
             ("#!lua name=a\nif", "Error compiling"),
         ] {
             let refused = run(&mut paris, &["FUNCTION", "LOAD", code]);

@@ -35,7 +35,7 @@ fn run(args: Args<'_>) -> Result<Reply, Error> {
     match sub.lower().as_str() {
         "load" => {
             lc_script::check(sub.args[0]).map_err(|failure| eval::refusal(failure, Limits::default()))?;
-            Ok(Reply::bulk(library::remember(sub.args[0])))
+            Ok(Reply::Bulk(library::remember(sub.args[0])))
         }
         "exists" => Ok(Reply::Array(sub.args.iter().map(|name| Reply::flag(library::find(name).is_some())).collect())),
         "flush" if sub.args.len() <= 1 && sub.args.iter().all(|word| is(word, "async") || is(word, "sync")) => {

@@ -6,11 +6,11 @@ use lc_policy::{Ack, Decider};
 
 use super::{Session, refs};
 use crate::arguments::Args;
-use crate::catalogue::{Command, Run};
+use crate::catalogue::{Command, Group, Run};
 use crate::commands::eval::no_script;
 use crate::commands::{find, keys_of};
 use crate::consistency::{Demand, Dials, Promise, Work};
-use crate::databases::unnamed;
+use crate::databases::{named, names_another, unnamed};
 use crate::passed_on::{again_for, decider_of, goes_elsewhere};
 use crate::session::engine::Engine;
 use crate::session::transaction::Queued;
@@ -111,13 +111,24 @@ impl Session {
     /// and no command behind it may be.
     pub fn pass_ahead(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> bool {
         let Some((name, args)) = words.split_first() else { return false };
-        if self.names_in > 0 {
-            return false;
-        }
         let command = find(name).filter(|command| command.arity.allows(args.len()));
         let Some(command) = command.filter(|command| command.run.writes() && self.queue.is_none()) else {
             return false;
         };
+        // A command that waits is passed on again and again, and the commands behind it have to wait for its end.
+        if command.group == Group::Blocking || command.reads_streams() {
+            return false;
+        }
+        if self.names_in == 0 && !names_another(command) {
+            return self.pass_write_ahead(command, args, engine);
+        }
+        // The replies of these name a key, and a reply that was asked for ahead reaches the client as it is.
+        !matches!(command.name, "lmpop" | "zmpop")
+            && named(command, args, self.names_in)
+                .is_ok_and(|named| self.pass_write_ahead(named.command, &refs(&named.args), engine))
+    }
+
+    fn pass_write_ahead(&mut self, command: &Command, args: Args<'_>, engine: &mut dyn Engine) -> bool {
         let (tables, keys) = (engine.tables(), keys_of(command, args));
         if keys.is_empty() || !matches!(decider_of(&tables, &keys), Ok(Decider::Node(node, _)) if node != engine.node())
         {
@@ -260,10 +271,14 @@ fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {
 fn script_of(command: &Command, args: Args<'_>) -> Option<(&'static str, Bytes)> {
     let script = args.first()?;
     match command.name {
-        "evalsha" => lc_script::library::find(script).map(|text| ("eval", text.into())),
-        "evalsha_ro" => lc_script::library::find(script).map(|text| ("eval_ro", text.into())),
+        "evalsha" => lc_script::library::find(script).map(|text| ("eval", text)),
+        "evalsha_ro" => lc_script::library::find(script).map(|text| ("eval_ro", text)),
         "eval" | "eval_ro" => {
             lc_script::library::remember(script);
+            None
+        }
+        "db:eval" | "db:eval_ro" => {
+            lc_script::library::remember(args.get(1)?);
             None
         }
         _ => None,

@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use lc_env::{Clock, RealClock};
 
-use super::{Failure, Limits, Script, run, use_clock};
-use crate::Value;
+use super::{Failure, Script, run};
+use crate::{Limits, Value, only_reads, use_clock};
 
 /// Runs a script; `redis.call` answers with what it was asked.
 fn outcome(text: &str, arguments: &[&[u8]]) -> Result<Value, Failure> {
@@ -112,6 +112,8 @@ fn nothing_is_left_for_the_next_script_and_nothing_is_around_it() {
         "_G.string = nil",
         "_G.x = 1",
         "cjson.encode = nil",
+        "redis.call = nil",
+        "redis = nil",
         "getmetatable('').__index = nil",
         "rawset(_G, 'x', 1)",
         "getmetatable(_G).__index = nil",
@@ -119,6 +121,8 @@ fn nothing_is_left_for_the_next_script_and_nothing_is_around_it() {
     ] {
         assert!(answer(text).starts_with("!ERR"), "{text}: {}", answer(text));
     }
+    assert_eq!(answer("KEYS, ARGV = nil, 5 return ARGV"), "5");
+    assert_eq!(answer("return #KEYS + #ARGV"), "4");
     assert_eq!(answer("return ('%d'):format(5)"), "\"5\"");
 }
 
@@ -133,6 +137,9 @@ fn a_script_without_an_end_is_stopped_wherever_it_is() {
         "local c = coroutine.wrap(function() while true do coroutine.yield() end end) while true do c() end",
         "return string.find(string.rep('a', 30000), string.rep('a*', 20) .. 'b')",
         "while true do redis.pcall('INT') end",
+        "local s = ('x'):rep(1e6) local two, t = {s .. 'a', s .. 'b'}, {} for i = 1, 2e4 do t[i] = two[i % 2 + 1] end table.sort(t)",
+        "local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)",
+        "local t = {} for i = 1, 99 do t[i] = t end return cmsgpack.pack(t)",
     ] {
         let script = Script { text: text.as_bytes(), keys: &[], arguments: &[] };
         let outcome = run(&script, limits, &mut |_| Value::Int(1));
@@ -211,4 +218,57 @@ fn unpack_has_the_bound_that_scripts_look_for() {
     assert_eq!(answer(&unpacked(7999)), "7999");
     assert!(answer(&unpacked(8000)).contains("too many results to unpack"), "{}", answer(&unpacked(8000)));
     assert_eq!(answer("return {unpack({1, 2, 3}, 2)}"), "[2 3]");
+}
+
+/// Runs a script that has all the time it needs.
+fn without_haste(text: &str, memory_bytes: usize) -> Result<Value, Failure> {
+    let limits = Limits { time: Duration::from_secs(600), memory_bytes };
+    run(&Script { text: text.as_bytes(), keys: &[], arguments: &[] }, limits, &mut |_| Value::Nil)
+}
+
+#[test]
+fn a_small_value_cannot_become_a_huge_one_outside_of_lua() {
+    let many = "local s, t = ('x'):rep(1e5), {} for i = 1, 1000 do t[i] = s end";
+    for end in [
+        "return t",
+        "for i = 1, 1000 do t[i] = {err = s} end return t",
+        "return #cjson.encode(t)",
+        "return #cmsgpack.pack(t)",
+        "return redis.call(unpack(t))",
+        "local a, b = {}, {} for i = 1, 1000 do a[i], b[i] = 1, a end return b",
+    ] {
+        assert_eq!(without_haste(&format!("{many} {end}"), 4 << 20), Err(Failure::MemoryFull), "{end}");
+    }
+}
+
+#[test]
+fn more_strings_than_the_binding_has_handles_do_not_end_the_process() {
+    let outcome = |text| without_haste(text, 64 << 20);
+    assert_eq!(outcome("return #cjson.encode(table.create(1100000, 'a'))"), Ok(Value::Int(4_400_001)));
+    assert_eq!(outcome("return #cmsgpack.pack(table.create(1100000, 'a'))"), Ok(Value::Int(2_200_005)));
+    for text in ["cmsgpack.unpack(('\\160'):rep(1100000))", "struct.unpack(('c'):rep(1100000), ('a'):rep(1100000))"] {
+        assert_eq!(outcome(text), Err(Failure::Raised(b"ERR too many results to unpack".to_vec())));
+    }
+}
+
+#[test]
+fn odd_arguments_of_libraries_are_refused() {
+    for (text, why) in [
+        ("local t = {} t.t = t return cjson.encode(t)", "excessive depth"),
+        (r#"return cjson.decode('"\\ud800\\u0001"')"#, "unicode escape code"),
+        ("return struct.size('c18446744073709551615!8d')", "size overflow"),
+        ("return (('a'):rep(2e6)):find(('a'):rep(1e6) .. 'b', 1, true)", "too long"),
+    ] {
+        assert!(answer(text).contains(why), "{text}: {}", answer(text));
+    }
+    assert_eq!(answer("return {string.find('a.b.', '.', 3, true)}"), "[4 4]");
+}
+
+#[test]
+fn a_first_line_may_declare_flags() {
+    assert_eq!(answer("#!lua flags=allow-oom\nerror('mine')"), "!ERR user_script:2: mine");
+    assert!(only_reads(b"#!lua flags=no-cluster,no-writes\n") && !only_reads(b"#!lua\n") && !only_reads(b"return 1"));
+    for (line, why) in [("#!js", "engine"), ("#!lua name=a", "option"), ("#!lua flags=no-write", "Unexpected flag")] {
+        assert!(answer(&format!("{line}\nreturn 1")).contains(why), "{line}");
+    }
 }

@@ -136,3 +136,29 @@ fn a_number_beyond_64_bits_is_what_redis_makes_of_it() {
         assert_eq!(paris.run(&format!("EVAL \"return {number}\" 0")), whole);
     }
 }
+
+#[test]
+fn a_script_is_stopped_once_it_has_written_more_than_an_entry_holds() {
+    let mut paris = Replica::new(1);
+    for command in ["SET", "PUBLISH"] {
+        let script = format!("local s = ('x'):rep(1e6) for i = 1, 20 do redis.pcall('{command}', 'k' .. i, s) end");
+        let reply = eval(&mut paris, &script, "", "");
+        assert!(reply.contains("transaction") && paris.rows.is_empty(), "{reply}");
+    }
+}
+
+#[test]
+fn a_script_selects_a_database_for_itself_alone() {
+    let mut paris = Replica::new(1);
+    let script =
+        "redis.call('SELECT', 2) redis.call('SET', 'a', 1) return {redis.call('PING'), redis.call('ECHO', 'x')}";
+    assert_eq!(eval(&mut paris, script, "", ""), "[PONG x]");
+    assert_eq!(paris.run("MGET a db2:a"), "[nil 1]");
+}
+
+#[test]
+fn a_script_that_declares_no_writes_is_held_to_it() {
+    let mut paris = Replica::new(1);
+    let reply = paris.reply(&[b"EVAL", b"#!lua flags=no-writes\nreturn redis.call('SET', 'a', 1)", b"0"]);
+    assert_eq!(crate::testing::show(&reply), "ERR Write commands are not allowed from read-only scripts.");
+}

@@ -1,0 +1,85 @@
+-- The world that scripts see. These parts are Lua, because errors are raised as tables, which only Lua can do.
+
+local sha1 = ...
+local error, pcall, type, rawset, string = error, pcall, type, rawset, string
+-- Runs a command for the present script.
+local command
+
+local function reply_of_error(text)
+    if type(text) ~= "string" then return { err = "ERR wrong number or type of arguments" } end
+    if string.sub(text, 1, 1) == "-" then text = string.sub(text, 2) end
+    if not string.find(text, " ", 1, true) then text = "ERR " .. text end
+    return { err = text }
+end
+
+local redis = table.freeze({
+    pcall = function(...) return command(...) end,
+    call = function(...)
+        local reply = command(...)
+        if type(reply) == "table" and reply.err then error(reply, 0) end
+        return reply
+    end,
+    sha1hex = sha1,
+    error_reply = reply_of_error,
+    status_reply = function(text) return { ok = text } end,
+    log = function() end,
+    setresp = function(version)
+        if version ~= 2 then error("scripts are answered in the older protocol: RESP version must be 2", 2) end
+    end,
+    replicate_commands = function() return true end,
+    LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+    REDIS_VERSION = "7.0.15", REDIS_VERSION_NUM = 0x07000f,
+})
+
+-- As in Lua 5.1, whose stack has room for so many: some scripts look for the bound.
+local unpack_all = table.unpack
+local function unpack(values, from, to)
+    from, to = from or 1, to or #values
+    if to - from >= 7999 then error("too many results to unpack", 2) end
+    return unpack_all(values, from, to)
+end
+table.unpack = unpack
+
+-- Luau cannot stop a script within these functions, and each can take hours. The first two are no part of Lua 5.1.
+table.move, string.split = nil, nil
+local sort, find = table.sort, string.find
+local function is_less(one, other) return one < other end
+function table.sort(values, order) return sort(values, order or is_less) end
+function string.find(text, sought, ...)
+    if type(sought) == "string" and #sought > 256 and type(text) == "string" and (#text - #sought) * #sought > 2 ^ 34 then
+        error("the texts are too long to look for one within the other in a script's time", 2)
+    end
+    return find(text, sought, ...)
+end
+
+local of_script = {
+    __index = function(_, name)
+        error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+    end,
+}
+local globals = setmetatable({}, of_script)
+for name, value in pairs(_G) do globals[name] = value end
+globals._G, globals.unpack, globals.redis, globals.server = globals, unpack, redis, redis
+table.freeze(globals)
+of_script.__metatable = "locked"
+-- All scripts share it. They can change only KEYS and ARGV in it, and each run gets its own.
+local environment = setmetatable({}, {
+    __metatable = "locked",
+    __index = globals,
+    __newindex = function(_, name)
+        error("Script attempted to create global variable '" .. tostring(name) .. "'", 2)
+    end,
+})
+
+local function attempt(script, run_command, keys, arguments)
+    command = run_command
+    rawset(environment, "KEYS", keys)
+    rawset(environment, "ARGV", arguments)
+    local is_well, value = pcall(script)
+    -- Memory that a script has hung onto these must not count against the next one.
+    rawset(environment, "KEYS", false)
+    rawset(environment, "ARGV", false)
+    return is_well, value
+end
+
+return environment, attempt

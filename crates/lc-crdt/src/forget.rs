@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::late::gone;
 use crate::row::{element_key_kind, element_of, element_prefix, expiry_row, head_of, score_row};
 use crate::{Cell, Head, Kind, RowError, RowKind, Rows};
 
@@ -23,6 +24,9 @@ pub fn forget_row(rows: &mut dyn Rows, row: &[u8], value: &Bytes) -> Result<(), 
             }
         }
         RowKind::Element => {
+            if let Some((key, Some(Kind::Stream))) = element_key_kind(row) {
+                gone(rows, key, element_of(row, element_prefix(key, Kind::Stream).len()).1)?;
+            }
             if let Some((key, kind)) = element_key_kind(row).filter(|(_, kind)| *kind == Some(Kind::Sorted))
                 && let Some(score) = Cell::decode(value.clone())?.score()
             {

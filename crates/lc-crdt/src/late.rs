@@ -11,17 +11,29 @@
 use bytes::Bytes;
 use lc_core::wire::put_varint;
 
-use crate::row::{element_of, element_prefix, past};
-use crate::{Kind, RowError, Rows};
+use crate::row::{element_of, element_prefix, element_row, past};
+use crate::{Cell, Kind, RowError, Rows};
 
-/// Notes an entry that was just inserted, if later ones were there before.
-pub(crate) fn came(rows: &mut dyn Rows, key: &[u8], id: &[u8]) -> Result<(), RowError> {
+/// The name, among the cells of [`Kind::Group`], under which the last id of a stream is kept whose last entry was removed.
+pub const LAST_ID: &[u8] = b"m";
+
+/// The highest id that a stream has or had; empty if there was none.
+pub fn last_id(rows: &dyn Rows, key: &[u8]) -> Result<Vec<u8>, RowError> {
     let prefix = element_prefix(key, Kind::Stream);
     let mut last = Vec::new();
     rows.scan_back(&prefix, &past(&prefix), &mut |row, _| {
         last = element_of(row, prefix.len()).1.to_vec();
         false
     })?;
+    // A cell that cannot be decoded must not stop the state transfer that is about to replace it.
+    let removed = rows.get(&element_row(key, Kind::Group, LAST_ID))?.and_then(|row| Cell::decode(row).ok());
+    // Several regions may note an id at once. The highest one counts, not the newest.
+    Ok(removed.unwrap_or_default().siblings.iter().map(|sibling| sibling.value.to_vec()).fold(last, Ord::max))
+}
+
+/// Notes an entry that was just inserted, if later ones were there before. Removed ones count, because a reader may have been given them.
+pub(crate) fn came(rows: &mut dyn Rows, key: &[u8], id: &[u8]) -> Result<(), RowError> {
+    let last = last_id(rows, key)?;
     if last.as_slice() <= id {
         return Ok(());
     }
@@ -50,11 +62,11 @@ pub(crate) fn gone(rows: &mut dyn Rows, key: &[u8], id: &[u8]) -> Result<(), Row
     Ok(())
 }
 
-/// Whether any entry of a stream has a note.
-pub fn has_late(rows: &dyn Rows, key: &[u8]) -> Result<bool, RowError> {
-    let mut found = false;
-    rows.scan(&note(key, 1, b""), &note(key, 2, b""), &mut |_, _| {
-        found = true;
+/// The late entry that came last.
+pub fn last_late(rows: &dyn Rows, key: &[u8]) -> Result<Option<Late>, RowError> {
+    let (begin, mut found) = (note(key, 1, b""), None);
+    rows.scan_back(&begin, &note(key, 2, b""), &mut |row, _| {
+        found = Late::of(&row[begin.len()..]);
         false
     })?;
     Ok(found)
@@ -65,19 +77,30 @@ pub fn place_of_late(rows: &dyn Rows, key: &[u8], id: &[u8]) -> Result<Option<By
     rows.get(&note(key, 0, id))
 }
 
-/// Visits the late entries behind a place, in the order in which they came, until `visit` returns false. Passes the id behind which an entry came, and its own.
-pub fn each_late(
-    rows: &dyn Rows,
-    key: &[u8],
-    behind: &[u8],
-    visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-) -> Result<(), RowError> {
-    let begin = note(key, 1, b"").len();
+/// Up to `count` late entries behind a place or an id, in the order in which they came.
+pub fn late_behind(rows: &dyn Rows, key: &[u8], behind: &[u8], count: usize) -> Result<Vec<Late>, RowError> {
+    let (begin, mut found) = (note(key, 1, b"").len(), Vec::new());
     rows.scan(&note(key, 1, behind), &note(key, 2, b""), &mut |row, _| {
-        let place = row.get(begin..begin + PLACE_BYTES).unwrap_or_default();
-        place == behind
-            || visit(place.get(..ID_BYTES).unwrap_or_default(), row.get(begin + PLACE_BYTES..).unwrap_or_default())
-    })
+        found.extend(Late::of(&row[begin..]).filter(|late| late.place != behind));
+        found.len() < count
+    })?;
+    Ok(found)
+}
+
+/// An entry that came after a later one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Late {
+    /// Where it stands in the order of arrival. It begins with the id behind which the entry came.
+    pub place: [u8; PLACE_BYTES],
+    /// The entry's id.
+    pub id: [u8; ID_BYTES],
+}
+
+impl Late {
+    fn of(note: &[u8]) -> Option<Late> {
+        let (place, id) = note.split_first_chunk()?;
+        Some(Late { place: *place, id: id.try_into().ok()? })
+    }
 }
 
 fn note(key: &[u8], kind: u8, rest: &[u8]) -> Vec<u8> {

@@ -43,7 +43,7 @@ pub use forget::{forget_row, key_of_row};
 pub use head::{ExpirySibling, HIDDEN_FOR_MS, Head, Lengths};
 pub use join::{JoinedKeys, KeyRows, ReadError, join};
 pub use json_rules::JsonRules;
-pub use late::{each_late, has_late, place_of_late};
+pub use late::{LAST_ID, Late, last_id, last_late, late_behind, place_of_late};
 pub use merge::{Merge, Merged};
 pub use number::Number;
 pub use op::{Added, Address, ElementReset, Kind, Op, Reset};

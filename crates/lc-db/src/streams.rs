@@ -3,7 +3,9 @@
 //! ```text
 //! entry            its id, 16 bytes                        -> number of texts varint, then each as bytes: fields and values in turns
 //! last id          m                                       -> id; only where the entry that had it is removed
+//! removed          r                                       -> how many entries varint, the highest id that XDEL removed as two varints
 //! group            g  length varint, name  0               -> the id after which it began
+//! entries read     g  length varint, name  0 r             -> decimal text: by how much ENTRIESREAD differed from the entries up to that id
 //! place of a node  g  length varint, name  1 node          -> the last id that it has looked at, in the order in which entries came to it
 //! given out        g  length varint, name  2 writer scope  -> the last id of that writer's entries that was given to a consumer
 //! pending          g  length varint, name  3 id            -> when Unix ms varint, how often varint, consumer
@@ -16,6 +18,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use lc_core::ReplicaId;
 use lc_core::wire::{Reader, put_bytes, put_varint};
 use lc_crdt::Number;
 
@@ -38,6 +41,24 @@ impl Id {
     pub(crate) fn of(bytes: &[u8]) -> Id {
         let whole = bytes.try_into().map_or(0, u128::from_be_bytes);
         Id { ms: (whole >> 64) as u64, seq: whole as u64 }
+    }
+
+    /// The id with which a place in the order of arrival begins.
+    pub(crate) fn leading(place: &[u8]) -> Id {
+        Id::of(place.get(..16).unwrap_or_default())
+    }
+
+    /// An id that no other replica makes. Its second part is a round (17 bits), the replica (16) and a number (20): below 2^53, which JavaScript can count to.
+    pub(crate) fn own(ms: u64, round: u64, replica: ReplicaId) -> Id {
+        Id { ms, seq: round << 36 | u64::from(replica.0) << 20 }
+    }
+
+    /// The first id behind this one that no other replica makes; `None`: there is none left.
+    pub(crate) fn next_own(self, replica: ReplicaId) -> Option<Id> {
+        let (next, round) = (self.next()?, self.seq >> 36);
+        let is_own = |id: &Id| *id > self && (id.seq >> 20) as u16 == replica.0 && id.seq < 1 << 53;
+        let near = [next, Id::own(self.ms, round, replica), Id::own(self.ms, round + 1, replica)];
+        near.into_iter().find(is_own).or_else(|| Some(Id::own(self.ms.checked_add(1)?, 0, replica)))
     }
 
     pub(crate) fn next(self) -> Option<Id> {
@@ -106,8 +127,30 @@ pub fn unpacked(value: Bytes) -> Vec<Bytes> {
     (0..count).map_while(|_| reader.bytes(reader.remaining(), "field").ok()).collect()
 }
 
-/// The name under which the last id of a stream is kept whose last entry was removed.
-pub(crate) const LAST_ID: &[u8] = b"m";
+/// The name under which [`Removed`] is kept.
+pub(crate) const REMOVED: &[u8] = b"r";
+
+/// The entries that a stream has had, as `XINFO` tells of them. It is one value and no counter: regions that trim at once mostly remove the same entries.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Removed {
+    pub(crate) count: u64,
+    /// The highest id that `XDEL` has removed.
+    pub(crate) deleted_max: Id,
+}
+
+impl Removed {
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let mut out = Vec::new();
+        [self.count, self.deleted_max.ms, self.deleted_max.seq].into_iter().for_each(|part| put_varint(&mut out, part));
+        out
+    }
+
+    pub(crate) fn decode(value: Bytes) -> Removed {
+        let mut reader = Reader::new(value);
+        let [count, ms, seq] = ["count", "time", "number"].map(|what| reader.varint(what).unwrap_or_default());
+        Removed { count, deleted_max: Id { ms, seq } }
+    }
+}
 
 /// The names of what is stored of one consumer group.
 pub(crate) struct GroupNames(Vec<u8>);
@@ -125,6 +168,10 @@ impl GroupNames {
 
     pub(crate) fn group(&self) -> Vec<u8> {
         self.with(0, b"")
+    }
+
+    pub(crate) fn entries_read(&self) -> Vec<u8> {
+        self.with(0, b"r")
     }
 
     pub(crate) fn place(&self, node: u16) -> Vec<u8> {

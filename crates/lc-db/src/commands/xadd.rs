@@ -3,7 +3,7 @@
 use lc_crdt::Kind;
 
 use crate::arguments::{Args, is};
-use crate::streams::{Id, not_negative};
+use crate::streams::{Id, Removed, not_negative};
 use crate::txn::Kept;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
 
@@ -52,8 +52,8 @@ pub(super) static XSETID: Command = Command {
     name: "xsetid",
     syntax: "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
     arity: Arity::AtLeast(2),
-    summary: "Sets the id after which the next entry must come. The options are taken and make no difference.",
-    concurrent: "The latest stays.",
+    summary: "Sets the id after which the next entry must come, and the counts that XINFO tells.",
+    concurrent: "The highest id stays.",
     run: Run::Write(set_id),
     ..XADD
 };
@@ -74,7 +74,7 @@ fn add(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         return Ok(Reply::Nil);
     }
     txn.check_elements(key, Kind::Stream, texts.chunks(2).map(|pair| (pair[0], pair[1])))?;
-    let id = asked.after(txn, if is_there { txn.view().last_id(key)? } else { Id::default() })?;
+    let id = asked.after(txn, key)?;
     txn.add_entry(key, id, texts)?;
     if let Some(kept) = kept {
         txn.trim(key, kept)?;
@@ -105,27 +105,33 @@ fn delete(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
 
 fn set_id(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let id = Id::parse(args[1], 0)?;
-    check_counts(id, &args[2..])?;
+    let (added, deleted_max) = counts(id, &args[2..])?;
     if txn.view().head_of_kind(args[0], Kind::Stream)?.is_none() {
         return Err(Error::caller("no such key"));
     }
     if id < txn.view().last_id(args[0])? {
         return Err(Error::caller("The ID specified in XSETID is smaller than the target stream top item"));
     }
+    let (length, before) = (txn.view().length(args[0], Kind::Stream)?, txn.view().removed(args[0])?);
+    let too_few = "The entries_added specified in XSETID is smaller than the target stream length";
+    let count = added.map_or(Some(before.count), |added| added.checked_sub(length)).ok_or(Error::caller(too_few))?;
+    txn.set_removed(args[0], Removed { count, deleted_max: deleted_max.unwrap_or(before.deleted_max) })?;
     txn.set_last_id(args[0], id)?;
     Ok(Reply::OK)
 }
 
-/// Checks what Redis keeps beside a stream's last id, and nothing here needs.
-fn check_counts(id: Id, mut words: Args<'_>) -> Result<(), Error> {
+/// Reads `ENTRIESADDED` and `MAXDELETEDID`.
+fn counts(id: Id, mut words: Args<'_>) -> Result<(Option<u64>, Option<Id>), Error> {
+    let (mut added, mut deleted_max) = (None, None);
     while let Some((word, rest)) = words.split_first() {
         words = match rest {
             [count, rest @ ..] if is(word, "entriesadded") => {
-                not_negative(count, "entries_added must be positive")?;
+                added = Some(not_negative(count, "entries_added must be positive")?);
                 rest
             }
             [deleted, rest @ ..] if is(word, "maxdeletedid") => {
-                if id < Id::parse(deleted, 0)? {
+                deleted_max = Some(Id::parse(deleted, 0)?);
+                if Some(id) < deleted_max {
                     return Err(Error::caller(
                         "The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
                     ));
@@ -135,7 +141,7 @@ fn check_counts(id: Id, mut words: Args<'_>) -> Result<(), Error> {
             _ => return Err(Error::Syntax),
         };
     }
-    Ok(())
+    Ok((added, deleted_max))
 }
 
 struct Options<'a> {
@@ -204,15 +210,15 @@ impl AskedId {
         }
     }
 
-    fn after(&self, txn: &Txn<'_>, last: Id) -> Result<Id, Error> {
+    fn after(&self, txn: &Txn<'_>, key: &[u8]) -> Result<Id, Error> {
+        let last = txn.view().last_id(key)?;
         if last == Id::MAX {
             let full = "The stream has exhausted the last possible ID, unable to add more items";
             return Err(Error::caller(full));
         }
         let id = match *self {
-            AskedId::Any => Some(txn.new_id(last)),
-            AskedId::At(ms) if ms == last.ms => last.next().filter(|next| next.ms == ms),
-            AskedId::At(ms) => Some(Id { ms, seq: 0 }),
+            AskedId::Any => txn.new_id(last),
+            AskedId::At(ms) => txn.new_id_at(key, ms, last),
             AskedId::This(id) => Some(id),
         };
         let smaller = Error::caller("The ID specified in XADD is equal or smaller than the target stream top item");
@@ -230,7 +236,7 @@ mod tests {
         for (line, right) in [
             ("XADD log NOMKSTREAM 1-1 f v", "nil"),
             ("XADD log 5-1 f a", "5-1"),
-            ("XADD log 5-* f b g c", "5-2"),
+            ("XADD log 5-2 f b g c", "5-2"),
             ("XADD log 5-2 f d", "ERR The ID specified in XADD is equal or smaller than the target stream top item"),
             ("XADD log 0-0 f d", "ERR The ID specified in XADD must be greater than 0-0"),
             ("XADD log x f d", "ERR Invalid stream ID specified as stream command argument"),
@@ -267,5 +273,24 @@ mod tests {
         assert_ne!(one, other);
         settle(&mut [&mut paris, &mut tokyo]);
         assert_eq!((paris.run("XLEN log"), paris.run("XRANGE log - +")), ("2".into(), tokyo.run("XRANGE log - +")));
+    }
+
+    #[test]
+    fn nor_do_they_within_a_chosen_millisecond_or_behind_an_id_of_the_future() {
+        for (first, asked) in
+            [("5-1", "5-*"), ("5-1", "6-*"), ("9999999999-7", "*"), ("9999999999-18446744073709551615", "*")]
+        {
+            let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+            paris.run(&format!("XADD log {first} f v"));
+            for _ in 0..3 {
+                settle(&mut [&mut paris, &mut tokyo]);
+                for replica in [&mut paris, &mut tokyo] {
+                    let id = replica.run(&format!("XADD log {asked} f v"));
+                    assert!(id.starts_with(asked.trim_end_matches('*')), "{id}");
+                }
+            }
+            settle(&mut [&mut paris, &mut tokyo]);
+            assert_eq!(paris.run("XLEN log"), "7", "{asked} behind {first}");
+        }
     }
 }

@@ -38,25 +38,30 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     if name == "help" {
         return Ok(help(HELP));
     }
-    let makes_stream = matches!(name.as_str(), "create" | "setid") && makes_stream(&sub)?;
+    let (makes_stream, read) = if matches!(name.as_str(), "create" | "setid") { options(&sub)? } else { (false, None) };
     let (key, group) = (sub.args[0], sub.args[1]);
     let names = GroupNames::of(group);
     let is_stream = txn.view().head_of_kind(key, Kind::Stream)?.is_some();
     let is_there = is_stream && txn.view().of_group(key, &names.group())?.is_some();
     match name.as_str() {
         "create" if !is_stream && !makes_stream => Err(Error::caller(NO_STREAM)),
-        "create" => create(txn, sub.args, &names, is_there),
+        "create" => create(txn, sub.args, &names, is_there, read),
         _ if !is_stream => Err(Error::caller(NO_STREAM)),
         "destroy" if !is_there => Ok(Reply::Int(0)),
         _ if !is_there => Err(no_group(key, group)),
         "setid" => {
-            let id = begin(txn, key, sub.args[2])?;
-            txn.put_of_group(key, &names.group(), &id.bytes())?;
+            let id = match sub.args[2] {
+                end @ (b"-" | b"+") => Id::parse_begin(end)?,
+                id => begin(txn, key, id)?,
+            };
+            begin_behind(txn, key, &names, id, read)?;
             // Entries count as given out from this id on.
             txn.remove_of_group(key, names.span(1, 3))?;
             Ok(Reply::OK)
         }
         "destroy" => {
+            // A stream without entries stays, and its last id is all that is left of it.
+            txn.set_last_id(key, txn.view().last_id(key)?)?;
             txn.remove_of_group(key, names.span(0, 5))?;
             Ok(Reply::Int(1))
         }
@@ -72,19 +77,33 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     }
 }
 
-fn create(txn: &mut Txn<'_>, args: Args<'_>, names: &GroupNames, is_there: bool) -> Result<Reply, Error> {
+fn create(
+    txn: &mut Txn<'_>,
+    args: Args<'_>,
+    names: &GroupNames,
+    is_there: bool,
+    read: Option<i64>,
+) -> Result<Reply, Error> {
     let id = begin(txn, args[0], args[2])?;
     if is_there {
         return Err(Error::Raised("BUSYGROUP Consumer Group name already exists".to_owned()));
     }
     txn.check_elements(args[0], Kind::Group, [(args[1], b"".as_slice())])?;
-    txn.put_of_group(args[0], &names.group(), &id.bytes())?;
+    begin_behind(txn, args[0], names, id, read)?;
     Ok(Reply::OK)
 }
 
-/// Reads the options of a group: whether its stream is made if there is none. Entries that were read are counted by looking.
-fn makes_stream(sub: &Subcommand<'_>) -> Result<bool, Error> {
-    let (mut options, mut makes_stream) = (&sub.args[3..], false);
+/// Lets a group begin behind an id. Entries that it has read are counted by looking, so of a count that the client gives only the difference is kept.
+fn begin_behind(txn: &mut Txn<'_>, key: &[u8], names: &GroupNames, id: Id, read: Option<i64>) -> Result<(), Error> {
+    txn.put_of_group(key, &names.group(), &id.bytes())?;
+    let Some(read) = read else { return txn.remove_element(key, Kind::Group, &names.entries_read()).map(drop) };
+    let beyond = read - txn.view().entries_around(key, id)?.0;
+    txn.put_of_group(key, &names.entries_read(), beyond.to_string().as_bytes()).map(drop)
+}
+
+/// Reads the options of a group: whether its stream is made if there is none, and how many entries it has read.
+fn options(sub: &Subcommand<'_>) -> Result<(bool, Option<i64>), Error> {
+    let (mut options, mut makes_stream, mut read) = (&sub.args[3..], false, -1);
     while let Some((word, rest)) = options.split_first() {
         options = match rest {
             _ if is(word, "mkstream") => {
@@ -92,7 +111,8 @@ fn makes_stream(sub: &Subcommand<'_>) -> Result<bool, Error> {
                 rest
             }
             [count, rest @ ..] if is(word, "entriesread") => {
-                if int(count)? < -1 {
+                read = int(count)?;
+                if read < -1 {
                     return Err(Error::caller("value for ENTRIESREAD must be positive or -1"));
                 }
                 rest
@@ -100,7 +120,7 @@ fn makes_stream(sub: &Subcommand<'_>) -> Result<bool, Error> {
             _ => return Err(sub.wrong_arguments()),
         };
     }
-    Ok(makes_stream)
+    Ok((makes_stream, (read >= 0).then_some(read)))
 }
 
 fn begin(txn: &Txn<'_>, key: &[u8], id: &[u8]) -> Result<Id, Error> {
@@ -169,6 +189,10 @@ mod tests {
             ("XGROUP DESTROY log g", "0"),
             ("XDEL log 1-0", "1"),
             ("EXISTS log", "1"),
+            ("XGROUP CREATE empty g $ MKSTREAM", "OK"),
+            ("XGROUP SETID empty g -", "OK"),
+            ("XGROUP DESTROY empty g", "1"),
+            ("TYPE empty", "stream"),
         ] {
             assert_eq!(paris.run(line), right, "{line}");
         }

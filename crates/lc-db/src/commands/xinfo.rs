@@ -79,8 +79,8 @@ fn stream(view: &View<'_>, key: &[u8]) -> Result<Reply, Error> {
         ("radix-tree-keys", Reply::Int(1)),
         ("radix-tree-nodes", Reply::Int(2)),
         ("last-generated-id", Reply::bulk(view.last_id(key)?.to_string())),
-        ("max-deleted-entry-id", Reply::bulk("0-0")),
-        ("entries-added", Reply::Int(length)),
+        ("max-deleted-entry-id", Reply::bulk(view.removed(key)?.deleted_max.to_string())),
+        ("entries-added", Reply::Int(view.entries_added(key)?)),
         ("recorded-first-entry-id", Reply::bulk(first_id.to_string())),
         ("groups", Reply::count(groups(view, key)?.len())),
         ("first-entry", shown(first)),
@@ -139,11 +139,11 @@ fn whole_group(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8], count: u
             ("seen-time", seen.clone()),
             ("active-time", seen),
             ("pel-count", all),
-            ("pel", given),
+            ("pending", given),
         ])
     });
     let consumers = Reply::Array(consumers.collect());
-    let more = [("pel-count", Reply::Int(all)), ("pel", Reply::Array(pending)), ("consumers", consumers)];
+    let more = [("pel-count", Reply::Int(all)), ("pending", Reply::Array(pending)), ("consumers", consumers)];
     fields.extend(more.map(|(name, value)| (Reply::bulk(name), value)));
     Ok(Reply::Map(fields))
 }
@@ -174,23 +174,22 @@ fn about(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8]) -> Result<Repl
         consumers += 1;
         true
     })?;
-    let (from, to) = names.span(1, 2);
+    let (from, to) = names.span(2, 3);
     view.each_named(key, Kind::Group, (&from, &to), false, &mut |_, cell| {
         last = last.max(Id::of(&cell.visible().map(text_of).unwrap_or_default()));
         true
     })?;
-    let mut lag = 0;
-    view.each_entry(key, (last.next().unwrap_or(Id::MAX), Id::MAX), false, &mut |_, _| {
-        lag += 1;
-        true
-    })?;
+    let (before, behind) = view.entries_around(key, last)?;
+    let beyond = view.of_group(key, &names.entries_read())?.map(|text| int(&text)).transpose()?;
+    // As in Redis, the count is unknown until the group has read something or was told it.
+    let read = beyond.or((last > Id::of(began)).then_some(0)).map(|beyond| before.saturating_add(beyond));
     Ok(map([
         ("name", Reply::Bulk(group)),
         ("consumers", Reply::Int(consumers)),
         ("pending", Reply::Int(pending)),
         ("last-delivered-id", Reply::bulk(last.to_string())),
-        ("entries-read", Reply::Nil),
-        ("lag", Reply::Int(lag)),
+        ("entries-read", read.map_or(Reply::Nil, Reply::Int)),
+        ("lag", Reply::Int(behind.saturating_sub(beyond.unwrap_or(0)))),
     ]))
 }
 
@@ -250,15 +249,35 @@ mod tests {
         assert!(paris.run("XINFO STREAM log").contains("first-entry=[1-0 [f a]] groups=1 last-entry=[2-0 [f b]]"));
         assert_eq!(
             paris.run("XINFO GROUPS log"),
-            "[{consumers=1 entries-read=nil lag=1 last-delivered-id=1-0 name=g pending=1}]"
+            "[{consumers=1 entries-read=1 lag=1 last-delivered-id=1-0 name=g pending=1}]"
         );
         assert_eq!(paris.run("XINFO CONSUMERS log g"), "[{idle=9 name=me pending=1}]");
         let whole = paris.run("XINFO STREAM log FULL COUNT 1");
         assert!(
-            whole.contains("entries=[[1-0 [f a]]]") && whole.contains("pel-count=1 pel=[[1-0 1000000 1]]"),
+            whole.contains("entries=[[1-0 [f a]]]") && whole.contains("pel-count=1 pending=[[1-0 1000000 1]]"),
             "{whole}"
         );
         assert_eq!(paris.run("XINFO STREAM log FULL COUNT"), "ERR syntax error");
         assert_eq!(paris.run("XINFO GROUPS none"), "ERR no such key");
+    }
+
+    #[test]
+    fn entries_count_after_they_are_removed() {
+        let mut paris = Replica::new(1);
+        (1..7).for_each(|id| drop(paris.run(&format!("XADD log {id}-0 f v"))));
+        for (line, asked, told) in [
+            ("XGROUP CREATE log g 0", "GROUPS", "entries-read=nil lag=6"),
+            ("XREADGROUP GROUP g me COUNT 4 STREAMS log >", "GROUPS", "entries-read=4 lag=2"),
+            ("XTRIM log MAXLEN 4", "STREAM", "entries-added=6"),
+            ("XDEL log 4-0 3-0", "STREAM", "max-deleted-entry-id=4-0"),
+            ("XADD log 7-0 f v", "GROUPS", "entries-read=4 lag=3"),
+            ("XGROUP SETID log g 5 ENTRIESREAD 1", "GROUPS", "entries-read=1 lag=6"),
+            ("XGROUP SETID log g 5", "GROUPS", "entries-read=nil lag=2"),
+            ("XSETID log 9 ENTRIESADDED 20", "STREAM", "entries-added=20"),
+        ] {
+            paris.run(line);
+            let about = paris.run(&format!("XINFO {asked} log"));
+            assert!(about.contains(told), "{line}: {about}");
+        }
     }
 }

@@ -105,7 +105,7 @@ fn read(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     for (key, id) in streams(&options, args) {
         view.head_of_kind(key, Kind::Stream)?;
         let id = match id {
-            b"$" => view.last_id(key)?,
+            b"$" => view.last_arrived(key)?,
             b">" => {
                 return Err(Error::caller(
                     "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
@@ -138,7 +138,7 @@ pub(crate) fn with_last_ids(view: &View<'_>, args: Args<'_>) -> Result<Vec<Bytes
     let (first, count) = parse(&XREAD, args)?.keys;
     for at in first..first + count {
         if args[at + count] == b"$" {
-            words[at + count] = view.last_id(args[at])?.to_string().into();
+            words[at + count] = view.last_arrived(args[at])?.to_string().into();
         }
     }
     Ok(words)
@@ -218,6 +218,9 @@ fn history(
 
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::proptest;
+
     use crate::testing::{Replica, settle};
 
     #[test]
@@ -292,6 +295,59 @@ mod tests {
         settle(&mut [&mut paris, &mut tokyo]);
         for replica in [&mut paris, &mut tokyo] {
             assert_eq!(replica.run("XREADGROUP GROUP g me STREAMS log >"), "nil");
+        }
+    }
+
+    #[test]
+    fn a_late_entry_is_read_though_all_later_ones_are_removed() {
+        let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+        tokyo.run("XADD log 2-0 f late");
+        paris.run("XADD log 5-0 f a");
+        paris.run("XDEL log 5-0");
+        paris.pull(&tokyo);
+        assert_eq!(paris.run("XREAD STREAMS log 5"), "[[log [[2-0 [f late]]]]]");
+        assert_eq!(paris.run("XREAD STREAMS log $"), "nil", "it is not new to a reader that comes after it");
+    }
+
+    /// The ids in a reply.
+    fn ids(reply: &str) -> Vec<String> {
+        reply.split([' ', '[']).filter(|word| word.contains('-')).map(str::to_owned).collect()
+    }
+
+    proptest! {
+        /// Steps: either region adds entries, either hears of the other, or a page is read.
+        #[test]
+        fn pages_of_any_size_hold_every_entry_once(steps in vec((0..6_u8, 1..40_usize), 1..30), kind in 0..3_u8) {
+            let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+            paris.run("XGROUP CREATE log g 0 MKSTREAM");
+            let (mut added, mut given) = (Vec::new(), Vec::<String>::new());
+            let mut read = |paris: &mut Replica, count: usize| {
+                let page = ids(&paris.run(&match kind {
+                    0 => format!("XREAD COUNT {count} STREAMS log {}", given.last().map_or("0", String::as_str)),
+                    _ => format!("XREADGROUP GROUP g me COUNT {count} STREAMS log >"),
+                }));
+                assert!(page.len() <= count, "{page:?}");
+                if kind == 2 {
+                    paris.run(&format!("XDEL log {}", page.join(" ")));
+                }
+                given.extend_from_slice(&page);
+                !page.is_empty()
+            };
+            for (step, count) in steps {
+                (paris.now_ms, tokyo.now_ms) = (paris.now_ms + 1, tokyo.now_ms + 1);
+                match step {
+                    0 => added.extend((0..count).map(|_| paris.run("XADD log * f v"))),
+                    1 => added.extend((0..count).map(|_| tokyo.run("XADD log * f v"))),
+                    2 => paris.pull(&tokyo),
+                    3 => tokyo.pull(&paris),
+                    _ => _ = read(&mut paris, count),
+                }
+            }
+            paris.pull(&tokyo);
+            while read(&mut paris, 50) {}
+            added.sort();
+            given.sort();
+            assert_eq!(given, added);
         }
     }
 }

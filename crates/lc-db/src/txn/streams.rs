@@ -1,11 +1,11 @@
 //! Changing streams and their groups.
 
 use bytes::Bytes;
-use lc_crdt::{Kind, Op};
+use lc_crdt::{Cell, Kind, LAST_ID, Op};
 
 use super::Txn;
 use crate::Error;
-use crate::streams::{GroupNames, Id, LAST_ID, Pending, moment, packed};
+use crate::streams::{GroupNames, Id, Pending, REMOVED, Removed, moment, packed};
 use crate::view::text_of;
 
 /// Which entries of a stream stay.
@@ -24,12 +24,20 @@ impl<'a> Txn<'a> {
         self
     }
 
-    /// An id that no other region makes: the write's time, and its writer in the second part. Below 2^53, which JavaScript can count to.
-    pub(crate) fn new_id(&self, last: Id) -> Id {
+    /// An id behind the last one that no other region makes, at the write's time if that is late enough.
+    pub(crate) fn new_id(&self, last: Id) -> Option<Id> {
         let (hlc, replica) = (self.stamp.hlc, self.stamp.dot.replica);
-        let number = self.ops.len() as u64 & 0xf_ffff;
-        let id = Id { ms: hlc.ms(), seq: (hlc.0 & 0xffff) << 36 | u64::from(replica.0) << 20 | number };
-        if id > last { id } else { last.next().unwrap_or(Id::MAX) }
+        Some(Id::own(hlc.ms(), hlc.0 & 0xffff, replica)).max(last.next_own(replica))
+    }
+
+    /// The same within a millisecond that the client has chosen. A home has no other writer beside it, and counts from 0 as Redis does.
+    pub(crate) fn new_id_at(&self, key: &[u8], ms: u64, last: Id) -> Option<Id> {
+        let replica = self.stamp.dot.replica;
+        let id = match self.has_home(key) {
+            true => Some(Id { ms, seq: 0 }).max(last.next()),
+            false => Some(Id::own(ms, 0, replica)).max(last.next_own(replica)),
+        };
+        id.filter(|id| id.ms == ms)
     }
 
     /// Adds an entry; the caller has checked key, id and sizes.
@@ -43,6 +51,7 @@ impl<'a> Txn<'a> {
             return Ok(false);
         }
         self.keep_last_id(key, id)?;
+        self.count_removed(key, 1, id)?;
         self.remove_element(key, Kind::Stream, &id.bytes())
     }
 
@@ -57,6 +66,15 @@ impl<'a> Txn<'a> {
 
     pub(crate) fn set_last_id(&mut self, key: &[u8], last: Id) -> Result<(), Error> {
         self.put_element(key, Kind::Group, LAST_ID, &last.bytes()).map(drop)
+    }
+
+    fn count_removed(&mut self, key: &[u8], more: u64, deleted: Id) -> Result<(), Error> {
+        let Removed { count, deleted_max } = self.view().removed(key)?;
+        self.set_removed(key, Removed { count: count.saturating_add(more), deleted_max: deleted_max.max(deleted) })
+    }
+
+    pub(crate) fn set_removed(&mut self, key: &[u8], removed: Removed) -> Result<(), Error> {
+        self.put_of_group(key, REMOVED, &removed.encode()).map(drop)
     }
 
     /// Removes entries from the beginning; returns how many.
@@ -81,6 +99,7 @@ impl<'a> Txn<'a> {
         if first_kept.is_none() {
             self.keep_last_id(key, Id::MAX)?;
         }
+        self.count_removed(key, removed, Id::default())?;
         let to = first_kept.map_or_else(|| vec![0xff; 17], |id| id.bytes().to_vec());
         self.prepare(key)?;
         let (key, from) = (Bytes::copy_from_slice(key), Bytes::new());
@@ -117,17 +136,17 @@ impl<'a> Txn<'a> {
     ) -> Result<Vec<(Id, Bytes)>, Error> {
         let Some(began) = self.view().of_group(key, &names.group())? else { return Ok(Vec::new()) };
         let place = names.place(self.stamp.dot.replica.node().0);
-        let from = self.view().of_group(key, &place)?.map_or(Id::of(&began), |id| Id::of(&id));
+        let (began, from) = (Id::of(&began), self.view().of_group(key, &place)?.map(|id| Id::of(&id)));
         let scope: &[u8] = if self.has_home(key) { b"" } else { self.region.as_bytes() };
-        let (mut given, mut last, mut failed) = (Vec::new(), from, None);
+        let (mut given, mut last, mut failed) = (Vec::new(), began, None);
         let mut upto: Vec<(u16, Id, bool)> = Vec::new();
         let view = self.view();
-        view.each_arrived(key, from, &mut |id, cell| {
+        let mut give = |id: Id, cell: Cell| {
             let Some(latest) = cell.winner() else { return true };
             let writer = latest.dot.replica.0;
             if !upto.iter().any(|(known, ..)| *known == writer) {
                 match view.of_group(key, &names.given(writer, scope)) {
-                    Ok(given) => upto.push((writer, given.map_or(Id::default(), |id| Id::of(&id)), false)),
+                    Ok(given) => upto.push((writer, given.map_or(began, |id| Id::of(&id)), false)),
                     Err(error) => {
                         failed = Some(error);
                         return false;
@@ -141,7 +160,12 @@ impl<'a> Txn<'a> {
                 given.push((id, cell.visible().map(text_of).unwrap_or_default()));
             }
             given.len() < count
-        })?;
+        };
+        match from {
+            Some(from) => view.each_arrived(key, from, &mut give)?,
+            // A group begins by id, which is the same in every region, as the order of arrival is not.
+            None => view.each_behind(key, &began.bytes(), &mut give)?,
+        }
         drop(view);
         failed.map_or(Ok(()), Err)?;
         if given.is_empty() {

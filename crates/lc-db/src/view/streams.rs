@@ -1,11 +1,11 @@
 //! Reading streams.
 
 use bytes::Bytes;
-use lc_crdt::{Cell, Kind, each_late, element_of, element_prefix, has_late, place_of_late};
+use lc_crdt::{Cell, Kind, element_of, element_prefix, last_id, last_late, late_behind, place_of_late};
 
 use super::{View, text_of};
 use crate::Error;
-use crate::streams::{GroupNames, Id, LAST_ID, Pending};
+use crate::streams::{GroupNames, Id, Pending, REMOVED, Removed};
 
 /// A callback for one entry; true continues.
 type Visit<'a> = dyn FnMut(Id, Cell) -> bool + 'a;
@@ -72,54 +72,81 @@ impl View<'_> {
 
     /// Visits the entries behind one of them in the order in which they came here: by id, but for those from other regions that came late.
     pub(crate) fn each_arrived(&self, key: &[u8], after: Id, visit: &mut Visit<'_>) -> Result<(), Error> {
-        let Some(next) = after.next() else { return Ok(()) };
-        if !has_late(self.rows, key)? {
-            return self.each_entry(key, (next, Id::MAX), false, visit);
-        }
         let place = place_of_late(self.rows, key, &after.bytes())?;
-        let behind = place.unwrap_or_else(|| Bytes::copy_from_slice(&after.bytes()));
-        let mut late = Vec::new();
-        each_late(self.rows, key, &behind, &mut |before, id| {
-            late.push((Id::of(before), Id::of(id)));
-            late.len() < LATE_AT_ONCE
-        })?;
-        let mut late = late.into_iter().peekable();
-        let (mut goes_on, mut failed) = (true, None);
-        let mut tell_late = |upto: Id, visit: &mut Visit<'_>| {
-            while goes_on && let Some((_, id)) = late.next_if(|(before, _)| *before < upto) {
-                match self.element_unchecked(key, Kind::Stream, &id.bytes()) {
-                    Ok(Some(cell)) => goes_on = visit(id, cell),
-                    Ok(None) => {}
-                    Err(error) => (goes_on, failed) = (false, Some(error)),
+        self.each_behind(key, place.as_deref().unwrap_or(&after.bytes()), visit)
+    }
+
+    /// The same from a place in the order of arrival. An id is one, too: all entries with higher ids stand behind it.
+    pub(crate) fn each_behind(&self, key: &[u8], place: &[u8], visit: &mut Visit<'_>) -> Result<(), Error> {
+        if self.head_of_kind(key, Kind::Stream)?.is_none() {
+            return Ok(());
+        }
+        let mut place = place.to_vec();
+        loop {
+            let late = late_behind(self.rows, key, &place, LATE_AT_ONCE)?;
+            for late in &late {
+                if !self.each_punctual(key, (Id::leading(&place), Id::leading(&late.place)), visit)? {
+                    return Ok(());
                 }
+                let cell = self.element_unchecked(key, Kind::Stream, &late.id)?;
+                if cell.is_some_and(|cell| !visit(Id::of(&late.id), cell)) {
+                    return Ok(());
+                }
+                place = late.place.to_vec();
             }
-            goes_on
-        };
-        let from = Id::of(&behind[..16]).next().unwrap_or(Id::MAX);
-        let mut is_late = Ok(None);
-        self.each_entry(key, (from, Id::MAX), false, &mut |id, cell| {
-            is_late = place_of_late(self.rows, key, &id.bytes());
-            match &is_late {
-                Ok(None) => tell_late(id, visit) && visit(id, cell),
-                // It has its turn behind the one after which it came.
-                Ok(Some(_)) => true,
-                Err(_) => false,
+            if late.len() < LATE_AT_ONCE {
+                // A late entry stands behind a higher id than its own, so none is among the remaining ones.
+                let Some(next) = Id::leading(&place).next() else { return Ok(()) };
+                return self.each_entry(key, (next, Id::MAX), false, visit);
             }
+        }
+    }
+
+    /// Visits the entries behind one id and up to another that did not come late. Returns whether `visit` wants more.
+    fn each_punctual(&self, key: &[u8], (after, to): (Id, Id), visit: &mut Visit<'_>) -> Result<bool, Error> {
+        let Some(from) = after.next().filter(|from| *from <= to) else { return Ok(true) };
+        let mut goes_on = Ok(true);
+        self.each_entry(key, (from, to), false, &mut |id, cell| {
+            goes_on = place_of_late(self.rows, key, &id.bytes()).map(|late| late.is_some() || visit(id, cell));
+            goes_on == Ok(true)
         })?;
-        is_late?;
-        tell_late(Id::MAX, visit);
-        failed.map_or(Ok(()), Err)
+        Ok(goes_on?)
     }
 
     /// The highest id that a stream has or had.
     pub(crate) fn last_id(&self, key: &[u8]) -> Result<Id, Error> {
-        let mut last = Id::default();
-        self.each_entry(key, (Id::default(), Id::MAX), true, &mut |id, _| {
-            last = id;
-            false
+        match self.head_of_kind(key, Kind::Stream)? {
+            Some(_) => Ok(Id::of(&last_id(self.rows, key)?)),
+            None => Ok(Id::default()),
+        }
+    }
+
+    /// The id of the entry that came here last: a reader that goes on from it gets only new ones.
+    pub(crate) fn last_arrived(&self, key: &[u8]) -> Result<Id, Error> {
+        let last = self.last_id(key)?;
+        let late = last_late(self.rows, key)?.filter(|late| Id::leading(&late.place) == last);
+        Ok(late.map_or(last, |late| Id::of(&late.id)))
+    }
+
+    /// The counts of a stream's entries that are gone.
+    pub(crate) fn removed(&self, key: &[u8]) -> Result<Removed, Error> {
+        Ok(self.of_group(key, REMOVED)?.map(Removed::decode).unwrap_or_default())
+    }
+
+    /// How many entries were ever added to a stream up to an id, and how many it has behind that.
+    pub(crate) fn entries_around(&self, key: &[u8], id: Id) -> Result<(i64, i64), Error> {
+        let mut behind = 0;
+        self.each_entry(key, (id, Id::MAX), false, &mut |other, _| {
+            behind += i64::from(other > id);
+            true
         })?;
-        let removed = self.of_group(key, LAST_ID)?;
-        Ok(last.max(removed.map_or(Id::default(), |id| Id::of(&id))))
+        Ok((self.entries_added(key)? - behind, behind))
+    }
+
+    /// How many entries were ever added to a stream.
+    pub(crate) fn entries_added(&self, key: &[u8]) -> Result<i64, Error> {
+        let added = self.length(key, Kind::Stream)?.saturating_add(self.removed(key)?.count);
+        Ok(i64::try_from(added).unwrap_or(i64::MAX))
     }
 
     /// A value that is stored for the groups of a stream.
@@ -143,5 +170,5 @@ impl View<'_> {
     }
 }
 
-/// Late entries that are looked at together; more have their turn with the next question.
-const LATE_AT_ONCE: usize = 10_000;
+/// Late entries that are looked up together.
+const LATE_AT_ONCE: usize = 32;

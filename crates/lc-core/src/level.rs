@@ -23,6 +23,8 @@ impl Level {
     pub const LISTS: Level = Level(9);
     /// An entry holds the reply to the node that had passed it on.
     pub const ANSWERS: Level = Level(10);
+    /// Nodes tell each other how many published messages they have sent.
+    pub const TALLIES: Level = Level(11);
     /// The highest level that this release reads, and the newest link version that it speaks.
-    pub const NEWEST: Level = Level::ANSWERS;
+    pub const NEWEST: Level = Level::TALLIES;
 }

@@ -133,7 +133,10 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
         }
         double.notice(&node, &event);
         match &event {
-            LinkEvent::Up { peer, .. } => node.tell_audience_to(*peer),
+            LinkEvent::Up { peer, .. } => {
+                node.tell_audience_to(*peer);
+                node.tell_tally_to(*peer);
+            }
             LinkEvent::Down { peer, .. } => node.messages.others.forget(*peer),
             _ => {}
         }

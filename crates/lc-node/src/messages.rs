@@ -8,6 +8,7 @@
 //! the result. Nothing of this is kept on a disk, and nothing is sent twice: a cut loses what is published meanwhile, as Redis does for a subscriber who is away.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -15,11 +16,16 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, ReplicaId, VersionVector, limits};
 use lc_db::{Message, Reply, Subscriptions, Topic};
+use lc_env::{Random, RealRandom};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 use crate::audience::Others;
 use crate::{ClientExcess, Node};
+
+mod tallies;
+
+use tallies::{TALLY_FRAME, Tally};
 
 #[derive(Default)]
 pub(crate) struct Messages {
@@ -29,6 +35,12 @@ pub(crate) struct Messages {
     /// For each node the messages that wait for its writes.
     late: Mutex<BTreeMap<u16, Late>>,
     has_late: AtomicBool,
+    /// The random number by which other nodes tell this process's tallies from those of earlier ones.
+    process: OnceLock<u64>,
+    /// For each node the messages that a link has taken. Locked while sending, so that a tally stands behind exactly those that it counts.
+    sent: Mutex<BTreeMap<u16, u64>>,
+    /// For each node the messages that have come or are known to be lost.
+    received: Mutex<BTreeMap<u16, Tally>>,
     /// Messages of writes that this node has decided for others, to be published once the member is not locked.
     pub decided: Mutex<Vec<Message>>,
     /// Messages about keys that have changed, for this node's subscribers alone.
@@ -37,7 +49,7 @@ pub(crate) struct Messages {
     pub published: AtomicU64,
     /// Messages handed to subscribers.
     pub delivered: AtomicU64,
-    /// Messages that found no room, here or on the way to another node.
+    /// Messages that found no link or no room, or were on a link that broke; once for each node or subscriber that misses them.
     pub dropped: AtomicU64,
 }
 
@@ -97,20 +109,30 @@ impl Node {
     pub(crate) fn publish_message(&self, message: &Message) -> usize {
         self.messages.published.fetch_add(1, Ordering::Relaxed);
         let (tables, known) = (self.tables(), self.known());
-        let links = self.links.get().map(|wired| &wired.links);
-        let understands = |node: u16| links.is_some_and(|links| links.speaks(node, Level::TAKEOVERS.0));
         let may_have = |region: &str| tables.may_hold(region, &message.channel);
-        let peers = known.peers.iter().filter(|peer| understands(peer.node_id) && may_have(&peer.region));
-        let peers: Vec<u16> = peers.map(|peer| peer.node_id).collect();
-        if let Some(wired) = self.links.get().filter(|_| !peers.is_empty()) {
+        let mut peers = known.peers.iter().filter(|peer| may_have(&peer.region)).map(|peer| peer.node_id).peekable();
+        if let Some(wired) = self.links.get().filter(|_| peers.peek().is_some()) {
             let frame = encode(message, self.member.read().last_dot());
+            let mut sent = self.messages.sent.lock();
             for peer in peers {
-                if wired.links.send(peer, frame.clone()).is_err() {
+                if wired.links.speaks(peer, Level::TAKEOVERS.0) && wired.links.send(peer, frame.clone()).is_ok() {
+                    *sent.entry(peer).or_default() += 1;
+                } else {
                     self.messages.dropped.fetch_add(1, Ordering::Relaxed);
                 }
             }
         }
         self.deliver(message) + self.messages.others.receivers(message)
+    }
+
+    /// Tells a node that has just been linked how many messages it was sent so far.
+    pub(crate) fn tell_tally_to(&self, peer: u16) {
+        let Some(wired) = self.links.get().filter(|wired| wired.links.speaks(peer, Level::TALLIES.0)) else { return };
+        let process = *self.messages.process.get_or_init(|| RealRandom.u64());
+        let sent = self.messages.sent.lock();
+        let tally = Tally { process, messages: sent.get(&peer).copied().unwrap_or_default() };
+        // If this link is broken already, the next one tells.
+        let _ = wired.links.send(peer, tally.encode());
     }
 
     fn deliver(&self, message: &Message) -> usize {
@@ -120,6 +142,7 @@ impl Node {
             let Some(client) = self.clients.of(client) else { continue };
             if !client.inbox.put(told) && !client.killed.swap(true, Ordering::Relaxed) {
                 tracing::info!(client = client.id, "a subscriber is closed: it does not take its messages");
+                self.messages.dropped.fetch_add(client.inbox.messages.lock().0.len() as u64, Ordering::Relaxed);
                 self.client_exceeded(ClientExcess::Unread);
                 client.kill.notify_one();
             }
@@ -164,11 +187,27 @@ impl Node {
 
 /// Whether a frame is one of those in this file.
 pub(crate) fn is_message_frame(frame: &[u8]) -> bool {
-    frame.first() == Some(&MESSAGE_FRAME)
+    matches!(frame.first(), Some(&(MESSAGE_FRAME | TALLY_FRAME)))
 }
 
-/// Takes a message of another node.
+fn on_tally(node: &Node, peer: u16, frame: &Bytes) {
+    match Tally::decode(frame.clone()) {
+        Ok(sent) => {
+            let received = node.messages.received.lock().insert(peer, sent);
+            node.messages.dropped.fetch_add(received.map_or(0, |received| received.missing(sent)), Ordering::Relaxed);
+        }
+        Err(error) => tracing::warn!(peer, %error, "unreadable tally of messages from a peer, ignored"),
+    }
+}
+
+/// Takes a message of another node, or its tally.
 pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
+    if frame.first() == Some(&TALLY_FRAME) {
+        return on_tally(node, peer, frame);
+    }
+    if let Some(received) = node.messages.received.lock().get_mut(&peer) {
+        received.messages = received.messages.saturating_add(1);
+    }
     let (message, after) = match decode(frame.clone()) {
         Ok(message) => message,
         Err(error) => return tracing::warn!(peer, %error, "unreadable message from a peer, ignored"),

@@ -86,7 +86,7 @@ pub(super) const METRICS: &[Metric] = &[
     counter(
         Section::Clients,
         "lightcone_messages_dropped_total",
-        "Messages lost for lack of room, on their way to another node or behind its writes.",
+        "Messages lost to a cut or for lack of room, once for each node or closed subscriber that misses them.",
         |node, _| Some(node.messages.dropped.load(Ordering::Relaxed) as f64),
     ),
     gauge(Section::Clients, "lightcone_requests_waiting", "Commands that wait for other regions.", |node, _| {

@@ -220,6 +220,9 @@ fn change_element(
     let row = element_row(&at.key, at.kind, &at.field);
     let old = rows.get(&row)?;
     let (before, after) = change_cell(rows, at, row, old, change)?;
+    if !before && !after {
+        rows.removed_again(at);
+    }
     if before == after {
         return Ok(());
     }

@@ -67,6 +67,9 @@ pub trait Rows {
     /// Reports concurrent values in one cell to the conflict ledger: either they stand side by side, or a write that
     /// saw them all has replaced them. Called while rows change, so it must not change records.
     fn met(&mut self, _at: &Address, _meeting: Meeting<'_>) {}
+
+    /// Reports an op that removes an element which is gone already.
+    fn removed_again(&mut self, _at: &Address) {}
 }
 
 /// Concurrent values of one cell.

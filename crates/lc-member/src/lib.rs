@@ -39,9 +39,9 @@ pub use leases::LeasePulse;
 pub use member::clock_watch::{Apart, ClockWatch};
 pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,
-    DiskRepairView, Divergence, Elsewhere, Health, JournalView, Kept, Member, Outgoing, PeerClock, PlaceStep, Repair,
-    RepairRefused, RepairState, Restoring, Room, Settled, Snapshot, StateTransferView, Ticket, Traced, Traffic, Unheld,
-    UnheldTable, frozen_rows,
+    DiskRepairView, Divergence, Elsewhere, Health, JournalView, Kept, Member, Outgoing, PeerClock, PlaceStep,
+    PoppedTwice, Repair, RepairRefused, RepairState, Restoring, Room, Settled, Snapshot, StateTransferView, Ticket,
+    Traced, Traffic, Unheld, UnheldTable, frozen_rows,
 };
 pub use request::Request;
 pub use salvage::open_records;

@@ -45,6 +45,7 @@ mod newcomer;
 mod notices;
 mod opening;
 mod places;
+mod popped_twice;
 mod repair;
 mod requests;
 mod residency;
@@ -67,6 +68,7 @@ pub use conflicts::{Collapse, Conflicts};
 pub use disk::Room;
 pub use disk_repair::DiskRepairView;
 pub use places::PlaceStep;
+pub use popped_twice::PoppedTwice;
 pub use repair::{Differences, Divergence, Repair, RepairRefused, RepairState};
 pub use requests::{Delivered, Settled, Ticket};
 pub use restoring::{Elsewhere, Restoring};
@@ -139,6 +141,7 @@ struct Exchange {
     recently: Recently,
     answered: Answered,
     notifier: notices::Notifier,
+    popped_twice: std::collections::BTreeMap<String, PoppedTwice>,
 }
 
 /// Work on the disk that no client waits for.
@@ -510,7 +513,7 @@ impl Member {
     /// Whether anything is under way that goes on with the next ticks.
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
-        let gives_out = self.exchange.waiters.has_fresh() || self.exchange.decisions.serves_somebody();
+        let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.decisions.serves_somebody();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.recounts_at_once();
         waits || gives_out || goes_through_rows || self.is_filling() || self.is_rebuilding()
     }
@@ -536,7 +539,7 @@ impl Member {
         for output in outputs {
             match output {
                 Output::Send { to, message } => out.push(Outgoing { to, frame: encoded_once(message, &mut last) }),
-                Output::Apply(arrival) => self.apply_arrival(&arrival.payload),
+                Output::Apply(arrival) => self.apply_arrival(now, &arrival.payload),
                 Output::Alarm(alarm) => self.on_alarm(alarm),
                 Output::Agreed { peer } => self.on_agreed(peer),
                 Output::Clock { peer, wall_ms, way_max } => self.clocks.heard(now, peer, wall_ms, way_max),
@@ -550,7 +553,7 @@ impl Member {
         }
     }
 
-    fn apply_arrival(&mut self, (entry, bytes): &(Entry, Bytes)) {
+    fn apply_arrival(&mut self, now: Time, (entry, bytes): &(Entry, Bytes)) {
         // Entries after a failed one must not reach the journal either: the next start would take the failed one for applied.
         if self.broken {
             return;
@@ -560,6 +563,7 @@ impl Member {
         let counts = self.as_it_counts(entry);
         let (entry, bytes) = counts.as_ref().map_or((entry, bytes), |(entry, bytes)| (entry, bytes));
         let ended = self.ended_before(entry);
+        self.look_for_popped_twice();
         // Replication counts it as applied from here on, so a failure must stop this member for good.
         let applied = disk_repair::apply_readable(&mut self.records, &self.state_transfer.ranges, entry)
             .map_err(|error| error.to_string());
@@ -569,6 +573,8 @@ impl Member {
             let now = self.last_time();
             self.exchange.answered.applied(now, entry);
         }
+        self.count_popped_twice(entry);
+        self.note_fresh(now, entry);
         self.note_notices(entry, &ended);
         self.state_transfer.ranges.applied(entry, bytes.len());
         self.note_conflicts();

@@ -89,6 +89,8 @@ pub(crate) struct Records {
     pub scrub_pass: Option<ScrubPass>,
     /// Losses that have just happened and are not in the ledger yet.
     pub lost: Vec<Lost>,
+    /// The lists of elements that the entry which is being applied removes, and that were gone already; `None` between entries of other nodes.
+    pub popped_twice: Option<Vec<Bytes>>,
     /// Meaningful while changes can be undone; kept beyond that, so that the next write need not allocate it anew.
     undo: Undo,
     undoable: bool,
@@ -167,6 +169,7 @@ impl Records {
             tables,
             scrub_pass: None,
             lost: Vec::new(),
+            popped_twice: None,
             undo: Undo::default(),
             undoable: false,
             listens: false,
@@ -322,6 +325,10 @@ impl Records {
 
     /// Notes as lost those of `siblings` that the table's rule does not keep, or not in full.
     fn lose(&mut self, at: &Address, siblings: &[Sibling], rule: Option<&'static str>) {
+        // Regions note the progress of a stream's groups at the same time as a matter of course, and no client has written these values.
+        if at.kind == Kind::Group {
+            return;
+        }
         let table = self.tables.of_key(&at.key).clone();
         let by_time = at.kind != Kind::String || table.policy.merge == Merge::Typed;
         let merge = if by_time { &Merge::Lww } else { &table.policy.merge };
@@ -459,6 +466,12 @@ impl Rows for Records {
             self.undo.touched.push(key.map(key_hash));
         } else if self.listens {
             self.heard.extend(key.map(key_hash));
+        }
+    }
+
+    fn removed_again(&mut self, at: &Address) {
+        if let Some(lists) = self.popped_twice.as_mut().filter(|_| at.kind == Kind::List) {
+            lists.push(at.key.clone());
         }
     }
 

@@ -7,15 +7,16 @@
 //! ```
 //!
 //! A call is only a hint: the client's command runs again and may find nothing. So keys are told apart by their hashes alone.
-//!
-//! An element that came from another region is given out a little later: the client that waits there for the same key takes it at once, and this region hears of that
-//! first. Otherwise idle clients of two regions would both get each element.
 
 use std::collections::{HashMap, VecDeque};
 
 use lc_repl::Time;
 
 use crate::Ticket;
+
+mod fresh;
+
+use fresh::Fresh;
 
 #[derive(Default)]
 pub(crate) struct Waiters {
@@ -24,8 +25,7 @@ pub(crate) struct Waiters {
     /// For each key the clients that take nothing away: readers of streams. All of them are called.
     readers: HashMap<u64, Vec<Ticket>>,
     waiting: HashMap<Ticket, Waiter>,
-    /// Keys that a write of another region has changed, and from when on they are given out.
-    fresh: HashMap<u64, Time>,
+    pub(crate) fresh: Fresh,
     /// Tickets whose turn has come since they were last asked for.
     called: Vec<Ticket>,
     /// Until then changes of other regions are noted, though nobody may wait at the moment.
@@ -39,6 +39,8 @@ struct Waiter {
     is_called: bool,
     /// Whether a key has changed since its command last ran.
     has_news: bool,
+    /// The key whose elements the client had to leave to others when its command was last to run.
+    yields_at: Option<u64>,
 }
 
 impl Waiters {
@@ -47,8 +49,12 @@ impl Waiters {
     pub(crate) fn enter(&mut self, now: Time, ticket: Ticket, keys: &[u64], takes: bool) -> bool {
         self.listens_until = now + LISTENS_FOR;
         if let Some(waiter) = self.waiting.get_mut(&ticket) {
-            waiter.is_called = waiter.has_news;
-            return waiter.has_news;
+            let has_news = waiter.has_news;
+            waiter.is_called = has_news;
+            if takes && !has_news {
+                self.call_yielding(ticket);
+            }
+            return has_news;
         }
         for &key in keys.iter().filter(|_| !takes) {
             self.readers.entry(key).or_default().push(ticket);
@@ -64,20 +70,28 @@ impl Waiters {
         true
     }
 
-    /// The client's command is about to run.
-    pub(crate) fn begin(&mut self, ticket: Ticket) {
-        if let Some(waiter) = self.waiting.get_mut(&ticket) {
-            waiter.has_news = false;
+    /// The client's command is about to run: whether it may take an element now. `from` is the first of its keys that has elements, with their number. Nobody
+    /// before the client may have been called, and the key must have more elements than those that are held back.
+    pub(crate) fn begin(&mut self, ticket: Option<Ticket>, from: Option<(u64, u64)>) -> bool {
+        let is_called = |other: &Ticket| self.waiting.get(other).is_some_and(|waiter| waiter.is_called);
+        let yields = from.filter(|(key, length)| {
+            let mut before = self.lines.get(key).into_iter().flatten().take_while(|other| Some(**other) != ticket);
+            *length <= self.fresh.count(*key) || before.any(is_called)
+        });
+        if let Some(waiter) = ticket.and_then(|ticket| self.waiting.get_mut(&ticket)) {
+            (waiter.has_news, waiter.yields_at) = (false, yields.map(|(key, _)| key));
         }
+        yields.is_none()
     }
 
-    /// Whether a client may take from these keys now: nobody before it has been called, and nothing has just come from another region.
-    pub(crate) fn is_free(&self, now: Time, ticket: Option<Ticket>, keys: &[u64]) -> bool {
-        let is_called = |other: &Ticket| self.waiting.get(other).is_some_and(|waiter| waiter.is_called);
-        keys.iter().all(|key| {
-            let before = self.lines.get(key).into_iter().flatten().take_while(|other| Some(**other) != ticket);
-            self.fresh.get(key).is_none_or(|from| now >= *from) && !before.into_iter().any(is_called)
-        })
+    /// A client sleeps again. The next one that has yielded behind it has not looked at its other keys yet, and nothing else would wake it for them.
+    fn call_yielding(&mut self, ticket: Ticket) {
+        let waiter = &self.waiting[&ticket];
+        let next = waiter.keys.iter().filter(|key| Some(**key) != waiter.yields_at).filter_map(|key| {
+            let behind = self.lines.get(key)?.iter().rev().take_while(|other| **other != ticket);
+            behind.filter(|other| self.waiting[other].yields_at == Some(*key)).last().copied()
+        });
+        next.collect::<Vec<_>>().into_iter().for_each(|next| self.call(next));
     }
 
     /// A client got what it waited for, or waits no longer. If it was its turn, that passes to the next one.
@@ -102,7 +116,7 @@ impl Waiters {
         }
     }
 
-    /// A write of this node has changed a key.
+    /// A write has changed a key.
     pub(crate) fn changed(&mut self, key: u64) {
         if self.waiting.is_empty() {
             return;
@@ -131,17 +145,11 @@ impl Waiters {
         !self.waiting.is_empty() || now < self.listens_until
     }
 
-    /// Writes of other regions have changed these keys.
-    pub(crate) fn changed_elsewhere(&mut self, now: Time, keys: impl IntoIterator<Item = u64>) {
-        for key in keys {
-            self.fresh.entry(key).or_insert(now + GIVEN_OUT_AFTER);
-        }
-    }
-
     /// Calls the clients for whose keys something came a while ago.
     pub(crate) fn tick(&mut self, now: Time) {
-        let due: Vec<u64> = self.fresh.extract_if(|_, from| now >= *from).map(|(key, _)| key).collect();
-        due.into_iter().for_each(|key| self.changed(key));
+        while let Some(key) = self.fresh.next_due(now) {
+            self.changed(key);
+        }
     }
 
     /// Takes the tickets whose turn has come.
@@ -149,18 +157,11 @@ impl Waiters {
         std::mem::take(&mut self.called)
     }
 
-    /// Whether something waits to be given out.
-    pub(crate) fn has_fresh(&self) -> bool {
-        !self.fresh.is_empty()
-    }
-
     pub(crate) fn count(&self) -> usize {
         self.waiting.len()
     }
 }
 
-/// Enough for the pop of a client in the region of the push to come right behind it.
-const GIVEN_OUT_AFTER: Time = Time::from_millis(50);
 /// Workers that are busy come back within this.
 const LISTENS_FOR: Time = Time::from_secs(60);
 
@@ -185,12 +186,12 @@ mod tests {
         waiters.changed(7);
         waiters.changed(9);
         assert_eq!(waiters.take_called(), [Ticket(1)]);
-        assert!(waiters.is_free(START, Some(Ticket(1)), &[7]) && !waiters.is_free(START, None, &[7]));
-        assert!(!waiters.is_free(START, Some(Ticket(2)), &[8, 7]) && waiters.is_free(START, None, &[9]));
+        assert!(waiters.begin(Some(Ticket(1)), Some((7, 1))) && !waiters.begin(None, Some((7, 1))));
+        assert!(!waiters.begin(Some(Ticket(2)), Some((7, 1))) && waiters.begin(None, Some((9, 1))));
         waiters.leave(Ticket(1));
         assert_eq!(waiters.take_called(), [Ticket(2)]);
         // It finds nothing, keeps its place, and is called again before the third one.
-        waiters.begin(Ticket(2));
+        waiters.begin(Some(Ticket(2)), None);
         assert!(!waiters.enter(START, Ticket(2), &[7, 8], true));
         waiters.changed(8);
         assert_eq!((waiters.take_called(), waiters.count()), (vec![Ticket(2)], 2));
@@ -209,11 +210,11 @@ mod tests {
     #[test]
     fn a_change_while_a_command_runs_is_not_missed() {
         let mut waiters = line(&[1]);
-        waiters.begin(Ticket(1));
+        waiters.begin(Some(Ticket(1)), None);
         waiters.changed(7);
         assert!(waiters.enter(START, Ticket(1), &[7, 8], true));
-        waiters.begin(Ticket(1));
-        assert!(!waiters.enter(START, Ticket(1), &[7, 8], true) && waiters.is_free(START, None, &[7]));
+        waiters.begin(Some(Ticket(1)), None);
+        assert!(!waiters.enter(START, Ticket(1), &[7, 8], true) && waiters.begin(None, Some((7, 1))));
     }
 
     #[test]
@@ -224,19 +225,43 @@ mod tests {
         waiters.changed(7);
         waiters.leave(Ticket(2));
         assert_eq!((waiters.take_called(), waiters.count(), waiters.lines.len()), (vec![Ticket(2)], 0, 0));
-        assert!(waiters.is_free(START, None, &[7]));
+        assert!(waiters.begin(None, Some((7, 1))));
     }
 
     #[test]
     fn what_comes_from_another_region_is_given_out_a_little_later() {
         let mut waiters = line(&[1]);
-        waiters.changed_elsewhere(START, [7]);
+        waiters.fresh.came(START, 7, 1);
         waiters.tick(START + Time::from_millis(49));
-        assert!(waiters.called.is_empty() && !waiters.is_free(START, None, &[7]) && waiters.has_fresh());
+        assert!(waiters.called.is_empty() && !waiters.begin(None, Some((7, 1))) && !waiters.fresh.is_empty());
         waiters.tick(START + Time::from_millis(50));
-        assert_eq!((waiters.take_called(), waiters.has_fresh()), (vec![Ticket(1)], false));
+        assert_eq!((waiters.take_called(), !waiters.fresh.is_empty()), (vec![Ticket(1)], false));
         assert!(waiters.listens(START));
         waiters.leave(Ticket(1));
         assert!(waiters.listens(START) && !waiters.listens(START + Time::from_secs(60)));
+    }
+
+    #[test]
+    fn each_element_is_held_back_for_its_own_time_and_older_ones_are_not() {
+        let (mut waiters, at) = (line(&[]), |ms| START + Time::from_millis(ms));
+        waiters.fresh.came(at(0), 7, 1);
+        waiters.fresh.came(at(40), 7, 2);
+        waiters.tick(at(50));
+        assert!(waiters.begin(None, Some((7, 2))) && !waiters.begin(None, Some((7, 1))));
+        // The other region has popped its element, so the one that is left was pushed here.
+        waiters.fresh.forget(7, 2);
+        assert!(waiters.begin(None, Some((7, 1))));
+    }
+
+    #[test]
+    fn a_client_that_yielded_at_one_key_gets_to_look_at_its_others() {
+        let mut waiters = line(&[1, 2]);
+        waiters.changed(7);
+        // Key 9 has had an element all along.
+        waiters.enter(START, Ticket(3), &[7, 9], true);
+        assert!(!waiters.begin(Some(Ticket(3)), Some((7, 1))) && !waiters.enter(START, Ticket(3), &[7, 9], true));
+        waiters.leave(Ticket(1));
+        assert!(waiters.begin(Some(Ticket(2)), None) && !waiters.enter(START, Ticket(2), &[7, 8], true));
+        assert_eq!(waiters.take_called(), [Ticket(1), Ticket(2), Ticket(3)]);
     }
 }

@@ -76,16 +76,17 @@ impl Connection {
         self.request.held(hold.0.settled().await)
     }
 
-    /// Returns once the last command can be executed again: the answers or the journal room it waited for are there, or cannot be had. Dropping the
-    /// future ends the wait.
+    /// Returns once the last command can be executed again: the answers or the journal room it waited for are there, or cannot be had. If the future
+    /// is dropped, the next call goes on waiting for another node's answer.
     pub async fn settle(&mut self) {
         if self.pending.is_none()
             && let Some(slot) = &mut self.slot
         {
             slot.wait(self.request.journal_wait_left(self.node.now()).unwrap_or_default()).await;
         }
-        if let Some(awaited) = self.pending.take() {
-            self.request.settled(awaited.settled().await);
+        if let Some(awaited) = &mut self.pending {
+            self.request.settled(awaited.outcome().await);
+            self.pending = None;
         } else if let Some(line) = self.line.as_mut().filter(|line| line.is_waiting()) {
             let unblocked = self.client.unblock.notified();
             tokio::select! {
@@ -376,8 +377,7 @@ impl Engine for Connection {
     }
 
     fn is_free(&mut self, keys: &[&[u8]]) -> bool {
-        let (now, ticket) = (self.node.now(), self.line.as_ref().map(Line::ticket));
-        self.node.member.write().is_free(now, ticket, keys)
+        self.node.member.write().is_free(self.line.as_ref().map(Line::ticket), keys)
     }
 
     fn stand_in_line(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {

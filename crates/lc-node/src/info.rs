@@ -89,6 +89,8 @@ impl Node {
             ("pubsub_channels", subscribed(Topic::Channel)),
             ("pubsub_patterns", subscribed(Topic::Pattern)),
             ("pubsubshard_channels", subscribed(Topic::Shard)),
+            ("messages_dropped", count(&self.messages.dropped)),
+            ("elements_popped_twice", self.popped_twice().iter().map(|(_, of)| of.elements).sum::<u64>().to_string()),
             ("entries_decided", status.counters.entries_decided.to_string()),
             ("entries_applied", status.counters.entries_applied.to_string()),
         ]);

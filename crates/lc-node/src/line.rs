@@ -38,6 +38,7 @@ impl Line {
         if !runs_again {
             line.awaited = Some(node.waiting.enter(node, ticket));
         }
+        node.deliver_settled(&mut member);
         !runs_again
     }
 

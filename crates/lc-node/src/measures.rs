@@ -50,6 +50,13 @@ impl Node {
             .collect()
     }
 
+    /// For every table the elements of lists that two nodes have popped at once.
+    pub fn popped_twice(&self) -> Vec<(String, lc_member::PoppedTwice)> {
+        let (tables, member) = (self.tables(), self.member.read());
+        let of = |name: &String| (name.clone(), member.popped_twice().get(name).copied().unwrap_or_default());
+        tables.iter().map(|table| of(&table.name)).collect()
+    }
+
     /// Tables whose dials ask for more regions or zones than can be reached now, with the reason. Their writes or reads wait, and are then refused.
     pub fn shortfalls(&self, status: &Status) -> Vec<(String, String)> {
         let up = status.peers.iter().filter(|peer| peer.up);

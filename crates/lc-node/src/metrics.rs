@@ -70,6 +70,8 @@ enum Of {
     Peer(fn(&PeerStatus) -> Option<f64>),
     /// One for each table's ledger.
     Table(fn(&Totals) -> u64),
+    /// One for each table's lists.
+    PoppedTwice,
     /// One for each bound that stops clients.
     Excess,
     /// A histogram for each table and outcome.
@@ -125,6 +127,10 @@ impl Node {
                     totals
                         .iter()
                         .map(|(table, totals)| metric.sample(vec![("table", table.clone())], value(totals) as f64)),
+                ),
+                Of::PoppedTwice => samples.extend(
+                    (self.popped_twice().into_iter())
+                        .map(|(table, popped)| metric.sample(vec![("table", table)], popped.elements as f64)),
                 ),
                 Of::Excess => {
                     samples.extend(
@@ -187,6 +193,19 @@ const fn counter(section: Section, name: &'static str, help: &'static str, of: O
 
 /// Metrics of clients that have several values for each node.
 const MANY: &[Metric] = &[
+    Metric {
+        section: Section::Conflicts,
+        name: "lightcone_elements_popped_twice_total",
+        help: "Elements of lists that two nodes removed before they had heard of each other: in a queue, jobs done twice.",
+        kind: SampleKind::Counter,
+        alert: Some(Alert {
+            severity: Severity::Warning,
+            condition: "increase({}[10m]) > 0",
+            lasts: "0m",
+            text: "sees jobs that were given out twice: their table needs a home",
+        }),
+        of: Of::PoppedTwice,
+    },
     Metric {
         section: Section::Clients,
         name: "lightcone_clients_stopped_total",

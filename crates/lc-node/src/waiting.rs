@@ -51,6 +51,11 @@ impl Awaited {
     }
 
     pub(crate) async fn settled(mut self) -> Settled {
+        self.outcome().await
+    }
+
+    /// Dropping the future changes nothing: the request stays awaited.
+    pub(crate) async fn outcome(&mut self) -> Settled {
         let gone = || Settled::Failed(lc_db::Error::Unavailable("the node is stopping".to_owned()));
         match self.told.as_mut() {
             // Polled by reference, so that a future dropped half-way still makes the member forget the request.

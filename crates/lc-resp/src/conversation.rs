@@ -42,7 +42,8 @@ pub trait Client: Send + 'static {
     /// Returns once enough regions hold the write, or with the error that the client must get instead. Dropping the future changes nothing: the write stays.
     fn held(&mut self, hold: Self::Hold) -> impl Future<Output = Result<(), lc_db::Error>> + Send;
 
-    /// After a command returned [`lc_db::Error::Later`]: returns once the command can be executed again. Dropping the future ends the wait.
+    /// After a command returned [`lc_db::Error::Later`]: returns once the command can be executed again. If the future is dropped, the next
+    /// call goes on waiting for another node's answer.
     fn settle(&mut self) -> impl Future<Output = ()> + Send;
 
     /// Whether `CLIENT KILL` named this connection.
@@ -261,34 +262,28 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             self.client.settle().await;
             return Ok(true);
         }
-        let waits_elsewhere = self.session.waits_elsewhere();
-        {
-            let mut settled = pin!(self.client.settle());
-            loop {
-                // Requests that the client sends meanwhile wait for their turn, up to the room that each connection has.
-                let has_room = self.input.len() + READ_BYTES_MIN <= OWN_BYTES;
-                self.input.reserve(if has_room { READ_BYTES_MIN } else { 0 });
-                tokio::select! {
-                    biased;
-                    () = &mut settled => return Ok(true),
-                    count = self.stream.read_buf(&mut self.input), if has_room => match count? {
-                        0 => break,
-                        count => self.read_bytes += count as u64,
-                    },
-                }
-            }
-            if waits_elsewhere {
-                settled.await;
+        let mut settled = pin!(self.client.settle());
+        loop {
+            // Requests that the client sends meanwhile wait for their turn, up to the room that each connection has.
+            let has_room = self.input.len() + READ_BYTES_MIN <= OWN_BYTES;
+            self.input.reserve(if has_room { READ_BYTES_MIN } else { 0 });
+            tokio::select! {
+                biased;
+                count = self.stream.read_buf(&mut self.input), if has_room => match count? {
+                    0 => return Ok(false),
+                    count => self.read_bytes += count as u64,
+                },
+                () = &mut settled => return Ok(true),
             }
         }
-        if waits_elsewhere {
-            self.put_back().await;
-        }
-        Ok(false)
     }
 
-    /// Another node may just have taken an element for a client that has hung up: it is put back there.
-    async fn put_back(&mut self) {
+    /// To be called once the connection has ended, in whatever way. Another node may just be taking an element for the client: it is put back there.
+    pub(crate) async fn put_back(&mut self) {
+        if !self.session.waits_elsewhere() {
+            return;
+        }
+        self.client.settle().await;
         let limits = self.limits();
         let mut parser = Parser::default();
         let Ok(Some(length)) = parser.parse(&self.input, &limits) else { return };
@@ -586,7 +581,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             self.skip = true;
             return;
         }
-        if skip_this || self.session.silent {
+        // Confirmations of subscriptions are messages rather than replies, and Redis sends them all the same.
+        if (skip_this || self.session.silent) && !matches!(reply, Reply::Several(_) | Reply::Push(_)) {
             return;
         }
         if let Reply::Error(error @ lc_db::Error::Unknown(_)) = &reply

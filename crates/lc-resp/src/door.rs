@@ -181,11 +181,13 @@ async fn serve_client<S: Secure, C: Client>(
     let killed = client.kill_signal();
     let stream = tokio::time::timeout(HANDSHAKE_MAX, secure.secure(stream)).await.map_err(|_| Error::Idle)??;
     let mut conversation = Conversation::new(stream, client, settings, buffers);
-    tokio::select! {
+    let ended = tokio::select! {
         biased;
         ended = conversation.run() => ended,
         () = killed => Ok(()),
-    }
+    };
+    conversation.put_back().await;
+    ended
 }
 
 /// Whether the error concerns only the connection that was to be accepted, so that the next one can be accepted at once.

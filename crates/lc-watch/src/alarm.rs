@@ -53,6 +53,8 @@ pub enum Kind {
     File,
     /// A table has sent more bytes than planned.
     Budget,
+    /// Workers of several nodes take the same elements of a table's lists.
+    PoppedTwice,
     /// Tables and regions cannot be changed.
     Catalogue,
 }
@@ -103,6 +105,7 @@ impl Kind {
             Kind::Certificate => "certificate",
             Kind::File => "file",
             Kind::Budget => "budget",
+            Kind::PoppedTwice => "popped-twice",
             Kind::Catalogue => "catalogue",
         }
     }

@@ -47,6 +47,8 @@ pub struct Reading {
     pub shortfalls: Vec<Shortfall>,
     /// Tables with a budget.
     pub budgets: Vec<Budget>,
+    /// Elements of lists that were given out twice, by table.
+    pub popped_twice: Vec<PoppedTwice>,
     /// Whether a leader of the control plane is known.
     pub has_leader: bool,
 }
@@ -64,6 +66,17 @@ pub struct Peer {
     pub is_up: bool,
     /// Upper bound for the age of its writes that are missing here, ms; `None`: unknown.
     pub lag_ms: Option<u64>,
+}
+
+/// A table's elements of lists that two nodes have popped at once.
+#[derive(Clone, Debug, Default)]
+pub struct PoppedTwice {
+    /// The table's name.
+    pub table: String,
+    /// How many since start.
+    pub elements: u64,
+    /// When the last one was popped, Unix ms.
+    pub last_ms: u64,
 }
 
 /// A certificate.

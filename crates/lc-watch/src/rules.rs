@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::alarm::{Kind, Severity, State};
-use crate::reading::{Peer, Reading};
+use crate::reading::{Peer, PoppedTwice, Reading};
 use crate::success::Share;
 
 /// A condition that holds now.
@@ -40,6 +40,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(damage(reading));
     found.extend(certificates(reading));
     found.extend(budgets(reading));
+    found.extend(popped_twice(reading));
     if !reading.has_leader {
         let text =
             "no leader of the control plane is known: tables and regions cannot be changed; reads and writes go on";
@@ -142,7 +143,7 @@ fn disk(reading: &Reading) -> Option<Finding> {
 fn damage(reading: &Reading) -> Vec<Finding> {
     let mut found = Vec::new();
     if let Some(why) = &reading.damage {
-        let action = "docs/operate/disks.md says what can be done";
+        let action = "docs/operate/disk.md says what can be done";
         found.push(Finding::new(Kind::Damage, Severity::Critical, "records", why.clone(), action).after(DAMAGE_MS));
     }
     if reading.invariants_broken > 0 {
@@ -190,6 +191,15 @@ fn budgets(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
         );
         let action = "`lightcone cost` shows which tables send most; nothing is stopped";
         Finding::new(Kind::Budget, Severity::Warning, &budget.table, text, action)
+    })
+}
+
+fn popped_twice(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
+    let is_recent = |popped: &&PoppedTwice| popped.elements > 0 && reading.now_ms < popped.last_ms + POPPED_TWICE_MS;
+    reading.popped_twice.iter().filter(is_recent).map(|PoppedTwice { table, elements, .. }| {
+        let text = format!("table {table}: {elements} elements of lists were given out twice, by different nodes");
+        let action = "a queue needs a table with a home, which gives each job out once: docs/queues-and-streams.md";
+        Finding::new(Kind::PoppedTwice, Severity::Warning, table, text, action)
     })
 }
 
@@ -244,6 +254,8 @@ const CERTIFICATE_DAYS: f64 = 30.0;
 const CERTIFICATE_CRITICAL_DAYS: f64 = 7.0;
 /// The part of a budget from which on it is told.
 const BUDGET_PERCENT: u64 = 80;
+/// The alarm about elements that were popped twice ends so long after the last one.
+const POPPED_TWICE_MS: u64 = 600_000;
 
 #[cfg(test)]
 mod tests;

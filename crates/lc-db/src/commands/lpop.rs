@@ -40,7 +40,7 @@ fn pop(txn: &mut Txn<'_>, args: Args<'_>, end: End) -> Result<Reply, Error> {
 
 /// Removes up to `count` elements from one end; returns them in the order in which they leave.
 pub(super) fn take(txn: &mut Txn<'_>, key: &[u8], end: End, count: usize) -> Result<Vec<Bytes>, Error> {
-    let (mut values, mut ends, mut full) = (Vec::new(), None, Ok(()));
+    let (mut values, mut places, mut full) = (Vec::new(), Vec::new(), Ok(()));
     if count == 0 {
         return txn.view().length(key, Kind::List).map(|_| values);
     }
@@ -48,15 +48,11 @@ pub(super) fn take(txn: &mut Txn<'_>, key: &[u8], end: End, count: usize) -> Res
     view.each_listed(key, end, 0, &mut |place, value| {
         full = view.take(value.len());
         values.push(value);
-        let place = Bytes::copy_from_slice(place);
-        ends = Some((ends.take().map_or_else(|| place.clone(), |(first, _)| first), place));
+        places.push(Bytes::copy_from_slice(place));
         full.is_ok() && values.len() < count
     })?;
     full?;
-    if let Some((first, last)) = ends {
-        let (from, to) = if end == End::Left { (&first, &last) } else { (&last, &first) };
-        txn.remove_listed(key, from, to, values.len() as u64)?;
-    }
+    txn.remove_listed(key, places)?;
     Ok(values)
 }
 
@@ -85,5 +81,16 @@ mod tests {
         tokyo.run("LPUSH jobs new");
         settle(&mut [&mut paris, &mut tokyo]);
         assert_eq!(paris.run("LRANGE jobs 0 -1"), "[new]");
+    }
+
+    #[test]
+    fn many_elements_leave_by_one_op() {
+        let mut paris = Replica::new(1);
+        paris.run(&(0..402).fold("RPUSH jobs".to_owned(), |line, number| format!("{line} {number}")));
+        for line in ["LPOP jobs 200", "RPOP jobs 200"] {
+            paris.run(line);
+            assert_eq!(paris.journal.last().map(|entry| entry.ops.len()), Some(1));
+        }
+        assert_eq!(paris.run("LRANGE jobs 0 -1"), "[200 201]");
     }
 }

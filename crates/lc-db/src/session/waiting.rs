@@ -6,6 +6,7 @@
 //! Where another node decides the keys, the line is there. The command is passed on with a timeout of at most [`WAIT_ELSEWHERE_MS`], again and again.
 
 use bytes::Bytes;
+use lc_crdt::Kind;
 
 use super::{Session, refs};
 use crate::arguments::Args;
@@ -81,8 +82,7 @@ impl Session {
             if is_free {
                 match self.run_by_dials(command, args, engine) {
                     Ok(Reply::Nil | Reply::NilArray) => {}
-                    // While a client waits, it is no mistake of its own that the key holds something else.
-                    Err(Error::WrongType) if engine.is_in_line() => {}
+                    Err(Error::WrongType) if engine.is_in_line() && outwaits_type(command, &keys, engine) => {}
                     outcome => return outcome,
                 }
             }
@@ -114,6 +114,17 @@ impl Session {
             |patience| patience.replaced(args, left_ms.min(WAIT_ELSEWHERE_MS)),
         );
         std::iter::once(Bytes::from_static(command.name.as_bytes())).chain(args).collect()
+    }
+}
+
+/// Whether a command goes on waiting although a key holds another type. That is no mistake of a client that waits for the key; but a wrong destination
+/// would keep the element from everybody behind that client, and a group has gone with its stream.
+fn outwaits_type(command: &Command, keys: &[&[u8]], engine: &mut dyn Engine) -> bool {
+    match command.name {
+        "blmove" | "brpoplpush" => {
+            engine.read(keys, &mut |view| view.length(keys[0], Kind::List).map(|_| Reply::Nil)).is_err()
+        }
+        name => name != "xreadgroup",
     }
 }
 

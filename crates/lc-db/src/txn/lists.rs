@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_crdt::{Kind, Op};
+use lc_crdt::{Address, Kind, Op};
 
 use super::Txn;
 use crate::Error;
@@ -23,12 +23,18 @@ impl Txn<'_> {
         self.put_element(key, Kind::List, &place, value).map(drop)
     }
 
-    /// Removes the elements of a list from one place to another, both included, which the caller has just read; `count` is their number.
-    pub(crate) fn remove_listed(&mut self, key: &[u8], first: &[u8], last: &[u8], count: u64) -> Result<(), Error> {
-        if count == 1 {
-            return self.remove_element(key, Kind::List, first).map(drop);
+    /// Removes neighbouring elements of a list, whose places the caller has just read, from either end.
+    pub(crate) fn remove_listed(&mut self, key: &[u8], places: Vec<Bytes>) -> Result<(), Error> {
+        let Some((one, other)) = places.first().zip(places.last()) else { return Ok(()) };
+        if places.len() > REMOVED_SINGLY_MAX {
+            return self.remove_places(key, one.min(other).clone(), [one.max(other).as_ref(), &[0]].concat().into());
         }
-        self.remove_places(key, Bytes::copy_from_slice(first), [last, &[0]].concat().into())
+        for field in places {
+            // Elements of lists have no increments to reset.
+            let at = Address { key: Bytes::copy_from_slice(key), kind: Kind::List, field };
+            self.emit(Op::Remove { at, resets: Vec::new() })?;
+        }
+        self.end_empty(key)
     }
 
     /// Removes all elements of a list but those from one place to another, both included.
@@ -71,3 +77,6 @@ impl Txn<'_> {
         ))
     }
 }
+
+/// Up to so many popped elements have an op each, by which another region counts those that it has given out as well. More take one op together.
+const REMOVED_SINGLY_MAX: usize = 100;

@@ -1,5 +1,7 @@
 //! The lines of clients that wait for elements: see `waiters.rs`.
 
+use lc_crdt::{Entry, Kind, Op, StoredHead};
+use lc_policy::Decider;
 use lc_repl::Time;
 
 use super::Member;
@@ -8,9 +10,33 @@ use crate::unsynced::key_hash;
 
 impl Member {
     /// Whether a command may take an element of these keys now. `ticket`: the client's place in the line, if it has one.
-    pub fn is_free(&mut self, now: Time, ticket: Option<Ticket>, keys: &[&[u8]]) -> bool {
-        ticket.into_iter().for_each(|ticket| self.exchange.waiters.begin(ticket));
-        self.exchange.waiters.is_free(now, ticket, &hashes(keys))
+    pub fn is_free(&mut self, ticket: Option<Ticket>, keys: &[&[u8]]) -> bool {
+        let from = keys.iter().find_map(|key| {
+            // The command itself reports a row that cannot be read.
+            let head = StoredHead::read(&self.records, key).ok()?.head;
+            let length = head.length(Kind::List) + head.length(Kind::Sorted);
+            (length > 0).then(|| (key_hash(key), length))
+        });
+        self.exchange.waiters.begin(ticket, from)
+    }
+
+    /// Holds back the elements that another node's entry adds, and forgets those that it has taken.
+    pub(super) fn note_fresh(&mut self, now: Time, entry: &Entry) {
+        let waiters = &mut self.exchange.waiters;
+        if !waiters.listens(now) {
+            return;
+        }
+        for op in &entry.ops {
+            let (Op::Put { at, .. } | Op::Remove { at, .. }) = op else { continue };
+            if !matches!(at.kind, Kind::List | Kind::Sorted) || self.tables.decider(&at.key) != Ok(Decider::Anybody) {
+                continue;
+            }
+            let (key, element) = (key_hash(&at.key), key_hash(&at.field));
+            match op {
+                Op::Put { .. } => waiters.fresh.came(now, key, element),
+                _ => _ = waiters.fresh.forget(key, element),
+            }
+        }
     }
 
     /// Gives a client a place in the line for these keys; `ticket`: the one that it has. True: its command is to run again at once; otherwise the ticket settles
@@ -18,7 +44,9 @@ impl Member {
     pub fn stand_in_line(&mut self, now: Time, ticket: Option<Ticket>, keys: &[&[u8]], takes: bool) -> (Ticket, bool) {
         self.records.listen(true);
         let ticket = ticket.unwrap_or_else(|| self.exchange.requests.ticket());
-        (ticket, self.exchange.waiters.enter(now, ticket, &hashes(keys), takes))
+        let runs_again = self.exchange.waiters.enter(now, ticket, &hashes(keys), takes);
+        self.call_waiters();
+        (ticket, runs_again)
     }
 
     /// The client waits no longer.
@@ -44,7 +72,7 @@ impl Member {
     /// Looks at what came from other regions.
     pub(super) fn look_at_lines(&mut self, now: Time) {
         let waiters = &mut self.exchange.waiters;
-        waiters.changed_elsewhere(now, self.records.take_heard());
+        self.records.take_heard().into_iter().for_each(|key| waiters.changed(key));
         waiters.tick(now);
         self.records.listen(waiters.listens(now));
         self.call_waiters();

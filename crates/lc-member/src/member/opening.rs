@@ -98,6 +98,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
 
 fn exchange(recently: Recently, random: u64) -> super::Exchange {
     super::Exchange {
+        popped_twice: Default::default(),
         requests: super::Requests::beginning_at(random),
         ack_waiters: super::AckWaiters::default(),
         answers: super::Answers::default(),

@@ -101,3 +101,13 @@ fn files_disks_and_budgets_are_told_with_their_numbers() {
     assert_eq!(told(&Reading { disk_refuses: Some("full".to_owned()), ..calm() }, QUIET), ["disk Critical"]);
     assert!(findings(&reading, QUIET).iter().any(|finding| finding.severity == Severity::Critical));
 }
+
+#[test]
+fn elements_that_were_popped_twice_are_told_for_ten_minutes() {
+    let told = |elements, now_ms| {
+        let popped_twice = vec![crate::PoppedTwice { table: "jobs".to_owned(), elements, last_ms: 1000 }];
+        findings(&Reading { popped_twice, now_ms, ..calm() }, QUIET).pop().map(|finding| finding.text)
+    };
+    assert!(told(7, 600_999).is_some_and(|text| text.starts_with("table jobs: 7 elements")));
+    assert_eq!((told(7, 601_000), told(0, 2000)), (None, None));
+}

@@ -18,6 +18,7 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
         ("a lost machine", machine(told)),
         ("a lost region", lost(told, dials)),
         ("concurrent writes", concurrent(dials)),
+        ("a job in a list", job(told, dials)),
         ("the records", place(told)),
     ];
     answers.into_iter().filter_map(|(question, answer)| Some((question, answer?))).collect()
@@ -25,7 +26,7 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
 
 fn write(told: &Value, dials: &Value) -> Option<String> {
     let (acks, regions) = (told["write_acks"].as_u64()?, told["regions"].as_u64()?);
-    let home = dials["writers"].as_str().is_some_and(|writers| writers.starts_with("home("));
+    let home = has_home(dials);
     let who = if home { "region that decides" } else { "region that is asked" };
     let zones = dials["ack"].as_str().and_then(|ack| ack.strip_prefix("zones(")?.strip_suffix(')'));
     let waits = match acks {
@@ -86,7 +87,7 @@ fn lost(told: &Value, dials: &Value) -> Option<String> {
     if regions == 1 {
         return Some(takes);
     }
-    if dials["writers"].as_str().is_some_and(|writers| writers.starts_with("home(")) {
+    if has_home(dials) {
         let is_auto = dials["failover"].as_str().is_some_and(|failover| failover.starts_with("auto"));
         let needs_all = told["write_acks"].as_u64() == Some(regions);
         let writes = match (is_auto, needs_all) {
@@ -115,8 +116,21 @@ fn go_on(what: &str, lost: u64) -> String {
     }
 }
 
+/// Left out for tables that cannot hold lists, or that one region has alone.
+fn job(told: &Value, dials: &Value) -> Option<String> {
+    let answer = match has_home(dials) {
+        true => "is given out once",
+        false => "may be given out in each region that has workers; with --home it is given out once",
+    };
+    (matches!(dials["merge"].as_str()?, "typed" | "lww") && told["regions"].as_u64()? > 1).then(|| answer.to_owned())
+}
+
+fn has_home(dials: &Value) -> bool {
+    dials["writers"].as_str().is_some_and(|writers| writers.starts_with("home("))
+}
+
 fn concurrent(dials: &Value) -> Option<String> {
-    if dials["writers"].as_str().is_some_and(|writers| writers.starts_with("home(")) {
+    if has_home(dials) {
         return Some("are decided one after the other".to_owned());
     }
     let merge = dials["merge"].as_str()?;

@@ -1,7 +1,7 @@
 //! One reading of the node for the alarms.
 
 use lc_node::{Node, Status};
-use lc_watch::{Budget, Certificate, Peer, Reading, Shortfall};
+use lc_watch::{Budget, Certificate, Peer, PoppedTwice, Reading, Shortfall};
 
 use super::month::Month;
 use crate::config;
@@ -15,6 +15,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         sent_bytes: month.of(&budget.table).bytes,
         budget_bytes: budget.bytes_per_month,
     });
+    let popped = node.popped_twice().into_iter();
     let files = reloads.status();
     let to_others = status.peers.iter().filter(|peer| peer.region != status.region);
     Reading {
@@ -40,6 +41,9 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         files_not_taken: files.iter().filter_map(not_taken).collect(),
         shortfalls: shortfalls.collect(),
         budgets: budgets.collect(),
+        popped_twice: popped
+            .map(|(table, of)| PoppedTwice { table, elements: of.elements, last_ms: of.last_ms })
+            .collect(),
         has_leader: status.control_plane.leader.is_some(),
     }
 }

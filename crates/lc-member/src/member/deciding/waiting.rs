@@ -54,7 +54,7 @@ impl Member {
         let due: Vec<WaitsHere> = self.exchange.decisions.waiting.extract_if(.., is_due).collect();
         for mut waits in due {
             let keys = waits.decide.write.keys();
-            let is_free = self.is_free(now, Some(waits.ticket), &keys) || !waits.decide.write.takes();
+            let is_free = self.is_free(Some(waits.ticket), &keys) || !waits.decide.write.takes();
             let outcome = match is_free {
                 true => self.decide_for(now, wall_ms, (waits.id, &waits.decide), waits.again.as_ref()),
                 false => Ok(Made::nothing(Reply::NilArray)),

@@ -62,14 +62,14 @@ fn chosen<'a>(form: Form, names: &'a [&String]) -> impl Iterator<Item = &'static
 }
 
 fn list() {
-    println!("{:<10}{:<7}{:<6}", "step", "short", "long");
+    println!("{:<14}{:<7}{:<6}", "step", "short", "long");
     for step in STEPS {
         let (short, long, more) = match step.long {
             Long::Same => ("yes", "same", String::new()),
             Long::More(more) => ("yes", "more", format!("; long: {more}")),
             Long::Only => ("no", "yes", String::new()),
         };
-        println!("{:<10}{short:<7}{long:<6}{}{more}", step.name, step.purpose);
+        println!("{:<14}{short:<7}{long:<6}{}{more}", step.name, step.purpose);
     }
 }
 

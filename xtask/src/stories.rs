@@ -92,6 +92,11 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "queues",
+        usage: "lists, streams, scripts and messages in three regions: waiting, hanging up, counting, and bad input",
+        ..PLAIN
+    },
+    Story {
         name: "applications",
         usage: "queues, locks, rate limits and messages of Redis programs in three regions, through two cuts and a kill; --operations N, --only NAME…",
         short: &["--operations", "80"],

@@ -141,9 +141,15 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("orders", form),
     },
     Step {
+        name: "queues",
+        purpose: "clients wait in turn and lose no job by hanging up; streams miss nothing; bad scripts and subscribers harm nobody",
+        long: Long::Same,
+        run: |form| stories::check("queues", form),
+    },
+    Step {
         name: "applications",
-        purpose: "scripts, locks, rate limits and messages of Redis programs do in three regions what they do in one, while one is cut off and lost",
-        long: Long::More("1,000 messages and as many locks"),
+        purpose: "queues, locks, rate limits and live pages of Redis programs go on in two regions through two cuts and the loss of their home",
+        long: Long::More("1,000 operations of each"),
         run: |form| stories::check("applications", form),
     },
     Step {

@@ -44,7 +44,9 @@ impl Node {
                     let call_off = Change::CallOff { version };
                     // If the proposal fails, the preparation ends by itself.
                     let _ = self.control_plane.propose(self.right_ms(), self.actor(), call_off).await;
-                    return Err(self.not_ready(&awaited.unwrap_or_default()));
+                    // No node gets ready without hearing of all others, so the awaited ones include healthy nodes while any is away.
+                    let away = self.nodes_away(|peer| !peer.up);
+                    return Err(self.not_ready(&if away.is_empty() { awaited.unwrap_or_default() } else { away }));
                 }
             }
         }

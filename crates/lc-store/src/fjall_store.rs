@@ -20,6 +20,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use fjall::config::PartitioningPolicy;
 use fjall::{Database, Guard, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
@@ -66,6 +67,8 @@ struct Open {
     rows: Keyspace,
     /// The number of that keyspace.
     number: u64,
+    /// Whether new keyspaces write filters and indexes in blocks of 4 KiB.
+    partitions: bool,
     /// Dropped last: it stops the compaction thread.
     database: Database,
 }
@@ -283,11 +286,12 @@ impl Open {
             // One thread: with more, fjall's first keeps a core busy handing compactions to the others.
             .worker_threads(1)
             .open()?;
+        let partitions = options.cache_bytes < WHOLE_FILTERS_CACHE_BYTES_MIN;
+        let keyspace = |number| of_number(&database, number, partitions);
         let mut numbers: Vec<u64> = database.list_keyspace_names().iter().filter_map(|name| number_of(name)).collect();
         numbers.sort_unstable();
         // A keyspace without rows was begun and never finished: its rows come all at once.
-        let holds_rows =
-            |number: &u64| Ok::<_, fjall::Error>(of_number(&database, *number)?.first_key_value().is_some());
+        let holds_rows = |number: &u64| Ok::<_, fjall::Error>(keyspace(*number)?.first_key_value().is_some());
         let mut current = FIRST_NUMBER;
         for number in numbers.iter().rev() {
             if holds_rows(number)? {
@@ -295,11 +299,11 @@ impl Open {
                 break;
             }
         }
-        let rows = of_number(&database, current)?;
+        let rows = keyspace(current)?;
         for other in numbers.into_iter().filter(|number| *number != current) {
-            database.delete_keyspace(of_number(&database, other)?)?;
+            database.delete_keyspace(keyspace(other)?)?;
         }
-        Ok(Open { rows, number: current, database })
+        Ok(Open { rows, number: current, partitions, database })
     }
 
     /// Whether the engine's background work has stopped.
@@ -308,7 +312,7 @@ impl Open {
     }
 
     fn keyspace(&self, number: u64) -> Result<Keyspace, fjall::Error> {
-        of_number(&self.database, number)
+        of_number(&self.database, number, self.partitions)
     }
 
     /// Opens the database again. The one that was closed may still be letting go of its files, or the system may lack a resource, so this retries.
@@ -334,9 +338,15 @@ fn may_pass(error: &fjall::Error) -> bool {
     }
 }
 
-fn of_number(database: &Database, number: u64) -> Result<Keyspace, fjall::Error> {
+/// fjall keeps the options with which a keyspace was made, so `partitions` concerns only a new one.
+fn of_number(database: &Database, number: u64, partitions: bool) -> Result<Keyspace, fjall::Error> {
     let name = if number == FIRST_NUMBER { FIRST_NAME.to_owned() } else { format!("{FIRST_NAME}-{number}") };
-    database.keyspace(&name, KeyspaceCreateOptions::default)
+    database.keyspace(&name, || match partitions {
+        true => KeyspaceCreateOptions::default()
+            .filter_block_partitioning_policy(PartitioningPolicy::all(true))
+            .index_block_partitioning_policy(PartitioningPolicy::all(true)),
+        false => KeyspaceCreateOptions::default(),
+    })
 }
 
 fn number_of(name: &str) -> Option<u64> {
@@ -467,6 +477,9 @@ const EIO: i32 = 5;
 /// The keyspace of a store that was never rebuilt.
 const FIRST_NAME: &str = "rows";
 const FIRST_NUMBER: u64 = 1;
+/// The filter of a table with short rows, such as those of a long list, takes megabytes. The shards of a smaller cache do not admit so large a block, and every
+/// lookup would read it anew. Partitioned filters cost pipelined writes of new keys a tenth of their rate, so larger caches do without them.
+const WHOLE_FILTERS_CACHE_BYTES_MIN: u64 = 128 << 20;
 /// fjall compacts from four on; each more costs an absent row one filter lookup.
 const UNCOMPACTED_TABLES_MAX: usize = 16;
 const COMPACTION_WAIT: Duration = Duration::from_millis(5);
@@ -498,6 +511,24 @@ mod tests {
 
     fn open(dir: &tempfile::TempDir) -> FjallStore {
         FjallStore::open(dir.path(), &FjallOptions { cache_bytes: 1 << 20, open_files_max: 16 }).unwrap()
+    }
+
+    #[test]
+    fn a_lookup_reads_little_though_a_tables_filter_is_larger_than_the_cache() {
+        let read_bytes = || {
+            let counts = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+            counts.lines().find_map(|line| line.strip_prefix("rchar: ")?.parse::<u64>().ok()).unwrap()
+        };
+        let dir = tempfile::tempdir().unwrap();
+        let store = FjallStore::open(dir.path(), &FjallOptions { cache_bytes: 64 << 10, open_files_max: 16 }).unwrap();
+        let even = |number: u32| (Bytes::copy_from_slice(&(number * 2).to_be_bytes()), Some(Bytes::new()));
+        store.commit(&mut some(0..200_000, even).iter()).unwrap();
+        let before = read_bytes();
+        for number in (0..100u32).map(|number| number * 3999) {
+            assert_eq!(store.get(&number.to_be_bytes()).unwrap().is_some(), number % 2 == 0);
+        }
+        let each = (read_bytes() - before) / 100;
+        assert!(each < 32 << 10, "{each} bytes for each lookup");
     }
 
     #[test]

@@ -24,7 +24,23 @@ pub(super) fn is_well(path: &Path, checksum: u128) -> bool {
     let cache = Arc::new(Cache::with_capacity_bytes(1 << 20));
     let checksum = Checksum::from_raw(checksum);
     let open = || Table::recover(path.to_owned(), checksum, 0, 0, cache, None, true, true).is_ok();
-    catch_unwind(AssertUnwindSafe(open)).unwrap_or(false)
+    catch_unwind(AssertUnwindSafe(|| open() && has_whole_partitions(path) == Some(true))).unwrap_or(false)
+}
+
+/// Whether all blocks of a table's index and filter match their checksums. Opening a table reads only the blocks that list them. `None`: they cannot be read.
+fn has_whole_partitions(path: &Path) -> Option<bool> {
+    let (archive, file) = (sfa::Reader::new(path).ok()?, File::open(path).ok()?);
+    for (name, kind) in [("index", BlockType::Index), ("filter", BlockType::Filter)] {
+        let Some(section) = archive.toc().section(name.as_bytes()) else { continue };
+        let mut bytes = vec![0; usize::try_from(section.len()).ok()?];
+        file.read_exact_at(&mut bytes, section.pos()).ok()?;
+        let mut blocks = Blocks { bytes: &bytes, at: 0, end: Some(bytes.len()) };
+        blocks.skip_whole(kind);
+        if !blocks.is_at_end() {
+            return Some(false);
+        }
+    }
+    Some(true)
 }
 
 /// Writes the rows of a table that can be read into a file that is not there yet, durably; `scratch` is used meanwhile. Returns the ranges in which
@@ -48,7 +64,7 @@ fn write_readable(from: &Path, id: u64, to: &Path, scratch: &Path) -> Result<Opt
     let mut blocks = Blocks { bytes: &bytes, at: 0, end: bounds.data_end.filter(|end| *end <= bytes.len()) };
     loop {
         let from = blocks.at;
-        let count = blocks.skip_whole();
+        let count = blocks.skip_whole(BlockType::Data);
         if count > 0 {
             std::fs::write(scratch, &bytes[from..blocks.at])?;
             found.copy(scratch, count, compression, &mut writer)?;
@@ -157,7 +173,7 @@ impl Found {
     }
 }
 
-/// The blocks of rows, with which a table's file begins.
+/// Blocks that follow each other, such as those of rows, with which a table's file begins.
 struct Blocks<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -177,13 +193,13 @@ impl<'a> Blocks<'a> {
         Some((header, end))
     }
 
-    /// Goes on to the first block that is damaged or not of rows, or to the end; returns how many were passed.
-    fn skip_whole(&mut self) -> usize {
+    /// Goes on to the first block that is damaged or of another kind, or to the end; returns how many were passed.
+    fn skip_whole(&mut self, kind: BlockType) -> usize {
         let mut count = 0;
         while let Some((header, end)) = self.header_at(self.at) {
             let body = self.bytes.get(self.at + Header::serialized_len()..end).filter(|_| end <= self.limit());
             let whole = body.is_some_and(|body| xxh3_128(body) == header.checksum.into_u128());
-            if header.block_type != BlockType::Data || !whole {
+            if header.block_type != kind || !whole {
                 break;
             }
             (self.at, count) = (end, count + 1);
@@ -316,7 +332,8 @@ mod tests {
     }
 
     fn write(path: &Path, items: &Items, compression: CompressionType) {
-        let mut writer = Writer::new(path.to_owned(), 7, 0).unwrap().use_data_block_compression(compression);
+        let writer = Writer::new(path.to_owned(), 7, 0).unwrap().use_data_block_compression(compression);
+        let mut writer = writer.use_partitioned_index().use_partitioned_filter();
         for (key, (value, removed)) in items {
             let kind = if *removed { ValueType::Tombstone } else { ValueType::Value };
             writer.write(InternalValue::from_components(key.as_ref(), value.as_ref(), 0, kind)).unwrap();
@@ -387,6 +404,20 @@ mod tests {
             assert_eq!(gaps[0].to, None);
             assert_eq!(scene.anew(&scene.whole[..20]), None);
             assert_eq!(scene.anew(&[]), None);
+        }
+    }
+
+    #[test]
+    fn rot_in_a_part_of_index_or_filter_is_found_and_costs_no_row() {
+        let scene = Scene::new(CompressionType::None);
+        let path = scene.dir.path().join("table");
+        assert!(is_well(&path, 0));
+        let archive = sfa::Reader::new(&path).unwrap();
+        for name in ["index", "filter"] {
+            let (section, mut bytes) = (archive.toc().section(name.as_bytes()).unwrap(), scene.whole.clone());
+            bytes[(section.pos() + section.len() - 1) as usize] ^= 1;
+            assert_eq!(scene.anew(&bytes), Some((0, Vec::new())));
+            assert!(!is_well(&path, 0), "{name}");
         }
     }
 

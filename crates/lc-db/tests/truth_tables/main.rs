@@ -116,6 +116,10 @@ removed is gone in every region; a value that the other write did not know of st
 A key belongs to the table named by what stands before its first `:`. The last sections show tables whose `merge` dial is
 not `typed`; everything before them is `typed`, as every key is that belongs to no declared table.
 
+Messages and waiting change no records, so they have no rows. A published message reaches each region at most once, in its publisher's order:
+[scripts and messages](scripts-and-messages.md#messages). A command that waits, such as `BLPOP`, is its plain form at the moment when it is served:
+[queues and streams](queues-and-streams.md#commands-that-wait).
+
 This page is printed by `crates/lc-db/tests/truth_tables`, which carries every row out;
 `UPDATE=1 cargo nextest run -p lc-db --test truth_tables` writes it anew.
 ";

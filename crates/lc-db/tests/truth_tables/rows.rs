@@ -31,6 +31,12 @@ const fn row(
     Row { before, a, b, show }
 }
 
+const GROUP: &[&str] = &["XADD x 1-0 f v", "XGROUP CREATE x g 0"];
+const DELIVERED: &[&str] = &["XADD x 1-0 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g a STREAMS x >"];
+const COUNTS: &str = r#"EVAL "return redis.call('INCR', 'n')" 0"#;
+const TAKES_ONE: &str = r#"EVAL "if redis.call('GET', 'n') ~= '0' then redis.call('DECR', 'n') end" 0"#;
+const RELEASES: &str = r#"EVAL "if redis.call('GET', 'lock') == 'a' then redis.call('DEL', 'lock') end" 0"#;
+
 /// Tables declared in every region, with their `merge` dials.
 pub const RULES: &[(&str, &str)] = &[
     ("lww", "lww"),
@@ -166,6 +172,22 @@ pub const TABLES: &[Table] = &[
         ],
     },
     Table {
+        name: "Consumer groups",
+        about: "Each region gives every entry to its own consumers once; in a table with a home it is given out once in all. The list of open entries is\nshared, so any region can acknowledge or claim an entry. `XACK` ends the deliveries that it saw.",
+        rows: &[
+            row(GROUP, &["XREADGROUP GROUP g a STREAMS x >"], &["XREADGROUP GROUP g b STREAMS x >"], &["XPENDING x g"]),
+            row(
+                GROUP,
+                &["XREADGROUP GROUP g a STREAMS x >", "XACK x g 1-0"],
+                &["XREADGROUP GROUP g b STREAMS x >"],
+                &["XPENDING x g"],
+            ),
+            row(DELIVERED, &["XACK x g 1-0"], &["XACK x g 1-0"], &["XPENDING x g"]),
+            row(DELIVERED, &["XACK x g 1-0"], &["XCLAIM x g b 0 1-0"], &["XPENDING x g"]),
+            row(DELIVERED, &["XCLAIM x g c 0 1-0"], &["XCLAIM x g b 0 1-0"], &["XPENDING x g"]),
+        ],
+    },
+    Table {
         name: "Expiry",
         about: "Of concurrent choices the latest moment holds, and no expiry at all is latest of all. A plain `SET` chooses no expiry; a new\ncollection chooses nothing. Choosing an expiry does not keep a key that another region deletes, and the choice that is left over is not\ntaken on by a key that is made later.",
         rows: &[
@@ -244,6 +266,28 @@ pub const TABLES: &[Table] = &[
                 &["MULTI", "DEL k", "SET l v", "EXEC"],
                 &["MULTI", "DEL l", "SET k w", "EXEC"],
                 &["GET k", "GET l"],
+            ),
+        ],
+    },
+    Table {
+        name: "Scripts",
+        about: "A script is a transaction. It decides by what its own region has, and other regions get what it did, not its text. So two regions can\nboth grant a lock or the last request of a limit: those belong into a table with a home.",
+        rows: &[
+            row(&[], &[COUNTS], &[COUNTS], &["GET n"]),
+            row(&["SET n 1"], &[TAKES_ONE], &[TAKES_ONE], &["GET n"]),
+            row(&["SET lock a"], &[RELEASES], &["SET lock b"], &["GET lock"]),
+        ],
+    },
+    Table {
+        name: "Databases",
+        about: "Database `n` is the table `dbn`, so its keys merge like all others. `FLUSHDB` removes what it saw, of its own database only.",
+        rows: &[
+            row(&[], &["SELECT 1", "INCR n", "SELECT 0"], &["INCR db1:n"], &["GET db1:n", "GET n"]),
+            row(
+                &["MSET k v db1:k v"],
+                &["SELECT 1", "FLUSHDB", "SELECT 0"],
+                &["SET db1:l w"],
+                &["GET k", "GET db1:k", "GET db1:l"],
             ),
         ],
     },

@@ -5,6 +5,7 @@
 mod plan;
 mod probe;
 mod redis_trio;
+mod removal;
 mod table;
 mod watched;
 
@@ -50,6 +51,7 @@ fn measure(plan: &Plan) -> Result<Vec<Row>, Failure> {
     rows.push(side_by_side(&world, &redis, plan, &plan.get_pipelined())?);
     rows.push(watched::watched(&world, plan, &plan.set_pipelined())?);
     rows.extend(lag_and_wan_bytes(&world, plan)?);
+    rows.push(removal::removal(&world, plan)?);
     rows.push(cores(&world, plan)?);
     Ok(rows)
 }

@@ -78,28 +78,42 @@ const APPLICATIONS: &str = "
 These run unchanged, with programs in two regions at once; versions are in `tests/requirements.txt` and `tests/clients/node/package.json`. Declare the table first, with the region that most programs are near to:
 
 ```sh
-lightcone table create db1 --preset active-passive --home eu-west --ack-timeout-ms 10000    # for redis://HOST:7001/1
+lightcone table create db1 --preset active-passive --home eu-west --ack 'regions(2)' --ack-timeout-ms 10000    # for redis://HOST:7001/1
 ```
 
-| application | its table | jobs lost, done twice, latest |
-| --- | --- | --- |
-| Celery | `db1`, with a home | 0, 0, 8.3 s |
-| RQ | `db1`, with a home | 0, 0, 15.7 s |
-| Dramatiq | `db1`, with a home | 0, 0, 2.2 s |
-| Huey | `db1`, with a home | 0, 0, 3.4 s |
-| arq | `db1`, with a home | 0, 0, 4.9 s |
-| SAQ | `db1`, with a home | 0, 3, 5.5 s; it may do a job again that a worker far away has just taken. It waits for results by messages, which a cut may drop: wait some seconds, and look again |
-| taskiq | `db1`, with a home | 0, 0, 4.2 s |
-| BullMQ, Bull | `bull`, with a home | 0, 0, 0.0 s |
-| Bee-Queue | `bq`, with a home | 0, 0, 1.0 s |
-| redis-py's `Lock`, django-redis' locks, pottery (Redlock), redlock | the first part of the lock's name, with a home | |
-| Flask-Limiter, limits, rate-limiter-flexible, express-rate-limit | the first part of the key's name, with a home | |
-| django-redis as a cache | any | |
-| channels_redis | `asgi`, with a home | |
-| python-socketio, the socket.io adapters | none: they only send messages | |
+Without a home, workers of two regions [do most jobs twice](queues-and-streams.md#which-table-for-a-queue), a lock can have an owner in each region, and a limit lets too many pass.
 
-The figures are those of 1,000 jobs, some of which fail at first, queued as fast as it goes and done in us-east and eu-west while the cable between the two is cut for 1.5 s, all seven libraries at once on two cores; one by one and without a cut for the last two rows of queues. `cargo xtask applications` measures them.
-With `--ack 'regions(2)'` all queues go on while the region that decides is lost: requests from the other regions wait some seconds for the next one, and no job is refused or lost; SAQ did 7 of 500 twice, the others none. A worker should be near the region that decides: RQ asks it some ten times for each job.
+| queue | table with a home | of 1,000 jobs: lost | done twice | more than 5 s late | the latest |
+| --- | --- | ---: | ---: | ---: | ---: |
+| Celery, broker and results | `db1` | 0 | 0 | 25 | 9.7 s |
+| RQ | `db1` | 0 | 0 | 61 | 14.0 s |
+| Dramatiq | `db1` | 0 | 0 | 9 | 7.5 s |
+| Huey | `db1` | 0 | 0 | 11 | 8.1 s |
+| arq | `db1` | 0 | 0 | 103 | 10.5 s |
+| SAQ | `db1` | 0 | 14 | 12 | 7.0 s |
+| taskiq | `db1` | 0 | 0 | 39 | 11.4 s |
+| BullMQ | `bull` | 0 | 0 | 9 | 7.7 s |
+| Bull | `bull` | 0 | 0 | 12 | 8.2 s |
+| Bee-Queue | `bq` | 0 | 0 | 17 | 10.7 s |
+
+| application | table with a home | of 1,000 operations each | longest wait |
+| --- | --- | --- | ---: |
+| redis-py's `Lock`, django-redis' locks, redlock | the first part of the lock's name | never two owners; 100 locks ran out after 5 s | 17.9 s |
+| pottery's Redlock | `redlock` | the same | 13.5 s |
+| limits, Flask-Limiter, with all three strategies | their `key_prefix` | exactly the allowed requests pass | 6.6 s |
+| rate-limiter-flexible, express-rate-limit | `rlflx`, `rl` | the same | 6.8 s |
+| django-redis as a cache | none | no page lost or wrong | 0.8 s |
+| channels_redis, core layer | `asgi` | no message lost | 6.7 s |
+| socket.io's streams adapter | `db1` | no message lost | 6.8 s |
+| channels_redis' pubsub layer, python-socketio, socket.io's plain and sharded adapters | none | 26 messages lost, all to the cut between their regions; none twice or out of order | 0.7 s |
+
+`cargo xtask applications` measures this on two cores. All applications run at once in us-east and ap-northeast, each with three operations a second and more around each fault: us-east is cut from the
+home for 5 s, then from ap-northeast; the home is killed, us-east takes over (`--successors`), and the home is started again. A tenth of the jobs fail at first, a tenth are delayed. No library reports an error.
+
+- **Results by message.** Celery, SAQ and Bee-Queue hear of a job's result by a message, which a cut may drop: wait some seconds, and look again.
+- **SAQ** may begin a job anew that a worker far away has just taken.
+- **Workers belong near the home.** RQ asks it some ten times for each job, and runs with 14 workers in each region here.
+- **Errors** come after [longer cuts](home-tables.md#errors). Programs in a region that is lost lose their connections.
 ";
 
 const CLUSTER_MODE: &str = "
@@ -167,7 +181,7 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     (
         "streams",
-        "Ids that the node makes have a long second part, `XTRIM` with `~` is exact, `XSETID` does not go back behind an entry that was there, and `XINFO` does not count what was removed. See also [queues and streams](queues-and-streams.md).",
+        "Ids that the node makes have a long second part, `XTRIM` with `~` is exact, `XSETID` does not go back behind an entry that was there, and `XINFO` knows `lag` where Redis does not. See also [queues and streams](queues-and-streams.md).",
     ),
     ("databases", "Database 0 shows the keys of the others, too, as those of tables `db1` to `db15`."),
     (

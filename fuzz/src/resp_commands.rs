@@ -37,6 +37,10 @@ fn meet(replicas: &mut [Replica; 2]) {
 }
 
 fn check(reply: &Reply) {
+    // `SUBSCRIBE a b` is answered once for each channel.
+    if let Reply::Several(replies) = reply {
+        return replies.iter().for_each(check);
+    }
     for protocol in [Protocol::Resp2, Protocol::Resp3] {
         let mut out = Vec::new();
         encode(reply, protocol, &mut out);
@@ -71,7 +75,7 @@ fn skip(bytes: &[u8]) -> Option<&[u8]> {
             let length: usize = line.parse().ok()?;
             rest.get(length..)?.strip_prefix(b"\r\n")
         }
-        b'*' | b'~' if line != "-1" => skip_many(rest, line.parse().ok()?),
+        b'*' | b'~' | b'>' if line != "-1" => skip_many(rest, line.parse().ok()?),
         b'%' => skip_many(rest, line.parse::<usize>().ok()? * 2),
         b'$' | b'*' => Some(rest),
         _ => None,

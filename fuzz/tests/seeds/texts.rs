@@ -74,6 +74,23 @@ const COMMANDS: &[(&str, &str)] = &[
         "deletion",
         "SET a 1\nHSET a f 1\n@\nDEL a\nFLUSHALL\n@@\nCOPY a b REPLACE\nRENAME b c\nTYPE c\nKEYS *\nRANDOMKEY\nOBJECT ENCODING c\n",
     ),
+    (
+        "lists",
+        "RPUSH l 3 1 2\n@\nLPUSH l 5\n@@\nLINSERT l BEFORE 1 4\nLSET l -1 7\nLPOS l 1 RANK -1 COUNT 2\n@\nLREM l -2 1\nLTRIM l 1 -1\nBLMOVE l m LEFT RIGHT 1\n@@\nSORT l LIMIT 0 2 DESC STORE m\nLMPOP 2 l m RIGHT COUNT 2\nLRANGE l 0 -1\n",
+    ),
+    (
+        "streams",
+        "XADD x 1-1 f a\n@\nXADD x 5-* f b\nXADD x MAXLEN ~ 2 * f c\n@@\nXDEL x 1-1\nXREAD COUNT 2 STREAMS x 0\n@\nXTRIM x MINID 6\nXSETID x 99999999 ENTRIESADDED 9 MAXDELETEDID 1\n@@\nXREVRANGE x + (1 COUNT 1\nXINFO STREAM x FULL\n",
+    ),
+    (
+        "groups",
+        "XGROUP CREATE x g 0 MKSTREAM ENTRIESREAD 1\nXADD x 1-1 f a\n@@\nXREADGROUP GROUP g a COUNT 1 STREAMS x >\n@\nXADD x 2-1 f b\nXREADGROUP GROUP g b STREAMS x >\n@@\nXCLAIM x g c 0 1-1 IDLE 5 RETRYCOUNT 2\nXAUTOCLAIM x g a 0 0 COUNT 1\nXPENDING x g IDLE 0 - + 9\nXACK x g 1-1\nXGROUP SETID x g 1 ENTRIESREAD 3\nXINFO GROUPS x\n",
+    ),
+    (
+        "scripts",
+        "SELECT 1\nEVAL \"return redis.call('INCR', KEYS[1])\" 1 a\nMOVE a 2\nCOPY a b DB 3\nFLUSHDB\n@@\nEVAL_RO \"return {1, ARGV[1]}\" 0 x\nSCRIPT EXISTS a\n",
+    ),
+    ("messages", "PUNSUBSCRIBE\nHELLO 3\nSUBSCRIBE a b\nPSUBSCRIBE a*\nPUBLISH a 1\nPUBSUB NUMSUB a\nUNSUBSCRIBE\n"),
 ];
 
 const POLICIES: &[(&str, &str)] = &[

@@ -130,7 +130,8 @@ impl<'a> Replay<'a> {
     }
 
     fn meet(&mut self, cell: &Cell, standing: &[Sibling]) {
-        if standing.len() < 2 {
+        // The progress of a stream's groups is no client's write, so the ledger must not have it.
+        if standing.len() < 2 || cell.1 == Kind::Group {
             return;
         }
         for one in standing {

@@ -186,6 +186,7 @@ mod tests {
                 "a read asks 2 regions (82 ms in us-east, 155 ms in tokyo), and sees every acknowledged write",
                 "a lost region takes along nothing that was acknowledged: 2 regions hold it; writes and reads go on without 1 region",
                 "concurrent writes leave the newest value; the others go to the conflict ledger",
+                "a job in a list may be given out in each region that has workers; with --home it is given out once",
                 "the records lie in all 3 regions",
             ]
         );

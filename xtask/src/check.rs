@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use crate::failure::Failure;
 use crate::form::Form;
 use crate::kept::Dependencies;
+use crate::setup::debian;
 use crate::tally::Tally;
 use crate::{process, workspace};
 use steps::{Long, SIDE_BY_SIDE, STEPS, Step};
@@ -40,6 +41,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     // Tests and programs are built the same way, so that what both use is built once.
     workspace::build_as(PROFILE);
     room::warn_if_scarce();
+    debian::cxx()?;
     let dependencies = Dependencies::of(PROFILE);
     dependencies.iter().for_each(Dependencies::restore);
     let start = Instant::now();

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
 use crate::failure::{Failure, While};
+use crate::setup::debian;
 use crate::workspace;
 
 /// A command that starts in the workspace root.
@@ -44,6 +45,7 @@ pub fn build_example(name: &str) -> Result<(), Failure> {
 }
 
 fn build(packages: &[&str]) -> Result<(), Failure> {
+    debian::cxx()?;
     let packages = packages.iter().flat_map(|package| ["--package", package]);
     run(cargo_to("build").arg("--bins").args(packages))
 }

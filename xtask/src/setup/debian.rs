@@ -5,6 +5,15 @@ use std::path::{Path, PathBuf};
 use crate::failure::{Failure, While};
 use crate::{process, workspace};
 
+/// The C++ compiler, without which Luau cannot be built. `CXX` names another one.
+pub fn cxx() -> Result<(), Failure> {
+    if std::env::var_os("CXX").is_some() || process::on_path("c++") {
+        return Ok(());
+    }
+    install(&["g++"])
+        .map_err(|why| Failure::new(format!("scripts need a C++ compiler: install g++, or set CXX. {why}")))
+}
+
 /// `redis-server`, `redis-cli` and `redis-benchmark`. Debian would start a server on 6379 at once: it is not left running.
 pub fn redis() -> Result<(), Failure> {
     if ["redis-server", "redis-cli", "redis-benchmark"].into_iter().all(process::on_path) {

@@ -75,7 +75,7 @@ fn first_seed(bug: Bug) -> u64 {
         Bug::CutForgotten => 19,
         Bug::RotTaken => 34,
         Bug::AnswerWithoutVector => 40,
-        Bug::AdoptedForgotten => 46,
+        Bug::AdoptedForgotten => 346,
         _ => 1,
     }
 }

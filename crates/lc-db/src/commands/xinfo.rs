@@ -183,13 +183,16 @@ fn about(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8]) -> Result<Repl
     let beyond = view.of_group(key, &names.entries_read())?.map(|text| int(&text)).transpose()?;
     // As in Redis, the count is unknown until the group has read something or was told it.
     let read = beyond.or((last > Id::of(began)).then_some(0)).map(|beyond| before.saturating_add(beyond));
+    // A group that stands before all entries lags by all of them, whatever count it was told.
+    let is_first = behind.unsigned_abs() == view.length(key, Kind::Stream)?;
+    let lag = behind.saturating_sub(beyond.filter(|_| !is_first).unwrap_or(0));
     Ok(map([
         ("name", Reply::Bulk(group)),
         ("consumers", Reply::Int(consumers)),
         ("pending", Reply::Int(pending)),
         ("last-delivered-id", Reply::bulk(last.to_string())),
         ("entries-read", read.map_or(Reply::Nil, Reply::Int)),
-        ("lag", Reply::Int(behind.saturating_sub(beyond.unwrap_or(0)))),
+        ("lag", Reply::Int(lag)),
     ]))
 }
 
@@ -272,6 +275,7 @@ mod tests {
             ("XDEL log 4-0 3-0", "STREAM", "max-deleted-entry-id=4-0"),
             ("XADD log 7-0 f v", "GROUPS", "entries-read=4 lag=3"),
             ("XGROUP SETID log g 5 ENTRIESREAD 1", "GROUPS", "entries-read=1 lag=6"),
+            ("XGROUP SETID log g 0 ENTRIESREAD 9", "GROUPS", "entries-read=9 lag=3"),
             ("XGROUP SETID log g 5", "GROUPS", "entries-read=nil lag=2"),
             ("XSETID log 9 ENTRIESADDED 20", "STREAM", "entries-added=20"),
         ] {

@@ -85,25 +85,25 @@ Without a home, workers of two regions [do most jobs twice](queues-and-streams.m
 
 | queue | table with a home | of 1,000 jobs: lost | done twice | more than 5 s late | the latest |
 | --- | --- | ---: | ---: | ---: | ---: |
-| Celery, broker and results | `db1` | 0 | 0 | 25 | 9.7 s |
-| RQ | `db1` | 0 | 0 | 61 | 14.0 s |
-| Dramatiq | `db1` | 0 | 0 | 9 | 7.5 s |
-| Huey | `db1` | 0 | 0 | 11 | 8.1 s |
-| arq | `db1` | 0 | 0 | 103 | 10.5 s |
-| SAQ | `db1` | 0 | 14 | 12 | 7.0 s |
-| taskiq | `db1` | 0 | 0 | 39 | 11.4 s |
-| BullMQ | `bull` | 0 | 0 | 9 | 7.7 s |
-| Bull | `bull` | 0 | 0 | 12 | 8.2 s |
-| Bee-Queue | `bq` | 0 | 0 | 17 | 10.7 s |
+| Celery, broker and results | `db1` | 0 | 0 | 23 | 9.8 s |
+| RQ | `db1` | 0 | 0 | 57 | 13.9 s |
+| Dramatiq | `db1` | 0 | 0 | 9 | 8.6 s |
+| Huey | `db1` | 0 | 0 | 12 | 8.4 s |
+| arq | `db1` | 0 | 0 | 106 | 10.2 s |
+| SAQ | `db1` | 0 | 12 | 13 | 7.6 s |
+| taskiq | `db1` | 0 | 0 | 38 | 11.3 s |
+| BullMQ | `bull` | 0 | 0 | 10 | 8.6 s |
+| Bull | `bull` | 0 | 0 | 11 | 9.1 s |
+| Bee-Queue | `bq` | 0 | 0 | 13 | 8.4 s |
 
 | application | table with a home | of 1,000 operations each | longest wait |
 | --- | --- | --- | ---: |
-| redis-py's `Lock`, django-redis' locks, redlock | the first part of the lock's name | never two owners; 100 locks ran out after 5 s | 17.9 s |
-| pottery's Redlock | `redlock` | the same | 13.5 s |
+| redis-py's `Lock`, django-redis' locks, redlock | the first part of the lock's name | never two owners; 100 locks ran out after 5 s | 17.7 s |
+| pottery's Redlock | `redlock` | the same | 14.2 s |
 | limits, Flask-Limiter, with all three strategies | their `key_prefix` | exactly the allowed requests pass | 6.6 s |
 | rate-limiter-flexible, express-rate-limit | `rlflx`, `rl` | the same | 6.8 s |
 | django-redis as a cache | none | no page lost or wrong | 0.8 s |
-| channels_redis, core layer | `asgi` | no message lost | 6.7 s |
+| channels_redis, core layer | `asgi` | no message lost | 6.6 s |
 | socket.io's streams adapter | `db1` | no message lost | 6.8 s |
 | channels_redis' pubsub layer, python-socketio, socket.io's plain and sharded adapters | none | 26 messages lost, all to the cut between their regions; none twice or out of order | 0.7 s |
 

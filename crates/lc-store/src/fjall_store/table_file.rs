@@ -332,8 +332,10 @@ mod tests {
     }
 
     fn write(path: &Path, items: &Items, compression: CompressionType) {
-        let writer = Writer::new(path.to_owned(), 7, 0).unwrap().use_data_block_compression(compression);
-        let mut writer = writer.use_partitioned_index().use_partitioned_filter();
+        fill(Writer::new(path.to_owned(), 7, 0).unwrap().use_data_block_compression(compression), items);
+    }
+
+    fn fill(mut writer: Writer, items: &Items) {
         for (key, (value, removed)) in items {
             let kind = if *removed { ValueType::Tombstone } else { ValueType::Value };
             writer.write(InternalValue::from_components(key.as_ref(), value.as_ref(), 0, kind)).unwrap();
@@ -411,10 +413,12 @@ mod tests {
     fn rot_in_a_part_of_index_or_filter_is_found_and_costs_no_row() {
         let scene = Scene::new(CompressionType::None);
         let path = scene.dir.path().join("table");
+        std::fs::remove_file(&path).unwrap();
+        fill(Writer::new(path.clone(), 7, 0).unwrap().use_partitioned_index().use_partitioned_filter(), &scene.items);
         assert!(is_well(&path, 0));
-        let archive = sfa::Reader::new(&path).unwrap();
+        let (archive, whole) = (sfa::Reader::new(&path).unwrap(), std::fs::read(&path).unwrap());
         for name in ["index", "filter"] {
-            let (section, mut bytes) = (archive.toc().section(name.as_bytes()).unwrap(), scene.whole.clone());
+            let (section, mut bytes) = (archive.toc().section(name.as_bytes()).unwrap(), whole.clone());
             bytes[(section.pos() + section.len() - 1) as usize] ^= 1;
             assert_eq!(scene.anew(&bytes), Some((0, Vec::new())));
             assert!(!is_well(&path, 0), "{name}");

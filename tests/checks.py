@@ -1,5 +1,8 @@
 """What was claimed and whether it held, told at once and counted at the end."""
 
+import shutil
+from pathlib import Path
+
 
 class Checks:
     """A list of claims."""
@@ -17,3 +20,12 @@ class Checks:
     def total(self) -> str:
         """The line that `cargo xtask check` reads."""
         return f"total: {self.passed} passed, {self.failed} failed"
+
+    def finish(self, data: Path) -> int:
+        """Prints the total and returns the exit code. The story's data is removed, unless it is needed to understand a failure."""
+        print(self.total())
+        if self.failed:
+            print(f"data directories and logs are kept: {data}")
+            return 1
+        shutil.rmtree(data)
+        return 0

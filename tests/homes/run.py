@@ -62,12 +62,7 @@ def main() -> int:
         except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
             traceback.print_exc(limit=-4, chain=False)
             checks.hold(False, f"the story broke off with {type(error).__name__}: {error}")
-    print(checks.total())
-    if checks.failed:
-        print(f"data directories and logs are kept: {options.data}")
-        return 1
-    shutil.rmtree(options.data)
-    return 0
+    return checks.finish(options.data)
 
 
 def arguments() -> argparse.Namespace:

@@ -36,12 +36,7 @@ def main() -> int:
                 checks.hold(False, f"{part.__name__} broke off with {type(error).__name__}: {error}")
         agreed, state = world.settled()
         checks.hold(agreed and not world.errors(), f"all regions hold the same, and none has logged an error: {state} {world.errors()[:1]}")
-    print(checks.total())
-    if checks.failed:
-        print(f"data directories and logs are kept: {options.data}")
-        return 1
-    shutil.rmtree(options.data)
-    return 0
+    return checks.finish(options.data)
 
 
 def arguments() -> argparse.Namespace:

@@ -37,12 +37,7 @@ def main() -> int:
         alone(checks, world)
         under_load(checks, world, options.kills, random.Random(seed))
         whole(checks, world)
-    print(checks.total())
-    if checks.failed:
-        print(f"data directories and logs are kept: {options.data}")
-        return 1
-    shutil.rmtree(options.data)
-    return 0
+    return checks.finish(options.data)
 
 
 def arguments() -> argparse.Namespace:

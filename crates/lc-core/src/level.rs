@@ -25,6 +25,9 @@ impl Level {
     pub const ANSWERS: Level = Level(10);
     /// Nodes tell each other how many published messages they have sent.
     pub const TALLIES: Level = Level(11);
+    /// A primary can hand over its tables and take them back, forwarded writes are ordered and can be relayed, and a table can
+    /// claim keys that begin with its name in braces.
+    pub const HANDOVER: Level = Level(12);
     /// The highest level that this release reads, and the newest link version that it speaks.
-    pub const NEWEST: Level = Level::TALLIES;
+    pub const NEWEST: Level = Level::HANDOVER;
 }

@@ -3,7 +3,7 @@
 //! In:    frames to send; where peers are; this node's certificate; the shape of an emulated WAN.
 //! Out:   link up, link down, frames received; counters.
 //! Never: what a frame means, which entries a peer lacks (lc-repl), what to do after a loss (lc-node).
-//! Proof: tests/links.rs over real sockets; unit tests of each decision; examples/link_throughput.rs for numbers.
+//! Proof: tests/it/links.rs over real sockets; unit tests of each decision; examples/link_throughput.rs for numbers.
 //! Start: `Links::start` in link.rs; one connection's life is session.rs; certificates are certificate.rs,
 //!        authority.rs signs them.
 //!

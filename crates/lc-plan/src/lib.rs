@@ -3,7 +3,7 @@
 //! In:    a plan as text; measurements of a running cluster as its node answers them.
 //! Out:   a forecast, as JSON and as a page for people; or the line of the plan that contradicts another one.
 //! Never: a clock, a socket, a file; a quorum, a floor or a refusal of its own (lc-policy has them).
-//! Proof: unit tests beside each file, with the arithmetic of each worked example; lightcone's tests/plan.rs beside a real cluster.
+//! Proof: unit tests beside each file, with the arithmetic of each worked example; lightcone's tests/it/plan.rs beside a real cluster.
 //! Start: [`Plan::parse`] in plan.rs, then [`forecast()`] in forecast.rs.
 
 mod advice;

@@ -4,7 +4,7 @@
 //! In:    messages of peers, ticks, the progress of requested work.
 //! Out:   messages to send, ranges to read, to install or to cover as equal.
 //! Never: rows, hashes of rows, disk, clocks; positions, fingerprints and records are opaque bytes here.
-//! Proof: tests/ranges/: messages lost, doubled and reordered, both sides restarted; and the bytes that cross.
+//! Proof: tests/it/ranges/: messages lost, doubled and reordered, both sides restarted; and the bytes that cross.
 //! Start: [`CatchUp::step`] (the receiver) and [`Serving::next`] (the sender).
 //!
 //! The receiver drives. The sender may forget all its state, because every request is complete in itself.

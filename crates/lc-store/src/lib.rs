@@ -3,7 +3,7 @@
 //! In:    row keys and bytes; when to flush, and on which thread.
 //! Out:   point reads, ordered scans both ways, one durable atomic commit per flush.
 //! Never: what a row means; the journal; when to flush.
-//! Proof: tests/laws.rs: every store, and the view over every store, behaves like an ordered map, across flushes and restarts.
+//! Proof: tests/it/laws.rs: every store, and the view over every store, behaves like an ordered map, across flushes and restarts.
 //! Start: [`RowTable`] in row_table.rs, [`Store`] in store.rs.
 //!
 //! The journal is the only log. Rows are written back in batches, because the store's own write-ahead log would write everything twice:

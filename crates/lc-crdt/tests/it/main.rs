@@ -1,0 +1,8 @@
+//! The crate's integration tests, in one binary so that they are linked once.
+
+mod catch_up;
+mod decimals;
+mod golden;
+mod join;
+mod merge;
+mod world;

@@ -1,0 +1,7 @@
+//! The crate's integration tests, in one binary so that they are linked once.
+
+mod ahead;
+mod golden;
+mod laws;
+mod merge_rules;
+mod truth_tables;

@@ -1,0 +1,23 @@
+//! The crate's integration tests, in one binary so that they are linked once.
+
+mod absent;
+mod backup;
+mod clocks;
+mod cluster;
+mod departed;
+mod ending_keys;
+mod far_future;
+mod full_inbox;
+mod golden;
+mod homes;
+mod neighbours;
+mod newcomer;
+mod old_directory;
+mod renewals;
+mod repair;
+mod rot;
+mod settling;
+mod small_disk;
+mod unknown_question;
+mod watching;
+mod zones;

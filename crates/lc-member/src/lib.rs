@@ -18,6 +18,7 @@ pub mod ledger;
 mod log;
 mod member;
 mod missing;
+mod outgoing;
 mod placement;
 mod ranges;
 mod recently;
@@ -39,10 +40,11 @@ pub use leases::LeasePulse;
 pub use member::clock_watch::{Apart, ClockWatch};
 pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,
-    DiskRepairView, Divergence, Elsewhere, Health, JournalView, Kept, Member, Outgoing, PeerClock, PlaceStep,
-    PoppedTwice, Repair, RepairRefused, RepairState, Restoring, Room, Settled, Snapshot, StateTransferView, Ticket,
-    Traced, Traffic, Unheld, UnheldTable, frozen_rows,
+    DiskRepairView, Divergence, Elsewhere, Health, JournalView, Kept, Member, PeerClock, PlaceStep, PoppedTwice,
+    Repair, RepairRefused, RepairState, Restoring, Room, Settled, Snapshot, StateTransferView, Ticket, Traced, Traffic,
+    Unheld, UnheldTable, frozen_rows,
 };
+pub use outgoing::{Label, Outgoing, Withheld};
 pub use request::Request;
 pub use salvage::open_records;
 pub use settings::{DiskBounds, Peer, Settings};

@@ -24,7 +24,7 @@ use crate::records::Records;
 use crate::settings::{Peer, Settings};
 use crate::unsynced::key_hash;
 use crate::waiters::Waiters;
-use crate::{Error, FrameError, Identity, wire};
+use crate::{Error, FrameError, Identity, Label, Outgoing, wire};
 
 mod ack_waiters;
 mod answered;
@@ -95,15 +95,6 @@ use scrub::Scrub;
 use state_transfer::StateTransfer;
 use voids::Voids;
 use write_path::{RECORD_OVERHEAD_BYTES, WritePath};
-
-/// A frame for a peer.
-#[derive(Clone, PartialEq, Debug)]
-pub struct Outgoing {
-    /// The node that gets it.
-    pub to: NodeId,
-    /// The frame's bytes.
-    pub frame: Bytes,
-}
 
 /// One living member. Its own writes, its exchange with other regions, state transfer and upkeep each have a part of their own; the fields beside
 /// them are read by all of these.
@@ -538,7 +529,11 @@ impl Member {
         let mut last: Option<(Message, Bytes)> = None;
         for output in outputs {
             match output {
-                Output::Send { to, message } => out.push(Outgoing { to, frame: encoded_once(message, &mut last) }),
+                Output::Send { to, message } => {
+                    let label =
+                        if matches!(message, Message::Entries { .. }) { Label::Entries } else { Label::Metadata };
+                    out.push(Outgoing { to, frame: encoded_once(message, &mut last), label });
+                }
                 Output::Apply(arrival) => self.apply_arrival(now, &arrival.payload),
                 Output::Alarm(alarm) => self.on_alarm(alarm),
                 Output::Agreed { peer } => self.on_agreed(peer),

@@ -59,7 +59,7 @@ impl Alone {
 /// were some. The note tells nothing but the table's name.
 pub(crate) fn entry_for<'a>(entry: &'a Entry, tables: &Tables, region: &str) -> Cow<'a, Entry> {
     let kept = |key: &Bytes| tables.may_receive(region, key);
-    let whole = tables.not_received_in(region).next().is_none() || entry.ops.iter().all(|op| is_whole(op, &kept));
+    let whole = tables.not_received_in(region).next().is_none() || first_withheld(entry, tables, region).is_none();
     if whole {
         return Cow::Borrowed(entry);
     }
@@ -103,11 +103,13 @@ pub(crate) fn encoded(entry: Entry) -> (Entry, Bytes) {
     (entry, bytes.into())
 }
 
-fn is_whole(op: &Op, kept: &impl Fn(&Bytes) -> bool) -> bool {
-    match op {
-        Op::Clear { resets } => resets.iter().all(|reset| kept(&reset.at.key)),
-        op => op.key().is_none_or(kept),
-    }
+/// The first key in an entry that a region must not have.
+pub(crate) fn first_withheld<'a>(entry: &'a Entry, tables: &Tables, region: &str) -> Option<&'a Bytes> {
+    let is_withheld = |key: &&Bytes| !tables.may_receive(region, key);
+    entry.ops.iter().find_map(|op| match op {
+        Op::Clear { resets } => resets.iter().map(|reset| &reset.at.key).find(is_withheld),
+        op => op.key().filter(is_withheld),
+    })
 }
 
 /// Whether an entry that was stripped for some region lacks parts that a region of this name should have.

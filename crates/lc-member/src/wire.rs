@@ -22,7 +22,7 @@ use lc_repl::ranges::RangeMessage;
 use lc_repl::{JournalState, Known, Message, Pulse, Shared, Watermark};
 use prost::Message as _;
 
-use crate::{LeasePulse, UnheldTable};
+use crate::{Label, LeasePulse, UnheldTable};
 
 /// Largest frame that a member sends: a batch that ends in one entry at its largest, with lengths.
 pub const MAX_FRAME_BYTES: usize = limits::ENTRY_BYTES_MAX + (1 << 20);
@@ -104,6 +104,18 @@ pub enum Ask {
         /// How many keys it may name for each table.
         keys_max: u32,
     },
+}
+
+impl Ask {
+    /// The data that this request names, and that its answer may carry.
+    pub(crate) fn label(&self) -> Label {
+        match self {
+            Ask::Rows { keys } => Label::of_keys(keys),
+            Ask::Read { work, .. } => Label::of_command(&work.keys()),
+            Ask::Decide(decide) => Label::of_command(&decide.write.keys()),
+            Ask::Unheld { .. } => Label::Metadata,
+        }
+    }
 }
 
 /// A write for the node that decides it, with what that node needs to decide it once, however often the question comes.

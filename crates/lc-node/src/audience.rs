@@ -10,8 +10,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
-use lc_core::{Level, limits};
+use lc_core::{Level, NodeId, limits};
 use lc_db::{Audience, Message, Topic};
+use lc_member::{Label, Outgoing};
 use parking_lot::RwLock;
 
 use crate::Node;
@@ -87,7 +88,11 @@ impl Node {
         let (Some(wired), frame) = (self.links.get(), Bytes::from(frame)) else { return };
         for &peer in peers.iter().filter(|peer| wired.links.speaks(**peer, Level::LISTS.0)) {
             // A peer for which there is no room hears everything when its link comes up again.
-            let _ = wired.links.send(peer, frame.clone());
+            self.send_frame(Outgoing {
+                to: NodeId(peer),
+                frame: frame.clone(),
+                label: Label::filtered_by(&self.tables()),
+            });
         }
     }
 }

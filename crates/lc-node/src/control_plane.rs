@@ -332,7 +332,7 @@ pub(crate) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
         node.control_plane.unfounded.lock().insert(from);
     } else if let Some(refusal) = node.control_plane.frame(node, from, frame) {
         tracing::warn!(peer = from, "a node claims an id that the catalogue knows with another data directory");
-        node.send(vec![Outgoing { to: NodeId(from), frame: refusal }]);
+        node.send(vec![Outgoing::metadata(NodeId(from), refusal)]);
     }
 }
 

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, NodeId, limits};
 use lc_db::{Reply, Wish};
-use lc_member::{MAX_FRAME_BYTES, Outgoing};
+use lc_member::{Label, MAX_FRAME_BYTES, Outgoing};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -76,7 +76,11 @@ impl Node {
         }
         let (number, (sender, told)) = (self.errands.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
         self.errands.awaited.lock().insert(number, sender);
-        self.send(vec![Outgoing { to: NodeId(peer.node_id), frame: encode(number, words, asked) }]);
+        self.send(vec![Outgoing {
+            to: NodeId(peer.node_id),
+            frame: encode(number, words, asked),
+            label: Label::filtered_by(&self.tables()),
+        }]);
         let answer = tokio::time::timeout(PATIENCE + ON_THE_WAY, told).await;
         self.errands.awaited.lock().remove(&number);
         answer.ok().and_then(Result::ok).ok_or_else(|| {
@@ -123,7 +127,7 @@ pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
         let mut frame = vec![ANSWER_FRAME];
         put_varint(&mut frame, number);
         frame.extend_from_slice(json.as_bytes());
-        node.send(vec![Outgoing { to: NodeId(peer), frame: frame.into() }]);
+        node.send(vec![Outgoing { to: NodeId(peer), frame: frame.into(), label: Label::filtered_by(&node.tables()) }]);
     });
 }
 

@@ -31,6 +31,7 @@ mod memory;
 mod messages;
 mod metrics;
 mod node;
+mod outbound;
 mod overview;
 mod reclaiming;
 mod reports;

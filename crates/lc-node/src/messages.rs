@@ -14,9 +14,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
-use lc_core::{Level, ReplicaId, VersionVector, limits};
+use lc_core::{Level, NodeId, ReplicaId, VersionVector, limits};
 use lc_db::{Message, Reply, Subscriptions, Topic};
 use lc_env::{Random, RealRandom};
+use lc_member::{Label, Outgoing};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
@@ -115,7 +116,9 @@ impl Node {
             let frame = encode(message, self.member.read().last_dot());
             let mut sent = self.messages.sent.lock();
             for peer in peers {
-                if wired.links.speaks(peer, Level::TAKEOVERS.0) && wired.links.send(peer, frame.clone()).is_ok() {
+                let outgoing =
+                    Outgoing { to: NodeId(peer), frame: frame.clone(), label: Label::of_keys(&[&message.channel]) };
+                if wired.links.speaks(peer, Level::TAKEOVERS.0) && self.send_frame(outgoing) {
                     *sent.entry(peer).or_default() += 1;
                 } else {
                     self.messages.dropped.fetch_add(1, Ordering::Relaxed);
@@ -127,12 +130,14 @@ impl Node {
 
     /// Tells a node that has just been linked how many messages it was sent so far.
     pub(crate) fn tell_tally_to(&self, peer: u16) {
-        let Some(wired) = self.links.get().filter(|wired| wired.links.speaks(peer, Level::TALLIES.0)) else { return };
+        if !self.links.get().is_some_and(|wired| wired.links.speaks(peer, Level::TALLIES.0)) {
+            return;
+        }
         let process = *self.messages.process.get_or_init(|| RealRandom.u64());
         let sent = self.messages.sent.lock();
         let tally = Tally { process, messages: sent.get(&peer).copied().unwrap_or_default() };
         // If this link is broken already, the next one tells.
-        let _ = wired.links.send(peer, tally.encode());
+        self.send_frame(Outgoing::metadata(NodeId(peer), tally.encode()));
     }
 
     fn deliver(&self, message: &Message) -> usize {

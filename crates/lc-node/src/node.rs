@@ -8,7 +8,7 @@ use std::time::Duration;
 use lc_core::{NodeId, VersionVector};
 use lc_env::{Clock, Random, RealClock, RealDisk, RealRandom};
 use lc_journal::Position;
-use lc_member::{Member, Outgoing, Settings};
+use lc_member::{Member, Settings};
 use lc_net::LinkShape;
 use lc_policy::Tables;
 use lc_store::{FjallOptions, Store};
@@ -60,6 +60,8 @@ pub struct Node {
     pub(crate) glances: crate::overview::Glances,
     pub(crate) errands: crate::errands::Errands,
     seeds: AtomicU64,
+    /// Frames that the placement check has dropped.
+    pub(crate) frames_withheld: AtomicU64,
     threads: parking_lot::Mutex<Vec<std::thread::JoinHandle<()>>>,
 }
 
@@ -126,6 +128,7 @@ impl Node {
             glances: crate::overview::Glances::default(),
             errands: crate::errands::Errands::default(),
             seeds: AtomicU64::new(RealRandom.u64()),
+            frames_withheld: AtomicU64::new(0),
             threads: parking_lot::Mutex::default(),
             config,
         });
@@ -306,17 +309,6 @@ impl Node {
 
     pub(crate) fn now(&self) -> Duration {
         self.clock.monotonic()
-    }
-
-    /// Hands frames to the links. Called with the member locked, so that frames leave in the order in which they were made.
-    pub(crate) fn send(&self, frames: Vec<Outgoing>) {
-        let Some(Wired { links, .. }) = self.links.get().filter(|_| !self.drills.away.is_away()) else { return };
-        for Outgoing { to, frame } in frames {
-            // A full queue drops the frame; replication notices the missing acknowledgement and sends again.
-            if let Err(error) = links.send(to.0, frame) {
-                tracing::debug!(%to, %error, "frame not sent");
-            }
-        }
     }
 
     /// The journal or the store failed: ends every wait for it with an error.

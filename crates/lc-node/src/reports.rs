@@ -86,7 +86,7 @@ impl Node {
         let peers = self.known().peers.clone();
         let understand = peers.iter().filter(|peer| wired.links.speaks(peer.node_id, Level::LISTS.0));
         let frame = Bytes::from_static(&[ASK_FRAME]);
-        self.send(understand.map(|peer| Outgoing { to: NodeId(peer.node_id), frame: frame.clone() }).collect());
+        self.send(understand.map(|peer| Outgoing::metadata(NodeId(peer.node_id), frame.clone())).collect());
     }
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn is_report_frame(frame: &[u8]) -> bool {
 pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
     if frame.first() == Some(&ASK_FRAME) {
         let report = encode(&Report::of(&node.status()));
-        return node.send(vec![Outgoing { to: NodeId(peer), frame: report }]);
+        return node.send(vec![Outgoing::metadata(NodeId(peer), report)]);
     }
     match serde_json::from_slice(&frame[1..]) {
         Ok(report) => drop(node.reports.by_node.lock().insert(peer, (node.now(), report))),

@@ -11,6 +11,7 @@ use lc_repl::Time;
 
 use super::requests::ROWS_BYTES_MAX;
 use super::{Member, Outgoing, UnheldTable};
+use crate::Label;
 use crate::wire::{self, Answer, Ask};
 
 /// Answers that show writes which are not durable yet, and questions about writes which are not applied yet; oldest first.
@@ -80,7 +81,7 @@ impl Member {
     /// Refuses a question of a kind that only later releases know.
     pub(super) fn refuse_unknown(to: NodeId, id: u64, kind: u32, out: &mut Vec<Outgoing>) {
         let why = format!("it does not know questions of kind {kind}");
-        out.push(Outgoing { to, frame: wire::encode_answer(id, &Answer::Refused { why }) });
+        out.push(Outgoing::metadata(to, wire::encode_answer(id, &Answer::Refused { why })));
     }
 
     /// Answers questions whose writes have been applied meanwhile, and questions that have waited for too long.
@@ -106,7 +107,12 @@ impl Member {
             .map(|error| (Answer::Refused { why: error.to_string() }, None));
         let (answer, wait) = refusal.unwrap_or_else(|| self.answered(now, wall_ms, to, ask));
         let frame = wire::encode_answer(id, &answer);
-        let answer = Outgoing { to, frame };
+        let label = match &answer {
+            Answer::Refused { .. } => Label::Metadata,
+            Answer::Unheld { .. } => Label::filtered_by(&self.tables),
+            _ => ask.label(),
+        };
+        let answer = Outgoing { to, frame, label };
         match wait {
             None => out.push(answer),
             Some(position) => {

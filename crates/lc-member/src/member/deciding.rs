@@ -17,6 +17,7 @@ use lc_repl::Time;
 use super::answered::mark_of;
 use super::requests::{Delivered, Pending, Settled, Step, Ticket};
 use super::{Member, Outgoing};
+use crate::Label;
 use crate::unsynced::key_hash;
 use crate::wire::{self, Answer, Decide, Decided};
 
@@ -66,6 +67,7 @@ struct Open {
     asker: u64,
     id: u64,
     made: Made,
+    label: Label,
 }
 
 /// The outcome of a decided write, with the conditions under which it may be told.
@@ -123,7 +125,7 @@ impl Member {
         for (to, _) in self.replicator.peers().filter(|(node, _)| self.replicator.is_up(*node)) {
             if decisions.introduced.insert(to) {
                 let (by, outcome) = (decisions.process, Decided::NotHere { why: String::new(), attempt: 0 });
-                out.push(Outgoing { to, frame: wire::encode_answer(NO_QUESTION, &Answer::Decided { by, outcome }) });
+                out.push(Outgoing::metadata(to, wire::encode_answer(NO_QUESTION, &Answer::Decided { by, outcome })));
             }
         }
     }
@@ -271,14 +273,16 @@ impl Member {
         }
         let answer = |outcome| wire::encode_answer(id, &Answer::Decided { by: process, outcome });
         match asker.known.get(&id) {
-            Some(Known::Answered(frame)) => return out.push(Outgoing { to, frame: frame.clone() }),
+            Some(Known::Answered(frame)) => {
+                return out.push(Outgoing { to, frame: frame.clone(), label: Label::of_command(&decide.write.keys()) });
+            }
             Some(Known::Decided) => return,
             Some(Known::NotHere(attempt)) if decide.attempt <= *attempt => return,
             Some(Known::NotHere(_)) | None => {}
         }
         let again = match self.done_before(now, wall_ms, id, decide) {
             Ok(again) => again,
-            Err(NobodyKnows) => return out.push(Outgoing { to, frame: answer(Decided::Unknown) }),
+            Err(NobodyKnows) => return out.push(Outgoing::metadata(to, answer(Decided::Unknown))),
         };
         match self.decide_for(now, wall_ms, (id, decide), again.as_ref()) {
             Ok(made) if let Some(wait) = decide.write.waits(&made.reply) => {
@@ -287,13 +291,19 @@ impl Member {
             }
             Ok(made) => {
                 self.asker(to, decide).known.insert(id, Known::Decided);
-                self.exchange.decisions.open.push(Open { to, asker: decide.asker, id, made });
+                self.exchange.decisions.open.push(Open {
+                    to,
+                    asker: decide.asker,
+                    id,
+                    made,
+                    label: Label::of_command(&decide.write.keys()),
+                });
                 self.answer_decided(out);
             }
             Err(why) => {
                 let attempt = decide.attempt;
                 self.asker(to, decide).known.insert(id, Known::NotHere(attempt));
-                out.push(Outgoing { to, frame: answer(Decided::NotHere { why: why.to_string(), attempt }) });
+                out.push(Outgoing::metadata(to, answer(Decided::NotHere { why: why.to_string(), attempt })));
             }
         }
     }
@@ -437,7 +447,7 @@ impl Member {
         let is_ready =
             |open: &mut Open| open.made.ticket.is_none() && open.made.wait.is_none_or(|wait| wait <= durable);
         for open in decisions.open.extract_if(.., is_ready).collect::<Vec<_>>() {
-            let Open { to, asker, id, made: Made { reply, entry, held_by, .. } } = open;
+            let Open { to, asker, id, label, made: Made { reply, entry, held_by, .. } } = open;
             let outcome = Decided::Reply { reply, entry, held_by };
             let frame = wire::encode_answer(id, &Answer::Decided { by: decisions.process, outcome });
             if let Some(asker) = decisions.askers.get_mut(&(to, asker)) {
@@ -446,7 +456,7 @@ impl Member {
                 let kept = if frame.len() <= KEPT_BYTES_MAX { frame.clone() } else { unknown() };
                 asker.known.insert(id, Known::Answered(kept));
             }
-            out.push(Outgoing { to, frame });
+            out.push(Outgoing { to, frame, label });
         }
     }
 

@@ -132,7 +132,7 @@ impl Member {
             }
         }
         let pulses = self.places.leases.pulses(now, |node| homes.round_of(node), |node| refused.contains(&node));
-        out.extend(pulses.into_iter().map(|(to, pulse)| Outgoing { to, frame: wire::encode_lease(&pulse) }));
+        out.extend(pulses.into_iter().map(|(to, pulse)| Outgoing::metadata(to, wire::encode_lease(&pulse))));
         for peer in self.settings.peers.clone() {
             let node = peer.node;
             let asked = homes.rounds.get(&node).is_some_and(|round| round.is_asked);

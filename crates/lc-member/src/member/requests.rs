@@ -458,7 +458,7 @@ impl Member {
         };
         let frame = wire::encode_ask(ticket.0, &ask);
         pending.delivered.wan_bytes += frame.len() as u64;
-        out.push(Outgoing { to, frame });
+        out.push(Outgoing { to, frame, label: ask.label() });
     }
 
     /// Takes a peer's answer. Late and repeated answers find no request that waits.

@@ -721,7 +721,8 @@ impl Member {
 
     /// Records and hashes speak of everything that is applied, so all of it must be durable before they leave.
     fn send_ranges(&mut self, to: NodeId, message: &RangeMessage, out: &mut Vec<Outgoing>) {
-        let frame = Outgoing { to, frame: wire::encode_ranges(message) };
+        let frame =
+            Outgoing { to, frame: wire::encode_ranges(message), label: crate::Label::filtered_by(&self.tables) };
         let speaks =
             matches!(message, RangeMessage::Answer { answer: RangeAnswer::Rows(_), .. } | RangeMessage::Sums(_));
         let appended = self.write_path.journal.appended();

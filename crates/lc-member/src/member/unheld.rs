@@ -134,7 +134,7 @@ impl Member {
         let ticket = self.exchange.requests.ticket();
         self.exchange.requests.questions.insert(ticket, to);
         let ask = Ask::Unheld { keys_max: keys_max.min(KEYS_COUNTED) as u32 };
-        out.push(Outgoing { to, frame: wire::encode_ask(ticket.0, &ask) });
+        out.push(Outgoing::metadata(to, wire::encode_ask(ticket.0, &ask)));
         ticket
     }
 

@@ -230,7 +230,7 @@ impl Cluster {
     }
 
     fn send(&mut self, from: usize, out: Vec<Outgoing>) {
-        for Outgoing { to, frame } in out {
+        for Outgoing { to, frame, .. } in out {
             let to = usize::from(to.0) - 1;
             let is_silent = |index: usize| index == from || index == to;
             if !self.cut_off.is_some_and(is_silent) && !self.lost.is_some_and(is_silent) {

@@ -61,7 +61,7 @@ mod town {
         }
 
         fn carry(&mut self, from: usize, frames: Vec<Outgoing>) {
-            for Outgoing { to, frame } in frames {
+            for Outgoing { to, frame, .. } in frames {
                 let (at, mut out) = (usize::from(to.0) - 1, Vec::new());
                 let wall_ms = 1000 + self.now.as_millis() as u64;
                 self.members[at].frame(self.now, wall_ms, NodeId(from as u16 + 1), frame, &mut out).unwrap();

@@ -151,7 +151,7 @@ fn on_word(node: &Node, from: u16, word: Word) {
 fn send(node: &Node, to: u16, frame: Bytes) {
     let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
     if links.iter().any(|peer| peer.node_id == to && peer.version >= LINK_VERSION) {
-        node.send(vec![Outgoing { to: NodeId(to), frame }]);
+        node.send(vec![Outgoing::metadata(NodeId(to), frame)]);
     }
 }
 

@@ -32,7 +32,7 @@ impl Carrier for LinkCarrier {
             stamped.push(STAMPED_FRAME);
             stamped.extend_from_slice(&self.instance.load(Ordering::Relaxed).to_le_bytes());
             stamped.extend_from_slice(&frame);
-            node.send(vec![Outgoing { to: NodeId(to), frame: stamped.into() }]);
+            node.send(vec![Outgoing::metadata(NodeId(to), stamped.into())]);
         }
     }
 }

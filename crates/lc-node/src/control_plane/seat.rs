@@ -129,7 +129,7 @@ fn ask_to_register(node: &Node) {
     frame.extend_from_slice(&encode_command(&Command { at_ms: node.wall_ms(), actor: node.actor(), change }));
     let frame = Bytes::from(frame);
     let peers = node.known().peers.clone();
-    node.send(peers.iter().map(|peer| Outgoing { to: NodeId(peer.node_id), frame: frame.clone() }).collect());
+    node.send(peers.iter().map(|peer| Outgoing::metadata(NodeId(peer.node_id), frame.clone())).collect());
 }
 
 /// A node asks for its registration. Only a node whose data begins anew needs help with that, and it may only register itself. It must be out of the
@@ -139,7 +139,7 @@ pub(super) fn on_register(node: &Node, from: u16, frame: &Bytes) {
     if claim.node != NodeId(from) {
         return;
     }
-    let answer = |frame| node.send(vec![Outgoing { to: NodeId(from), frame }]);
+    let answer = |frame| node.send(vec![Outgoing::metadata(NodeId(from), frame)]);
     let catalogue = node.control_plane.catalogue();
     if catalogue.cluster().is_none() {
         return answer(Bytes::from_static(&[UNFOUNDED_FRAME]));

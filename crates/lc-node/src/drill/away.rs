@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
+use lc_core::NodeId;
+use lc_member::Outgoing;
 use parking_lot::Mutex;
 
 use crate::Node;
@@ -122,11 +123,10 @@ fn enter(node: &Node, phase: Phase) {
 
 /// Orders pass a node that is away: it could not be called back otherwise.
 fn send(node: &Node, to: u16, kind: u8, phase: Phase, lasts: Duration) {
-    let Some(wired) = node.links.get() else { return };
     let mut frame = vec![DRILL_FRAME, kind, phase as u8];
     frame.extend_from_slice(&u32::try_from(lasts.as_millis()).unwrap_or(u32::MAX).to_le_bytes());
     // An order that is lost is sent again.
-    let _ = wired.links.send(to, Bytes::from(frame));
+    node.send_frame(Outgoing::metadata(NodeId(to), frame.into()));
 }
 
 /// The number follows those of the control plane's frames.

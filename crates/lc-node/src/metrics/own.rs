@@ -89,6 +89,12 @@ pub(super) const METRICS: &[Metric] = &[
         "Messages lost to a cut or for lack of room, once for each node or closed subscriber that misses them.",
         |node, _| Some(node.messages.dropped.load(Ordering::Relaxed) as f64),
     ),
+    counter(
+        Section::Clients,
+        "lightcone_frames_withheld_total",
+        "Frames for other nodes that the placement check dropped. A few are normal while a placement changes.",
+        |node, _| Some(node.frames_withheld.load(Ordering::Relaxed) as f64),
+    ),
     gauge(Section::Clients, "lightcone_requests_waiting", "Commands that wait for other regions.", |node, _| {
         Some(node.member.read().pending_requests() as f64)
     })

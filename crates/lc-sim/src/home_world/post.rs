@@ -11,7 +11,7 @@ use crate::settings::node;
 impl HomeWorld {
     /// Puts frames on their way, with the faults of the network.
     pub(super) fn post(&mut self, from: usize, frames: Vec<Outgoing>) {
-        for Outgoing { to, frame } in frames {
+        for Outgoing { to, frame, .. } in frames {
             let to = usize::from(to.0) - 1;
             if !self.network.is_up(from, to) || self.network.is_cut(from, to) {
                 continue;

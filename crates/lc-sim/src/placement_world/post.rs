@@ -20,12 +20,12 @@ impl PlacementWorld {
     pub(super) fn post(&mut self, from: usize, mut frames: Vec<Outgoing>) {
         if self.bug == Some(PlacementBug::QuestionToEverybody) {
             let asks = |sent: &&Outgoing| matches!(wire::decode(sent.frame.clone()), Ok(Frame::Ask { .. }));
-            if let Some(frame) = frames.iter().find(asks).map(|sent| sent.frame.clone()) {
+            if let Some(sent) = frames.iter().find(asks).cloned() {
                 let others = (0..self.places.len()).filter(|&other| other != from).map(node);
-                frames.extend(others.map(|to| Outgoing { to, frame: frame.clone() }));
+                frames.extend(others.map(|to| Outgoing { to, ..sent.clone() }));
             }
         }
-        for Outgoing { to, frame } in frames {
+        for Outgoing { to, frame, .. } in frames {
             let to = usize::from(to.0) - 1;
             if !self.network.is_up(from, to) || self.network.is_cut(from, to) {
                 continue;
@@ -145,7 +145,7 @@ impl PlacementWorld {
             Bytes::from(bytes)
         });
         let message = Message::Entries { entries: entries.collect(), urgent: false };
-        out.push(Outgoing { to: node(from), frame: wire::encode(&message) });
+        out.push(Outgoing { to: node(from), frame: wire::encode(&message), label: lc_member::Label::Entries });
     }
 
     pub(super) fn on_connect(&mut self) {

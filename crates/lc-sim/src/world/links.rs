@@ -15,7 +15,7 @@ use crate::settings::node;
 impl World {
     /// Puts frames on their way, with the faults of the network and of a seeded bug.
     pub(super) fn post(&mut self, from: usize, frames: Vec<Outgoing>) {
-        for Outgoing { to, frame } in frames {
+        for Outgoing { to, frame, .. } in frames {
             let to = usize::from(to.0) - 1;
             if !self.network.is_up(from, to) || self.network.is_cut(from, to) {
                 continue;

@@ -66,13 +66,19 @@ impl Member {
                     self.exchange.decisions.waiting.push(waits);
                     continue;
                 }
-                Ok(made) => self.exchange.decisions.open.push(Open { to, asker: waits.decide.asker, id, made }),
+                Ok(made) => self.exchange.decisions.open.push(Open {
+                    to,
+                    asker: waits.decide.asker,
+                    id,
+                    made,
+                    label: crate::Label::of_command(&keys),
+                }),
                 Err(why) => {
                     let attempt = waits.decide.attempt;
                     self.asker(to, &waits.decide).known.insert(id, Known::NotHere(attempt));
                     let (by, outcome) =
                         (self.exchange.decisions.process, Decided::NotHere { why: why.to_string(), attempt });
-                    out.push(Outgoing { to, frame: wire::encode_answer(id, &Answer::Decided { by, outcome }) });
+                    out.push(Outgoing::metadata(to, wire::encode_answer(id, &Answer::Decided { by, outcome })));
                 }
             }
             self.leave_line(waits.ticket);

@@ -189,7 +189,7 @@ impl Cluster {
     }
 
     fn send(&mut self, from: usize, out: Vec<Outgoing>) {
-        for Outgoing { to, frame } in out {
+        for Outgoing { to, frame, .. } in out {
             let to = usize::from(to.0) - 1;
             if !self.cut.contains(&(from, to)) {
                 self.wire.push_back((self.now_ms + WAY_MS, from, to, frame));

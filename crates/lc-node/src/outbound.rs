@@ -1,0 +1,49 @@
+//! The only way from this node to the links. Every frame passes the placement check here; Clippy forbids other callers of
+//! `Links::send`.
+
+use std::sync::atomic::Ordering;
+
+use lc_member::Outgoing;
+
+use crate::Node;
+
+impl Node {
+    /// Sends frames unless a drill has taken this node offline. Call with the member locked if the member made the frames,
+    /// so that they leave in order.
+    pub(crate) fn send(&self, frames: Vec<Outgoing>) {
+        if self.drills.away.is_away() {
+            return;
+        }
+        for outgoing in frames {
+            // The sender of a dropped frame notices the missing acknowledgement and sends it again.
+            self.send_frame(outgoing);
+        }
+    }
+
+    /// Sends one frame. Returns false if the placement check refused it, its link is down, or the link's queue is full.
+    pub(crate) fn send_frame(&self, outgoing: Outgoing) -> bool {
+        let Some(wired) = self.links.get() else { return false };
+        if !self.passes_placement_check(&outgoing) {
+            return false;
+        }
+        #[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]
+        let sent = wired.links.send(outgoing.to.0, outgoing.frame);
+        sent.inspect_err(|error| tracing::debug!(to = %outgoing.to, %error, "frame not sent")).is_ok()
+    }
+
+    fn passes_placement_check(&self, outgoing: &Outgoing) -> bool {
+        let known = self.known();
+        if known.tables.restricted().is_empty() {
+            return true;
+        }
+        // An unknown node is in no region, so it gets only data that every region may have.
+        let peer = known.peers.iter().find(|peer| peer.node_id == outgoing.to.0);
+        let region = peer.map_or("", |peer| &peer.region);
+        let Err(reason) = outgoing.check_placement(&known.tables, region) else { return true };
+        // Logged for the 1st, 2nd, 4th, ... frame, because senders retry.
+        if (self.frames_withheld.fetch_add(1, Ordering::Relaxed) + 1).is_power_of_two() {
+            tracing::warn!(region, %reason, "the placement check dropped a frame");
+        }
+        false
+    }
+}

@@ -58,9 +58,11 @@ impl Admission {
             }
             // A web page can make a name of its own resolve to 127.0.0.1, but it cannot make the browser leave that name out of the Host header.
             None if !header(header::HOST).is_none_or(is_here) => Err(Problem::foreign_host()),
-            // Nor can it keep a browser from naming the page's origin in a request that sends something.
+            // A browser names the page's origin in every request that changes something. Only this endpoint's own pages pass.
             None if request.headers().contains_key(header::ORIGIN)
-                && !header(header::ORIGIN).is_some_and(is_page_here) =>
+                && !header(header::ORIGIN)
+                    .zip(header(header::HOST))
+                    .is_some_and(|(origin, host)| is_same_origin(origin, host)) =>
             {
                 Err(Problem::foreign_origin())
             }
@@ -106,14 +108,15 @@ fn is_here(host: &str) -> bool {
     name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok()
 }
 
-/// Whether an `Origin` header names a page at an IP address or at `localhost`.
-fn is_page_here(origin: &str) -> bool {
-    origin.split_once("://").is_some_and(|(_, host)| is_here(host))
+/// True if an `Origin` header has the host and port of the `Host` header.
+fn is_same_origin(origin: &str, host: &str) -> bool {
+    let page = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
+    page.is_some_and(|page| page.eq_ignore_ascii_case(host))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{bearer, is_here, is_page_here};
+    use super::{bearer, is_here, is_same_origin};
 
     #[test]
     fn a_token_is_known_by_its_scheme_in_any_case() {
@@ -136,8 +139,10 @@ mod tests {
     }
 
     #[test]
-    fn a_page_is_here_if_its_host_is() {
-        assert!(is_page_here("http://localhost:3000") && is_page_here("https://[::1]"));
-        assert!(!is_page_here("https://evil.example") && !is_page_here("null") && !is_page_here(""));
+    fn an_origin_must_have_the_host_and_port_of_the_request() {
+        assert!(is_same_origin("http://LOCALHOST:8001", "localhost:8001") && is_same_origin("https://[::1]", "[::1]"));
+        for origin in ["http://203.0.113.7:8001", "http://127.0.0.1:3000", "http://127.0.0.1", "null", ""] {
+            assert!(!is_same_origin(origin, "127.0.0.1:8001"), "{origin}");
+        }
     }
 }

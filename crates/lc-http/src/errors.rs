@@ -76,9 +76,9 @@ impl Problem {
         Problem::new(Kind::FOREIGN_HOST, detail)
     }
 
-    /// A web page of another machine made a browser send the request.
+    /// A web page of another origin made a browser send the request.
     pub(crate) fn foreign_origin() -> Problem {
-        let detail = "without a token this door answers no web pages but those of 'localhost' and IP addresses; set http.token_file for others";
+        let detail = "the Origin header does not match the Host header; the request was not applied. Set http.token_file and send the token to allow other web pages";
         Problem::new(Kind::FOREIGN_ORIGIN, detail)
     }
 

@@ -156,14 +156,14 @@ async fn without_a_token_a_name_that_points_here_is_not_answered() {
 }
 
 #[tokio::test]
-async fn without_a_token_a_web_page_of_another_machine_is_not_answered() {
+async fn without_a_token_a_web_page_of_another_origin_is_not_answered() {
     let (address, _) = open(Node::default(), None).await;
     let from = |origin: &str| format!("GET /status HTTP/1.1\r\nHost: localhost\r\nOrigin: {origin}");
-    for origin in ["https://evil.example", "null"] {
+    for origin in ["https://evil.example", "null", "http://203.0.113.7", "http://localhost:3000"] {
         let (status, _, body) = ask(address, &from(origin), "").await;
         assert_eq!((status, code(&body).as_str()), (403, "foreign_origin"), "{origin}");
     }
-    assert_eq!(ask(address, &from("http://localhost:3000"), "").await.0, 200);
+    assert_eq!(ask(address, &from("http://localhost"), "").await.0, 200);
 }
 
 #[tokio::test]

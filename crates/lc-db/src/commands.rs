@@ -111,7 +111,7 @@ mod subscribe;
 mod sunion;
 mod time;
 mod ttl;
-mod with;
+pub(crate) mod with;
 mod xack;
 mod xadd;
 mod xgroup;

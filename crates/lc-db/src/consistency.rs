@@ -7,6 +7,7 @@ use lc_core::VersionVector;
 use lc_policy::{Ack, Copies, Placement, Policy, Read, Tables};
 
 use crate::arguments::Args;
+use crate::reply_scope::unlisted;
 use crate::{Command, Error, PassedOn, Reply, View, commands, read_command};
 
 /// Consistency levels that a request or a connection chooses instead of those of the table.
@@ -65,7 +66,8 @@ impl Work {
     /// Does the work for another region. Whether its dials allow that is decided by the other region.
     pub fn run(&self, view: &View<'_>) -> Result<Reply, Error> {
         let Work::Command(words) = self else { return Err(Error::caller("a write is no read")) };
-        read_command(&words.iter().map(AsRef::as_ref).collect::<Vec<_>>(), view)
+        let unlisted = view.tables().map(|tables| unlisted(tables, &self.keys())).unwrap_or_default();
+        read_command(&words.iter().map(AsRef::as_ref).collect::<Vec<_>>(), &view.leaving_out(&unlisted))
     }
 }
 

@@ -221,7 +221,7 @@ static REFUSED: Command = Command {
 const RANDOM_NAME: &str = "db:randomkey";
 
 fn each_key_with(view: &View<'_>, prefix: &[u8], from: u32, visit: &mut dyn FnMut(&[u8]) -> bool) -> Result<(), Error> {
-    view.each_key(from, &mut |_, key, _| !key.starts_with(prefix) || visit(key))
+    view.each_listed_key(from, &mut |_, key, _| !key.starts_with(prefix) || visit(key))
 }
 
 /// Removes the keys of one database. Many keys take several entries.

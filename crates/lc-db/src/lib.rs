@@ -9,6 +9,7 @@
 pub mod arguments;
 mod bounds;
 pub mod catalogue;
+mod channel_scope;
 mod commands;
 mod compatibility;
 pub mod consistency;
@@ -24,7 +25,9 @@ mod messages;
 mod notices;
 mod passed_on;
 mod receipt;
+mod relayed;
 mod reply;
+mod reply_scope;
 mod reply_wire;
 mod session;
 mod streams;
@@ -35,6 +38,7 @@ mod view;
 
 pub use bounds::{Bounds, Room};
 pub use catalogue::{Arity, Command, Group, KeySpec, Run};
+pub use channel_scope::tables_named_by;
 pub use commands::{COMMANDS, find};
 pub use compatibility::compatibility_page;
 pub use consistency::{Among, Demand, Promise, Wish, Work, held_here, is_among};
@@ -42,11 +46,13 @@ pub use context::Context;
 pub use credential::Credential;
 pub use error::Error;
 pub use lists::{End, pushed_at};
-pub use messages::{Audience, Message, Subscriptions, Topic};
+pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use notices::{Keys, Notices};
 pub use passed_on::{Again, PassedOn, check_clears, decider_of};
 pub use receipt::{Receipt, Source};
+pub use relayed::check_relayed;
 pub use reply::Reply;
+pub use reply_scope::{possible_reply_keys, reply_key};
 pub use reply_wire::REPLY_DEPTH_MAX;
 pub use session::{
     Engine, Host, Outcome, Queued, Session, Tally, Turn, WatchStamp, may_answer, put_back, read_command,

@@ -1,9 +1,11 @@
 //! Messages from client to client: the subscriptions of a node, and who gets a message.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use lc_policy::Tables;
 
+use crate::databases::prefix;
 use crate::{Reply, glob};
 
 /// The things that a client can subscribe to.
@@ -43,34 +45,83 @@ pub struct Message {
     pub channel: Bytes,
     /// The published bytes.
     pub payload: Bytes,
+    /// The database that the publisher had selected. It limits the regions that get the message, not the subscribers.
+    pub database: u8,
+}
+
+impl Message {
+    /// The keys whose tables a region must hold to get this message: the channel, and the prefix of the database.
+    pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        [self.channel.as_ref()].into_iter().chain((self.database > 0).then(|| prefix(self.database)))
+    }
+
+    /// True if placement allows sending this message to `region`.
+    pub fn may_reach(&self, tables: &Tables, region: &str) -> bool {
+        self.keys().all(|key| tables.may_hold(region, key))
+    }
+}
+
+/// The clients that subscribe to one name, each with the database that it had selected when it subscribed.
+#[derive(Default)]
+pub struct Subscribers {
+    clients: BTreeMap<u64, u8>,
+    /// The number of clients in each database other than 0.
+    by_database: BTreeMap<u8, usize>,
+}
+
+impl Subscribers {
+    /// The number of clients.
+    pub fn count(&self) -> usize {
+        self.clients.len()
+    }
+
+    /// The number of clients whose database `region` holds.
+    pub fn count_for(&self, tables: &Tables, region: &str) -> usize {
+        let withheld = self.by_database.iter().filter(|(database, _)| !tables.may_hold(region, prefix(**database)));
+        self.count() - withheld.map(|(_, count)| count).sum::<usize>()
+    }
+
+    fn insert(&mut self, client: u64, database: u8) {
+        self.remove(client);
+        self.clients.insert(client, database);
+        if database > 0 {
+            *self.by_database.entry(database).or_default() += 1;
+        }
+    }
+
+    fn remove(&mut self, client: u64) {
+        if let Some(count) = self.clients.remove(&client).and_then(|database| self.by_database.get_mut(&database)) {
+            *count -= 1;
+        }
+    }
 }
 
 /// All subscriptions of a node's clients.
 #[derive(Default)]
 pub struct Subscriptions {
-    clients: BTreeMap<(Topic, Bytes), BTreeSet<u64>>,
+    clients: BTreeMap<(Topic, Bytes), Subscribers>,
 }
 
 impl Subscriptions {
-    /// A client subscribes.
-    pub fn enter(&mut self, topic: Topic, name: &Bytes, client: u64) {
-        self.clients.entry((topic, name.clone())).or_default().insert(client);
+    /// A client that has selected `database` subscribes.
+    pub fn enter(&mut self, topic: Topic, name: &Bytes, client: u64, database: u8) {
+        self.clients.entry((topic, name.clone())).or_default().insert(client, database);
     }
 
     /// A client's subscription ends.
     pub fn leave(&mut self, topic: Topic, name: &Bytes, client: u64) {
         let at = (topic, name.clone());
         if let Some(clients) = self.clients.get_mut(&at) {
-            clients.remove(&client);
-            if clients.is_empty() {
+            clients.remove(client);
+            if clients.count() == 0 {
                 self.clients.remove(&at);
             }
         }
     }
 
-    /// How many clients have subscribed to this.
-    pub fn count(&self, topic: Topic, name: &Bytes) -> usize {
-        self.clients.get(&(topic, name.clone())).map_or(0, BTreeSet::len)
+    /// The clients that subscribe to this name, if any.
+    pub fn subscribers(&self, topic: Topic, name: &Bytes) -> Option<&Subscribers> {
+        self.clients.get(&(topic, name.clone()))
     }
 
     /// The clients that get a message, each with what it gets. A client with several subscriptions that match gets it as often.
@@ -81,14 +132,14 @@ impl Subscriptions {
         let mut receivers = Vec::new();
         if let Some(clients) = self.clients.get(&(topic, message.channel.clone())) {
             let told = Reply::Push(vec![Reply::Bulk(word.into()), channel.clone(), payload.clone()]);
-            receivers.extend(clients.iter().map(|client| (*client, told.clone())));
+            receivers.extend(clients.clients.keys().map(|client| (*client, told.clone())));
         }
         if !message.is_sharded {
             for (pattern, clients) in self.of(Topic::Pattern) {
                 if glob::matches(pattern, &message.channel) {
                     let named = Reply::Bulk(pattern.clone());
                     let told = Reply::Push(vec![Reply::bulk("pmessage"), named, channel.clone(), payload.clone()]);
-                    receivers.extend(clients.iter().map(|client| (*client, told.clone())));
+                    receivers.extend(clients.clients.keys().map(|client| (*client, told.clone())));
                 }
             }
         }
@@ -96,7 +147,7 @@ impl Subscriptions {
     }
 
     /// The names of one kind that anybody has subscribed to, with their clients.
-    pub fn of(&self, topic: Topic) -> impl Iterator<Item = (&Bytes, &BTreeSet<u64>)> {
+    pub fn of(&self, topic: Topic) -> impl Iterator<Item = (&Bytes, &Subscribers)> {
         let from = (topic, Bytes::new());
         self.clients
             .range(from..)
@@ -147,7 +198,7 @@ mod tests {
         audience.set(Topic::Channel, "news".into(), 2);
         audience.set(Topic::Pattern, "n*".into(), 3);
         audience.set(Topic::Shard, "news".into(), 7);
-        let message = |is_sharded| Message { is_sharded, channel: "news".into(), payload: Bytes::new() };
+        let message = |is_sharded| Message { is_sharded, channel: "news".into(), payload: Bytes::new(), database: 0 };
         assert_eq!((audience.receivers(&message(false)), audience.receivers(&message(true))), (5, 7));
         audience.set(Topic::Channel, "news".into(), 0);
         assert_eq!((audience.receivers(&message(false)), audience.of(Topic::Channel).count()), (3, 0));
@@ -164,10 +215,10 @@ mod tests {
             (Topic::Pattern, "x*", 3),
             (Topic::Shard, "news", 4),
         ] {
-            subscriptions.enter(topic, &name(of), client);
+            subscriptions.enter(topic, &name(of), client, 0);
         }
         let told = |subscriptions: &Subscriptions, is_sharded| {
-            let message = Message { is_sharded, channel: name("news"), payload: name("hi") };
+            let message = Message { is_sharded, channel: name("news"), payload: name("hi"), database: 0 };
             let receivers = subscriptions.receivers(&message);
             receivers.iter().map(|(client, told)| format!("{client} {}", show(told))).collect::<Vec<_>>()
         };

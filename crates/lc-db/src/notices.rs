@@ -86,7 +86,7 @@ impl Notices {
         let number = number_of(key);
         let key = key.slice(prefix(number).len()..);
         let mut add = |channel: Vec<u8>, payload| {
-            messages.push(Message { is_sharded: false, channel: channel.into(), payload });
+            messages.push(Message { is_sharded: false, channel: channel.into(), payload, database: number });
         };
         if self.has(b'K') {
             add([format!("__keyspace@{number}__:").as_bytes(), &key].concat(), Bytes::from_static(event.as_bytes()));

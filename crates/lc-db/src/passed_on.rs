@@ -10,6 +10,7 @@ use lc_policy::{Ack, Decider, NoHome, Tables, mark_of};
 
 use crate::catalogue::{Group, Run};
 use crate::consistency::{Dials, Promise, Wish, keys_of};
+use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{FORWARDED, Queued, WAIT_ELSEWHERE_MS, run_queue};
 use crate::{Error, Expiry, Lookups, Reply, Room, Txn, commands, key_state};
 
@@ -92,13 +93,19 @@ impl PassedOn {
     /// Runs the write.
     pub(crate) fn run(&self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
         let queue = self.commands.iter().map(|words| queued(words)).collect::<Result<Vec<_>, Error>>()?;
+        if let Some(tables) = txn.tables().filter(|tables| !tables.restricted().is_empty()) {
+            // Watched keys do not count: the client's region need not hold them.
+            let used: Vec<&[u8]> = self.commands.iter().flat_map(|words| keys_of(words)).collect();
+            txn.reply_scope.unlisted = unlisted(tables, &used);
+            txn.reply_scope.is_unstorable = reply_key(tables, &self.keys()).is_none();
+        }
         if !self.is_transaction {
             let [Queued { command, args, .. }] = queue.as_slice() else { return Err(Error::Syntax) };
             let Run::Write(run) = command.run else { return Err(Error::Syntax) };
             txn.run_alone();
             let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
             let keys = commands::keys_of(command, &args);
-            return once_for(txn, self.id.as_deref(), keys.first(), |txn| run(txn, &args));
+            return run_once(txn, self.id.as_deref(), &keys, |txn| run(txn, &args));
         }
         let replies = run_queue(txn, &queue, &Room::for_reply(FORWARDED), &mut Lookups::default())?;
         Ok(Reply::Array(replies.into_iter().map(|reply| reply.unwrap_or(Reply::Nil)).collect()))
@@ -136,7 +143,10 @@ pub(crate) fn again_for(
     let ends = Expiry::At(txn.now_ms() + REPEATED_MS);
     if let Some(told) = known {
         if told.is_empty() {
-            return Err(Error::Unknown("the write was done, and its reply was too long to be kept".to_owned()));
+            return Err(Error::Unknown(
+                "the write was applied, but its reply was not stored: it is too long, or placement forbids it"
+                    .to_owned(),
+            ));
         }
         // As for a request with an id.
         if !txn.has_written(mark)? {
@@ -145,38 +155,52 @@ pub(crate) fn again_for(
         return Reply::decode(&mut Reader::new(told)).map_err(|malformed| Error::Rows(malformed.into()));
     }
     let before = txn.op_count();
+    txn.reply_scope.is_retry = true;
     let reply = run(txn)?;
     if txn.op_count() > before && txn.next_part().is_none() {
-        txn.set_string(mark, &kept(&reply), ends)?;
+        txn.set_string(mark, &kept(txn, &reply), ends)?;
     }
     Ok(reply)
 }
 
-/// A reply as it is kept for a repeated question; empty: it is too long for that.
-pub(crate) fn kept(reply: &Reply) -> Vec<u8> {
+/// A reply as it is kept for a repeated question; empty: it is too long, or placement forbids storing it.
+pub(crate) fn kept(txn: &Txn<'_>, reply: &Reply) -> Vec<u8> {
     let mut bytes = Vec::new();
-    if reply.bytes() <= KEPT_BYTES_MAX {
+    if reply.bytes() <= KEPT_BYTES_MAX && !txn.reply_scope.is_unstorable {
         reply.encode(&mut bytes);
     }
     bytes
 }
 
-/// Runs a write unless one with the same id was carried out beside its first key, whose reply is given then. The note of that is a record like any other, so
-/// every region gets it together with the write.
+/// [`run_once`] for a write whose first key alone is known.
 pub(crate) fn once_for(
     txn: &mut Txn<'_>,
     id: Option<&[u8]>,
     key: Option<&&[u8]>,
     run: impl FnOnce(&mut Txn<'_>) -> Result<Reply, Error>,
 ) -> Result<Reply, Error> {
-    let (Some(id), Some(key)) = (id, key) else { return run(txn) };
-    let mark = mark_of(key, id);
-    if let Some(told) = txn.view().string(&mark)? {
-        // The reply waits for this node's last write, which others have only together with all that it saw. A note of another node may be here alone.
-        if !txn.has_written(&mark)? {
-            txn.set_string(&mark, &told, Expiry::Keep)?;
-        }
-        return Reply::decode(&mut Reader::new(told)).map_err(|malformed| Error::Rows(malformed.into()));
+    run_once(txn, id, key.copied().as_slice(), run)
+}
+
+/// Runs a write unless one with the same id was applied to its keys; returns the stored reply in that case. The reply is
+/// stored as an ordinary record beside the most restricted key, so it replicates together with the write.
+pub(crate) fn run_once(
+    txn: &mut Txn<'_>,
+    id: Option<&[u8]>,
+    keys: &[&[u8]],
+    run: impl FnOnce(&mut Txn<'_>) -> Result<Reply, Error>,
+) -> Result<Reply, Error> {
+    let is_stored = id.is_some() || txn.reply_scope.is_retry;
+    let Some(&(mut key)) = keys.first().filter(|_| is_stored) else { return run(txn) };
+    if let Some(tables) = txn.tables() {
+        let narrowest = reply_key(tables, keys);
+        key = narrowest.unwrap_or(key);
+        txn.reply_scope.is_unstorable = narrowest.is_none();
+        txn.reply_scope.unlisted = unlisted(tables, keys);
+    }
+    let Some(id) = id else { return run(txn) };
+    if let Some(reply) = stored_reply(txn, id, keys)? {
+        return Ok(reply);
     }
     let before = txn.op_count();
     let reply = run(txn)?;
@@ -184,13 +208,33 @@ pub(crate) fn once_for(
         return Err(Error::caller("a value that needs several entries cannot be written with an ID"));
     }
     if txn.op_count() > before {
+        if txn.reply_scope.is_unstorable && reply != Reply::OK {
+            return Err(Error::caller(NO_PLACE_FOR_REPLY));
+        }
         let mut told = Vec::new();
         reply.encode(&mut told);
-        txn.set_string(&mark, &told, Expiry::At(txn.now_ms() + REMEMBERED_MS))?;
+        txn.set_string(&mark_of(key, id), &told, Expiry::At(txn.now_ms() + REMEMBERED_MS))?;
     }
     Ok(reply)
 }
 
+/// The reply that an earlier attempt with this id stored.
+fn stored_reply(txn: &mut Txn<'_>, id: &[u8], keys: &[&[u8]]) -> Result<Option<Reply>, Error> {
+    // Placements may have changed since that attempt, and with them the most restricted key.
+    for key in possible_reply_keys(if txn.has_placements { keys } else { &keys[..1] }) {
+        let mark = mark_of(key, id);
+        let Some(told) = txn.view().string(&mark)? else { continue };
+        // The reply waits for this node's last write, which others have only together with all that it saw. A note of another node may be here alone.
+        if !txn.has_written(&mark)? {
+            txn.set_string(&mark, &told, Expiry::Keep)?;
+        }
+        return Reply::decode(&mut Reader::new(told)).map(Some).map_err(|malformed| Error::Rows(malformed.into()));
+    }
+    Ok(None)
+}
+
+const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID is stored, and the placement of these keys allows no place for it; \
+    the write was not applied: begin with a key whose regions hold all the other keys, or write one table at a time";
 /// How long a request with an id is remembered.
 const REMEMBERED_MS: u64 = 3_600_000;
 /// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.

@@ -259,6 +259,15 @@ pub fn merging(tables: &[(&str, &str)]) -> Arc<Tables> {
     Arc::new(Tables::new(1, tables.iter().map(table).collect()).at_level(Level::NEWEST))
 }
 
+/// Tables by name, with their placements as text; the other dials are the default ones.
+pub fn placed(tables: &[(&str, &str)]) -> Arc<Tables> {
+    let table = |&(name, regions): &(&str, &str)| {
+        let policy = Policy { placement: regions.parse().expect("a placement"), ..Policy::default() };
+        Table { name: name.to_owned(), version: 1, policy, placement_version: 1, target: None }
+    };
+    Arc::new(Tables::new(1, tables.iter().map(table).collect()).at_level(Level::NEWEST))
+}
+
 impl Engine for Replica {
     fn host(&self) -> &dyn Host {
         self
@@ -327,6 +336,10 @@ impl Engine for Replica {
     }
 
     fn unwatch(&mut self, _keys: &[(Bytes, WatchStamp)]) {}
+
+    fn region(&self) -> &str {
+        self.region
+    }
 
     fn all_plain(&self) -> bool {
         self.tables.all_plain()
@@ -444,7 +457,7 @@ impl Host for Replica {
         self.in_cluster_mode.then(|| format!("{:040x}", self.id.0))
     }
     fn subscribe(&self, client: u64, topic: Topic, name: &Bytes) -> Result<(), Error> {
-        self.subscriptions.borrow_mut().enter(topic, name, client);
+        self.subscriptions.borrow_mut().enter(topic, name, client, 0);
         Ok(())
     }
     fn unsubscribe(&self, client: u64, topic: Topic, name: &Bytes) {
@@ -455,7 +468,7 @@ impl Host for Replica {
         self.subscriptions.borrow().receivers(&message).len()
     }
     fn subscriptions(&self, topic: Topic) -> Vec<(Bytes, usize)> {
-        self.subscriptions.borrow().of(topic).map(|(name, clients)| (name.clone(), clients.len())).collect()
+        self.subscriptions.borrow().of(topic).map(|(name, clients)| (name.clone(), clients.count())).collect()
     }
     fn reached_at(&self, _client: u64) -> Option<SocketAddr> {
         Some(SocketAddr::from(([192, 0, 2, 1], 7001)))

@@ -14,6 +14,7 @@ use lc_policy::{Tables, table_of};
 
 use crate::arguments::float;
 use crate::passed_on::kept;
+use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
 use crate::{Bounds, Error, Lookups, Message, Reply, Room, View};
 
@@ -43,6 +44,9 @@ pub struct Txn<'a> {
     messages: Vec<Message>,
     /// The region in which it is decided; empty: unknown.
     region: &'a str,
+    /// True if any table has ever had a restricted placement.
+    pub(crate) has_placements: bool,
+    pub(crate) reply_scope: ReplyScope,
 }
 
 /// The effect of a new string value on the key's expiry.
@@ -64,12 +68,29 @@ impl<'a> Txn<'a> {
         let parts = parts::Parts::default();
         let lookups = StdCell::default();
         let (ops, messages) = (Vec::new(), Vec::new());
-        Txn { rows, stamp, now_ms, seed, ops, tables: None, level, bounds, room, parts, lookups, messages, region: "" }
+        Txn {
+            rows,
+            stamp,
+            now_ms,
+            seed,
+            ops,
+            tables: None,
+            level,
+            bounds,
+            room,
+            parts,
+            lookups,
+            messages,
+            region: "",
+            has_placements: false,
+            reply_scope: ReplyScope::default(),
+        }
     }
 
     /// Applies the merge rules of these tables, and the format level of their cluster.
     pub fn under(mut self, tables: &'a Tables) -> Txn<'a> {
         self.level = tables.level();
+        self.has_placements = tables.placement_version() > 0;
         self.tables = if tables.all_plain() { None } else { Some(tables) };
         self
     }
@@ -116,7 +137,7 @@ impl<'a> Txn<'a> {
     pub fn view(&self) -> View<'_> {
         let view = View::new(self.rows, self.now_ms, self.seed.wrapping_add(self.ops.len() as u64)).roomy(&self.room);
         match self.tables {
-            Some(tables) => view.under(tables),
+            Some(tables) => view.under(tables).unlisting(&self.reply_scope.unlisted),
             None => view,
         }
     }
@@ -547,7 +568,7 @@ impl<'a> Txn<'a> {
 
     /// Notes the reply to another node's question, for whoever decides next.
     pub(crate) fn note_answer(&mut self, mark: &[u8], reply: &Reply) -> Result<(), Error> {
-        self.emit(Op::Answered { key: Bytes::copy_from_slice(mark), reply: kept(reply).into() })
+        self.emit(Op::Answered { key: Bytes::copy_from_slice(mark), reply: kept(self, reply).into() })
     }
 
     fn emit(&mut self, op: Op) -> Result<(), Error> {

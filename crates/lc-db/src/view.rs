@@ -40,6 +40,8 @@ pub struct View<'a> {
     now_ms: u64,
     random: StdCell<u64>,
     tables: Option<&'a Tables>,
+    /// Tables whose keys are left out of key listings.
+    unlisted: &'a [String],
     /// The room for gathered data; `None`: the caller limits it.
     room: Option<&'a Room>,
     beyond: Option<Box<Beyond>>,
@@ -80,6 +82,7 @@ impl<'a> View<'a> {
             now_ms,
             random: StdCell::new(seed),
             tables: None,
+            unlisted: &[],
             room: None,
             beyond: None,
             lookups: StdCell::default(),
@@ -104,8 +107,23 @@ impl<'a> View<'a> {
 
     /// The same view, with this room for gathered data.
     pub fn within<'b>(&'b self, room: &'b Room) -> View<'b> {
+        View { room: Some(room), ..self.leaving_out(self.unlisted) }
+    }
+
+    /// The same view, whose key listings leave out the tables with these names.
+    pub(crate) fn leaving_out<'b>(&'b self, unlisted: &'b [String]) -> View<'b> {
         let random = StdCell::new(self.random.get());
-        View { random, tables: self.tables, room: Some(room), ..View::new(self.rows, self.now_ms, 0) }
+        View { random, tables: self.tables, unlisted, room: self.room, ..View::new(self.rows, self.now_ms, 0) }
+    }
+
+    /// Leaves the tables with these names out of key listings.
+    pub(crate) fn unlisting(self, unlisted: &'a [String]) -> View<'a> {
+        View { unlisted, ..self }
+    }
+
+    /// The declared tables; `None`: all of them are plain.
+    pub(crate) fn tables(&self) -> Option<&'a Tables> {
+        self.tables
     }
 
     /// Limits gathered data to this room.
@@ -439,6 +457,20 @@ impl<'a> View<'a> {
             full.is_ok()
         })?;
         full.map(|()| scores)
+    }
+
+    /// Like [`View::each_key`], for a reply that names the keys: skips tables that the reply may not reveal.
+    pub(crate) fn each_listed_key(
+        &self,
+        cursor: u32,
+        visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool,
+    ) -> Result<(), Error> {
+        let Some(tables) = self.tables.filter(|_| !self.unlisted.is_empty()) else {
+            return self.each_key(cursor, visit);
+        };
+        self.each_key(cursor, &mut |hash, key, head| {
+            self.unlisted.contains(&tables.of_key(key).name) || visit(hash, key, head)
+        })
     }
 
     /// Visits keys that exist and have not expired, in the order of their hashes, from `cursor` (0: all), until `visit`

@@ -4,27 +4,31 @@
 //! 19  begins anew byte  then, again and again:  topic byte  count varint  name: length varint, bytes
 //! ```
 //!
-//! A node says all of its subscriptions when a link comes up, and each change from then on.
+//! A node says all of its subscriptions when a link comes up, and each change from then on. A peer is not told names that may reveal keys of a table
+//! that its region does not hold, nor subscribers that have selected such a database.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, NodeId, limits};
-use lc_db::{Audience, Message, Topic};
+use lc_db::{Audience, Message, Subscriptions, Topic, tables_named_by};
 use lc_member::{Label, Outgoing};
+use lc_policy::Tables;
 use parking_lot::RwLock;
 
-use crate::Node;
+use crate::{Node, Peer};
 
 /// The subscriptions that each of the other nodes has told of.
 #[derive(Default)]
 pub(crate) struct Others(RwLock<BTreeMap<u16, Audience>>);
 
 impl Others {
-    /// How many subscribers get a message elsewhere.
-    pub(crate) fn receivers(&self, message: &Message) -> usize {
-        self.0.read().values().map(|of_node| of_node.receivers(message)).sum()
+    /// The number of subscribers that get a message on these peers.
+    pub(crate) fn receivers(&self, message: &Message, peers: &[u16]) -> usize {
+        let others = self.0.read();
+        peers.iter().filter_map(|peer| others.get(peer)).map(|of_node| of_node.receivers(message)).sum()
     }
 
     /// Adds the other nodes' subscriptions to those of this one.
@@ -60,41 +64,81 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: Bytes) {
 }
 
 impl Node {
-    /// Tells a node that has just been linked everything that clients here have subscribed to.
-    pub(crate) fn tell_audience_to(&self, peer: u16) {
-        let mut frame = vec![AUDIENCE_FRAME, 1];
-        let subscriptions = self.messages.subscriptions.read();
-        for topic in TOPICS {
-            for (name, clients) in subscriptions.of(topic) {
-                if frame.len() > FRAME_BYTES {
-                    self.send_audience(&[peer], std::mem::replace(&mut frame, vec![AUDIENCE_FRAME, 0]));
-                }
-                put(topic, name, clients.len(), &mut frame);
+    /// Subscribes a client that has selected `database`.
+    pub(crate) fn add_subscription(&self, client: u64, topic: Topic, name: &Bytes, database: u8) {
+        self.change_subscription(topic, name, |subscriptions| subscriptions.enter(topic, name, client, database));
+    }
+
+    pub(crate) fn remove_subscription(&self, client: u64, topic: Topic, name: &Bytes) {
+        self.change_subscription(topic, name, |subscriptions| subscriptions.leave(topic, name, client));
+    }
+
+    /// Changes the subscribers of a name, and tells each peer whose count differs afterwards.
+    fn change_subscription(&self, topic: Topic, name: &Bytes, change: impl FnOnce(&mut Subscriptions)) {
+        // Frames are sent under the lock, so that an older count never overtakes a newer one.
+        let mut subscriptions = self.messages.subscriptions.write();
+        let known = self.known();
+        let counts = |subscriptions: &Subscriptions| {
+            let count = |peer: &Peer| announced_count(subscriptions, &known.tables, (topic, name), &peer.region);
+            known.peers.iter().map(count).collect::<Vec<usize>>()
+        };
+        let before = counts(&subscriptions);
+        change(&mut subscriptions);
+        for ((peer, before), after) in known.peers.iter().zip(before).zip(counts(&subscriptions)) {
+            if before != after {
+                let mut frame = vec![AUDIENCE_FRAME, 0];
+                put(topic, name, after, &mut frame);
+                self.send_audience(peer.node_id, frame, &known.tables);
             }
         }
-        drop(subscriptions);
-        self.send_audience(&[peer], frame);
     }
 
-    /// Tells every node how many clients here have subscribed to this by now.
-    pub(crate) fn tell_audience(&self, topic: Topic, name: &Bytes, count: usize) {
-        let mut frame = vec![AUDIENCE_FRAME, 0];
-        put(topic, name, count, &mut frame);
-        let peers: Vec<u16> = self.known().peers.iter().map(|peer| peer.node_id).collect();
-        self.send_audience(&peers, frame);
+    /// Sends a peer all subscriptions that it may know of. They replace the ones that it knew before.
+    pub(crate) fn tell_audience_to(&self, peer: u16) {
+        let subscriptions = self.messages.subscriptions.read();
+        let (tables, region) = (self.tables(), self.region_of(peer));
+        let mut frame = vec![AUDIENCE_FRAME, 1];
+        for topic in TOPICS {
+            for (name, _) in subscriptions.of(topic) {
+                if frame.len() > FRAME_BYTES {
+                    self.send_audience(peer, std::mem::replace(&mut frame, vec![AUDIENCE_FRAME, 0]), &tables);
+                }
+                match announced_count(&subscriptions, &tables, (topic, name), &region) {
+                    0 => {}
+                    count => put(topic, name, count, &mut frame),
+                }
+            }
+        }
+        self.send_audience(peer, frame, &tables);
     }
 
-    fn send_audience(&self, peers: &[u16], frame: Vec<u8>) {
-        let (Some(wired), frame) = (self.links.get(), Bytes::from(frame)) else { return };
-        for &peer in peers.iter().filter(|peer| wired.links.speaks(**peer, Level::LISTS.0)) {
-            // A peer for which there is no room hears everything when its link comes up again.
-            self.send_frame(Outgoing {
-                to: NodeId(peer),
-                frame: frame.clone(),
-                label: Label::filtered_by(&self.tables()),
-            });
+    /// Announces all subscriptions again after a catalogue change that may have changed which peer may know them.
+    pub(crate) fn announce_if_placement_changed(&self) {
+        let known = self.known();
+        let version = if known.tables.restricted().is_empty() { 0 } else { known.tables.version };
+        if self.messages.announced_under.swap(version, Ordering::Relaxed) != version {
+            known.peers.iter().for_each(|peer| self.tell_audience_to(peer.node_id));
         }
     }
+
+    /// `tables` are the ones by which the frame's names were filtered.
+    fn send_audience(&self, peer: u16, frame: Vec<u8>, tables: &Tables) {
+        if self.links.get().is_some_and(|wired| wired.links.speaks(peer, Level::LISTS.0)) {
+            // A peer for which there is no room hears everything when its link comes up again.
+            self.send_frame(Outgoing { to: NodeId(peer), frame: frame.into(), label: Label::filtered_by(tables) });
+        }
+    }
+}
+
+/// The number of subscribers of a name that `region` may know of.
+fn announced_count(
+    subscriptions: &Subscriptions,
+    tables: &Tables,
+    (topic, name): (Topic, &Bytes),
+    region: &str,
+) -> usize {
+    let may_know = tables_named_by(tables, topic, name).iter().all(|table| table.is_held_in(region));
+    subscriptions.subscribers(topic, name).filter(|_| may_know).map_or(0, |clients| clients.count_for(tables, region))
 }
 
 fn put(topic: Topic, name: &Bytes, count: usize, frame: &mut Vec<u8>) {

@@ -13,8 +13,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, NodeId, limits};
-use lc_db::{Reply, Wish};
+use lc_db::{Error, Reply, Wish, check_relayed};
 use lc_member::{Label, MAX_FRAME_BYTES, Outgoing};
+use lc_policy::Tables;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -52,10 +53,29 @@ impl Node {
         let mut connection = self.connect(ClientInfo { address: "http".to_owned(), ..ClientInfo::default() });
         match tokio::time::timeout(PATIENCE, connection.call(&words, asked)).await {
             Ok(Ok(answered)) => shown(answered),
-            Ok(Err(error)) => json!({ "reply": { "error": error.line() }, "receipt": null, "session": null }),
+            Ok(Err(error)) => refused(&error),
             Err(_) => {
                 let waits = format!("it still waits after {} s and was given up", PATIENCE.as_secs());
                 json!({ "reply": { "error": waits }, "receipt": null, "session": null })
+            }
+        }
+    }
+
+    /// Runs a command for a peer; returns the answer and its label. Placement is checked at both ends, because either
+    /// node's catalogue may be behind.
+    async fn carry_out_for(self: &Arc<Node>, peer: u16, words: Vec<Bytes>, asked: Asked) -> (Value, Label) {
+        let check = |tables: &Tables| check_errand(tables, &words, &self.region_of(peer), &self.config.region);
+        if let Err(error) = check(&self.tables()) {
+            return (refused(&error), Label::Metadata);
+        }
+        let answer = self.carry_out(words.clone(), asked).await;
+        // A blocking command can outlast a change of placement.
+        let tables = self.tables();
+        match check(&tables) {
+            Ok(_) => (answer, Label::filtered_by(&tables)),
+            Err(error) => {
+                let withheld = format!("the command was executed, but its reply is withheld: {error}");
+                (refused(&Error::Unknown(withheld)), Label::Metadata)
             }
         }
     }
@@ -66,6 +86,10 @@ impl Node {
         if of_region().next().is_none() {
             return Err(Refusal::new(RefusalKind::NotFound, format!("no other region is called {region:?}")));
         }
+        let label = match check_errand(&known.tables, words, &self.config.region, region) {
+            Ok(label) => label,
+            Err(error) => return Ok(refused(&error)),
+        };
         let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
         let is_up = |node: u16| links.iter().any(|link| link.node_id == node && link.up);
         let away = || Refusal::new(RefusalKind::Unreachable, format!("{region} cannot be reached from here"));
@@ -76,11 +100,7 @@ impl Node {
         }
         let (number, (sender, told)) = (self.errands.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
         self.errands.awaited.lock().insert(number, sender);
-        self.send(vec![Outgoing {
-            to: NodeId(peer.node_id),
-            frame: encode(number, words, asked),
-            label: Label::filtered_by(&self.tables()),
-        }]);
+        self.send(vec![Outgoing { to: NodeId(peer.node_id), frame: encode(number, words, asked), label }]);
         let answer = tokio::time::timeout(PATIENCE + ON_THE_WAY, told).await;
         self.errands.awaited.lock().remove(&number);
         answer.ok().and_then(Result::ok).ok_or_else(|| {
@@ -114,9 +134,12 @@ pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
     let node = node.clone();
     tokio::spawn(async move {
         let is_crowded = node.errands.running.fetch_add(1, Ordering::Relaxed) >= RUNNING_MAX;
-        let answer = match is_crowded {
-            true => json!({ "reply": { "error": "BUSY too many commands of other regions run here; try again" } }),
-            false => node.carry_out(words, asked).await,
+        let (answer, label) = match is_crowded {
+            true => (
+                json!({ "reply": { "error": "BUSY too many commands of other regions run here; try again" } }),
+                Label::Metadata,
+            ),
+            false => node.carry_out_for(peer, words, asked).await,
         };
         node.errands.running.fetch_sub(1, Ordering::Relaxed);
         let mut json = answer.to_string();
@@ -127,8 +150,14 @@ pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
         let mut frame = vec![ANSWER_FRAME];
         put_varint(&mut frame, number);
         frame.extend_from_slice(json.as_bytes());
-        node.send(vec![Outgoing { to: NodeId(peer), frame: frame.into(), label: Label::filtered_by(&node.tables()) }]);
+        node.send(vec![Outgoing { to: NodeId(peer), frame: frame.into(), label }]);
     });
+}
+
+/// Checks that placement lets a command go from one region to another; returns the label of its frame.
+fn check_errand(tables: &Tables, words: &[Bytes], from: &str, to: &str) -> Result<Label, Error> {
+    let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+    check_relayed(tables, &words, from, to).map(|keys| Label::of_keys(&keys))
 }
 
 fn encode(number: u64, words: &[Bytes], asked: &Asked) -> Bytes {
@@ -152,6 +181,10 @@ fn decode(frame: Bytes) -> Result<(u64, Vec<Bytes>, Asked), Malformed> {
         words.push(reader.bytes(limits::ENTRY_BYTES_MAX, "word of a command")?);
     }
     Ok((number, words, Asked { session: Some(session).filter(|session| !session.is_empty()), wish }))
+}
+
+fn refused(error: &Error) -> Value {
+    json!({ "reply": { "error": error.line() }, "receipt": null, "session": null })
 }
 
 fn shown(answered: Answered) -> Value {

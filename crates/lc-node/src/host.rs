@@ -127,12 +127,12 @@ impl Host for Node {
     }
 
     fn subscribe(&self, client: u64, topic: Topic, name: &Bytes) -> Result<(), Error> {
-        self.subscribed(client, topic, name, true);
+        self.add_subscription(client, topic, name, 0);
         Ok(())
     }
 
     fn unsubscribe(&self, client: u64, topic: Topic, name: &Bytes) {
-        self.subscribed(client, topic, name, false);
+        self.remove_subscription(client, topic, name);
     }
 
     fn publish(&self, message: Message) -> usize {
@@ -141,7 +141,7 @@ impl Host for Node {
 
     fn subscriptions(&self, topic: Topic) -> Vec<(Bytes, usize)> {
         let subscriptions = self.messages.subscriptions.read();
-        let mut all = subscriptions.of(topic).map(|(name, clients)| (name.clone(), clients.len())).collect();
+        let mut all = subscriptions.of(topic).map(|(name, clients)| (name.clone(), clients.count())).collect();
         drop(subscriptions);
         self.messages.others.add_to(topic, &mut all);
         all.into_iter().collect()

@@ -239,6 +239,7 @@ async fn tick(node: Arc<Node>) {
         // The next tick is expected to take as long.
         long = node.now().saturating_sub(began) >= LONG_TICK;
         divergence.look(&node);
+        node.announce_if_placement_changed();
     }
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, NodeId, ReplicaId, VersionVector, limits};
-use lc_db::{Message, Reply, Subscriptions, Topic};
+use lc_db::{Message, Reply, Subscriptions};
 use lc_env::{Random, RealRandom};
 use lc_member::{Label, Outgoing};
 use parking_lot::{Mutex, RwLock};
@@ -33,6 +33,8 @@ pub(crate) struct Messages {
     pub subscriptions: RwLock<Subscriptions>,
     /// Subscriptions of other nodes' clients.
     pub others: Others,
+    /// The catalogue version under which subscriptions were last announced with restricted tables; 0: there were none.
+    pub announced_under: AtomicU64,
     /// For each node the messages that wait for its writes.
     late: Mutex<BTreeMap<u16, Late>>,
     has_late: AtomicBool,
@@ -110,14 +112,14 @@ impl Node {
     pub(crate) fn publish_message(&self, message: &Message) -> usize {
         self.messages.published.fetch_add(1, Ordering::Relaxed);
         let (tables, known) = (self.tables(), self.known());
-        let may_have = |region: &str| tables.may_hold(region, &message.channel);
-        let mut peers = known.peers.iter().filter(|peer| may_have(&peer.region)).map(|peer| peer.node_id).peekable();
-        if let Some(wired) = self.links.get().filter(|_| peers.peek().is_some()) {
+        let allowed = known.peers.iter().filter(|peer| message.may_reach(&tables, &peer.region));
+        let peers: Vec<u16> = allowed.map(|peer| peer.node_id).collect();
+        if let Some(wired) = self.links.get().filter(|_| !peers.is_empty()) {
             let frame = encode(message, self.member.read().last_dot());
+            let label = Label::of_keys(&message.keys().collect::<Vec<_>>());
             let mut sent = self.messages.sent.lock();
-            for peer in peers {
-                let outgoing =
-                    Outgoing { to: NodeId(peer), frame: frame.clone(), label: Label::of_keys(&[&message.channel]) };
+            for &peer in &peers {
+                let outgoing = Outgoing { to: NodeId(peer), frame: frame.clone(), label: label.clone() };
                 if wired.links.speaks(peer, Level::TAKEOVERS.0) && self.send_frame(outgoing) {
                     *sent.entry(peer).or_default() += 1;
                 } else {
@@ -125,7 +127,7 @@ impl Node {
                 }
             }
         }
-        self.deliver(message) + self.messages.others.receivers(message)
+        self.deliver(message) + self.messages.others.receivers(message, &peers)
     }
 
     /// Tells a node that has just been linked how many messages it was sent so far.
@@ -257,20 +259,7 @@ fn decode(frame: Bytes) -> Result<(Message, VersionVector), Malformed> {
     let is_sharded = reader.byte("kind of a message")? == 1;
     let channel = reader.bytes(limits::VALUE_BYTES_MAX, "channel")?;
     let payload = reader.take(reader.remaining(), "message")?;
-    Ok((Message { is_sharded, channel, payload }, after))
-}
-
-impl Node {
-    pub(crate) fn subscribed(&self, client: u64, topic: Topic, name: &Bytes, begins: bool) {
-        let mut subscriptions = self.messages.subscriptions.write();
-        match begins {
-            true => subscriptions.enter(topic, name, client),
-            false => subscriptions.leave(topic, name, client),
-        }
-        let count = subscriptions.count(topic, name);
-        // Told with the lock held, so that no later number is overtaken by an earlier one.
-        self.tell_audience(topic, name, count);
-    }
+    Ok((Message { is_sharded, channel, payload, database: 0 }, after))
 }
 
 const MESSAGE_FRAME: u8 = 18;
@@ -293,8 +282,12 @@ mod tests {
 
     #[test]
     fn a_message_is_read_as_it_was_written_and_garbage_is_refused() {
-        let message =
-            Message { is_sharded: true, channel: Bytes::from_static(b"news"), payload: Bytes::from_static(b"\0hi") };
+        let message = Message {
+            is_sharded: true,
+            channel: Bytes::from_static(b"news"),
+            payload: Bytes::from_static(b"\0hi"),
+            database: 0,
+        };
         let frame = encode(&message, Dot::new(ReplicaId(3), 300));
         assert_eq!(frame.as_ref(), b"\x12\x03\xac\x02\x01\x04news\0hi");
         let (read, after) = decode(frame.clone()).expect("its own bytes");

@@ -124,6 +124,8 @@ pub(super) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
         if let Some(error) = &fatal {
             return Err(Error::clone(error));
         }
+        // A script cannot widen the placement of its messages by selecting database 0.
+        let published_in = if selected > 0 { selected } else { database };
         let before = txn.extent();
         let reply = call_in(words, &mut selected, &mut |command, args| {
             let used = commands::keys_of(command, args);
@@ -135,7 +137,7 @@ pub(super) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
                 Run::Session(_) if command.name == "time" => Ok(time::reply(txn.now_ms())),
                 // It is published once the script's writes are kept, so nobody can be counted yet.
                 Run::Session(_) if command.name == "publish" || command.name == "spublish" => {
-                    txn.publish(publish::message(command.name == "spublish", args));
+                    txn.publish(publish::message(command.name == "spublish", args, published_in));
                     Ok(Reply::Int(0))
                 }
                 Run::Write(_) if command.group == Group::Scripts => Err(not_from_script(command.name)),

@@ -16,7 +16,7 @@ pub(super) static COMMAND: Command = Command {
 
 fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let (mut found, mut full) = (Vec::new(), Ok(()));
-    view.each_key(0, &mut |_, key, _| {
+    view.each_listed_key(0, &mut |_, key, _| {
         if glob::matches(args[0], key) {
             full = view.take(key.len());
             found.push(Reply::bulk(key));

@@ -14,13 +14,13 @@ pub(super) static PUBLISH: Command = Command {
     syntax: "channel message",
     summary: "Sends a message to all who have subscribed, in every region that may have the channel's table; answers how many there are, as far as this node has heard.",
     concurrent: "",
-    run: Run::Session(|_, host, args| Ok(publish(host, false, args))),
+    run: Run::Session(|session, host, args| Ok(publish(host, false, args, session.database()))),
 };
 
 pub(super) static SPUBLISH: Command = Command {
     name: "spublish",
     summary: "PUBLISH to a sharded channel.",
-    run: Run::Session(|_, host, args| Ok(publish(host, true, args))),
+    run: Run::Session(|session, host, args| Ok(publish(host, true, args, session.database()))),
     ..PUBLISH
 };
 
@@ -49,12 +49,12 @@ pub(super) static SUBCOMMANDS: Subcommands = Subcommands {
 };
 
 /// The message of `PUBLISH`, or of `SPUBLISH`.
-pub(super) fn message(is_sharded: bool, args: Args<'_>) -> Message {
-    Message { is_sharded, channel: Bytes::copy_from_slice(args[0]), payload: Bytes::copy_from_slice(args[1]) }
+pub(super) fn message(is_sharded: bool, args: Args<'_>, database: u8) -> Message {
+    Message { is_sharded, channel: Bytes::copy_from_slice(args[0]), payload: Bytes::copy_from_slice(args[1]), database }
 }
 
-fn publish(host: &dyn Host, is_sharded: bool, args: Args<'_>) -> Reply {
-    Reply::count(host.publish(message(is_sharded, args)))
+fn publish(host: &dyn Host, is_sharded: bool, args: Args<'_>, database: u8) -> Reply {
+    Reply::count(host.publish(message(is_sharded, args, database)))
 }
 
 fn pubsub(host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {

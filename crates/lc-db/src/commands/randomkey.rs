@@ -25,7 +25,7 @@ fn run(view: &View<'_>, _args: Args<'_>) -> Result<Reply, Error> {
 
 fn first_from(view: &View<'_>, place: u32) -> Result<Option<Reply>, Error> {
     let mut first = None;
-    view.each_key(place, &mut |_, key, _| {
+    view.each_listed_key(place, &mut |_, key, _| {
         first = Some(Reply::bulk(key));
         false
     })?;

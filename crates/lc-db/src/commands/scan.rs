@@ -20,7 +20,7 @@ fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let options = ScanOptions::for_keys(&args[1..])?;
     let (mut page, mut found) = (options.page(view), Vec::new());
     let Some(cursor) = cursor else { return Ok(page.reply(found)) };
-    view.each_key(cursor, &mut |hash, key, head| {
+    view.each_listed_key(cursor, &mut |hash, key, head| {
         if !page.takes(hash) {
             return false;
         }

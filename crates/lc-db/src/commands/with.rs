@@ -27,6 +27,11 @@ fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result
     session.with(wish, id, words, engine)
 }
 
+/// The words of the command behind the options of `WITH`.
+pub(crate) fn command_of(args: Args<'_>) -> Result<Args<'_>, Error> {
+    parse(args).map(|asked| asked.words)
+}
+
 struct Asked<'a> {
     wish: Wish,
     id: Option<&'a [u8]>,

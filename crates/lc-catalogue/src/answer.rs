@@ -101,6 +101,8 @@ pub enum Outcome {
         /// The tables whose writes they decide.
         tables: Vec<String>,
     },
+    /// A step that a node proposed about itself was applied, or was out of date.
+    Noted,
     /// The format level was raised.
     Level {
         /// The cluster's level.

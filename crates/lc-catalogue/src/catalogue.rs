@@ -3,6 +3,7 @@
 mod admission;
 mod arrivals;
 mod declarations;
+mod handovers;
 pub(crate) mod homes;
 mod levels;
 mod membership;
@@ -12,6 +13,7 @@ mod preparations;
 mod takeovers;
 #[cfg(test)]
 mod testing;
+mod witnesses;
 #[cfg(test)]
 mod zones;
 
@@ -218,8 +220,17 @@ impl Catalogue {
         let placed = self.tables.values().map(|table| table.latest().placement_version).max();
         let tables = Tables::new(self.version, self.tables.values().filter_map(table).collect());
         let preparing = self.preparation.as_ref().map(|preparation| preparation.shown(self));
-        let homes =
-            Homes { replaceable: self.replaceable(), rounds: self.rounds(), voids: self.voids(), ..self.homes() };
+        let homes = self.homes();
+        let homes = Homes {
+            replaceable: self.replaceable(),
+            rounds: self.rounds(),
+            voids: self.voids(),
+            handovers: self.deciders.handovers.iter().map(|(node, it)| (NodeId(*node), it.clone())).collect(),
+            witnesses: self.witnesses(),
+            temporary: self.temporary(&homes),
+            declared: self.deciders.declared.clone(),
+            ..homes
+        };
         tables
             // Nodes that know of a take-over leave out writes that others still count, so their records are not comparable.
             .placed_since(placed.unwrap_or(0).max(self.deciders.taken_at))
@@ -240,7 +251,7 @@ impl Catalogue {
 
     /// The regions in the form that policies need. Round-trip times are added by the node, which measures them.
     pub fn topology(&self) -> Topology {
-        dials::topology_of(&self.regions, &self.nodes)
+        dials::topology_of(&self.regions, &self.nodes, self.level())
     }
 
     fn carry_out(&mut self, command: &Command) -> Result<Done, Refused> {
@@ -283,6 +294,7 @@ impl Catalogue {
             Change::Seal { node, of, round, has } => Ok(self.seal(*node, *of, *round, *has)),
             Change::TakeOver(take) => self.take_over(command, take),
             Change::Reopen { of, round } => Ok(self.reopen(*of, *round)),
+            Change::Primary(step) => self.primary_step(command, step),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),
         }
     }

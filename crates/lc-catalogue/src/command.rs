@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Ack, Failover, Policy, PolicyChange, Writers};
+use lc_policy::{Ack, Failback, Failover, Policy, PolicyChange, PrimaryStep, Writers};
 use serde::{Deserialize, Serialize};
 
 use crate::{ClusterId, Coordinates, Secret, TokenHash};
@@ -211,6 +211,8 @@ pub enum Change {
         /// The round that ends.
         round: u64,
     },
+    /// A node reports on its peers, or hands tables over. Proposed by the node itself.
+    Primary(PrimaryStep),
     /// Raises the format level, because every node can read a newer one. Has no effect if the level is reached already, or if there is an active node that is
     /// not in `nodes`.
     Level {
@@ -232,6 +234,15 @@ impl Change {
             _ => zoned(matches!(ack, Some(Ack::Zones(_)))),
         };
         match self {
+            Change::Primary(_) => Level::HANDOVER,
+            Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
+                if policy.failback != Failback::Manual =>
+            {
+                Level::HANDOVER
+            }
+            Change::AlterTable { alteration: Alteration::Change(change), .. } if change.failback.is_some() => {
+                Level::HANDOVER
+            }
             Change::Genesis { nodes, .. } => zoned(nodes.iter().any(|claim| claim.zone.is_some())),
             Change::RegisterNode(claim) => zoned(claim.zone.is_some()),
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. } => {

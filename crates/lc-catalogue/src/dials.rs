@@ -2,15 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lc_core::Level;
 use lc_policy::{Drain, Policy, PolicyChange, Topology, Why};
 
 use crate::{Alteration, Node, Refused, Region, limits};
 
 /// The regions in the form that policies need.
-pub(crate) fn topology_of(regions: &BTreeMap<String, Region>, nodes: &BTreeMap<u16, Node>) -> Topology {
+pub(crate) fn topology_of(regions: &BTreeMap<String, Region>, nodes: &BTreeMap<u16, Node>, level: Level) -> Topology {
     let zones = |region: &Region| -> Vec<String> {
         let here = nodes.values().filter(|node| node.is_active() && node.region == region.name);
         here.filter_map(Node::zone_name).collect::<BTreeSet<_>>().into_iter().collect()
+    };
+    // Earlier releases refuse failover=auto in fewer than three regions, however many nodes there are.
+    let counted = |region: &Region| {
+        nodes.values().filter(|node| level >= Level::HANDOVER && node.is_active() && node.region == region.name).count()
     };
     let region = |region: &Region| lc_policy::Region {
         name: region.name.clone(),
@@ -18,14 +23,19 @@ pub(crate) fn topology_of(regions: &BTreeMap<String, Region>, nodes: &BTreeMap<u
         longitude: region.coordinates.map(|coordinates| coordinates.longitude()),
         jurisdictions: region.jurisdictions.iter().cloned().collect(),
         zones: zones(region),
+        nodes: counted(region),
     };
     Topology { regions: regions.values().map(region).collect(), ..Topology::default() }
 }
 
 /// The regions without their locations. Members must reach the same decisions, so they decide by this: distances are computed from sines and cosines,
 /// whose last digits differ from machine to machine.
-pub(crate) fn placeless_topology_of(regions: &BTreeMap<String, Region>, nodes: &BTreeMap<u16, Node>) -> Topology {
-    let mut topology = topology_of(regions, nodes);
+pub(crate) fn placeless_topology_of(
+    regions: &BTreeMap<String, Region>,
+    nodes: &BTreeMap<u16, Node>,
+    level: Level,
+) -> Topology {
+    let mut topology = topology_of(regions, nodes, level);
     for region in &mut topology.regions {
         (region.latitude, region.longitude) = (None, None);
     }

@@ -40,6 +40,7 @@ pub fn decode_command(bytes: &[u8]) -> Result<Command, Refused> {
 /// Encodes the result of a command for its proposer.
 pub fn encode_answer(answer: &Result<Answer, Refused>) -> Vec<u8> {
     let version = match answer {
+        Ok(Answer { outcome: Outcome::Noted, .. }) => 7,
         Ok(Answer { outcome: Outcome::Round { .. } | Outcome::TakenOver { .. }, .. }) => 6,
         Err(Refused::ZoneInTheWay { .. }) => 5,
         Ok(Answer { outcome: Outcome::Level { .. }, .. }) => 4,
@@ -64,6 +65,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Result<Answer, Refused>, Refused> {
 pub(crate) fn encode_snapshot(catalogue: &Catalogue) -> Vec<u8> {
     // The oldest format that can express the catalogue, so that members of earlier releases can read it.
     let version = match () {
+        () if catalogue.level() >= Level::HANDOVER => 12,
         () if catalogue.level() >= Level::TAKEOVERS => 8,
         () if catalogue.level() >= Level::HOMES => 7,
         () if catalogue.level() >= Level::ZONES => 6,
@@ -99,15 +101,16 @@ fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8], known: u8, bytes_max: u
 }
 
 /// 2: revoked invitations. 3: arriving regions. 4: preparations, and lost regions. 5: format levels. 6: zones, and the node of an arrival. 7: homes.
-/// 8: take-overs.
-const COMMAND_VERSION: u8 = 8;
+/// 8: take-overs. 12: handovers, reports of primaries, and the `failback` dial.
+const COMMAND_VERSION: u8 = 12;
 /// 2: results for revoked invitations and arrivals, and addresses in use. 3: results of preparations. 4: the format level. 5: zones. 6: take-overs.
-const ANSWER_VERSION: u8 = 6;
+/// 7: steps of primaries.
+const ANSWER_VERSION: u8 = 7;
 /// 2: tables' versions have the version of their last placement change, and invitations the time of their revocation. A snapshot of format 1 means 0 and
 /// never: no table excluded a region then. 3: tables have target placements. 4: a preparation is running. 5: the cluster has another level than
 /// the first. 6: nodes have zones, and some of a region's nodes have a table that arrives there. 7: tables have homes. 8: nodes that
-/// decide can be replaced.
-const SNAPSHOT_VERSION: u8 = 8;
+/// decide can be replaced. 12: handovers, temporary primaries and witnesses.
+const SNAPSHOT_VERSION: u8 = 12;
 
 #[cfg(test)]
 mod tests {

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_policy::{DEFAULT_TABLE, Failover, Placement, Policy, REGIONS_TO_TAKE_OVER, Topology};
+use lc_policy::{DEFAULT_TABLE, Failover, Placement, Policy, Topology};
 
 use crate::catalogue::homes::without_home;
 use crate::{Refused, Region, dials};
@@ -62,12 +62,19 @@ impl Placed {
     pub(crate) fn without(&self, region: &str, regions: &Regions) -> Placed {
         let placement = off(&self.policy.placement, region);
         let writers = without_home(&self.policy.writers, region, &placement, regions.keys());
-        let failover =
-            if regions.len() < REGIONS_TO_TAKE_OVER { Failover::Manual } else { self.policy.failover.without(region) };
+        let failover = self.policy.failover.without(region);
         let policy = Policy { placement, writers, failover, ..self.policy.clone() };
         // If no region of the target remains, the table keeps its placement.
         let target = self.target.as_ref().map(|target| off(target, region)).filter(|target| *target != nowhere());
         Placed { policy, target }.settled(regions)
+    }
+
+    /// The same with manual failover, if the cluster is too small for any other.
+    pub(crate) fn within(self, topology: &Topology) -> Placed {
+        if topology.allows_failover() {
+            return self;
+        }
+        Placed { policy: Policy { failover: Failover::Manual, ..self.policy }, ..self }
     }
 
     /// Whether any region holds the table.

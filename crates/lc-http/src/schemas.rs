@@ -196,6 +196,7 @@ fn dials() -> Value {
         },
         "read": text("`eventual`, `causal`, `session`, `bounded(500ms)`, `quorum(2)` or `strong`."),
         "failover": text("`manual`, `auto` or `auto(eu-north, us-east)`: whether another region takes the place of a lost home."),
+        "failback": text("`manual` or `auto`: whether the table returns to its home by itself after a failover."),
         "ack_timeout_ms": { "type": "integer", "description": "How long a write may wait for regions." },
         "wait_ms": { "type": "integer", "description": "How long a read may wait for what it needs." },
         "ledger_bytes_max": { "type": "integer", "description": "Conflicts kept: at most so many bytes." },
@@ -210,6 +211,10 @@ fn dials_and(more: Value) -> Value {
 fn table() -> Value {
     let regions = |what: &str| json!({ "type": "array", "items": { "type": "string" }, "description": what });
     let counts = || json!({ "type": "object", "description": "What a change of merge would collapse: keys, values, increments, collections." });
+    let temporary = |what: &str| {
+        let fields = "`table`, `home`, `home_node`, `region`, `node`, `returns` (without an operator), and `move_to`: the home to name in order to return it.";
+        json!({ "type": "array", "items": { "type": "object", "description": fields }, "description": what })
+    };
     json!({
         "type": "object",
         "description": "Name, version and dials; shown alone, also what they mean and what was measured.",
@@ -225,6 +230,8 @@ fn table() -> Value {
             "arriving": regions("Being given its records. They refuse its clients and count nowhere until they have them."),
             "leaving": regions("Will remove its records once those have arrived."),
             "not_held_in": regions("Never get its bytes."),
+            "temporary_primaries": temporary("Nodes that stand in for the usual primary of a home."),
+            "ended_temporary_primaries": temporary("The temporary primaries that this change has ended."),
             "explanation": { "type": "object" },
             "measured": { "type": "object" },
             "would_collapse": counts(),
@@ -232,7 +239,7 @@ fn table() -> Value {
             "collapsed_keys": { "type": "integer" },
             "removes_copies_in": regions("Remove its records now."),
             "would_change": { "type": "boolean" },
-            "changed": { "type": "boolean", "description": "False if it had these dials already." },
+            "changed": { "type": "boolean", "description": "False if it had these dials and primaries already." },
         },
     })
 }

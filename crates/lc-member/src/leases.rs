@@ -3,6 +3,7 @@
 //! Nodes send each other a pulse every 100 ms, and repeat the sending time of the last pulse that they took from the other side. Whoever takes a pulse promises
 //! its sender not to help to replace it for 1012 ms. The sender counts on that for 1000 ms from the moment at which it sent the pulse, which came before. So
 //! its lease has ended when the promises have, as long as clocks run at rates within 1 % of each other; no clock is compared with another one.
+//! [`Votes`] defines how many grants make a lease.
 //!
 //! In:    pulses, the time of this node.
 //! Out:   pulses to send; whether this node holds its lease; which nodes may be replaced.
@@ -11,7 +12,10 @@
 use std::collections::BTreeMap;
 
 use lc_core::NodeId;
+use lc_policy::Votes;
 use lc_repl::Time;
+
+use crate::Readiness;
 
 /// A message between two nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -24,8 +28,10 @@ pub struct LeasePulse {
     pub round: u64,
     /// The nodes to which the sender's promises stand, one bit for each node id.
     pub stands_by: u64,
-    /// Whether the sender has heard most regions lately. One that hears nobody could not learn that it was replaced.
+    /// True if the sender asks for a lease. It does not if it has given the lease up, or hears too few nodes: then it could not learn that it was replaced.
     pub hears_most: bool,
+    /// The sender's ability to execute writes.
+    pub readiness: Readiness,
 }
 
 /// The others' promises to this node, and its own to them.
@@ -36,12 +42,18 @@ pub(crate) struct Leases {
     /// others begin a little later.
     began: Time,
     last_sent: Option<Time>,
+    me: u16,
+    votes: Votes,
     peers: BTreeMap<NodeId, Peer>,
+    /// The state that this node announces, and whether it has given up its lease.
+    readiness: Readiness,
+    resigns: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
-    region: usize,
+    /// True if this node does not count the peer's grants.
+    is_excluded: bool,
     heard: Option<Time>,
     /// The peer's last pulse that was taken: its `sent`, and when it came.
     taken: Option<((u64, u64), Time)>,
@@ -50,6 +62,16 @@ struct Peer {
     /// When this node began to take the peer's pulses again.
     taken_again: Time,
     stands_by: u64,
+    asks: bool,
+    readiness: Readiness,
+    /// The peer's process, and the time since which it has been ready without a break.
+    ready_since: Option<(u64, Time)>,
+}
+
+impl Peer {
+    fn is_heard(&self, now: Time) -> bool {
+        self.heard.is_some_and(|at| now.saturating_sub(at) < HEARD_WITHIN)
+    }
 }
 
 impl Leases {
@@ -57,27 +79,36 @@ impl Leases {
         Leases { process: random, ..Leases::default() }
     }
 
-    /// The other nodes, each with a number for its region; this node's region has the number 0.
-    pub(crate) fn set_peers(&mut self, peers: impl Iterator<Item = (NodeId, usize)>) {
+    /// Sets this node, the other nodes and the votes of all of them.
+    pub(crate) fn set_peers(&mut self, me: NodeId, peers: impl Iterator<Item = NodeId>, votes: Votes) {
         let mut before = std::mem::take(&mut self.peers);
-        let known = |(node, region)| (node, Peer { region, ..before.remove(&node).unwrap_or_default() });
-        self.peers = peers.map(known).collect();
+        self.peers = peers.map(|node| (node, before.remove(&node).unwrap_or_default())).collect();
+        (self.me, self.votes) = (me.0, votes);
     }
 
-    fn regions(&self) -> usize {
-        self.peers.values().map(|peer| peer.region + 1).max().unwrap_or(1)
+    /// Sets the peers whose grants do not count.
+    pub(crate) fn exclude(&mut self, is_excluded: impl Fn(NodeId) -> bool) {
+        self.peers.iter_mut().for_each(|(node, peer)| peer.is_excluded = is_excluded(*node));
     }
 
-    /// Whether more than half of all regions are this node's own or have a node of which this is true.
-    fn most(&self, counts: impl Fn(&Peer) -> bool) -> bool {
-        let regions = self.regions();
-        let has = |region: usize| region == 0 || self.peers.values().any(|peer| peer.region == region && counts(peer));
-        (0..regions).filter(|region| has(*region)).count() > regions / 2
+    /// Sets the state that the next pulses announce. A node that resigns asks for no lease, and so the promises to it run out.
+    pub(crate) fn announce(&mut self, readiness: Readiness, resigns: bool) {
+        (self.readiness, self.resigns) = (readiness, resigns);
+    }
+
+    fn is_lease_quorum(&self, counts: impl Fn(&Peer) -> bool) -> bool {
+        let grants = |node: NodeId| self.peers.get(&node).is_some_and(|peer| !peer.is_excluded && counts(peer));
+        !self.resigns && self.votes.is_lease_quorum(NodeId(self.me), grants)
     }
 
     /// Whether nobody can have taken this node's place by now.
     pub(crate) fn holds(&self, now: Time) -> bool {
-        self.most(|peer| peer.granted.is_some_and(|sent| now + MARGIN < sent + LEASE))
+        self.is_lease_quorum(|peer| peer.granted.is_some_and(|sent| now + MARGIN < sent + LEASE))
+    }
+
+    /// True if this node and the reachable peers that satisfy `counts` have a majority of the votes.
+    pub(crate) fn hears_majority(&self, now: Time, counts: impl Fn(NodeId) -> bool) -> bool {
+        self.votes.is_majority(|node| node.0 == self.me || self.hears(now, node) && counts(node))
     }
 
     /// The pulses that are due. `round_of`: the round in which a node may be replaced; `is_sealed`: whether this node takes nothing of it any more.
@@ -94,14 +125,13 @@ impl Leases {
             self.began = now;
         }
         self.last_sent = Some(now);
-        let lately = |peer: &Peer| peer.heard.is_some_and(|at| now.saturating_sub(at) < HEARD_WITHIN);
-        let hears_most = self.most(lately);
+        let (hears_most, readiness) = (self.is_lease_quorum(|peer| peer.is_heard(now)), self.readiness);
         let bit = |node: &NodeId| 1 << (node.0 & 63);
         let stands_by = self.peers.keys().filter(|node| self.stands_by(now, **node)).map(bit).sum();
         let pulse = |(&node, peer): (&NodeId, &Peer)| {
             let taken = peer.taken.filter(|_| !is_sealed(node)).map(|(sent, _)| sent);
             let sent = (self.process, now.as_nanos() as u64);
-            (node, LeasePulse { sent, taken, round: round_of(node), stands_by, hears_most })
+            (node, LeasePulse { sent, taken, round: round_of(node), stands_by, hears_most, readiness })
         };
         self.peers.iter().map(pulse).collect()
     }
@@ -110,7 +140,12 @@ impl Leases {
     pub(crate) fn heard(&mut self, now: Time, from: NodeId, pulse: &LeasePulse, round: u64, is_sealed: bool) {
         let process = self.process;
         let Some(peer) = self.peers.get_mut(&from) else { return };
+        let is_unbroken = peer.heard.is_some_and(|at| now.saturating_sub(at) < LEASE);
+        let since = peer.ready_since.filter(|(process, _)| is_unbroken && *process == pulse.sent.0);
+        let is_ready = pulse.readiness == Readiness::Ready && pulse.hears_most;
+        peer.ready_since = is_ready.then(|| since.unwrap_or((pulse.sent.0, now)));
         (peer.heard, peer.stands_by) = (Some(now), pulse.stands_by);
+        (peer.asks, peer.readiness) = (pulse.hears_most, pulse.readiness);
         if pulse.hears_most && !is_sealed {
             peer.taken = Some((pulse.sent, now));
         }
@@ -132,8 +167,23 @@ impl Leases {
 
     /// Whether a node was heard lately.
     pub(crate) fn hears(&self, now: Time, node: NodeId) -> bool {
-        let heard = self.peers.get(&node).and_then(|peer| peer.heard);
-        heard.is_some_and(|at| now.saturating_sub(at) < HEARD_WITHIN)
+        self.readiness_of(now, node).is_some()
+    }
+
+    /// The state that a peer announces; `None` if it was not heard lately.
+    pub(crate) fn readiness_of(&self, now: Time, node: NodeId) -> Option<Readiness> {
+        self.peers.get(&node).filter(|peer| peer.is_heard(now)).map(|peer| peer.readiness)
+    }
+
+    /// How long a peer has been ready to take tables; `None` if it is not.
+    pub(crate) fn ready_for(&self, now: Time, node: NodeId) -> Option<Time> {
+        let (_, since) = self.peers.get(&node).filter(|peer| peer.is_heard(now))?.ready_since?;
+        Some(now.saturating_sub(since))
+    }
+
+    /// True if a peer was heard lately and asks for a lease.
+    pub(crate) fn asks(&self, now: Time, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.is_heard(now) && peer.asks)
     }
 
     /// How long a node has been silent; `None`: it was never heard.
@@ -147,13 +197,15 @@ impl Leases {
         now < self.peers.get(&node).map(taken).unwrap_or_default().max(self.began) + PROMISE
     }
 
-    /// Whether most regions have no promise left to a node, this one's among them. One bad link is not enough for that.
-    pub(crate) fn is_lost(&self, now: Time, node: NodeId) -> bool {
+    /// True if a majority has no promise left to a node, this node among them. One bad link is not enough for that. Peers that the node has excluded
+    /// count as agreeing.
+    pub(crate) fn is_lost(&self, now: Time, node: NodeId, is_excluded: impl Fn(NodeId) -> bool) -> bool {
         let bit = 1 << (node.0 & 63);
-        let agrees = |peer: &Peer| {
-            peer.heard.is_some_and(|at| now.saturating_sub(at) < HEARD_WITHIN) && peer.stands_by & bit == 0
+        let has_no_promise = |peer: &Peer| peer.is_heard(now) && peer.stands_by & bit == 0;
+        let agrees = |other: NodeId| {
+            other.0 == self.me || is_excluded(other) || self.peers.get(&other).is_some_and(has_no_promise)
         };
-        !self.stands_by(now, node) && self.most(agrees)
+        !self.stands_by(now, node) && self.votes.is_majority(|other| other != node && agrees(other))
     }
 }
 
@@ -170,9 +222,11 @@ const HEARD_WITHIN: Time = Time::from_millis(500);
 #[cfg(test)]
 mod tests {
     use lc_core::NodeId;
+    use lc_policy::Votes;
     use lc_repl::Time;
 
     use super::Leases;
+    use crate::Readiness;
 
     const MS: fn(u64) -> Time = Time::from_millis;
 
@@ -181,8 +235,8 @@ mod tests {
         let all = [1, 2, 3].map(NodeId);
         let leases = |me: &NodeId| {
             let mut leases = Leases::of_process(u64::from(me.0) + 100);
-            let others = all.iter().filter(|node| *node != me).enumerate();
-            leases.set_peers(others.map(|(at, node)| (*node, at + 1)));
+            let votes = Votes::of(all.into_iter().zip(["a", "b", "c"]));
+            leases.set_peers(*me, all.into_iter().filter(|node| node != me), votes);
             leases
         };
         all.iter().map(leases).collect()
@@ -209,12 +263,34 @@ mod tests {
         run(&mut nodes, 0, 1000, &[], 0);
         assert!(nodes.iter().all(|node| node.holds(MS(1000))));
         run(&mut nodes, 1000, 1800, &[1], 0);
-        assert!(nodes[0].holds(MS(1700)) && !nodes[1].is_lost(MS(1700), NodeId(1)));
+        assert!(nodes[0].holds(MS(1700)) && !nodes[1].is_lost(MS(1700), NodeId(1), |_| false));
         run(&mut nodes, 1800, 2200, &[1], 0);
         assert!(!nodes[0].holds(MS(1900)));
-        assert!(nodes[1].is_lost(MS(2200), NodeId(1)) && nodes[2].is_lost(MS(2200), NodeId(1)));
-        assert!(nodes[1].holds(MS(2200)) && !nodes[1].is_lost(MS(2200), NodeId(3)));
-        assert!(!nodes[0].is_lost(MS(2200), NodeId(2)), "the one that is cut off is no majority");
+        assert!(nodes[1].is_lost(MS(2200), NodeId(1), |_| false) && nodes[2].is_lost(MS(2200), NodeId(1), |_| false));
+        assert!(nodes[1].holds(MS(2200)) && !nodes[1].is_lost(MS(2200), NodeId(3), |_| false));
+        assert!(!nodes[0].is_lost(MS(2200), NodeId(2), |_| false), "the one that is cut off is no majority");
+    }
+
+    #[test]
+    fn a_node_that_resigns_is_lost_though_it_is_heard_and_still_grants_leases() {
+        let mut nodes = three();
+        run(&mut nodes, 0, 1000, &[], 0);
+        nodes[0].announce(Readiness::DiskFailed, true);
+        assert!(!nodes[0].holds(MS(1000)));
+        run(&mut nodes, 1000, 2300, &[], 0);
+        assert!(nodes[1].is_lost(MS(2300), NodeId(1), |_| false) && !nodes[1].asks(MS(2300), NodeId(1)));
+        assert_eq!(nodes[1].readiness_of(MS(2300), NodeId(1)), Some(Readiness::DiskFailed));
+        run(&mut nodes, 2300, 4000, &[3], 0);
+        assert!(nodes[1].holds(MS(4000)));
+    }
+
+    #[test]
+    fn the_grant_of_an_excluded_peer_does_not_count() {
+        let mut nodes = three();
+        run(&mut nodes, 0, 1000, &[3], 0);
+        assert!(nodes[0].holds(MS(1000)));
+        nodes[0].exclude(|node| node == NodeId(2));
+        assert!(!nodes[0].holds(MS(1000)));
     }
 
     #[test]
@@ -231,9 +307,9 @@ mod tests {
         let mut nodes = three();
         run(&mut nodes, 0, 1000, &[], 0);
         run(&mut nodes, 1000, 3000, &[1], 0);
-        assert!(nodes[1].is_lost(MS(3000), NodeId(1)));
+        assert!(nodes[1].is_lost(MS(3000), NodeId(1), |_| false));
         nodes[1].takes_again(MS(3000), NodeId(1));
-        assert!(!nodes[1].is_lost(MS(3000), NodeId(1)));
+        assert!(!nodes[1].is_lost(MS(3000), NodeId(1), |_| false));
         assert!(nodes[1].stands_by(MS(4011), NodeId(1)) && !nodes[1].stands_by(MS(4012), NodeId(1)));
     }
 
@@ -257,6 +333,6 @@ mod tests {
                 }
             }
         }
-        assert!(!nodes[0].holds(MS(3000)) && nodes[1].is_lost(MS(3000), NodeId(1)));
+        assert!(!nodes[0].holds(MS(3000)) && nodes[1].is_lost(MS(3000), NodeId(1), |_| false));
     }
 }

@@ -21,6 +21,7 @@ mod missing;
 mod outgoing;
 mod placement;
 mod ranges;
+mod readiness;
 mod recently;
 mod records;
 mod request;
@@ -45,6 +46,7 @@ pub use member::{
     Unheld, UnheldTable, frozen_rows,
 };
 pub use outgoing::{Label, Outgoing, Withheld};
+pub use readiness::Readiness;
 pub use request::Request;
 pub use salvage::open_records;
 pub use settings::{DiskBounds, Peer, Settings};

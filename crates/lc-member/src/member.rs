@@ -39,6 +39,7 @@ mod disk;
 mod disk_repair;
 mod expiry;
 mod flush;
+mod handovers;
 mod incarnation;
 mod lines;
 mod newcomer;
@@ -60,6 +61,8 @@ mod traced;
 mod traffic;
 mod unheld;
 mod voids;
+mod witnesses;
+mod write_health;
 mod write_path;
 
 pub use backup::{BackupMoment, frozen_rows};
@@ -222,6 +225,7 @@ impl Member {
         self.departed_changed();
         self.tell_placement();
         self.tell_regions();
+        self.tell_leases();
         self.placements_changed(&before);
         self.refuse_void();
         self.begin_behind_void();
@@ -288,7 +292,7 @@ impl Member {
 
     /// Takes no more writes, for this reason.
     pub fn refuse_writes(&mut self, why: String) {
-        self.health.fail(why);
+        self.health.refuse_writes(why);
     }
 
     /// Decides no write until this is taken back with `None`; peers' entries are taken meanwhile.
@@ -476,6 +480,7 @@ impl Member {
         let (hlc, digests) = (self.write_path.clock.last(), self.digests());
         self.replicator.set_ended(self.clocks.ended_ms());
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
+        self.look_at_write_health(now);
         self.look_at_places(now, out);
         self.give_back_void();
         let right_ms = self.judge_clock(now, wall_ms);

@@ -7,6 +7,7 @@ mod anew;
 mod arrivals;
 mod doubt;
 mod frames;
+mod handovers;
 mod instance;
 mod level;
 mod newcomer;
@@ -14,6 +15,7 @@ mod places;
 mod readiness;
 mod removal;
 mod seat;
+mod stuck_leader;
 mod voters;
 mod whereabouts;
 
@@ -297,6 +299,8 @@ pub(crate) fn follow(node: &Arc<Node>) {
     tokio::spawn(arrivals::tell(node.clone()));
     tokio::spawn(readiness::tell(node.clone()));
     tokio::spawn(places::follow(node.clone()));
+    tokio::spawn(handovers::follow(node.clone()));
+    tokio::spawn(stuck_leader::watch(node.clone()));
     tokio::spawn(level::raise(node.clone()));
 }
 
@@ -421,6 +425,7 @@ impl Node {
         crate::status::ControlPlaneStatus {
             leader: status.leader.map(|leader| self.region_of(leader)),
             voters: status.voters.iter().map(|&voter| self.region_of(voter)).collect(),
+            voter_nodes: status.voters.iter().copied().collect(),
             catalogue_version: self.control_plane.catalogue().version(),
             level: self.control_plane.catalogue().level().0,
             trouble: status.stopped.unwrap_or_default(),

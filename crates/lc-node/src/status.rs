@@ -11,8 +11,11 @@ use crate::Node;
 use crate::memory::{MemoryStatus, PressureStatus};
 
 mod filling;
+mod primaries;
 
 pub use filling::{DivergenceStatus, FillingStatus, RepairStatus};
+pub use primaries::TemporaryPrimaryStatus;
+pub(crate) use primaries::temporary_primaries;
 
 /// A node's state at one moment.
 #[derive(Clone, Debug, Serialize)]
@@ -101,7 +104,7 @@ pub struct ClockStatus {
 /// Deciding for tables with a home, where another region takes the place of a lost one.
 #[derive(Clone, Debug, Serialize)]
 pub struct HomesStatus {
-    /// Whether this node may decide: most regions stand by it.
+    /// Whether this node may decide: it holds its lease.
     pub may_decide: bool,
     /// Regions, with their nodes, whose place is being taken, because most regions do not hear them.
     pub lost: Vec<String>,
@@ -109,6 +112,10 @@ pub struct HomesStatus {
     pub take_overs: u64,
     /// Writes that were given back at this node since its start, because another one had taken the place of whoever decided them.
     pub writes_stranded: u64,
+    /// Nodes that stand in for the usual primary of a home.
+    pub temporary_primaries: Vec<TemporaryPrimaryStatus>,
+    /// The failed peers that this node no longer counts, so that a failover of this node need not wait for them.
+    pub excluded: Vec<u16>,
 }
 
 /// Link connections refused since start: strangers, wrong certificates, second processes of a node.
@@ -142,6 +149,8 @@ pub struct DiskStatus {
     pub reserve_bytes: u64,
     /// Why clients' writes are refused; null: they are not. Removals may still be accepted.
     pub refuses: Option<String>,
+    /// The error or stall because of which the disk takes no writes; null: there is none.
+    pub failure: Option<String>,
     /// Writes refused because the disk was short of room, since start.
     pub writes_refused: u64,
     /// Reads of records that found corrupt bytes, since start.
@@ -195,6 +204,8 @@ pub struct ControlPlaneStatus {
     pub leader: Option<String>,
     /// Regions of the voting nodes.
     pub voters: Vec<String>,
+    /// Ids of the voting nodes.
+    pub voter_nodes: Vec<u16>,
     /// The catalogue's version on this node.
     pub catalogue_version: u64,
     /// The format level that every node reads, as a link protocol version. A node of an earlier release keeps it at that release's version.
@@ -279,6 +290,8 @@ pub struct PeerStatus {
     pub agrees: Option<bool>,
     /// Why the link is down, if known.
     pub last_error: Option<String>,
+    /// The fault of the node's disk, if it reports one. Nodes report this only while some table has a home.
+    pub disk_fault: Option<&'static str>,
 }
 
 impl Node {
@@ -358,11 +371,14 @@ impl Node {
         let (tables, may_decide) = (self.tables(), self.member.read().lease()?);
         let homes = tables.homes();
         let lost = homes.rounds.iter().filter(|(_, round)| !round.sealed.is_empty());
+        let excluded = homes.witnesses.get(&NodeId(self.config.node_id)).into_iter().flat_map(|own| &own.excluded);
         Some(HomesStatus {
             may_decide,
             lost: lost.map(|(node, _)| format!("{} (node {})", self.region_of(node.0), node.0)).collect(),
             take_overs: homes.voids.values().map(|voids| voids.len() as u64).sum(),
             writes_stranded: snapshot.counters.writes_stranded,
+            temporary_primaries: temporary_primaries(&tables, None),
+            excluded: excluded.filter(|(_, excluded)| excluded.last.is_some()).map(|(node, _)| *node).collect(),
         })
     }
 
@@ -404,6 +420,10 @@ impl Node {
             free_bytes: snapshot.room.free_bytes,
             reserve_bytes: self.config.disk_reserve_bytes,
             refuses: snapshot.room.refuses(),
+            failure: match (snapshot.health.disk_failure(), snapshot.room.stalled) {
+                (Some(error), _) => Some(error.to_owned()),
+                (None, stalled) => stalled.map(|operation| format!("{operation} has not finished for several seconds")),
+            },
             writes_refused: snapshot.counters.writes_without_room,
             corrupt_reads: self.store.corrupt_reads(),
             journal_read_errors: snapshot.counters.journal_read_errors,
@@ -434,10 +454,14 @@ impl Node {
         let confirmed = view.map_or(0, |view| view.have.get(snapshot.replica));
         let clock = snapshot.clocks.iter().find(|clock| clock.node == NodeId(peer.node_id));
         let own = snapshot.applied.get(snapshot.replica);
-        let (staleness, unconfirmed_entries) = {
+        let (staleness, unconfirmed_entries, readiness) = {
             let member = self.member.read();
             let staleness = member.staleness_of(self.now(), NodeId(peer.node_id));
-            (staleness, member.identity().writes_between(confirmed, own))
+            (
+                staleness,
+                member.identity().writes_between(confirmed, own),
+                member.readiness_of(self.now(), NodeId(peer.node_id)),
+            )
         };
         PeerStatus {
             node_id: peer.node_id,
@@ -462,6 +486,7 @@ impl Node {
             clock_error_ms: clock.map(|clock| clock.error_ms),
             unread_bytes: link.map_or(0, |link| link.unread_bytes),
             last_error: link.and_then(|link| link.last_error.clone()),
+            disk_fault: readiness.filter(|readiness| readiness.is_disk_down()).and_then(lc_member::Readiness::fault),
         }
     }
 }
@@ -474,7 +499,8 @@ fn trouble(snapshot: &Snapshot, diverged: &[DivergenceStatus]) -> Option<String>
     let alarm = || health.last_alarm().filter(other).map(|alarm| format!("{alarm:?}"));
     let rotten = || health.rotten().map(str::to_owned);
     let diverged = || diverged.first().map(DivergenceStatus::text);
-    let stopped = health.decides().err().or_else(|| snapshot.room.refuses());
+    let failed = health.disk_failure().map(|error| format!("this node takes no writes: its disk has failed: {error}"));
+    let stopped = failed.or_else(|| health.decides().err()).or_else(|| snapshot.room.refuses());
     let stranded = || health.stranded().map(str::to_owned);
     stopped.or_else(alarm).or_else(rotten).or_else(diverged).or_else(damage).or_else(stranded)
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Spanned;
 
 use crate::given::Given;
-use crate::{Ack, Dial, Drain, Error, Failover, Placement, Policy, Read, Writers, merge_text};
+use crate::{Ack, Dial, Drain, Error, Failback, Failover, Placement, Policy, Read, Writers, merge_text};
 
 /// The dials to turn; `None` leaves one as it is. As JSON or TOML: an object of the dials that it names.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -34,6 +34,8 @@ pub struct PolicyChange {
     pub wait_ms: Option<u64>,
     /// The fate of writes when the home region is lost.
     pub failover: Option<Failover>,
+    /// Whether the table returns to its home after a failover.
+    pub failback: Option<Failback>,
 }
 
 impl PolicyChange {
@@ -80,9 +82,11 @@ impl PolicyChange {
     pub fn apply(&self, to: &Policy) -> Policy {
         let writers = self.writers.clone().unwrap_or_else(|| to.writers.clone());
         // Without a home there is none to be lost.
-        let kept = || if matches!(writers, Writers::Home(_)) { to.failover.clone() } else { Failover::Manual };
+        let has_home = matches!(writers, Writers::Home(_));
+        let kept = || if has_home { to.failover.clone() } else { Failover::Manual };
         Policy {
             failover: self.failover.clone().unwrap_or_else(kept),
+            failback: self.failback.unwrap_or(if has_home { to.failback } else { Failback::Manual }),
             writers,
             ack: self.ack.unwrap_or(to.ack),
             merge: self.merge.clone().unwrap_or_else(|| to.merge.clone()),
@@ -122,6 +126,7 @@ impl PolicyChange {
             Dial::AckTimeoutMs => self.ack_timeout_ms.is_some(),
             Dial::WaitMs => self.wait_ms.is_some(),
             Dial::Failover => self.failover.is_some(),
+            Dial::Failback => self.failback.is_some(),
         }
     }
 
@@ -148,6 +153,7 @@ impl PolicyChange {
             Dial::AckTimeoutMs => self.ack_timeout_ms = Some(number(&given)?),
             Dial::WaitMs => self.wait_ms = Some(number(&given)?),
             Dial::Failover => self.failover = Some(given.text(dial)?.parse()?),
+            Dial::Failback => self.failback = Some(given.text(dial)?.parse()?),
         }
         Ok(())
     }
@@ -193,7 +199,9 @@ pub(crate) fn bounds(dial: Dial) -> (u64, u64) {
         Dial::LedgerAgeMaxS => (60, 100 * 366 * 24 * 3600),
         Dial::AckTimeoutMs => (1, 10 * 60 * 1000),
         Dial::WaitMs => (0, 10 * 60 * 1000),
-        Dial::Writers | Dial::Ack | Dial::Merge | Dial::Placement | Dial::Read | Dial::Failover => (0, 0),
+        Dial::Writers | Dial::Ack | Dial::Merge | Dial::Placement | Dial::Read | Dial::Failover | Dial::Failback => {
+            (0, 0)
+        }
     }
 }
 

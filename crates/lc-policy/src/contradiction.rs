@@ -7,7 +7,7 @@ use crate::explanation::latencies::{light_to_all, read_floor_ms, write_floor_ms}
 use crate::read::BOUND_MS_MAX;
 use crate::suggestion::{nearest_name, suggestion};
 use crate::text::clipped;
-use crate::{Ack, Dial, Failover, Home, Placement, Policy, Read, Topology, Why, Writers, change};
+use crate::{Ack, Dial, Failback, Failover, Home, Placement, Policy, Read, Topology, Why, Writers, change};
 
 /// A rule that a policy breaks.
 pub(crate) struct Problem {
@@ -43,6 +43,7 @@ const RULES: &[Rule] = &[
     a_strong_read_has_one_decider,
     a_takeover_needs_a_majority,
     successors_hold_the_table,
+    failback_needs_a_home,
     a_write_waits_long_enough,
     a_read_waits_long_enough,
     one_decider_exists,
@@ -152,7 +153,9 @@ fn a_bound_is_in_range(policy: &Policy, _: &Topology) -> Option<Problem> {
         Dial::LedgerAgeMaxS => &mut instead.ledger_age_max_s,
         Dial::AckTimeoutMs => &mut instead.ack_timeout_ms,
         Dial::WaitMs => &mut instead.wait_ms,
-        Dial::Writers | Dial::Ack | Dial::Merge | Dial::Placement | Dial::Read | Dial::Failover => return None,
+        Dial::Writers | Dial::Ack | Dial::Merge | Dial::Placement | Dial::Read | Dial::Failover | Dial::Failback => {
+            return None;
+        }
     };
     *number = (*number).clamp(least, most);
     contradiction(dial, format!("must be from {least} to {most}"), instead)
@@ -257,7 +260,7 @@ fn a_strong_read_has_one_decider(policy: &Policy, topology: &Topology) -> Option
     contradiction(Dial::Read, reason.to_owned(), Policy { read, ..policy.clone() })
 }
 
-/// Neither of two regions can tell a lost home from a cut link.
+/// Neither of two nodes can tell a failed primary from a partition.
 fn a_takeover_needs_a_majority(policy: &Policy, topology: &Topology) -> Option<Problem> {
     let instead = || Policy { failover: Failover::Manual, ..policy.clone() };
     if !policy.failover.is_auto() {
@@ -271,10 +274,18 @@ fn a_takeover_needs_a_majority(policy: &Policy, topology: &Topology) -> Option<P
     let has = if count == 1 { "one region" } else { "two regions" };
     let reason = || {
         format!(
-            "the cluster has {has}: most of them must agree that the home is lost, which takes three; a third one need not hold the table"
+            "the cluster has {has}: a majority must agree that the primary has failed, which takes three regions or three nodes; a third one need not hold the table"
         )
     };
-    (count < REGIONS_TO_TAKE_OVER).then(|| contradiction(Dial::Failover, reason(), instead()))?
+    (!topology.allows_failover()).then(|| contradiction(Dial::Failover, reason(), instead()))?
+}
+
+fn failback_needs_a_home(policy: &Policy, _: &Topology) -> Option<Problem> {
+    if policy.failback == Failback::Manual || matches!(policy.writers, Writers::Home(_)) {
+        return None;
+    }
+    let reason = "only a table with a home can return to it, see writers".to_owned();
+    contradiction(Dial::Failback, reason, Policy { failback: Failback::Manual, ..policy.clone() })
 }
 
 fn successors_hold_the_table(policy: &Policy, topology: &Topology) -> Option<Problem> {

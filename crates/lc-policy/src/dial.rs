@@ -32,11 +32,13 @@ pub enum Dial {
     WaitMs,
     /// The fate of writes when the home region is lost.
     Failover,
+    /// Whether the table returns to its home after a failover.
+    Failback,
 }
 
 impl Dial {
     /// The five dials, then what goes with them.
-    pub const ALL: [Dial; 10] = [
+    pub const ALL: [Dial; 11] = [
         Dial::Writers,
         Dial::Ack,
         Dial::Merge,
@@ -47,6 +49,7 @@ impl Dial {
         Dial::AckTimeoutMs,
         Dial::WaitMs,
         Dial::Failover,
+        Dial::Failback,
     ];
 
     /// The name as it is written in a policy.
@@ -62,6 +65,7 @@ impl Dial {
             Dial::AckTimeoutMs => "ack_timeout_ms",
             Dial::WaitMs => "wait_ms",
             Dial::Failover => "failover",
+            Dial::Failback => "failback",
         }
     }
 
@@ -112,7 +116,7 @@ mod tests {
         assert_eq!(
             error,
             "unknown dial 'wirters'; did you mean 'writers'? dials: writers, ack, merge, placement, read, \
-             ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover"
+             ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback"
         );
         let error = "shards".parse::<Dial>().expect_err("unknown").to_string();
         assert!(error.starts_with("unknown dial 'shards'; dials: writers, "), "{error}");

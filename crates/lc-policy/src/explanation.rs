@@ -3,7 +3,7 @@
 use lc_crdt::Merge;
 use serde::Serialize;
 
-use crate::{Failover, Home, Placement, Policy, Read, Region, Topology, Writers, merge_text};
+use crate::{Failover, Home, Placement, Policy, REGIONS_TO_TAKE_OVER, Read, Region, Topology, Writers, merge_text};
 
 mod exclusion;
 pub(crate) mod latencies;
@@ -129,7 +129,7 @@ pub fn explain_towards(
     Explanation {
         pacelc,
         pacelc_words,
-        decides: decides(policy),
+        decides: decides(policy, topology),
         regions: counts.regions,
         not_held_in: not_held_in.clone(),
         arriving: arriving.clone(),
@@ -164,7 +164,7 @@ impl Counts {
     }
 }
 
-fn decides(policy: &Policy) -> String {
+fn decides(policy: &Policy, topology: &Topology) -> String {
     match &policy.writers {
         Writers::Any => {
             let rule = match &policy.merge {
@@ -178,6 +178,10 @@ fn decides(policy: &Policy) -> String {
                 Home::Unsaid => "the record's home region".to_owned(),
                 Home::Region(name) => name.clone(),
                 Home::Segment(number) => format!("the region that part {number} of the key names"),
+                Home::Hash(names) if names.is_empty() => {
+                    let names: Vec<&str> = policy.regions(topology).iter().map(|region| region.name.as_str()).collect();
+                    format!("one of {}, by the key's slot", names.join(", "))
+                }
                 Home::Hash(names) => format!("one of {}, by the key's slot", names.join(", ")),
             };
             if matches!(&policy.placement, Placement::Regions(names) if names.len() == 1) {
@@ -187,6 +191,9 @@ fn decides(policy: &Policy) -> String {
             }
             let lost = match &policy.failover {
                 Failover::Manual => "if it is lost, writes wait for an operator",
+                Failover::Auto(_) if topology.regions.len() < REGIONS_TO_TAKE_OVER && topology.allows_failover() => {
+                    "if its primary fails, another node takes over within seconds, provided that most nodes are up"
+                }
                 Failover::Auto(_) => "if it is lost, another one takes its place within seconds",
             };
             format!("{who}; the other regions pass writes on to it; {lost}")

@@ -49,10 +49,17 @@ impl Home {
     /// The same rule after `gone` was removed from the cluster: `heir` takes its place.
     #[must_use]
     pub fn inherited(&self, gone: &str, heir: &str) -> Home {
-        let renamed = |name: &String| if name == gone { heir.to_owned() } else { name.clone() };
+        self.partly_inherited(gone, heir, |_| true)
+    }
+
+    /// Like [`Home::inherited`], but only at the positions in [`Home::named`] that satisfy `moves`.
+    #[must_use]
+    pub fn partly_inherited(&self, gone: &str, heir: &str, moves: impl Fn(usize) -> bool) -> Home {
+        let renamed =
+            |(place, name): (usize, &String)| if name == gone && moves(place) { heir } else { name }.to_owned();
         match self {
-            Home::Region(name) => Home::Region(renamed(name)),
-            Home::Hash(names) => Home::Hash(names.iter().map(renamed).collect()),
+            Home::Region(name) => Home::Region(renamed((0, name))),
+            Home::Hash(names) => Home::Hash(names.iter().enumerate().map(renamed).collect()),
             Home::Unsaid | Home::Segment(_) => self.clone(),
         }
     }

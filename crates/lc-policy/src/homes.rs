@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Dot, NodeId, ReplicaId, VersionVector};
 
+use crate::{Handover, Home, Policy, TemporaryPrimary, Witnesses, Writers};
+
 /// The nodes that decide for home regions, and from when on.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Homes {
@@ -21,6 +23,14 @@ pub struct Homes {
     pub replaceable: BTreeSet<NodeId>,
     /// For nodes that were or may be about to be replaced.
     pub rounds: BTreeMap<NodeId, Round>,
+    /// The handovers in progress, by the present primary.
+    pub handovers: BTreeMap<NodeId, Handover>,
+    /// The latest report of each node.
+    pub witnesses: BTreeMap<NodeId, Witnesses>,
+    /// The nodes that stand in for the usual primary of a home, by table and home.
+    pub temporary: Vec<TemporaryPrimary>,
+    /// For tables whose `writers` dial names a temporary primary's region: the regions that it named before.
+    pub declared: BTreeMap<String, Vec<String>>,
 }
 
 /// Writes that do not count, because another node had taken the place of the one that decided them.
@@ -60,6 +70,40 @@ impl Homes {
         let (region, first) = self.nodes.get_key_value(region)?;
         let seat = self.seats.get(table).and_then(|seats| seats.get(region));
         Some((region, *seat.unwrap_or(first)))
+    }
+
+    /// True if `node`, which is in `region`, is the primary of some keys of a table.
+    pub fn is_primary(&self, table: &str, policy: &Policy, region: &str, node: NodeId) -> bool {
+        self.has_keys(table, policy, region) && self.node_in(table, region).is_some_and(|(_, primary)| primary == node)
+    }
+
+    /// True if `node`, which is in `region`, can take keys of a table from another region. A region has one primary for each table.
+    pub fn may_become_primary(&self, table: &str, policy: &Policy, region: &str, node: NodeId) -> bool {
+        !self.has_keys(table, policy, region) || self.is_primary(table, policy, region, node)
+    }
+
+    /// True if a region executes the writes of some keys of a table.
+    fn has_keys(&self, table: &str, policy: &Policy, region: &str) -> bool {
+        match &policy.writers {
+            Writers::Home(Home::Segment(_)) => {
+                let has_own_or_inherited = |heirs: &BTreeMap<String, String>| {
+                    !heirs.contains_key(region) || heirs.values().any(|heir| heir == region)
+                };
+                policy.placement.holds(region) && self.heirs.get(table).is_none_or(has_own_or_inherited)
+            }
+            Writers::Home(home) => home.named().iter().any(|name| name == region),
+            _ => false,
+        }
+    }
+
+    /// True if `node` is handing a table over, and so executes none of its writes.
+    pub fn is_handing_over(&self, node: NodeId, table: &str) -> bool {
+        self.handovers.get(&node).is_some_and(|handover| handover.moves.iter().any(|step| step.table == table))
+    }
+
+    /// True if `primary` must not count the lease grants and acknowledgements of `peer`.
+    pub fn excludes(&self, primary: NodeId, peer: NodeId) -> bool {
+        self.witnesses.get(&primary).is_some_and(|witnesses| witnesses.excluded.contains_key(&peer.0))
     }
 
     /// The number of the round in which a node may be replaced.

@@ -7,8 +7,8 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    Ack, Dial, Error, Failover, Placement, PolicyChange, REGIONS_TO_TAKE_OVER, Read, Region, Topology, Writers,
-    merge_text,
+    Ack, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_TO_TAKE_OVER, Read, Region, Topology,
+    Writers, merge_text,
 };
 
 /// One setting of each dial, and limits for the data kept beside the records.
@@ -34,6 +34,8 @@ pub struct Policy {
     pub wait_ms: u64,
     /// The fate of writes when the home region is lost.
     pub failover: Failover,
+    /// Whether the table returns to its home after a failover.
+    pub failback: Failback,
 }
 
 impl Default for Policy {
@@ -49,6 +51,7 @@ impl Default for Policy {
             ack_timeout_ms: 2000,
             wait_ms: 1000,
             failover: Failover::default(),
+            failback: Failback::default(),
         }
     }
 }
@@ -92,12 +95,17 @@ impl Policy {
             Dial::AckTimeoutMs => self.ack_timeout_ms.to_string(),
             Dial::WaitMs => self.wait_ms.to_string(),
             Dial::Failover => self.failover.to_string(),
+            Dial::Failback => self.failback.to_string(),
         }
     }
 
-    /// Whether the dial stands in documents and JSON. Earlier releases do not know `failover`, so its default is left out.
+    /// Whether the dial stands in documents and JSON. Earlier releases do not know `failover` and `failback`, so their defaults are left out.
     fn says(&self, dial: Dial) -> bool {
-        dial != Dial::Failover || self.failover != Failover::Manual
+        match dial {
+            Dial::Failover => self.failover != Failover::Manual,
+            Dial::Failback => self.failback != Failback::Manual,
+            _ => true,
+        }
     }
 
     /// The dials whose settings differ in `other`.
@@ -105,11 +113,13 @@ impl Policy {
         Dial::ALL.into_iter().filter(|&dial| self.setting(dial) != other.setting(dial)).collect()
     }
 
-    /// The dials of a table that gets a home, where nothing else was said: another region takes the place of a lost home, if there are enough regions.
+    /// The dials of a table that gets a home, where nothing else was said: failover is automatic if the cluster allows it and the table has a successor.
     #[must_use]
     pub fn with_takeover(self, topology: &Topology) -> Policy {
-        // The only region that has a table has no successor.
-        let is_able = topology.regions.len() >= REGIONS_TO_TAKE_OVER && self.region_count(topology) > 1;
+        // The only region that has a table has no successor elsewhere. It should not stop when it is partitioned, so it must be able to hold the lease alone.
+        let holders: usize = self.regions(topology).iter().map(|region| region.nodes).sum();
+        let has_neighbour = topology.regions.len() < REGIONS_TO_TAKE_OVER && holders * 2 >= topology.node_count();
+        let is_able = topology.allows_failover() && (self.region_count(topology) > 1 || has_neighbour);
         match self.writers {
             Writers::Home(_) if is_able && !self.failover.is_auto() => {
                 Policy { failover: Failover::Auto(Vec::new()), ..self }
@@ -148,7 +158,13 @@ impl Policy {
             Dial::LedgerAgeMaxS => Some(self.ledger_age_max_s),
             Dial::AckTimeoutMs => Some(self.ack_timeout_ms),
             Dial::WaitMs => Some(self.wait_ms),
-            Dial::Writers | Dial::Ack | Dial::Merge | Dial::Placement | Dial::Read | Dial::Failover => None,
+            Dial::Writers
+            | Dial::Ack
+            | Dial::Merge
+            | Dial::Placement
+            | Dial::Read
+            | Dial::Failover
+            | Dial::Failback => None,
         }
     }
 

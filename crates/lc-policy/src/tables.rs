@@ -183,6 +183,7 @@ impl Tables {
         let region = named.as_ref().map(|name| heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name));
         let decides = region.and_then(|region| self.homes.node_in(&table.name, region));
         match decides.filter(|(region, _)| table.is_held_in(region)) {
+            Some((_, node)) if self.homes.is_handing_over(node, &table.name) => Ok(Decider::Changing),
             Some((region, node)) => Ok(Decider::Node(node, region)),
             None => {
                 let right = self.homes.nodes.keys().filter(|region| table.is_held_in(region)).cloned().collect();

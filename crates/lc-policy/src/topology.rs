@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::Placement;
+use crate::{Placement, REGIONS_TO_TAKE_OVER};
 
 /// The regions of a cluster.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -33,6 +33,9 @@ pub struct Region {
     /// The zones that its nodes stand in; empty: unknown, which counts as one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub zones: Vec<String>,
+    /// The number of its nodes; 0 if it is unknown, or while the cluster's level allows failover only between regions.
+    #[serde(skip)]
+    pub nodes: usize,
 }
 
 /// A measured round trip that light could not have made.
@@ -53,6 +56,7 @@ impl Region {
             longitude: Some(longitude),
             jurisdictions: Vec::new(),
             zones: Vec::new(),
+            nodes: 0,
         }
     }
 
@@ -97,6 +101,16 @@ impl Topology {
     /// The region of this name.
     pub fn region(&self, name: &str) -> Option<&Region> {
         self.regions.iter().find(|region| region.name == name)
+    }
+
+    /// The number of nodes; 0 if it is unknown.
+    pub fn node_count(&self) -> usize {
+        self.regions.iter().map(|region| region.nodes).sum()
+    }
+
+    /// True if a majority remains when a primary fails: the cluster has three regions, or three nodes.
+    pub fn allows_failover(&self) -> bool {
+        self.regions.len().max(self.node_count()) >= REGIONS_TO_TAKE_OVER
     }
 
     /// The same without the regions that a placement leaves out. Presets that count regions count these.

@@ -41,7 +41,7 @@ pub enum Kind {
     Promise,
     /// The node's clock is wrong.
     Clock,
-    /// The disk is nearly full, or full.
+    /// The disk is nearly full, is full, has failed or does not respond.
     Disk,
     /// Records cannot be read, or an invariant is broken.
     Damage,
@@ -57,6 +57,12 @@ pub enum Kind {
     PoppedTwice,
     /// Tables and regions cannot be changed.
     Catalogue,
+    /// The node refuses writes for a reason that no other alarm names.
+    NoWrites,
+    /// Another node than the usual one is the primary of a table.
+    TemporaryPrimary,
+    /// A failover has discarded writes, and they are still listed.
+    Stranded,
 }
 
 /// How soon somebody should look.
@@ -107,6 +113,9 @@ impl Kind {
             Kind::Budget => "budget",
             Kind::PoppedTwice => "popped-twice",
             Kind::Catalogue => "catalogue",
+            Kind::NoWrites => "no-writes",
+            Kind::TemporaryPrimary => "temporary-primary",
+            Kind::Stranded => "stranded",
         }
     }
 }

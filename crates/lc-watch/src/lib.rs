@@ -15,5 +15,5 @@ mod watch;
 
 pub use alarm::{Alarm, Kind, News, Severity, State};
 pub use figures::{FIGURES, FILE_BYTES, Figure, Figures, ROW_BYTES};
-pub use reading::{Budget, Certificate, Peer, PoppedTwice, Reading, Shortfall};
+pub use reading::{BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, Shortfall, TemporaryPrimary};
 pub use watch::Watch;

@@ -1,5 +1,7 @@
 //! A node's numbers at one moment, as far as alarms and charts need them.
 
+use std::collections::BTreeMap;
+
 /// A node's numbers at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
@@ -51,6 +53,48 @@ pub struct Reading {
     pub popped_twice: Vec<PoppedTwice>,
     /// Whether a leader of the control plane is known.
     pub has_leader: bool,
+    /// The data directory.
+    pub data_dir: String,
+    /// The error or stall because of which the disk takes no writes.
+    pub disk_failure: Option<String>,
+    /// The reason why the node refuses writes; `None`: it takes them.
+    pub refuses_writes: Option<String>,
+    /// Peers that report a disk that takes no writes.
+    pub broken_disks: Vec<BrokenDisk>,
+    /// Nodes that stand in for the usual primary of a home.
+    pub temporary_primaries: Vec<TemporaryPrimary>,
+    /// The number of listed stranded writes, for each table that has some.
+    pub stranded_writes: BTreeMap<String, u64>,
+}
+
+/// A peer whose disk takes no writes.
+#[derive(Clone, Debug, Default)]
+pub struct BrokenDisk {
+    /// The peer's id.
+    pub node: u16,
+    /// The peer's region.
+    pub region: String,
+    /// The fault, in words.
+    pub fault: String,
+}
+
+/// A node that executes the writes of a home region in place of the region's usual primary.
+#[derive(Clone, Debug, Default)]
+pub struct TemporaryPrimary {
+    /// The table's name.
+    pub table: String,
+    /// The home region.
+    pub home: String,
+    /// The usual primary.
+    pub home_node: u16,
+    /// The temporary primary's region.
+    pub region: String,
+    /// The temporary primary.
+    pub node: u16,
+    /// True if the table returns without an operator.
+    pub returns: bool,
+    /// The argument of `lightcone home move --to` that returns the table.
+    pub move_to: String,
 }
 
 /// Another node, as seen from here.

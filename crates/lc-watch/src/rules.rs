@@ -1,5 +1,7 @@
 //! When a number is an alarm. Each rule looks at one reading; how long a condition must hold is its own too.
 
+mod failover;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::alarm::{Kind, Severity, State};
@@ -36,6 +38,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(writes(lately));
     found.extend(promises(reading));
     found.extend(clock(reading));
+    found.extend(failover::findings(reading));
     found.extend(disk(reading));
     found.extend(damage(reading));
     found.extend(certificates(reading));

@@ -58,8 +58,18 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     let watcher = Watcher::new(node.clone(), reloads.clone(), budgets, webhook);
     tokio::spawn(watcher.clone().run());
     let inside = Operated { node: node.clone(), reloads, watcher, world: world_port.map(Target::local) };
+    let mut is_alone = false;
+    let stop = async {
+        is_alone = stop.await == stop_signal::Stop::Signal;
+        if is_alone {
+            node.hand_over().await;
+        }
+    };
     serve(&node, resp_door, (http_door, inside), stop).await;
     tracing::info!("stopping");
+    if is_alone {
+        node.drain().await;
+    }
     node.stop().await;
     tracing::info!("stopped");
     Ok(())

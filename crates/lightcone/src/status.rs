@@ -251,8 +251,8 @@ fn clock(clock: &Value) -> String {
 /// Whether the node may decide for its region; nothing where no table needs to know.
 fn homes(homes: &Value) -> Option<(&'static str, String)> {
     let mut text = match homes["may_decide"].as_bool()? {
-        true => "most regions stand by this node, so it may decide".to_owned(),
-        false => "most regions do not stand by this node: it decides only tables with failover=manual".to_owned(),
+        true => "this node holds its lease".to_owned(),
+        false => "this node has no lease: it executes only writes of tables with failover=manual".to_owned(),
     };
     if let Some(lost) = homes["lost"].as_array().filter(|lost| !lost.is_empty()) {
         text += &format!("; lost: {}", lost.iter().map(shown).collect::<Vec<_>>().join(", "));
@@ -341,7 +341,7 @@ us-east (node 1, replica r1) of dev, up 75 s: takes reads and writes
   digest   00ff
   tables   catalogue version 4, led by eu-west
   clock    not apart; stamps 60000 ms ahead of it were seen (`lightcone stamps`)
-  homes    most regions stand by this node, so it may decide; lost: oslo (node 4); 1 taken over so far
+  homes    this node holds its lease; lost: oslo (node 4); 1 taken over so far
 
 peer     node  link  RTT ms   heard      stale ms  lag entries  sent     received  queued   clock ms  has
 eu-west     2  up    82.0     0.1 s ago  210                 2  10 B     2.0 kB    0 B      +12 ±42   r1:2

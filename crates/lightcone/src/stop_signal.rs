@@ -10,17 +10,26 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::Error;
 
+/// The reason for a node to stop.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stop {
+    /// Ctrl-C or SIGTERM: this node stops, and the others may continue.
+    Signal,
+    /// The supervisor has ended, so all its nodes stop.
+    Supervisor,
+}
+
 /// Resolves at the first reason for a node to stop. With `stdin`, the end of standard input is one: the supervisor holds the other end of the pipe,
 /// so that its nodes stop with it, however it ends.
-pub fn of_node(stdin: bool) -> Result<impl Future<Output = ()>, Error> {
+pub fn of_node(stdin: bool) -> Result<impl Future<Output = Stop>, Error> {
     let mut interrupt = on(SignalKind::interrupt())?;
     let mut terminate = on(SignalKind::terminate())?;
     let stdin = if stdin { Some(open_stdin()?) } else { None };
     Ok(async move {
         tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            () = end_of(stdin) => {}
+            _ = interrupt.recv() => Stop::Signal,
+            _ = terminate.recv() => Stop::Signal,
+            () = end_of(stdin) => Stop::Supervisor,
         }
     })
 }
@@ -31,7 +40,7 @@ pub fn of_world() -> Result<impl Future<Output = ()>, Error> {
     Ok(async move {
         tokio::select! {
             _ = hangup.recv() => {}
-            () = other => {}
+            _ = other => {}
         }
     })
 }

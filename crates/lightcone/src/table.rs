@@ -6,6 +6,7 @@ mod history;
 mod listing;
 mod preset;
 mod summary;
+mod temporary;
 
 use std::fmt::Write;
 
@@ -134,7 +135,8 @@ impl Change {
         let (name, summary) = (&self.name, explanation::summary(&answer));
         let moved = moved_lines(name, &answer, false);
         let more = format!("`lightcone table show {name}` has its dials, and all that they promise and cost");
-        let text = format!("table {name} is changed{version}{collapsed}\n{summary}{more}\n{moved}");
+        let ended = temporary::ended(&answer);
+        let text = format!("table {name} is changed{version}{collapsed}\n{ended}{summary}{more}\n{moved}");
         Ok((body, text))
     }
 

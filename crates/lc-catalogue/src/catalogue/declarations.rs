@@ -55,7 +55,7 @@ impl Catalogue {
     }
 
     pub(super) fn placeless(&self) -> Topology {
-        dials::placeless_topology_of(&self.regions, &self.nodes)
+        dials::placeless_topology_of(&self.regions, &self.nodes, self.level())
     }
 
     pub(super) fn create_table(

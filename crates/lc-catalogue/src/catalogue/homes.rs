@@ -4,10 +4,10 @@
 //! have changed the table. These entries are the table's floor: the next decider begins once it has applied them, so it decides over everything that
 //! was acknowledged before.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
-use lc_policy::{Home, Homes, Placement, Policy, Read, Writers};
+use lc_policy::{Failback, Handover, Home, Homes, Placement, Policy, Read, Witnesses, Writers};
 use serde::{Deserialize, Serialize};
 
 use super::Catalogue;
@@ -34,6 +34,18 @@ pub(super) struct Deciders {
     /// The catalogue's version at which a node was replaced last; 0: never.
     #[serde(default, skip_serializing_if = "is_never")]
     pub(super) taken_at: u64,
+    /// The handovers in progress, by the present primary.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) handovers: BTreeMap<u16, Handover>,
+    /// For tables whose `writers` dial names a temporary primary's region: the regions that it named before.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) declared: BTreeMap<String, Vec<String>>,
+    /// For each table the home regions whose usual primary handed over in an orderly stop.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) stopped: BTreeMap<String, BTreeSet<String>>,
+    /// The latest report of each node.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) witnesses: BTreeMap<u16, Witnesses>,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde gives a reference")]
@@ -53,9 +65,27 @@ impl Deciders {
         heirs.insert(gone.to_owned(), heir.to_owned());
     }
 
+    /// A region executes the writes of the keys that name it again.
+    pub(super) fn disinherit(&mut self, table: &str, region: &str) {
+        self.heirs.entry(table.to_owned()).or_default().remove(region);
+        self.heirs.retain(|_, heirs| !heirs.is_empty());
+    }
+
+    /// Ends the handovers of a table whose primary has changed by other means.
+    pub(super) fn forget_moves(&mut self, table: &str) {
+        self.handovers.values_mut().for_each(|handover| handover.moves.retain(|step| step.table != table));
+        self.handovers.retain(|_, handover| !handover.moves.is_empty());
+    }
+
     /// Forgets a node that has left the cluster.
     pub(super) fn forget(&mut self, node: u16) {
         self.attempts.remove(&node);
+        self.handovers.remove(&node);
+        self.witnesses.remove(&node);
+        for witnesses in self.witnesses.values_mut() {
+            witnesses.known.remove(&node);
+            witnesses.excluded.remove(&node);
+        }
         self.attempts.values_mut().for_each(|attempt| attempt.forget(node));
         self.seats.values_mut().for_each(|seats| seats.retain(|_, seat| *seat != node));
         self.seats.retain(|_, seats| !seats.is_empty());
@@ -106,18 +136,21 @@ impl Catalogue {
         (before != placed.policy.writers || self.gives_back(change)).then_some(placed.policy.writers)
     }
 
-    /// Whether the change gives keys back to regions that had left the cluster and have returned: it says again that keys name their home.
+    /// Whether the change gives keys back to regions that had left the cluster and have returned: it says again that keys name their home. From
+    /// [`Level::HANDOVER`] on, naming the home ends every temporary primary of the table.
     pub(super) fn gives_back(&self, change: &Change) -> bool {
         let Change::AlterTable { name, alteration, .. } = change else { return false };
         let heirs = self.deciders.heirs.get(name);
+        let is_temporary = || self.level() >= Level::HANDOVER && !self.temporary_of(&self.homes(), name).is_empty();
         alteration.names_writers()
-            && heirs.is_some_and(|heirs| heirs.keys().any(|gone| self.regions.contains_key(gone)))
+            && (heirs.is_some_and(|heirs| heirs.keys().any(|gone| self.regions.contains_key(gone))) || is_temporary())
     }
 
     /// Refuses homes while some node cannot read what they need.
     pub(super) fn check_homes(&self, table: &str, policy: &Policy) -> Result<(), Refused> {
         let needs_lease = policy.failover.is_auto() || policy.read == Read::Strong;
         let (level, dial) = match &policy.writers {
+            _ if policy.failback != Failback::Manual => (Level::HANDOVER, format!("failback={}", policy.failback)),
             Writers::Home(_) if needs_lease && policy.read == Read::Strong => {
                 (Level::TAKEOVERS, "read=strong".to_owned())
             }
@@ -138,6 +171,9 @@ impl Catalogue {
     /// are merged.
     pub(super) fn decides_from(&mut self, table: &str, entries: Vec<(u16, u64)>) {
         self.deciders.seats.remove(table);
+        self.deciders.declared.remove(table);
+        self.deciders.stopped.remove(table);
+        self.deciders.forget_moves(table);
         let policy = self.history(table).and_then(|table| table.policy());
         let writers = policy.map_or(Writers::Any, |policy| policy.writers.clone());
         match &writers {

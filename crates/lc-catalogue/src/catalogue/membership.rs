@@ -102,17 +102,32 @@ impl Catalogue {
         let mut after = self.clone();
         after.retire(id, command.at_ms);
         after.arrive_without(command, &region)?;
+        after.limit_failover(command, id)?;
         *self = after;
         Ok(Done::changed(outcome))
+    }
+
+    /// Makes failover manual if too few nodes are left for a majority without the primary.
+    fn limit_failover(&mut self, command: &Command, gone: NodeId) -> Result<(), Refused> {
+        let topology = self.placeless();
+        let limited = |table: &crate::TableHistory| {
+            let placed = table.placed()?;
+            Some((table.name().to_owned(), placed.clone().within(&topology))).filter(|(_, after)| *after != placed)
+        };
+        let note = format!("node {} left the cluster, and too few are left for automatic failover", gone.0);
+        for (table, placed) in self.declared().filter_map(limited).collect::<Vec<_>>() {
+            self.record(command, &table, Some(placed), &note)?;
+        }
+        Ok(())
     }
 
     /// Checks that every table finds as many zones as it asks for once the node is gone: somewhere, and in the node's region if it found them there.
     fn check_zones_without(&self, id: NodeId) -> Result<(), Refused> {
         let mut after = self.nodes.clone();
         after.remove(&id.0);
-        let (before, after) = (self.placeless(), dials::placeless_topology_of(&self.regions, &after));
+        let (before, after) = (self.placeless(), dials::placeless_topology_of(&self.regions, &after, self.level()));
         for table in self.declared() {
-            let policy = &table.placed().expect("declared() gives tables with a policy").policy;
+            let policy = &table.placed().expect("declared() gives tables with a policy").within(&after).policy;
             let nowhere = || policy.check(&after).err().map(|refusal| refusal.to_string());
             let why = policy.check(&before).ok().and_then(|()| nowhere().or_else(|| self.too_few(policy, id, &after)));
             if let Some(why) = why {
@@ -236,11 +251,11 @@ impl Catalogue {
 
     /// The tables that name `region`, with their dials after the removal and the note for their history. Refused if a table's dials could not be kept then.
     fn tables_without(&self, region: &str, anew_in: Option<&str>) -> Result<Vec<(String, Placed, String)>, Refused> {
-        let leaving = Leaving::of(&self.regions, &self.nodes, region);
+        let leaving = Leaving::of(&self.regions, &self.nodes, self.level(), region);
         let mut narrowed = Vec::new();
         for table in self.declared() {
             let placed = table.placed().expect("declared() gives tables with a policy");
-            let (after, note) = match (placed.without(region, &leaving.regions), anew_in) {
+            let (after, note) = match (placed.without(region, &leaving.regions).within(&leaving.after), anew_in) {
                 (after, _) if after.lies_somewhere() => (after, format!("region {region} left the cluster")),
                 (after, Some(anew_in)) => {
                     let note = format!("region {region} was lost with all records; the table begins anew in {anew_in}");
@@ -261,6 +276,7 @@ impl Catalogue {
         let node = self.nodes.get_mut(&id.0).expect("only known nodes are retired");
         node.state = NodeState::Left(at_ms);
         self.deciders.forget(id.0);
+        self.forget_returned();
         self.forget_arrivals();
     }
 
@@ -291,10 +307,11 @@ struct Leaving<'a> {
 }
 
 impl Leaving<'_> {
-    fn of<'a>(all: &Regions, nodes: &BTreeMap<u16, Node>, region: &'a str) -> Leaving<'a> {
+    fn of<'a>(all: &Regions, nodes: &BTreeMap<u16, Node>, level: lc_core::Level, region: &'a str) -> Leaving<'a> {
         let mut regions = all.clone();
         regions.remove(region);
-        let (before, after) = (dials::placeless_topology_of(all, nodes), dials::placeless_topology_of(&regions, nodes));
+        let (before, after) =
+            (dials::placeless_topology_of(all, nodes, level), dials::placeless_topology_of(&regions, nodes, level));
         Leaving { region, regions, before, after }
     }
 

@@ -9,12 +9,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::{NodeId, ReplicaId};
+use lc_core::{Level, NodeId, ReplicaId};
 use lc_policy::{Ack, Home, Policy, Round, Void, Writers};
 use serde::{Deserialize, Serialize};
 
 use super::{Catalogue, Done};
-use crate::placements::Placed;
 use crate::{Command, Node, Outcome, Refused, SealedAt, TakeOver, names};
 
 /// An attempt to replace a node that decides.
@@ -87,7 +86,7 @@ impl Catalogue {
             None => {
                 let is_auto = |policy: &Policy| policy.failover.is_auto();
                 let decided = self.decided_by(&lost).filter(|(_, policy)| is_auto(policy));
-                let ready = decided.filter(|(_, policy)| self.why_not_enough(&lost, &attempt, policy, false).is_none());
+                let ready = decided.filter(|table| self.why_not_enough(&lost, &attempt, *table, false).is_none());
                 tables.extend(ready.map(|(name, _)| name.to_owned()));
             }
             Some(name) => {
@@ -96,7 +95,7 @@ impl Catalogue {
                 if !self.decided_by(&lost).any(|(table, _)| table == name) {
                     return Err(refused(format!("node {} in {} decides none of its writes", lost.id.0, lost.region)));
                 }
-                if let Some(why) = self.why_not_enough(&lost, &attempt, &placed.policy, take.accept_loss) {
+                if let Some(why) = self.why_not_enough(&lost, &attempt, (name, &placed.policy), take.accept_loss) {
                     return Err(refused(why));
                 }
                 tables.push(name.clone());
@@ -114,7 +113,7 @@ impl Catalogue {
                 (Some(table), Some(to)) => Err(Refused::Policy {
                     table: names::shown(table),
                     why: format!(
-                        "{to} cannot decide its writes: no node there holds the table and has sealed node {}",
+                        "{to} cannot decide its writes: no node there holds the table, can write and has sealed node {}",
                         lost.id.0
                     ),
                     not_yet: false,
@@ -124,6 +123,8 @@ impl Catalogue {
         }
         after.deciders.attempts.insert(lost.id.0, Attempt { round: attempt.round + 1, ..Attempt::default() });
         after.deciders.taken_at = after.version + 1;
+        after.deciders.handovers.remove(&lost.id.0);
+        after.forget_returned();
         *self = after;
         Ok(Done::changed(Outcome::TakenOver { tables: taken }))
     }
@@ -138,7 +139,6 @@ impl Catalogue {
         to: Option<&str>,
     ) -> Result<bool, Refused> {
         let (_, placed) = self.declared_table(table)?;
-        let Writers::Home(home) = &placed.policy.writers else { return Ok(false) };
         let holders: Vec<(&Node, SealedAt)> = attempt
             .seals
             .iter()
@@ -151,28 +151,27 @@ impl Catalogue {
             let successors = placed.policy.failover.successors();
             let named = successors.iter().position(|name| *name == node.region).unwrap_or(successors.len());
             // A neighbour of the lost node keeps the decision in its region.
-            (node.region != lost.region, named, Reverse(has.last.1), node.id)
+            (
+                node.region != lost.region,
+                named,
+                Reverse(has.last.1),
+                node.region != lost.region && !decides(node),
+                node.id,
+            )
         };
-        // In another region the node that decides there already decides for this one, too.
-        let able = holders.iter().filter(|(node, _)| node.region == lost.region || decides(node));
+        // A region has one primary for each table. Any of its nodes will do while the region has no keys of the table.
+        let may_succeed = |node: &Node| match self.level() >= Level::HANDOVER {
+            true => homes.may_become_primary(table, &placed.policy, &node.region, node.id),
+            false => decides(node),
+        };
+        let able = holders.iter().filter(|(node, _)| node.region == lost.region || may_succeed(node));
+        let able = able.filter(|(node, _)| self.can_write(node.id));
         let able = able.filter(|(node, _)| to.is_none_or(|to| node.region == to));
         let Some((heir, _)) = able.min_by_key(|holder| rank(holder)) else { return Ok(false) };
-        let (heir, region) = (heir.id, heir.region.clone());
+        let heir = (*heir).clone();
         let last = holders.iter().map(|(_, has)| has.last.1).max().unwrap_or(0);
-        // A planned move has to begin anew: the nodes reported their last writes before this.
-        self.forget_preparation_of(table);
-        match home {
-            _ if region == lost.region => {
-                self.deciders.seats.entry(table.to_owned()).or_default().insert(region, heir.0);
-            }
-            Home::Segment(_) => self.deciders.inherit(table, &lost.region, &region),
-            home => {
-                let writers = Writers::Home(home.inherited(&lost.region, &region));
-                let policy = Policy { writers, ..placed.policy.clone() };
-                let note = format!("{region} took the place of {}, which was lost", lost.region);
-                self.record(command, table, Some(Placed { policy, ..placed }), &note)?;
-            }
-        }
+        let note = format!("{} took the place of {}, which was lost", heir.region, lost.region);
+        self.reassign(command, table, (lost, &heir), false, &note)?;
         let replica = ReplicaId::new(lost.id, lost.incarnation).0;
         let floor = self.deciders.floors.entry(table.to_owned()).or_default();
         floor.retain(|(other, _)| *other != replica);
@@ -185,23 +184,48 @@ impl Catalogue {
         Ok(true)
     }
 
+    /// Why the nodes that have sealed are too few to prove that the lost one's lease has ended; `None`: they are enough.
+    fn why_no_quorum(&self, lost: &Node, attempt: &Attempt, table: &str) -> Option<String> {
+        let sealed = |node: NodeId| attempt.seals.contains_key(&node.0);
+        if self.level() >= Level::HANDOVER {
+            let fences = |node: NodeId| {
+                (sealed(node) || self.excluded_after(lost.id, node).is_some()) && self.is_known_to(lost.id, table, node)
+            };
+            let (agreed, nodes, id) = (attempt.seals.len(), self.active_nodes().count(), lost.id.0);
+            let why = || format!("{agreed} of {nodes} nodes have agreed that node {id} is lost, which is no majority");
+            return (!self.votes().is_majority(fences)).then(why);
+        }
+        // A primary of an earlier release holds its lease with any one node in each of most regions.
+        let all_of = |region: &&String| self.active_nodes().all(|node| node.region != **region || sealed(node.id));
+        let (whole, regions, id) = (self.regions.keys().filter(all_of).count(), self.regions.len(), lost.id.0);
+        (whole <= regions / 2)
+            .then(|| format!("{whole} of {regions} regions have agreed that node {id} is lost, and most of them must"))
+    }
+
     /// Why the nodes that have sealed are too few to replace the lost one for a table; `None`: they are enough.
-    fn why_not_enough(&self, lost: &Node, attempt: &Attempt, policy: &Policy, accept_loss: bool) -> Option<String> {
-        let sealed = |node: &Node| attempt.seals.contains_key(&node.id.0);
+    fn why_not_enough(
+        &self,
+        lost: &Node,
+        attempt: &Attempt,
+        (table, policy): (&str, &Policy),
+        accept_loss: bool,
+    ) -> Option<String> {
+        let is_held = |(replica, seq): (u16, u64)| {
+            let holds = |id: &u16| self.node(NodeId(*id)).is_some_and(|node| policy.placement.holds(&node.region));
+            seq == 0 || attempt.seals.iter().any(|(id, has)| holds(id) && has.last >= (replica, seq))
+        };
+        // An excluded node has acknowledged nothing that counts beyond the entry at which it was excluded.
+        let sealed = |node: &Node| {
+            attempt.seals.contains_key(&node.id.0) || self.excluded_after(lost.id, node.id).is_some_and(is_held)
+        };
         let all_of = |region: &str| self.active_nodes().filter(|node| node.region == region).all(sealed);
         let whole: BTreeSet<&String> = self.regions.keys().filter(|region| all_of(region)).collect();
         let missing = || {
             let nodes = self.active_nodes().filter(|node| !sealed(node) && node.id != lost.id);
             nodes.map(|node| format!("node {} in {}", node.id.0, node.region)).collect::<Vec<_>>().join(", ")
         };
-        if whole.len() <= self.regions.len() / 2 {
-            return Some(format!(
-                "{} of {} regions have agreed that node {} is lost, and most of them must; missing: {}",
-                whole.len(),
-                self.regions.len(),
-                lost.id.0,
-                missing()
-            ));
+        if let Some(why) = self.why_no_quorum(lost, attempt, table) {
+            return Some(format!("{why}; missing: {}", missing()));
         }
         if accept_loss {
             return None;
@@ -218,7 +242,7 @@ impl Catalogue {
                 missing()
             ));
         }
-        self.lacks_zones(lost, &sealed, policy.ack).then(|| {
+        self.lacks_zones(lost, attempt, &sealed, policy.ack).then(|| {
             format!(
                 "with ack={} a write that was acknowledged may be in another zone of {}; missing: {}",
                 policy.ack,
@@ -230,13 +254,15 @@ impl Catalogue {
 
     /// Whether a write that some zones of the lost node's region have acknowledged may be in none of those that have sealed. If none of them has, the whole
     /// region is lost.
-    fn lacks_zones(&self, lost: &Node, sealed: &dyn Fn(&Node) -> bool, ack: Ack) -> bool {
+    fn lacks_zones(&self, lost: &Node, attempt: &Attempt, sealed: &dyn Fn(&Node) -> bool, ack: Ack) -> bool {
         let mut zones: BTreeMap<Option<String>, bool> = BTreeMap::new();
         for node in self.active_nodes().filter(|node| node.region == lost.region) {
             *zones.entry(node.zone_name()).or_insert(true) &= sealed(node);
         }
         let has = zones.values().filter(|whole| **whole).count();
-        has > 0 && ack.zones() > 1 && has < (zones.len() + 1).saturating_sub(usize::from(ack.zones()))
+        let is_neighbour = |id: &u16| self.node(NodeId(*id)).is_some_and(|node| node.region == lost.region);
+        let survives = if self.level() >= Level::HANDOVER { attempt.seals.keys().any(is_neighbour) } else { has > 0 };
+        survives && ack.zones() > 1 && has < (zones.len() + 1).saturating_sub(usize::from(ack.zones()))
     }
 
     /// The tables of which a node decides some writes, with their dials.
@@ -275,10 +301,10 @@ impl Catalogue {
     pub(super) fn rounds(&self) -> BTreeMap<NodeId, Round> {
         let shown = |(&of, attempt): (&u16, &Attempt)| {
             let lost = self.active(NodeId(of)).ok()?;
-            let is_ready = |policy: &Policy| {
-                policy.failover.is_auto() && self.why_not_enough(lost, attempt, policy, false).is_none()
+            let is_ready = |table: (&str, &Policy)| {
+                table.1.failover.is_auto() && self.why_not_enough(lost, attempt, table, false).is_none()
             };
-            let is_enough = !attempt.seals.is_empty() && self.decided_by(lost).any(|(_, policy)| is_ready(policy));
+            let is_enough = !attempt.seals.is_empty() && self.decided_by(lost).any(is_ready);
             let sealed = attempt.seals.keys().map(|id| NodeId(*id)).collect();
             Some((lost.id, Round { number: attempt.round, is_asked: attempt.asked, sealed, is_enough }))
         };
@@ -292,10 +318,10 @@ impl Catalogue {
         voids.map(|(table, voids)| (table.clone(), voids.iter().map(void).collect())).collect()
     }
 
-    fn active(&self, id: NodeId) -> Result<&Node, Refused> {
+    pub(super) fn active(&self, id: NodeId) -> Result<&Node, Refused> {
         self.node(id).filter(|node| node.is_active()).ok_or(Refused::NoSuchNode { node: id.0 })
     }
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

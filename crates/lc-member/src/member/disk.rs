@@ -16,6 +16,8 @@ pub struct Room {
     pub journal_waits: Option<String>,
     /// Why a flush of rows waits, if one does.
     pub flush_waits: Option<String>,
+    /// The operation that the disk has not completed for several seconds, if any.
+    pub stalled: Option<&'static str>,
     low: bool,
     tight: bool,
     /// Whether the waiting write or flush lacks some resource of the system other than disk space.
@@ -49,6 +51,11 @@ impl Room {
 
     /// Why clients' writes are refused, if they are.
     pub fn refuses(&self) -> Option<String> {
+        if let Some(operation) = self.stalled {
+            return Some(format!(
+                "the disk does not respond: {operation} has not finished; this node refuses writes until it has"
+            ));
+        }
         let (free, lacking) = (self.free_bytes.unwrap_or(0), self.lacking_bytes());
         match self.journal_waits.as_ref().or(self.flush_waits.as_ref()) {
             Some(why) if self.passing => Some(format!("{why}; reads go on, and so do writes once that has passed")),
@@ -69,7 +76,8 @@ impl Room {
     }
 
     fn refusal(&self) -> Option<lc_db::Error> {
-        let kind = if self.is_used_up() && self.passing { lc_db::Error::Unavailable } else { lc_db::Error::DiskFull };
+        let has_room = self.stalled.is_some() || self.is_used_up() && self.passing;
+        let kind = if has_room { lc_db::Error::Unavailable } else { lc_db::Error::DiskFull };
         self.refuses().map(kind)
     }
 
@@ -121,7 +129,8 @@ impl Member {
 
     /// Refuses a write before it is tried.
     pub(super) fn check_room(&mut self) -> Result<(), lc_db::Error> {
-        if self.upkeep.room.is_used_up() { self.refuse_for_room() } else { Ok(()) }
+        let room = &self.upkeep.room;
+        if room.is_used_up() || room.stalled.is_some() { self.refuse_for_room() } else { Ok(()) }
     }
 
     /// Refuses a write by the ops that it has decided, unless these only remove data.

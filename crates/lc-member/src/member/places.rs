@@ -9,18 +9,22 @@
 
 use std::collections::BTreeMap;
 
-use lc_core::{NodeId, ReplicaId};
-use lc_policy::Round;
+use lc_core::{Level, NodeId, ReplicaId};
+use lc_policy::{Round, Votes};
 use lc_repl::Time;
 
+use super::handovers::Handovers;
+use super::write_health::WriteHealth;
 use super::{Member, Outgoing};
 use crate::leases::{LeasePulse, Leases};
 use crate::seals::Seals;
-use crate::wire;
+use crate::{Readiness, wire};
 
 /// Places that may change, as this node knows them.
 pub(super) struct Places {
-    leases: Leases,
+    pub(super) leases: Leases,
+    pub(super) health: WriteHealth,
+    pub(super) handovers: Handovers,
     seals: Seals,
     /// The latest time that this node was told.
     now: Time,
@@ -68,7 +72,8 @@ impl Places {
     pub(super) fn new(random: u64, seals: Seals) -> Places {
         let leases = Leases::of_process(random.max(1));
         let (enough_since, back_since) = (BTreeMap::new(), BTreeMap::new());
-        Places { leases, seals, now: Time::ZERO, enough_since, back_since, refused: Vec::new() }
+        let (health, handovers) = (WriteHealth::default(), Handovers::default());
+        Places { leases, health, handovers, seals, now: Time::ZERO, enough_since, back_since, refused: Vec::new() }
     }
 }
 
@@ -105,22 +110,20 @@ impl Member {
         self.is_sealed(node) || self.tables.homes().rounds.get(&node).is_some_and(|round| round.is_asked)
     }
 
-    /// The regions by number, this one first.
+    /// Gives the leases the nodes of the cluster, and the peers that this node has excluded.
     pub(super) fn tell_leases(&mut self) {
-        let mut regions: Vec<&str> = vec![&self.settings.region];
-        for peer in &self.settings.peers {
-            if !regions.contains(&peer.region.as_str()) {
-                regions.push(&peer.region);
-            }
-        }
-        let number = |region: &String| regions.iter().position(|other| other == region).unwrap_or(0);
-        self.places.leases.set_peers(self.settings.peers.iter().map(|peer| (peer.node, number(&peer.region))));
+        let (me, peers) = (self.settings.node, &self.settings.peers);
+        let nodes = peers.iter().map(|peer| (peer.node, peer.region.as_str()));
+        let votes = Votes::of(nodes.chain([(me, self.settings.region.as_str())]));
+        self.places.leases.set_peers(me, peers.iter().map(|peer| peer.node), votes);
+        self.places.leases.exclude(|peer| self.tables.homes().excludes(me, peer));
     }
 
     /// Sends pulses when they are due, and seals nodes that are lost. Call often.
     pub(super) fn look_at_places(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.note_time(now);
-        let homes = self.tables.homes().clone();
+        let tables = self.tables.clone();
+        let homes = tables.homes();
         if !self.tables.needs_leases() && homes.rounds.values().all(|round| !round.is_asked) {
             return;
         }
@@ -131,12 +134,23 @@ impl Member {
                 self.places.leases.takes_again(now, node);
             }
         }
-        let pulses = self.places.leases.pulses(now, |node| homes.round_of(node), |node| refused.contains(&node));
-        out.extend(pulses.into_iter().map(|(to, pulse)| Outgoing::metadata(to, wire::encode_lease(&pulse))));
+        let (readiness, resigns) = (self.readiness(), self.places.health.resigns());
+        let announces = tables.level() >= Level::HANDOVER;
+        self.places.leases.announce(if announces { readiness } else { Readiness::Unknown }, resigns);
+        // A node of an earlier release would end the failover of a primary that it still hears.
+        if announces || !resigns {
+            let pulses = self.places.leases.pulses(now, |node| homes.round_of(node), |node| refused.contains(&node));
+            out.extend(pulses.into_iter().map(|(to, pulse)| Outgoing::metadata(to, wire::encode_lease(&pulse))));
+        }
+        // A seal is written while the member is locked, so a stalled disk would stop the whole node.
+        if matches!(readiness, Readiness::DiskStalled | Readiness::Stopping) {
+            return;
+        }
         for peer in self.settings.peers.clone() {
             let node = peer.node;
             let asked = homes.rounds.get(&node).is_some_and(|round| round.is_asked);
-            let is_lost = homes.replaceable.contains(&node) && self.places.leases.is_lost(now, node);
+            let is_lost = homes.replaceable.contains(&node)
+                && self.places.leases.is_lost(now, node, |peer| homes.excludes(node, peer));
             let may_seal = !self.places.leases.stands_by(now, node) && !self.is_sealed(node);
             if may_seal && (is_lost || asked) {
                 let sealed = self.places.seals.seal(self.disk.as_ref(), node, homes.round_of(node));
@@ -158,9 +172,14 @@ impl Member {
         self.places.leases.heard(now, from, pulse, round, refuses);
     }
 
-    /// Whether a node was heard lately, as far as nodes tell each other that.
+    /// Whether a node was heard lately, as far as nodes tell each other that. A node whose disk is down answers no write, and so counts as silent.
     pub(super) fn is_heard(&self, now: Time, node: NodeId) -> bool {
-        !self.tables.needs_leases() || self.places.leases.hears(now, node)
+        !self.tables.needs_leases() || self.places.leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
+    }
+
+    /// The state that a peer announces; `None` if nodes send no pulses now, or the peer was not heard lately.
+    pub fn readiness_of(&self, now: Time, node: NodeId) -> Option<Readiness> {
+        self.places.leases.readiness_of(now, node).filter(|_| self.tables.needs_leases())
     }
 
     /// How long a node has sent no pulse; `None`: nodes send none now, or it never sent one.
@@ -170,7 +189,9 @@ impl Member {
 
     /// Whether a node that decides seems to be lost: what is asked of it now would not be answered.
     pub(super) fn seems_lost(&self, now: Time, node: NodeId) -> bool {
-        self.tables.homes().replaceable.contains(&node) && !self.places.leases.hears(now, node)
+        self.tables.homes().replaceable.contains(&node)
+            && !self.is_heard(now, node)
+            && !self.places.leases.asks(now, node)
     }
 
     /// The steps that the catalogue should record now; asked for until it shows them.
@@ -189,7 +210,8 @@ impl Member {
             } else if round.is_enough && self.is_time_to_take(now, of, &round) {
                 steps.push(PlaceStep::TakeOver { of, round: round.number });
             }
-            let back = self.places.leases.hears(now, of);
+            // An operator's request lapses whatever the node asks for.
+            let back = self.places.leases.hears(now, of) && (round.is_asked || !self.has_resigned(now, of));
             let since = *self.places.back_since.entry(of).or_insert(now);
             if !back {
                 self.places.back_since.remove(&of);
@@ -200,10 +222,24 @@ impl Member {
         steps
     }
 
+    /// True if a peer has given up its lease because it cannot write.
+    fn has_resigned(&self, now: Time, node: NodeId) -> bool {
+        let has_fault = self.places.leases.readiness_of(now, node).is_some_and(|it| it.fault().is_some());
+        has_fault && !self.places.leases.asks(now, node)
+    }
+
     /// The report of a seal, once everything is durable that it names. A node that lacks records gets them from the others first: a home that decides while no other
     /// region has a record would leave nobody who knows it without the writes that do not count once that home is lost.
     fn seal_step(&self, of: NodeId, round: &Round) -> Option<PlaceStep> {
         if !self.records.missing.is_empty() && !round.is_asked {
+            return None;
+        }
+        // Any node that has sealed can be chosen as the successor, unless the catalogue knows that it cannot write.
+        let is_eligible = match self.tables.level() >= Level::HANDOVER {
+            true => self.is_health_recorded(),
+            false => !self.readiness().is_disk_down(),
+        };
+        if !is_eligible {
             return None;
         }
         let applied = self.replicator.applied();
@@ -224,7 +260,7 @@ impl Member {
         let since = *self.places.enough_since.entry((of, round.number)).or_insert(now);
         self.places.enough_since.retain(|(node, number), _| *node != of || *number == round.number);
         let rank = round.sealed.iter().position(|node| *node == self.settings.node).unwrap_or(0) as u32;
-        let lives = |node: NodeId| node != of && self.places.leases.hears(now, node);
+        let lives = |node: NodeId| node != of && self.is_heard(now, node);
         let all = self.settings.peers.iter().all(|peer| !lives(peer.node) || round.sealed.contains(&peer.node));
         let patience = if all { Time::ZERO } else { LATE_SEALS };
         now.saturating_sub(since) >= patience + TURN * rank

@@ -90,6 +90,8 @@ pub struct Counters {
 #[derive(Clone, Debug, Default)]
 pub struct Health {
     failed: Option<String>,
+    /// True if the reason in `failed` is the cluster's refusal of this node, not its disk.
+    is_refused: bool,
     /// Why this node's data counts as older than what it had acknowledged.
     stale_data: Option<String>,
     /// Why no write is decided yet; peers' entries are taken.
@@ -205,6 +207,22 @@ impl Health {
     /// Takes no more writes. The first reason stays: later ones are its consequences.
     pub(super) fn fail(&mut self, why: String) {
         self.failed.get_or_insert(why);
+    }
+
+    /// Takes no more writes, for a reason other than the disk.
+    pub(super) fn refuse_writes(&mut self, why: String) {
+        self.is_refused |= self.failed.is_none();
+        self.fail(why);
+    }
+
+    /// The error after which this node takes no more writes until it is restarted.
+    pub fn disk_failure(&self) -> Option<&str> {
+        self.failed.as_deref().filter(|_| !self.is_refused)
+    }
+
+    /// True if the cluster has not accepted this node's data directory.
+    pub(super) fn is_unconfirmed(&self) -> bool {
+        self.is_refused || self.stale_data.is_some() || self.waiting.is_some()
     }
 
     /// Notes that this node's data is too old. The first report stays. Peers' entries are taken all the same.
@@ -353,6 +371,13 @@ impl Member {
     pub fn ending_keys(&self, wall_ms: u64) -> Option<(u64, u64)> {
         let (keys, end_ms) = self.records.ends.known()?;
         Some((keys.saturating_sub(self.records.ended.keys), end_ms.saturating_sub(self.clocks.right(wall_ms))))
+    }
+
+    /// The number of listed stranded writes of a table; `None` if their record cannot be read.
+    pub fn stranded_count(&self, table: &str) -> Option<u64> {
+        // The list never expires, so the time does not matter.
+        let view = lc_db::View::new(&self.records, 0, 0).under(&self.tables);
+        view.length(&lc_policy::stranded_key(table), lc_crdt::Kind::Hash).ok()
     }
 
     /// Keys that have ended and are not removed yet.

@@ -1,6 +1,6 @@
 //! The bytes of the pulses by which nodes grant each other leases.
 
-use crate::LeasePulse;
+use crate::{LeasePulse, Readiness};
 
 pub(super) fn of(pulse: &LeasePulse) -> LeaseMessage {
     LeaseMessage {
@@ -11,6 +11,7 @@ pub(super) fn of(pulse: &LeasePulse) -> LeaseMessage {
         round: pulse.round,
         stands_by: pulse.stands_by,
         hears_most: pulse.hears_most,
+        readiness: pulse.readiness.code(),
     }
 }
 
@@ -21,6 +22,7 @@ pub(super) fn decoded(message: &LeaseMessage) -> LeasePulse {
         round: message.round,
         stands_by: message.stands_by,
         hears_most: message.hears_most,
+        readiness: Readiness::of_code(message.readiness),
     }
 }
 
@@ -42,17 +44,26 @@ pub(super) struct LeaseMessage {
     stands_by: u64,
     #[prost(bool, tag = "7")]
     hears_most: bool,
+    /// 0, and so left out, below level 12.
+    #[prost(uint32, tag = "8")]
+    readiness: u32,
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::{Frame, decode, encode_lease};
-    use crate::LeasePulse;
+    use crate::{LeasePulse, Readiness};
 
     #[test]
     fn a_pulse_comes_back() {
-        let pulse =
-            LeasePulse { sent: (7, 9), taken: Some((1 << 60, 3)), round: 2, stands_by: 1 << 63, hears_most: true };
+        let pulse = LeasePulse {
+            sent: (7, 9),
+            taken: Some((1 << 60, 3)),
+            round: 2,
+            stands_by: 1 << 63,
+            hears_most: true,
+            readiness: Readiness::DiskLow,
+        };
         for pulse in [pulse, LeasePulse { taken: None, ..pulse }, LeasePulse::default()] {
             assert!(matches!(decode(encode_lease(&pulse)), Ok(Frame::Lease(read)) if read == pulse));
         }

@@ -27,7 +27,7 @@ impl Node {
         let Some((region, of)) = tables.homes().node_in(name, &from) else {
             return Err(Refusal::new(RefusalKind::NotFound, format!("no region is called {from:?}")));
         };
-        if self.is_linked(of) {
+        if self.is_linked(of) && !self.cannot_write(of) {
             let why = format!(
                 "{region} can be reached, and may go on deciding: `lightcone home move {name} --to {to}` loses nothing"
             );
@@ -56,6 +56,14 @@ impl Node {
             }
             tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// True if a node runs, but has a fault that makes it refuse writes.
+    fn cannot_write(&self, node: NodeId) -> bool {
+        let member = self.member.read();
+        let is_own = node.0 == self.config.node_id;
+        let readiness = if is_own { Some(member.readiness()) } else { member.readiness_of(self.now(), node) };
+        readiness.is_some_and(|readiness| readiness.fault().is_some())
     }
 
     pub(crate) fn is_linked(&self, node: NodeId) -> bool {

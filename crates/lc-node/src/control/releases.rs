@@ -43,6 +43,9 @@ impl Node {
             return Some(New { what, link_version: 4, lost: Some(region.clone()) });
         }
         let what = match change.level() {
+            // The level proves it, even if a node is down now.
+            Level::HANDOVER if self.tables().level() >= Level::HANDOVER => None,
+            Level::HANDOVER => Some("this setting can be chosen"),
             Level::TAKEOVERS => Some("failover=auto and read=strong can be chosen"),
             Level::HOMES => Some("tables can have a home"),
             Level::ZONES => Some("ack=zones(n) can be chosen"),

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use self::holders::{Move, Standing};
 use super::{Refusal, RefusalKind};
 use crate::Node;
+use crate::status::temporary_primaries;
 
 impl Node {
     /// Every table with its dials.
@@ -32,6 +33,7 @@ impl Node {
                 "target": table.target,
                 "arriving": standing.arriving(&topology),
                 "leaving": standing.leaving(&topology),
+                "temporary_primaries": temporary_primaries(&tables, Some(&table.name)),
             })
         });
         json!({ "tables": shown.collect::<Vec<_>>() })
@@ -41,7 +43,9 @@ impl Node {
     pub fn show_table(&self, name: &str) -> Result<Value, Refusal> {
         let tables = self.tables();
         let table = tables.named(name).ok_or_else(|| no_such_table(name))?;
-        Ok(self.shown(name, table.version, &table.policy, &Standing::of(table)))
+        let mut shown = self.shown(name, table.version, &table.policy, &Standing::of(table));
+        shown["temporary_primaries"] = json!(temporary_primaries(&tables, Some(name)));
+        Ok(shown)
     }
 
     /// A table with these dials, placed as `standing` says; the dials' own placement is ignored.
@@ -190,6 +194,9 @@ impl Node {
         if policy.merge.keeps_types() {
             counts.collections = 0;
         }
+        // Naming the home ends the table's temporary primaries, even if no dial changes.
+        let names_home = base.is_some() || dials.writers.is_some();
+        let temporary = if names_home { temporary_primaries(&self.tables(), Some(name)) } else { Vec::new() };
         let alteration = match base {
             Some(_) => Alteration::Replace(policy.clone()),
             None => Alteration::Change(dials),
@@ -201,14 +208,15 @@ impl Node {
             let mut shown = self.shown(name, version_of(&self.preview(&change)?), &policy, &to);
             shown["would_collapse"] = collapse_json(counts);
             shown["would_remove_copies_in"] = moved.removed_json(&topology);
-            shown["would_change"] = json!(shown["version"] != json!(table.version));
+            shown["would_change"] = json!(shown["version"] != json!(table.version) || !temporary.is_empty());
             return Ok(shown);
         }
         let answer = self.propose(change).await?;
         let stays = to.placement.holds(&self.config.region);
         let collapsed = if drains && stays { self.collapse_table(name).await? } else { 0 };
         let mut shown = self.shown(name, version_of(&answer), &policy, &to);
-        shown["changed"] = json!(version_of(&answer) != table.version);
+        shown["changed"] = json!(version_of(&answer) != table.version || answer.changed);
+        shown["ended_temporary_primaries"] = json!(if answer.changed { temporary } else { Vec::new() });
         shown["collapsed_keys"] = json!(collapsed);
         shown["removes_copies_in"] = moved.removed_json(&topology);
         Ok(shown)

@@ -1,6 +1,6 @@
 //! The control plane's frames. They share the links between nodes with replication.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{OnceLock, Weak};
 
 use bytes::Bytes;
@@ -18,12 +18,14 @@ pub(super) struct LinkCarrier {
     pub instance: AtomicU64,
     /// Why the directory may be a clone. An older clone has forgotten votes, so while this is set, no frame of the group is sent or taken.
     pub doubt: Mutex<Option<&'static str>>,
+    /// Set while this node leads but cannot write its log. It sends nothing then, so that the others elect a leader.
+    pub is_muted: AtomicBool,
     pub node: OnceLock<Weak<Node>>,
 }
 
 impl Carrier for LinkCarrier {
     fn send(&self, to: u16, frame: Bytes) {
-        if self.doubt.lock().is_some() {
+        if self.doubt.lock().is_some() || self.is_muted.load(Ordering::Relaxed) {
             return;
         }
         // Frames are lost until the links exist; the group sends them again.

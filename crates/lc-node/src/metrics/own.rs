@@ -341,13 +341,25 @@ pub(super) const METRICS: &[Metric] = &[
     gauge(
         Section::Homes,
         "lightcone_home_may_decide",
-        "1 while most regions stand by this node, so that it may decide for its region.",
+        "1 while this node holds its lease, so that it may be a primary.",
         |_, status| status.homes.as_ref().map(|homes| f64::from(u8::from(homes.may_decide))),
     ),
     gauge(Section::Homes, "lightcone_homes_lost", "Nodes whose place is being taken.", |_, status| {
         status.homes.as_ref().map(|homes| homes.lost.len() as f64)
     })
     .worrying(Severity::Warning, "{} > 0", "0m", "sees another region take the place of a lost home"),
+    gauge(
+        Section::Homes,
+        "lightcone_temporary_primaries",
+        "Homes of tables whose writes a temporary primary executes.",
+        |_, status| status.homes.as_ref().map(|homes| homes.temporary_primaries.len() as f64),
+    )
+    .worrying(
+        Severity::Warning,
+        "{} > 0",
+        "5m",
+        "knows of a table with a temporary primary: `lightcone table list`",
+    ),
     counter(
         Section::Homes,
         "lightcone_home_take_overs_total",

@@ -26,7 +26,7 @@ pub enum HomeAction {
         #[arg(long, value_name = "REGION")]
         to: String,
     },
-    /// Let a region decide a table's writes in place of its home, which is lost. Only for tables with --failover manual, or where too few regions are left.
+    /// Fail over by hand, when the primary is unreachable or cannot write. Only for tables with --failover manual, or where too few nodes are left.
     Take {
         /// The table.
         table: String,

@@ -97,12 +97,15 @@ pub struct DialOptions {
     /// How fresh a read must be: eventual, causal, session, bounded(500ms), quorum(R) or strong.
     #[arg(long, value_name = "LEVEL")]
     pub read: Option<String>,
-    /// How writes go on when the home region is lost: auto, so that another region decides within seconds, or manual.
+    /// How writes continue when the primary fails: auto, so that another node takes over within seconds, or manual.
     #[arg(long, value_name = "HOW")]
     pub failover: Option<String>,
     /// The regions that take the place of a lost home before others, between commas.
     #[arg(long, value_name = "REGIONS", conflicts_with = "failover")]
     pub successors: Option<String>,
+    /// Whether the table returns to its home after a failover: auto, once the node there is healthy and has caught up, or manual.
+    #[arg(long, value_name = "HOW")]
+    pub failback: Option<String>,
     /// Start from a named setting: see `lightcone table presets`.
     #[arg(long, value_name = "PRESET")]
     pub preset: Option<String>,

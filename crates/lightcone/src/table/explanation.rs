@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde_json::{Map, Value};
 
 use super::dials::{BOUNDS, DIALS, FAILOVER, named, of_answer};
-use super::summary;
+use super::{summary, temporary};
 use crate::shown::{UNKNOWN, label, printable, shown};
 use crate::status::{bytes, duration};
 use crate::text_table::TextTable;
@@ -20,7 +20,7 @@ pub fn text(table: &Value, bold: bool) -> String {
         page.heading("Dials");
     }
     let dials = of_answer(table);
-    let dialled = DIALS.into_iter().chain([FAILOVER]).chain(BOUNDS).filter(|name| !dials[name].is_null());
+    let dialled = DIALS.into_iter().chain(FAILOVER).chain(BOUNDS).filter(|name| !dials[name].is_null());
     let facts = dialled.map(|name| (spoken(name), dial(name, &dials[name])));
     page.facts(1, &facts.chain(moving(table)).collect::<Vec<_>>());
     for (name, heading) in SECTIONS {
@@ -54,7 +54,7 @@ fn dial(name: &str, value: &Value) -> String {
 /// Properties of the table that may surprise its user.
 fn warnings(table: &Value) -> Vec<String> {
     let warnings = table["explanation"]["warnings"].as_array().map(Vec::as_slice).unwrap_or_default();
-    warnings.iter().map(shown).collect()
+    temporary::sentences(table).into_iter().chain(warnings.iter().map(shown)).collect()
 }
 
 /// A section without members that only programs need, because another one says the same in words.

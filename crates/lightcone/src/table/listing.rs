@@ -12,7 +12,15 @@ pub fn tables(tables: &[Value], bold: bool) -> String {
     for table in tables {
         text.row([shown(&table["name"]), shown(&table["version"])].into_iter().chain(dials(table)));
     }
-    text.text(bold)
+    let notes = tables.iter().flat_map(|table| {
+        super::temporary::sentences(table)
+            .into_iter()
+            .map(|sentence| format!("{}: {sentence}\n", shown(&table["name"])))
+    });
+    match notes.collect::<String>() {
+        notes if notes.is_empty() => text.text(bold),
+        notes => format!("{}\n{notes}", text.text(bold)),
+    }
 }
 
 /// All presets with their dials, the reasons why some cannot be used at the moment, and the command that prints one as a file.

@@ -92,6 +92,9 @@ fn lost(told: &Value, dials: &Value) -> Option<String> {
         let needs_all = told["write_acks"].as_u64() == Some(regions);
         let writes = match (is_auto, needs_all) {
             (_, true) => "no write is acknowledged until it is back, because every region has to hold it",
+            (true, false) if told["failures_write"] == 0 => {
+                "writes of its records stop unless most nodes are elsewhere; a single failed node is replaced within seconds"
+            }
             (true, false) => "another region takes over within seconds",
             (false, false) => "writes of its records stop until it is back, or `lightcone home take`",
         };

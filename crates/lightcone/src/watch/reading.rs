@@ -1,7 +1,7 @@
 //! One reading of the node for the alarms.
 
 use lc_node::{Node, Status};
-use lc_watch::{Budget, Certificate, Peer, PoppedTwice, Reading, Shortfall};
+use lc_watch::{BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, Shortfall, TemporaryPrimary};
 
 use super::month::Month;
 use crate::config;
@@ -45,7 +45,34 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
             .map(|(table, of)| PoppedTwice { table, elements: of.elements, last_ms: of.last_ms })
             .collect(),
         has_leader: status.control_plane.leader.is_some(),
+        data_dir: node.config().data_dir.display().to_string(),
+        disk_failure: status.disk.failure.clone(),
+        refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
+        broken_disks: broken_disks(&status),
+        temporary_primaries: temporary_primaries(&status),
+        stranded_writes: node.stranded_counts(),
     }
+}
+
+fn broken_disks(status: &Status) -> Vec<BrokenDisk> {
+    let broken = status.peers.iter().filter_map(|peer| {
+        Some(BrokenDisk { node: peer.node_id, region: peer.region.clone(), fault: peer.disk_fault?.to_owned() })
+    });
+    broken.collect()
+}
+
+fn temporary_primaries(status: &Status) -> Vec<TemporaryPrimary> {
+    let all = status.homes.iter().flat_map(|homes| &homes.temporary_primaries).cloned();
+    let all = all.map(|it| TemporaryPrimary {
+        table: it.table,
+        home: it.home,
+        home_node: it.home_node,
+        region: it.region,
+        node: it.node,
+        returns: it.returns,
+        move_to: it.move_to,
+    });
+    all.collect()
 }
 
 fn certificate(file: &FileStatus) -> Option<Certificate> {

@@ -6,7 +6,7 @@ use crate::catalogue::testing::{alter, apply, claim, create, genesis};
 use crate::{Catalogue, Change, NodeClaim, Outcome, Refused, SealedAt, TakeOver};
 
 /// Nodes 1, 2 and 3 in kyiv, oslo and rome, and 4 beside the second one; all of them know take-overs.
-fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
+pub(in crate::catalogue) fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
     let mut catalogue = Catalogue::default();
     let claims: Vec<NodeClaim> = nodes.iter().map(|(id, region)| claim(*id, region)).collect();
     apply(&mut catalogue, 10, genesis(claims)).expect("a beginning");
@@ -18,7 +18,7 @@ fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
 const THREE: [(u16, &str); 3] = [(1, "kyiv"), (2, "oslo"), (3, "rome")];
 
 /// Carries out a change of decider; each node's last entry is ten times its id.
-fn prepared(catalogue: &mut Catalogue, at_ms: u64, change: &Change) {
+pub(in crate::catalogue) fn prepared(catalogue: &mut Catalogue, at_ms: u64, change: &Change) {
     let change = Box::new(change.clone());
     let prepare = Change::Prepare { change: change.clone() };
     let Outcome::Prepared { version } = apply(catalogue, at_ms, prepare).expect("it can be kept").outcome else {
@@ -31,24 +31,24 @@ fn prepared(catalogue: &mut Catalogue, at_ms: u64, change: &Change) {
     apply(catalogue, at_ms, Change::Prepared { version, change }).expect("everybody is ready");
 }
 
-fn seal(catalogue: &mut Catalogue, node: u16, of: u16, round: u64, last: u64) -> bool {
+pub(in crate::catalogue) fn seal(catalogue: &mut Catalogue, node: u16, of: u16, round: u64, last: u64) -> bool {
     let has = SealedAt { last: (of, last), version: catalogue.version() };
     let (node, of) = (NodeId(node), NodeId(of));
     apply(catalogue, 50, Change::Seal { node, of, round, has }).expect("never refused").changed
 }
 
-fn order(of: u16, round: u64) -> TakeOver {
+pub(in crate::catalogue) fn order(of: u16, round: u64) -> TakeOver {
     TakeOver { of: NodeId(of), round, table: None, to: None, accept_loss: false }
 }
 
-fn taken(catalogue: &mut Catalogue, order: TakeOver) -> Result<Vec<String>, Refused> {
+pub(in crate::catalogue) fn taken(catalogue: &mut Catalogue, order: TakeOver) -> Result<Vec<String>, Refused> {
     match apply(catalogue, 60, Change::TakeOver(order))?.outcome {
         Outcome::TakenOver { tables } => Ok(tables),
         other => panic!("{other:?}"),
     }
 }
 
-fn decider(catalogue: &Catalogue, key: &str) -> (u16, String) {
+pub(in crate::catalogue) fn decider(catalogue: &Catalogue, key: &str) -> (u16, String) {
     match catalogue.tables().decider(key.as_bytes()).expect("a home") {
         Decider::Node(node, region) => (node.0, region.to_owned()),
         other => panic!("{other:?}"),

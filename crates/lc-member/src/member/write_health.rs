@@ -1,0 +1,112 @@
+//! Whether this node can write, and when it gives up its lease because it cannot.
+//!
+//! A primary that can still sync hands its tables over (`handovers.rs`). A primary that cannot, or whose handover does not finish, stops renewing its lease, and
+//! its peers fail over as after a crash. A primary keeps its lease while no healthy node could succeed it: if all disks are full, clients must be able to delete.
+
+use lc_journal::Position;
+use lc_repl::Time;
+
+use super::Member;
+use crate::Readiness;
+
+/// The progress of the disk, and the duration of a fault.
+#[derive(Debug, Default)]
+pub(super) struct WriteHealth {
+    looked_at: Option<Time>,
+    /// The durable position of the journal, and how long a sync has been pending there.
+    journal: Option<(Position, Time)>,
+    /// The number of finished flushes, and how long writers have been waiting for the next one.
+    flush: Option<(u64, Time)>,
+    fault_since: Option<Time>,
+    is_stopping: bool,
+    resigns: bool,
+}
+
+impl WriteHealth {
+    /// True if this node has given up its lease.
+    pub(super) fn resigns(&self) -> bool {
+        self.resigns
+    }
+}
+
+/// Adds `step` to the time for which work has been pending at the same mark. `pending` is the present mark, or `None` if no work is pending.
+fn stalled_for<T: PartialEq>(watch: &mut Option<(T, Time)>, pending: Option<T>, step: Time) -> Time {
+    let before = watch.take().filter(|(mark, _)| Some(mark) == pending.as_ref());
+    *watch = pending.map(|mark| (mark, before.map_or(Time::ZERO, |(_, waited)| waited + step)));
+    watch.as_ref().map_or(Time::ZERO, |(_, waited)| *waited)
+}
+
+impl Member {
+    /// This node's ability to execute writes.
+    pub fn readiness(&self) -> Readiness {
+        let room = &self.upkeep.room;
+        let is_behind = || self.is_filling() || self.is_rebuilding() || !self.records.missing.is_empty();
+        match () {
+            () if self.health.disk_failure().is_some() => Readiness::DiskFailed,
+            () if room.stalled.is_some() => Readiness::DiskStalled,
+            () if room.is_used_up() => Readiness::DiskFull,
+            () if self.health.is_unconfirmed() => Readiness::Unconfirmed,
+            () if self.places.health.is_stopping => Readiness::Stopping,
+            () if room.is_low() => Readiness::DiskLow,
+            () if self.health.clock_apart().is_some() => Readiness::ClockApart,
+            () if self.health.decides().is_err() || is_behind() => Readiness::Busy,
+            () => Readiness::Ready,
+        }
+    }
+
+    /// Begins an orderly stop: this node hands its tables over and takes no new ones.
+    pub fn begin_stop(&mut self) {
+        self.places.health.is_stopping = true;
+    }
+
+    /// How long this node has had a fault that makes it refuse writes.
+    pub(super) fn faulty_for(&self, now: Time) -> Option<Time> {
+        self.places.health.fault_since.map(|since| now.saturating_sub(since))
+    }
+
+    /// Detects a stalled disk, and decides whether to give up the lease. Call with each tick.
+    pub(super) fn look_at_write_health(&mut self, now: Time) {
+        self.look_for_stall(now);
+        let readiness = self.readiness();
+        let since = self.places.health.fault_since;
+        self.places.health.fault_since = readiness.fault().map(|_| since.unwrap_or(now));
+        let is_overdue = self.faulty_for(now).is_some_and(|lasted| lasted >= RESIGN_AFTER);
+        self.places.health.resigns = (readiness.is_disk_down() || is_overdue) && self.has_healthy_successor(now);
+    }
+
+    fn look_for_stall(&mut self, now: Time) {
+        let is_trying = self.health.writable().is_ok() && !self.upkeep.room.is_used_up();
+        let sync = (is_trying && self.wants_sync()).then(|| self.durable());
+        let holds_writers_back = self.dirty_bytes() > self.settings.dirty_bytes_max.saturating_mul(2);
+        let flush = (is_trying && holds_writers_back && !self.is_rebuilding()).then_some(self.counters.flushes);
+        let health = &mut self.places.health;
+        // A pause of the whole process says nothing about the disk.
+        let step = now.saturating_sub(health.looked_at.replace(now).unwrap_or(now)).min(STEP_MAX);
+        let (sync, flush) = (stalled_for(&mut health.journal, sync, step), stalled_for(&mut health.flush, flush, step));
+        self.upkeep.room.stalled = match () {
+            () if sync >= SYNC_STALLED_AFTER => Some("a sync of the journal"),
+            () if flush >= FLUSH_STALLED_AFTER => Some("a write to the record store"),
+            () => None,
+        };
+    }
+
+    /// True if this node is the primary of a table with automatic failover that a reachable, healthy node holds as well.
+    fn has_healthy_successor(&self, now: Time) -> bool {
+        let is_healthy = |peer: &&crate::Peer| {
+            let readiness = self.places.leases.readiness_of(now, peer.node);
+            readiness.is_some_and(|readiness| readiness.fault().is_none() && readiness != Readiness::Stopping)
+        };
+        let healthy: Vec<&crate::Peer> = self.settings.peers.iter().filter(is_healthy).collect();
+        let mut tables = self.primary_tables().filter(|table| table.policy.failover.is_auto());
+        tables.any(|table| healthy.iter().any(|peer| table.is_held_in(&peer.region)))
+    }
+}
+
+/// A busy disk can take a second or two for a sync.
+const SYNC_STALLED_AFTER: Time = Time::from_secs(4);
+/// A flush writes up to `dirty_bytes_max`, and can wait for a compaction.
+const FLUSH_STALLED_AFTER: Time = Time::from_secs(60);
+/// Several times the interval between ticks of an idle node.
+const STEP_MAX: Time = Time::from_millis(200);
+/// Long enough for a handover to begin and finish.
+const RESIGN_AFTER: Time = Time::from_secs(6);

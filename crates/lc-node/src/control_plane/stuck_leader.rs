@@ -1,0 +1,31 @@
+//! Silences the catalogue's leader while its disk keeps it from applying the log.
+//!
+//! A leader with a full or stalled disk still sends heartbeats, so no other node would be elected, and no failover could be recorded.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use lc_member::Readiness;
+
+use crate::Node;
+
+/// Runs until the node stops.
+pub(super) async fn watch(node: Arc<Node>) {
+    let mut was_waiting_at = None;
+    while !node.stopping.load(Ordering::Relaxed) {
+        tokio::time::sleep(PAUSE).await;
+        let (status, readiness) = (node.control_plane.status(), node.member.read().readiness());
+        let has_bad_disk = readiness.is_disk_down() || readiness == Readiness::DiskLow;
+        let waits = has_bad_disk && status.leader == Some(status.me) && status.applied < status.last_index;
+        let waiting_at = waits.then_some(status.applied);
+        let is_stuck = waits && waiting_at == was_waiting_at;
+        was_waiting_at = waiting_at;
+        if !node.control_plane.links.is_muted.swap(is_stuck, Ordering::Relaxed) && is_stuck {
+            tracing::warn!("this node leads the control plane but cannot write its log: another node will be elected");
+        }
+    }
+}
+
+/// Longer than a decision takes between continents.
+const PAUSE: Duration = Duration::from_millis(500);

@@ -1,0 +1,58 @@
+//! Temporary primaries and stranded writes, for operators.
+
+use std::collections::BTreeMap;
+
+use lc_policy::{Home, Tables, TemporaryPrimary, Writers};
+use serde::Serialize;
+
+use crate::Node;
+
+/// A node that executes the writes of a home region in place of the region's usual primary.
+#[derive(Clone, Debug, Serialize)]
+pub struct TemporaryPrimaryStatus {
+    /// The table's name.
+    pub table: String,
+    /// The home region, as it was declared.
+    pub home: String,
+    /// The usual primary of the home region.
+    pub home_node: u16,
+    /// The temporary primary's region.
+    pub region: String,
+    /// The temporary primary.
+    pub node: u16,
+    /// True if the table returns to the usual primary without an operator.
+    pub returns: bool,
+    /// The argument of `lightcone home move --to` that returns the table.
+    pub move_to: String,
+}
+
+/// The temporary primaries of one table, or of all.
+pub(crate) fn temporary_primaries(tables: &Tables, table: Option<&str>) -> Vec<TemporaryPrimaryStatus> {
+    let shown = |temporary: &TemporaryPrimary| TemporaryPrimaryStatus {
+        table: temporary.table.clone(),
+        home: temporary.home.clone(),
+        home_node: temporary.home_node.0,
+        region: temporary.region.clone(),
+        node: temporary.node.0,
+        returns: temporary.returns,
+        move_to: match tables.named(&temporary.table).map(|table| &table.policy.writers) {
+            Some(Writers::Home(home @ Home::Segment(_))) => home.to_string(),
+            Some(Writers::Home(home @ Home::Hash(_))) => {
+                let declared = tables.homes().declared.get(&temporary.table);
+                declared.map_or_else(|| home.clone(), |names| Home::Hash(names.clone())).to_string()
+            }
+            _ => temporary.home.clone(),
+        },
+    };
+    tables.homes().temporary.iter().filter(|it| table.is_none_or(|table| it.table == table)).map(shown).collect()
+}
+
+impl Node {
+    /// The number of listed stranded writes of each table that has some. Reads one row for each table that has had a failover.
+    pub fn stranded_counts(&self) -> BTreeMap<String, u64> {
+        let tables = self.tables();
+        let is_here = |name: &&String| tables.named(name).is_some_and(|table| table.is_held_in(&self.config.region));
+        let count = |name: &String| Some((name.clone(), self.member.read().stranded_count(name).filter(|n| *n > 0)?));
+        tables.homes().voids.keys().filter(is_here).filter_map(count).collect()
+    }
+}

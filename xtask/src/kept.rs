@@ -1,6 +1,7 @@
 //! Files that a machine keeps for the next clone: archives of compiled dependencies, of tools and of the Python and Node packages, outside every checkout.
 //!
-//! Each archive is named by what its content depends on, so an old one is never taken for a new one. It is unpacked into the target directory of a checkout
+//! Each archive is named by what its content depends on, so an old one is never taken for a new one. Only compiled dependencies fall back to an older
+//! archive, because cargo checks each crate in it. It is unpacked into the target directory of a checkout
 //! that lacks its content, and nothing is ever built in the place where it is kept: two checkouts cannot meet there. Whatever is wrong with an archive,
 //! the content is made anew, as on a machine that has none.
 
@@ -30,9 +31,18 @@ impl Archive {
     /// The archive of `name` for whatever hashes to the same; `None` if this machine keeps nothing.
     pub fn named(name: &str, depends_on: impl Hash) -> Option<Archive> {
         let home = home()?;
-        let mut hasher = DefaultHasher::new();
-        (depends_on, std::env::consts::ARCH).hash(&mut hasher);
-        Some(Archive { file: home.join(format!("{name}-{:016x}.tar.gz", hasher.finish())) })
+        Some(Archive { file: home.join(format!("{name}-{}.tar.gz", hashed(depends_on))) })
+    }
+
+    /// The most recently used archive of the same name, whatever its content depends on.
+    pub fn newest_sibling(&self) -> Option<Archive> {
+        let (name, _) = self.file.file_name()?.to_str()?.rsplit_once('-')?;
+        let is_sibling =
+            |file: &str| file.rsplit_once('-').is_some_and(|(other, hash)| other == name && hash.ends_with(".tar.gz"));
+        let entries = std::fs::read_dir(self.file.parent()?).ok()?.flatten();
+        let siblings = entries.filter(|entry| entry.file_name().to_str().is_some_and(is_sibling));
+        let newest = siblings.max_by_key(|entry| entry.metadata().and_then(|data| data.modified()).ok())?;
+        Some(Archive { file: newest.path() })
     }
 
     pub fn exists(&self) -> bool {
@@ -123,6 +133,12 @@ pub fn or_made(
     Ok(())
 }
 
+fn hashed(content: impl Hash) -> String {
+    let mut hasher = DefaultHasher::new();
+    (content, std::env::consts::ARCH).hash(&mut hasher);
+    format!("{:016x}", hasher.finish())
+}
+
 fn home() -> Option<PathBuf> {
     if let Some(chosen) = std::env::var_os(VARIABLE) {
         return (!chosen.is_empty()).then(|| PathBuf::from(chosen));
@@ -149,5 +165,27 @@ fn make_room(home: &Path) {
         if sum > BYTES_MAX {
             let _ = std::fs::remove_file(path);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, SystemTime};
+
+    use super::Archive;
+
+    #[test]
+    fn the_fallback_is_the_newest_complete_archive_of_the_same_name() {
+        let home = std::env::temp_dir().join(format!("lightcone-siblings-{}", std::process::id()));
+        std::fs::create_dir_all(&home).expect("make a folder");
+        for (seconds, name) in
+            (1..).zip(["deps-a-1.tar.gz", "deps-a-2.tar.gz", "deps-b-3.tar.gz", "deps-a-4.tar.7.new"])
+        {
+            let file = std::fs::File::create(home.join(name)).expect("make a file");
+            file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)).expect("set its time");
+        }
+        let found = Archive { file: home.join("deps-a-9.tar.gz") }.newest_sibling().map(|archive| archive.file);
+        std::fs::remove_dir_all(&home).expect("remove it again");
+        assert_eq!(found, Some(home.join("deps-a-2.tar.gz")));
     }
 }

@@ -28,5 +28,5 @@ fn built_kib() -> Option<u64> {
     sum.split_whitespace().next()?.parse().ok()
 }
 
-/// Measured: a run from a clean clone leaves 3.7 GiB.
-const NEEDED_KIB: u64 = 5 << 20;
+/// A run from a clean clone left 3.7 GiB without the caches of incremental builds; the rest is an allowance for those.
+const NEEDED_KIB: u64 = 8 << 20;

@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
-use super::Archive;
+use super::{Archive, hashed};
 use crate::{process, workspace};
 
 /// The dependencies as one profile builds them.
@@ -27,15 +27,21 @@ impl Dependencies {
         let (lock, manifest) = (read("Cargo.lock")?, read("Cargo.toml")?);
         let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
         let compiler = process::output(process::command(rustc).arg("-vV")).ok()?;
-        let archive =
-            Archive::named("dependencies", (profile, &lock, &manifest, compiler, std::env::var_os("RUSTFLAGS")))?;
+        // Archives of one family share most crates. Another compiler or profile shares none.
+        let profiles = manifest.find("[profile.").map(|start| &manifest[start..]);
+        let family = hashed((profile, profiles, compiler, std::env::var_os("RUSTFLAGS")));
+        let archive = Archive::named(&format!("dependencies-{family}"), (&lock, &manifest))?;
         Some(Dependencies { archive, lock, folder: workspace::target().join(profile) })
     }
 
-    /// Into a checkout that has built nothing by this profile yet.
+    /// Unpacks them into a checkout that has built nothing with this profile yet. If the dependencies have changed,
+    /// the newest archive is used, and cargo compiles only the crates that differ.
     pub fn restore(&self) {
-        if !self.folder.join(FINGERPRINTS).exists() {
-            self.archive.unpack(&self.folder);
+        if !self.folder.join(FINGERPRINTS).exists()
+            && !self.archive.unpack(&self.folder)
+            && let Some(older) = self.archive.newest_sibling()
+        {
+            older.unpack(&self.folder);
         }
     }
 

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import shlex
 import socket
 import struct
 import subprocess
@@ -47,6 +48,16 @@ class Said:
     held: bool
 
 
+def replacing(folder: Path, own: Path, needed: list[Path]) -> list[str]:
+    """The commands that mount `own` over `folder`. Needed paths inside `folder`, such as the checkout, stay visible."""
+    paths = {form for path in needed for form in (path.absolute(), path.resolve())}
+    mounts = []
+    for name in sorted({path.relative_to(folder).parts[0] for path in paths if folder in path.parents}):
+        (own / name).mkdir() if (folder / name).is_dir() else (own / name).touch()
+        mounts.append((folder / name, own / name))
+    return [shlex.join(["mount", "--rbind", str(source), str(at)]) for source, at in [*mounts, (own, folder)]]
+
+
 class Machine:
     """A shell of root that stays open, as its operator's."""
 
@@ -63,8 +74,9 @@ class Machine:
         for shim in SHIMS:
             (home / "bin" / shim).write_text(f'#!/bin/sh\nexec {sys.executable} {Path(__file__).parent}/shims.py {shim} "$@"\n')
             (home / "bin" / shim).chmod(0o755)
-        # What is mounted last hides the rest.
-        mounts = [f"mount --bind {home / source} {at}" for source, at in (("etc", "/etc"), ("lib", "/var/lib"), ("tmp", "/tmp"))]
+        needed = [data, program, Path(__file__), Path(sys.executable), Path(sys.prefix), Path(sys.base_prefix)]
+        folders = (("etc", "/etc"), ("lib", "/var/lib"), ("tmp", "/tmp"))
+        mounts = [mount for source, at in folders for mount in replacing(Path(at), home / source, needed)]
         self.shell = subprocess.Popen(
             ["unshare", "-m", "bash", "-c", " && ".join([*mounts, "exec bash --norc 2>&1"])],
             stdin=subprocess.PIPE,

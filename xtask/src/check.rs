@@ -1,6 +1,8 @@
 //! `cargo xtask check`: what CI runs, the same here and there, in a short form for every change and a long one. It never edits a source file.
 
+mod cluster;
 mod model;
+mod pool;
 mod room;
 mod steps;
 
@@ -12,15 +14,19 @@ use crate::kept::Dependencies;
 use crate::setup::debian;
 use crate::tally::Tally;
 use crate::{process, workspace};
-use steps::{Long, SIDE_BY_SIDE, STEPS, Step};
+use steps::{Long, STEPS, Step};
 
 /// In Cargo.toml, which says why.
 const PROFILE: &str = "ci";
+/// The most steps that run at the same time.
+const STEPS_AT_ONCE: usize = 3;
 
 /// One line of the table at the end.
 struct Row {
     name: &'static str,
     took: Duration,
+    /// Whether other steps ran at the same time.
+    is_parallel: bool,
     result: Result<Tally, Failure>,
 }
 
@@ -46,7 +52,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     dependencies.iter().for_each(Dependencies::restore);
     let start = Instant::now();
     let chosen: Vec<&Step> = chosen(form, &names).collect();
-    let groups = chosen.chunk_by(|step, next| [step, next].iter().all(|step| SIDE_BY_SIDE.contains(&step.name)));
+    let groups = chosen.chunk_by(|step, next| [step, next].iter().all(|step| step.is_parallel(form)));
     let rows: Vec<Row> = groups.flat_map(|group| run_group(group, form)).collect();
     // Only after a run in which every step could do its work has cargo built all that a run needs.
     if names.is_empty() && rows.iter().all(|row| row.result.is_ok()) {
@@ -75,17 +81,16 @@ fn list() {
     }
 }
 
-/// All at the same time, if there are several; each line then begins with the name of its step.
+/// Runs several steps in parallel; each line of output then begins with the name of its step.
 fn run_group(group: &[&'static Step], form: Form) -> Vec<Row> {
-    let [first, _, ..] = group else { return group.iter().map(|step| run_step(step, form)).collect() };
-    let labelled = |step: &'static Step| {
+    if let [step] = group {
+        return vec![run_step(step, form)];
+    }
+    let names: Vec<&str> = group.iter().map(|step| step.name).collect();
+    println!("\n=== in parallel, {STEPS_AT_ONCE} at a time: {}", names.join(", "));
+    pool::map(group, STEPS_AT_ONCE, |step| {
         process::label_lines(step.name);
-        run_step(step, form)
-    };
-    println!("\n=== side by side, from {} on: they mostly wait", first.name);
-    std::thread::scope(|scope| {
-        let running: Vec<_> = group.iter().map(|&step| scope.spawn(move || labelled(step))).collect();
-        running.into_iter().map(|one| one.join().expect("a step returns its failures")).collect()
+        Row { is_parallel: true, ..run_step(step, form) }
     })
 }
 
@@ -99,7 +104,7 @@ fn run_step(step: &Step, form: Form) -> Row {
     let took = start.elapsed();
     // Also here: a run that is stopped half-way never gets to the table.
     println!("{} took {:.0} s", step.name, took.as_secs_f64());
-    Row { name: step.name, took, result }
+    Row { name: step.name, took, is_parallel: false, result }
 }
 
 /// Names what failed once more, below the table: what the step printed may be thousands of lines further up.
@@ -114,14 +119,18 @@ fn tell_failures(rows: &[Row]) {
 }
 
 fn summarize(rows: &[Row], took: Duration) -> Result<(), Failure> {
-    println!("\n{:<10} {:>8} {:>8} {:>8} {:>8}", "step", "seconds", "passed", "failed", "skipped");
+    println!("\n{:<14} {:>8} {:>8} {:>8} {:>8}", "step", "seconds", "passed", "failed", "skipped");
     let mut total = Tally::default();
     for row in rows {
         // A step that could not even count is one failure.
         let tally = row.result.as_ref().map_or(Tally::failure(), Clone::clone);
         let seconds = row.took.as_secs_f64();
-        println!("{:<10} {seconds:>8.1} {:>8} {:>8} {:>8}", row.name, tally.passed, tally.failed, tally.skipped);
+        let name = format!("{}{}", row.name, if row.is_parallel { " *" } else { "" });
+        println!("{name:<14} {seconds:>8.1} {:>8} {:>8} {:>8}", tally.passed, tally.failed, tally.skipped);
         total = total.and(&tally);
+    }
+    if rows.iter().any(|row| row.is_parallel) {
+        println!("* ran in parallel");
     }
     tell_failures(rows);
     let minutes = took.as_secs_f64() / 60.0;

@@ -90,7 +90,7 @@ pub fn run_remembering(command: &mut Command) -> Result<(ExitStatus, Vec<String>
         // A closed terminal is no reason to stop the check.
         let _ = match LABEL.get() {
             "" => writeln!(std::io::stdout(), "{line}"),
-            label => writeln!(std::io::stdout(), "{label:<8}| {line}"),
+            label => writeln!(std::io::stdout(), "{label:<10}| {line}"),
         };
         lines.push(line);
     }

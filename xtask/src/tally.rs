@@ -55,13 +55,23 @@ impl Tally {
 
 /// Our own programs and pytest print `FAILED …`, nextest `FAIL [ 0.1s] …`, a test that took too long `TIMEOUT [ …`.
 fn names_a_failure(line: &str) -> bool {
-    ["FAILED ", "FAIL [", "TIMEOUT ["].iter().any(|start| line.starts_with(start))
+    ["FAILED ", "FAIL [", "TIMEOUT [", "ERROR tests/"].iter().any(|start| line.starts_with(start))
 }
 
 fn is_summary(line: &str) -> bool {
     let ours = line.trim().strip_prefix("total: ").is_some_and(|rest| rest.contains(" passed"));
     // nextest shows what a failed test printed, with the summary of that one test, further in; it counts it itself.
-    ours || line.trim().starts_with("Summary [") || line.starts_with("test result: ")
+    ours || line.trim().starts_with("Summary [") || line.starts_with("test result: ") || is_of_pytest(line)
+}
+
+/// The last line of `pytest -q`: `1 failed, 2 passed in 65.20s (0:01:05)`.
+fn is_of_pytest(line: &str) -> bool {
+    let Some((counts, time)) = line.split_once(" in ") else { return false };
+    let is_count = |part: &str| {
+        part.split_once(' ').is_some_and(|(count, word)| count.parse::<u64>().is_ok() && !word.contains(' '))
+    };
+    let seconds = time.split(' ').next().and_then(|time| time.strip_suffix('s'));
+    counts.split(", ").all(is_count) && seconds.is_some_and(|seconds| seconds.parse::<f64>().is_ok())
 }
 
 fn read_line(line: &str) -> Tally {
@@ -71,7 +81,7 @@ fn read_line(line: &str) -> Tally {
         let Ok(count) = pair[0].parse::<u64>() else { continue };
         match pair[1] {
             "passed" => tally.passed += count,
-            "failed" | "timed" | "exec" => tally.failed += count,
+            "failed" | "timed" | "exec" | "error" | "errors" => tally.failed += count,
             "skipped" | "ignored" => tally.skipped += count,
             _ => {}
         }
@@ -107,6 +117,7 @@ mod tests {
         );
         assert_eq!(read("test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out"), (3, 0, 1));
         assert_eq!(read("total: 800 passed, 0 failed, 300 skipped"), (800, 0, 300));
+        assert_eq!(read("1 failed, 2 passed, 1 skipped, 3 deselected, 1 error in 65.20s (0:01:05)"), (2, 2, 1));
     }
 
     #[test]

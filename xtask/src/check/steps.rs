@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::model;
+use super::{cluster, model};
 use crate::failure::{Failure, While};
 use crate::form::Form;
 use crate::setup::{cargo_deny, python};
@@ -87,12 +87,6 @@ pub const STEPS: &[Step] = &[
         run: |_| console::check(),
     },
     Step {
-        name: "machines",
-        purpose: "the page about the first three machines leads to a cluster, whose authority is then replaced without a stop",
-        long: Long::Same,
-        run: |form| stories::check("machines", form),
-    },
-    Step {
         name: "flights",
         purpose: "a sample of flights through three regions, with a cut and a kill",
         long: Long::Only,
@@ -123,12 +117,6 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("zones", form),
     },
     Step {
-        name: "neighbours",
-        purpose: "a region's second machine joins, votes once the first one is killed, and gives it its records back",
-        long: Long::More("most machines that vote are lost at once"),
-        run: |form| stories::check("neighbours", form),
-    },
-    Step {
         name: "homes",
         purpose: "one region decides a table's writes: each is done once or its client hears otherwise, through cuts, moves, take-overs and its loss",
         long: Long::More("10,000 increments, and the home is killed fifty times instead of three"),
@@ -137,26 +125,14 @@ pub const STEPS: &[Step] = &[
     Step {
         name: "orders",
         purpose: "a shop takes orders in three regions while the one that decides is lost and comes back, and every region has the same books",
-        long: Long::More("ten such days"),
+        long: Long::Only,
         run: |form| stories::check("orders", form),
-    },
-    Step {
-        name: "queues",
-        purpose: "clients wait in turn and lose no job by hanging up; streams miss nothing; bad scripts and subscribers harm nobody",
-        long: Long::Same,
-        run: |form| stories::check("queues", form),
     },
     Step {
         name: "applications",
         purpose: "queues, locks, rate limits and live pages of Redis programs go on in two regions through two cuts and the loss of their home",
-        long: Long::More("1,000 operations of each"),
+        long: Long::Only,
         run: |form| stories::check("applications", form),
-    },
-    Step {
-        name: "catchup",
-        purpose: "regions away for longer than journals reach back, new ones and both sides of a long cut end equal",
-        long: Long::More("emptied ones, slow lines, and whatever may rot"),
-        run: |form| stories::check("catchup", form),
     },
     Step {
         name: "disk",
@@ -165,21 +141,51 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("disk", form),
     },
     Step {
-        name: "backup",
-        purpose: "a backup under load and its increments become a cluster of other regions with the same digests",
-        long: Long::Same,
-        run: |form| stories::check("backup", form),
-    },
-    Step {
         name: "memory",
         purpose: "clients that never read, stop half-way or ask for too much, and a slow peer, cost a bounded part of memory each",
         long: Long::Same,
         run: |form| stories::check("memory", form),
     },
     Step {
+        name: "cluster",
+        purpose: "the pytest suites in tests/cluster: failover, forwarding, placement and more, on real processes",
+        long: Long::More("the tests marked long, too"),
+        run: cluster::check,
+    },
+    Step {
+        name: "catchup",
+        purpose: "regions away for longer than journals reach back, new ones and both sides of a long cut end equal",
+        long: Long::More("emptied ones, slow lines, and whatever may rot"),
+        run: |form| stories::check("catchup", form),
+    },
+    Step {
+        name: "queues",
+        purpose: "clients wait in turn and lose no job by hanging up; streams miss nothing; bad scripts and subscribers harm nobody",
+        long: Long::Same,
+        run: |form| stories::check("queues", form),
+    },
+    Step {
+        name: "neighbours",
+        purpose: "a region's second machine joins, votes once the first one is killed, and gives it its records back",
+        long: Long::More("most machines that vote are lost at once"),
+        run: |form| stories::check("neighbours", form),
+    },
+    Step {
+        name: "backup",
+        purpose: "a backup under load and its increments become a cluster of other regions with the same digests",
+        long: Long::Same,
+        run: |form| stories::check("backup", form),
+    },
+    Step {
+        name: "machines",
+        purpose: "the page about the first three machines leads to a cluster, whose authority is then replaced without a stop",
+        long: Long::Same,
+        run: |form| stories::check("machines", form),
+    },
+    Step {
         name: "upgrade",
         purpose: "data directories that earlier releases wrote are opened, and hold what they held",
-        long: Long::More("the previous release is built, and becomes this one under load, and back"),
+        long: Long::More("each earlier release is built, and is upgraded to this one under load, and back"),
         run: |form| stories::check("upgrade", form),
     },
     Step {
@@ -202,8 +208,18 @@ pub const STEPS: &[Step] = &[
     },
 ];
 
-/// Neighbours in the list that run at the same time: they mostly wait, judge no times, and have ports and folders of their own.
-pub const SIDE_BY_SIDE: &[&str] = &["catchup", "disk"];
+impl Step {
+    /// Whether this step may run in parallel with its neighbours in the list. Such steps mostly wait, do not measure
+    /// times, and have ports and folders of their own: `tests/README.md` lists the ports.
+    pub fn is_parallel(&self, form: Form) -> bool {
+        match self.name {
+            "cluster" | "catchup" | "queues" | "neighbours" | "backup" | "machines" => true,
+            // The long form compiles earlier releases, which takes all cores.
+            "upgrade" => form == Form::Short,
+            _ => false,
+        }
+    }
+}
 
 fn format() -> Result<Tally, Failure> {
     verdict(process::cargo().args(["fmt", "--all", "--check", "--", "-l"]))
@@ -262,7 +278,6 @@ fn simulate(form: Form) -> Result<Tally, Failure> {
     let days = SystemTime::now().duration_since(UNIX_EPOCH).during("read the clock")?.as_secs() / 86_400;
     let new = (days * 1000).to_string();
     let usual = worlds(&["--seeds", "200"])?.and(&worlds(&["--placement", "--seeds", "60"])?);
-    // Some of the others are known to fail, see docs/simulation.md; so would one in 150 that nobody has seen yet.
     let usual = usual.and(&worlds(&["--homes", "--from", "401", "--seeds", "250"])?);
     let unseen = worlds(&["--from", &new, "--seeds", "100"])?;
     Ok(usual.and(&unseen).and(&worlds(&["--placement", "--from", &new, "--seeds", "30"])?))

@@ -93,6 +93,7 @@ export interface Policy {
   placement: Placement;
   read: string;
   failover?: string;
+  failback?: string;
   ack_timeout_ms: number;
   wait_ms: number;
   ledger_bytes_max: number;
@@ -106,6 +107,18 @@ export interface Table {
   target: Placement | null;
   arriving: string[];
   leaving: string[];
+  /** Absent in the preview of a change. */
+  temporary_primaries?: TemporaryPrimary[];
+}
+
+export interface TemporaryPrimary {
+  table: string;
+  home: string;
+  home_node: number;
+  region: string;
+  node: number;
+  returns: boolean;
+  move_to: string;
 }
 
 export interface ExplainedTable extends Table {

@@ -11,6 +11,7 @@ import { ChangeDials } from "./change_dials.tsx";
 import { DIALS, setting } from "./dials.ts";
 import { Measurements } from "./measurements.tsx";
 import { Promises } from "./promises.tsx";
+import { TemporaryPrimaries } from "./temporary_primaries.tsx";
 import { Versions } from "./versions.tsx";
 
 export function TableView({ name }: { name: string }) {
@@ -47,6 +48,7 @@ export function TableView({ name }: { name: string }) {
       {changed !== null && <Done>{changed}</Done>}
       {table !== null && (
         <>
+          <TemporaryPrimaries tables={[table]} />
           <Moving table={table} />
           {changing ? <ChangeDials table={table} finish={finish} /> : <Dials table={table} />}
           <div class="beside">

@@ -7,6 +7,7 @@ import { Refusal } from "../parts/notices.tsx";
 import { DIALS, setting } from "./dials.ts";
 import { NewTable } from "./new_table.tsx";
 import { TableView } from "./table_view.tsx";
+import { TemporaryPrimaries } from "./temporary_primaries.tsx";
 
 export function TablesPage({ rest: [name] }: { rest: string[] }) {
   if (name === "new") return <NewTable />;
@@ -40,6 +41,7 @@ function TableList() {
         )}
       </div>
       <Refusal problem={problem} />
+      <TemporaryPrimaries tables={answer?.tables ?? []} />
       {answer !== null && (
         <section class="card">
           <Grid label="Tables" columns={COLUMNS} rows={answer.tables} id={({ name }) => name} />

@@ -211,6 +211,12 @@ impl Error {
         }
     }
 
+    /// Whether the error comes from the node's state and not from the command, so that a retry may succeed. Such an error aborts a
+    /// whole transaction or script.
+    pub(crate) fn is_temporary(&self) -> bool {
+        matches!(self.fault(), Fault::Unavailable | Fault::Retry | Fault::Stop)
+    }
+
     /// The remedy that the caller has.
     pub fn fault(&self) -> Fault {
         match self {

@@ -165,8 +165,10 @@ fn read(view: &View<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error
 pub(super) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, database: u8) -> Result<Reply, Error> {
     let ((keys, arguments), text) = (split(args)?, text()?);
     let (named, mut selected) = (named_keys(keys, database), database);
-    run(&text, &shown_keys(keys, database), arguments, &mut |words| {
-        call_in(words, &mut selected, &mut |command, args| {
+    // A script that catches a temporary failure would answer as if the record were something else.
+    let mut fatal = None;
+    let outcome = run(&text, &shown_keys(keys, database), arguments, &mut |words| {
+        let reply = call_in(words, &mut selected, &mut |command, args| {
             check_unnamed(view, &commands::keys_of(command, args), &named)?;
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(view.now_ms())),
@@ -176,8 +178,15 @@ pub(super) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, database
                 Run::Write(_) => Err(Error::caller("Write commands are not allowed from read-only scripts.")),
                 _ => Err(not_from_script(command.name)),
             }
-        })
-    })
+        });
+        if let Err(error) = &reply
+            && error.is_temporary()
+        {
+            fatal.get_or_insert_with(|| error.clone());
+        }
+        reply
+    });
+    fatal.map_or(outcome, Err)
 }
 
 /// The keys by whose tables' dials a script runs. A database is one table, so a script within one need not name any.

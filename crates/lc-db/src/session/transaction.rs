@@ -44,7 +44,7 @@ pub(super) fn run_queued(txn: &mut Txn<'_>, queued: &Queued, lookups: &mut Looku
 /// Runs one of several commands that are a single write; `None`: it is about the connection, not about records.
 ///
 /// # Errors
-/// Only a part of the command was done, so the whole write must be undone.
+/// The whole write must be undone: only a part of the command was done, or it failed for a temporary reason.
 pub(crate) fn run_one(
     txn: &mut Txn<'_>,
     command: &Command,
@@ -55,7 +55,7 @@ pub(crate) fn run_one(
         Run::Read(run) => {
             let (bounds, view) = (*txn.bounds(), txn.view());
             let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
-            Ok(Some(counted(&view, lookups, run).into()))
+            reply_of(counted(&view, lookups, run))
         }
         Run::Write(run) => {
             let before = txn.op_count();
@@ -63,7 +63,7 @@ pub(crate) fn run_one(
                 // A partly executed command must not be written: abort the whole transaction, and its owner restores
                 // the rows.
                 Err(error) if txn.op_count() > before => Err(error),
-                outcome => Ok(Some(outcome.into())),
+                outcome => reply_of(outcome),
             }
         }
         // DBSIZE counts the keys after the preceding commands, not after the whole transaction.
@@ -71,6 +71,14 @@ pub(crate) fn run_one(
             txn.view().key_count().map(|count| Some(Reply::Int(count as i64)))
         }
         Run::Session(_) | Run::Transaction(_) => Ok(None),
+    }
+}
+
+/// As in Redis, a command's own error is its reply, and the other commands run. A temporary failure aborts all of them.
+fn reply_of(outcome: Result<Reply, Error>) -> Result<Option<Reply>, Error> {
+    match outcome {
+        Err(error) | Ok(Reply::Error(error)) if error.is_temporary() => Err(error),
+        outcome => Ok(Some(outcome.into())),
     }
 }
 

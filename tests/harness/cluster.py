@@ -91,6 +91,13 @@ class Cluster:
             text = response.read().decode()
             return response.status, json.loads(text) if "json" in response.headers.get("Content-Type", "") else text
 
+    def metric(self, name: str, node: str) -> float:
+        """The sum of a metric's samples."""
+        lines = self.http("GET", "/metrics", node=node)[1].splitlines()
+        samples = [float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{"))]
+        assert samples, f"{node} has no metric {name}"
+        return sum(samples)
+
     def run(self, *arguments: str, node: str | None = None) -> subprocess.CompletedProcess[str]:
         """Runs `lightcone ARGUMENTS` against a node, by default the first."""
         command = [str(self.program), *arguments, "--at", self.url(node or self.regions[0])]

@@ -172,16 +172,6 @@ pub(crate) fn kept(txn: &Txn<'_>, reply: &Reply) -> Vec<u8> {
     bytes
 }
 
-/// [`run_once`] for a write whose first key alone is known.
-pub(crate) fn once_for(
-    txn: &mut Txn<'_>,
-    id: Option<&[u8]>,
-    key: Option<&&[u8]>,
-    run: impl FnOnce(&mut Txn<'_>) -> Result<Reply, Error>,
-) -> Result<Reply, Error> {
-    run_once(txn, id, key.copied().as_slice(), run)
-}
-
 /// Runs a write unless one with the same id was applied to its keys; returns the stored reply in that case. The reply is
 /// stored as an ordinary record beside the most restricted key, so it replicates together with the write.
 pub(crate) fn run_once(
@@ -266,6 +256,10 @@ pub fn decider_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Decider<'a>,
         match &first {
             None => first = Some((key, decider)),
             Some((_, same)) if *same == decider => {}
+            // The keys may have one primary again once the change is over.
+            Some((_, other)) if *other == Decider::Changing || decider == Decider::Changing => {
+                first = Some((key, Decider::Changing));
+            }
             Some((other, another)) => {
                 let [one, two] = [(*other, another), (*key, &decider)]
                     .map(|(key, decider)| format!("{} is decided {}", shown(key), by(decider)));

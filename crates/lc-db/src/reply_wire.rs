@@ -41,6 +41,23 @@ impl Reply {
         }
     }
 
+    /// The size of its encoding, give or take a few bytes.
+    ///
+    /// # Errors
+    /// It has more than `max` bytes.
+    pub fn encoded_bytes(&self, max: usize) -> Result<usize, Error> {
+        let bytes = match self {
+            Reply::Word(_) | Reply::Int(_) | Reply::Nil | Reply::NilArray => 0,
+            Reply::Bulk(bytes) => bytes.len(),
+            _ => {
+                let mut encoded = Vec::new();
+                self.encode(&mut encoded);
+                encoded.len()
+            }
+        };
+        if bytes > max { Err(Error::TooLarge { what: "reply to a forwarded write", bytes, max }) } else { Ok(bytes) }
+    }
+
     /// Reads the output of [`Reply::encode`]. Memory is bounded by the number of bytes read: about 60 times as much for
     /// a list of nothing but nils.
     pub fn decode(reader: &mut Reader) -> Result<Reply, Malformed> {

@@ -19,7 +19,7 @@ use crate::consistency::{Among, Demand, Dials, Promise, Wish, Work, among, held_
 use crate::databases::{self, Named};
 use crate::{Again, Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
 
-use crate::passed_on::{PassedOn, check_clears, once_for};
+use crate::passed_on::{PassedOn, check_clears, run_once};
 use passing::passed_on;
 
 pub use engine::{Engine, Host, Turn, WatchStamp};
@@ -354,7 +354,7 @@ impl Session {
                     txn.bound(bounds);
                     txn.run_alone();
                     let run = |txn: &mut Txn<'_>| run(txn, args);
-                    counted_write(txn, &mut beside, |txn| once_for(txn, id.as_deref(), keys.first(), run))
+                    counted_write(txn, &mut beside, |txn| run_once(txn, id.as_deref(), &keys, run))
                 };
                 let waits = self.waiting.is_some().then(|| self.waiting_words(command, args, engine.host().now_ms()));
                 let wait_ms = dials.ack_timeout_ms + if waits.is_some() { WAIT_ELSEWHERE_MS } else { 0 };

@@ -456,8 +456,8 @@ impl Host for Replica {
     fn cluster_node_id(&self) -> Option<String> {
         self.in_cluster_mode.then(|| format!("{:040x}", self.id.0))
     }
-    fn subscribe(&self, client: u64, topic: Topic, name: &Bytes) -> Result<(), Error> {
-        self.subscriptions.borrow_mut().enter(topic, name, client, 0);
+    fn subscribe(&self, client: u64, topic: Topic, name: &Bytes, database: u8) -> Result<(), Error> {
+        self.subscriptions.borrow_mut().enter(topic, name, client, database);
         Ok(())
     }
     fn unsubscribe(&self, client: u64, topic: Topic, name: &Bytes) {

@@ -39,6 +39,7 @@ mod disk;
 mod disk_repair;
 mod expiry;
 mod flush;
+mod forwarding;
 mod handovers;
 mod incarnation;
 mod lines;
@@ -87,10 +88,10 @@ use ack_waiters::AckWaiters;
 use answered::Answered;
 use answers::Answers;
 use clocks::Clocks;
-use deciding::Decisions;
 use disk_repair::DiskRepair;
 use expiry::Expiring;
 use flush::Flushes;
+use forwarding::Forwarding;
 use places::Places;
 use requests::Requests;
 use retention::Retention;
@@ -128,7 +129,7 @@ struct Exchange {
     requests: Requests,
     ack_waiters: AckWaiters,
     answers: Answers,
-    decisions: Decisions,
+    forwarding: Forwarding,
     /// Clients that wait for elements.
     waiters: Waiters,
     /// The last writes of keys that one node decides.
@@ -220,6 +221,7 @@ impl Member {
         self.records.set_tables(&self.settings.region, tables.clone());
         self.recount_holds(&tables);
         self.fence(&tables);
+        self.exchange.forwarding.set_tables(&self.tables, &tables);
         let before = std::mem::replace(&mut self.tables, tables);
         self.upkeep.retention.look_again();
         self.departed_changed();
@@ -370,7 +372,7 @@ impl Member {
     /// A link to a peer went down.
     pub fn link_down(&mut self, now: Time, peer: NodeId) {
         self.replicate(now, Input::Down { peer }, &mut Vec::new());
-        self.exchange.decisions.introduced.remove(&peer);
+        self.exchange.forwarding.link_down(peer);
     }
 
     /// A frame came from a peer. An error means that the link should be closed; nothing of the frame was used.
@@ -405,6 +407,7 @@ impl Member {
                 self.on_ranges(now, latest_ms, peer, message, out);
             }
             wire::Frame::Ask { id, ask } => self.on_ask(now, wall_ms, peer, id, &ask, out),
+            wire::Frame::Forwarding(message) => self.on_forwarding((now, wall_ms), peer, message, out)?,
             wire::Frame::UnknownAsk { id, kind } => Member::refuse_unknown(peer, id, kind, out),
             wire::Frame::Answer { id, answer } => self.on_answer(now, peer, id, answer, bytes, out),
         }
@@ -413,7 +416,7 @@ impl Member {
 
     /// Whether a peer waits to hear that its entries are durable here.
     pub fn is_hurried(&self) -> bool {
-        self.replicator.is_hurried() || self.decides_for_others()
+        self.replicator.is_hurried() || self.exchange.forwarding.waits_for_journal()
     }
 
     /// Decodes entries and refuses, without a trace, those from the future and from strangers: they are sent again.
@@ -486,8 +489,7 @@ impl Member {
         let right_ms = self.judge_clock(now, wall_ms);
         self.expire_holds(now);
         self.look_at_lines(now);
-        self.introduce(out);
-        self.serve_others(now, wall_ms, out);
+        self.tick_forwarding(now, wall_ms, out);
         self.advance_all(now, out);
         self.look_at_disk(now);
         self.look_at_retention(now, right_ms);
@@ -509,7 +511,7 @@ impl Member {
     /// Whether anything is under way that goes on with the next ticks.
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
-        let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.decisions.serves_somebody();
+        let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.recounts_at_once();
         waits || gives_out || goes_through_rows || self.is_filling() || self.is_rebuilding()
     }

@@ -18,7 +18,7 @@ use lc_journal::Position;
 use lc_policy::{Ack, Copies};
 use lc_repl::Time;
 
-use crate::{Delivered, Member, Settled, Ticket};
+use crate::{Delivered, Member, Outgoing, Settled, Ticket};
 
 /// The state of one connection's command, and how the last one was answered.
 #[derive(Default)]
@@ -37,6 +37,8 @@ pub struct Request {
     holds_read: bool,
     /// The vector that an answer showed beyond what is applied here.
     seen: VersionVector,
+    /// The request that the next write of a pipeline follows.
+    last_asked: Option<Ticket>,
     last: Last,
 }
 
@@ -209,7 +211,7 @@ impl Request {
                     self.step = if matches!(step, Step::Here(_)) { step } else { Step::Ready };
                     return Ok(None);
                 };
-                self.step = Step::Asks(ticket);
+                (self.step, self.last_asked) = (Step::Asks(ticket), Some(ticket));
                 return Err(Error::Later);
             }
         };
@@ -231,6 +233,26 @@ impl Request {
             Settled::Unheld(_) => {}
         }
         Ok(None)
+    }
+
+    /// Answers [`lc_db::Engine::pass_ahead`]: forwards the next write of the pipeline, to be executed after the last one that was forwarded.
+    pub fn pass_ahead(
+        &mut self,
+        member: &mut Member,
+        now: Time,
+        demand: Demand,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<Ticket> {
+        let ticket = member.forward_after(now, demand, self.last_asked?, out)?;
+        self.last_asked = Some(ticket);
+        Some(ticket)
+    }
+
+    /// The client has disconnected while its blocking command waits at the primary. The command still settles.
+    pub fn cancel(&self, member: &mut Member, now: Time, out: &mut Vec<Outgoing>) {
+        if let Step::Asks(ticket) = self.step {
+            member.cancel_blocked(now, ticket, out);
+        }
     }
 
     /// The command was refused, perhaps before any read or write began: nothing of it was done.

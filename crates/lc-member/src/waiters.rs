@@ -37,6 +37,8 @@ struct Waiter {
     keys: Vec<u64>,
     /// Whether it is this client's turn.
     is_called: bool,
+    /// Whether one element is set aside for it, while the clients behind it go on. It stays called meanwhile.
+    has_reserved: bool,
     /// Whether a key has changed since its command last ran.
     has_news: bool,
     /// The key whose elements the client had to leave to others when its command was last to run.
@@ -50,7 +52,7 @@ impl Waiters {
         self.listens_until = now + LISTENS_FOR;
         if let Some(waiter) = self.waiting.get_mut(&ticket) {
             let has_news = waiter.has_news;
-            waiter.is_called = has_news;
+            (waiter.is_called, waiter.has_reserved) = (has_news, false);
             if takes && !has_news {
                 self.call_yielding(ticket);
             }
@@ -73,15 +75,23 @@ impl Waiters {
     /// The client's command is about to run: whether it may take an element now. `from` is the first of its keys that has elements, with their number. Nobody
     /// before the client may have been called, and the key must have more elements than those that are held back.
     pub(crate) fn begin(&mut self, ticket: Option<Ticket>, from: Option<(u64, u64)>) -> bool {
-        let is_called = |other: &Ticket| self.waiting.get(other).is_some_and(|waiter| waiter.is_called);
         let yields = from.filter(|(key, length)| {
-            let mut before = self.lines.get(key).into_iter().flatten().take_while(|other| Some(**other) != ticket);
-            *length <= self.fresh.count(*key) || before.any(is_called)
+            let before = self.lines.get(key).into_iter().flatten().take_while(|other| Some(**other) != ticket);
+            let mut called = before.filter_map(|other| self.waiting.get(other)).filter(|waiter| waiter.is_called);
+            let reserved = called.try_fold(0, |count, waiter| waiter.has_reserved.then_some(count + 1));
+            reserved.is_none_or(|reserved| *length <= self.fresh.count(*key) + reserved)
         });
         if let Some(waiter) = ticket.and_then(|ticket| self.waiting.get_mut(&ticket)) {
             (waiter.has_news, waiter.yields_at) = (false, yields.map(|(key, _)| key));
         }
         yields.is_none()
+    }
+
+    /// Sets one element aside for a client until it enters again or leaves, and passes the turn to the next one.
+    pub(crate) fn reserve(&mut self, ticket: Ticket) {
+        let Some(waiter) = self.waiting.get_mut(&ticket) else { return };
+        (waiter.is_called, waiter.has_reserved) = (true, true);
+        waiter.keys.clone().into_iter().for_each(|key| self.call_first(key));
     }
 
     /// A client sleeps again. The next one that has yielded behind it has not looked at its other keys yet, and nothing else would wake it for them.
@@ -128,7 +138,8 @@ impl Waiters {
     }
 
     fn call_first(&mut self, key: u64) {
-        let first = self.lines.get(&key).and_then(VecDeque::front).copied();
+        let has_reserved = |ticket: &Ticket| self.waiting.get(ticket).is_some_and(|waiter| waiter.has_reserved);
+        let first = self.lines.get(&key).and_then(|line| line.iter().copied().find(|ticket| !has_reserved(ticket)));
         first.into_iter().for_each(|first| self.call(first));
     }
 

@@ -8,6 +8,7 @@
 //! ```
 
 mod decide_wire;
+mod forwarding_wire;
 mod lease_wire;
 mod unheld_wire;
 
@@ -23,6 +24,8 @@ use lc_repl::{JournalState, Known, Message, Pulse, Shared, Watermark};
 use prost::Message as _;
 
 use crate::{Label, LeasePulse, UnheldTable};
+
+pub use forwarding_wire::{Forwarding, Target};
 
 /// Largest frame that a member sends: a batch that ends in one entry at its largest, with lengths.
 pub const MAX_FRAME_BYTES: usize = limits::ENTRY_BYTES_MAX + (1 << 20);
@@ -67,6 +70,8 @@ pub enum Frame {
     },
     /// A pulse between nodes, by which they grant each other leases. Only nodes from [`lc_core::Level::TAKEOVERS`] on know it.
     Lease(LeasePulse),
+    /// A message of write forwarding.
+    Forwarding(Forwarding),
     /// A message of state transfer.
     Ranges(RangeMessage),
     /// A peer answers.
@@ -137,6 +142,26 @@ pub struct Decide {
     pub is_noted: bool,
     /// How often the asker has sent it to any node, this time included.
     pub attempt: u32,
+    /// When the first attempt was sent, Unix ms; 0: unknown.
+    pub first_sent_ms: u64,
+    /// The only process and term that may execute this attempt. `None` below [`lc_core::Level::HANDOVER`].
+    pub target: Option<Target>,
+    /// The connection's previous request, which the primary must have executed.
+    pub after: Option<u64>,
+    /// What this attempt asks for.
+    pub intent: Intent,
+}
+
+/// What an attempt of a forwarded write asks for. Only blocking commands are confirmed or cancelled.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Intent {
+    /// Execute the write, or repeat its reply.
+    #[default]
+    Execute,
+    /// Answers [`Forwarding::Available`]: the client is still connected.
+    Confirm,
+    /// The client has disconnected.
+    Cancel,
 }
 
 /// The outcome of a write that was passed on.
@@ -299,6 +324,11 @@ pub fn encode_lease(pulse: &LeasePulse) -> Bytes {
     Control { lease: Some(lease_wire::of(pulse)), ..Control::default() }.frame()
 }
 
+/// The bytes of a message of write forwarding.
+pub fn encode_forwarding(message: &Forwarding) -> Bytes {
+    Control { forwarding: Some(forwarding_wire::of(message)), ..Control::default() }.frame()
+}
+
 /// The bytes of a message of state transfer.
 pub fn encode_ranges(message: &RangeMessage) -> Bytes {
     let mut out = vec![RANGES];
@@ -373,6 +403,9 @@ fn decode_control(bytes: Bytes) -> Result<Frame, FrameError> {
     }
     if let Some(lease) = control.lease {
         return Ok(Frame::Lease(lease_wire::decoded(&lease)));
+    }
+    if let Some(message) = control.forwarding {
+        return Ok(Frame::Forwarding(forwarding_wire::decoded(message)?));
     }
     if let Some(hello) = control.hello {
         return Ok(Frame::Control(Message::Hello {
@@ -519,6 +552,8 @@ struct Control {
     answer: Option<AnswerMessage>,
     #[prost(message, optional, tag = "6")]
     lease: Option<lease_wire::LeaseMessage>,
+    #[prost(message, optional, tag = "7")]
+    forwarding: Option<forwarding_wire::ForwardingMessage>,
 }
 
 /// A question of another region. Earlier releases pass over `kind`, so one other than [`BY_WORDS`] may only be sent to nodes

@@ -16,6 +16,8 @@
 //!
 //! Tokio's timers count whole milliseconds, so 1 ms is 1 to 2 ms in truth, and 0.5 ms is between that and nothing.
 
+#![allow(clippy::disallowed_methods, reason = "uses links without a node, so there is no placement to check")]
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

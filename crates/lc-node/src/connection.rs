@@ -96,6 +96,15 @@ impl Connection {
         }
     }
 
+    /// The client has disconnected while its blocking command waits at another node: tells that node to pop nothing for it.
+    pub fn cancel(&mut self) {
+        let mut frames = Vec::new();
+        let mut member = self.node.member.write();
+        self.request.cancel(&mut member, self.node.now(), &mut frames);
+        self.node.deliver_settled(&mut member);
+        self.node.send(frames);
+    }
+
     /// Resolves once there are messages for the client.
     pub async fn has_messages(&self) {
         self.client.inbox.has_messages().await;
@@ -359,7 +368,7 @@ impl Engine for Connection {
         }
         let (node, mut frames) = (&self.node, Vec::new());
         let mut member = node.member.write();
-        let ticket = member.demand(node.now(), demand, &mut frames);
+        let ticket = self.request.pass_ahead(&mut member, node.now(), demand, &mut frames);
         self.ahead.extend(ticket.map(|ticket| node.waiting.enter(node, ticket)));
         node.deliver_settled(&mut member);
         node.send(frames);

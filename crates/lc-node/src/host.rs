@@ -126,8 +126,8 @@ impl Host for Node {
         self.cluster_enabled().then(|| format!("{:040x}", self.config.node_id))
     }
 
-    fn subscribe(&self, client: u64, topic: Topic, name: &Bytes) -> Result<(), Error> {
-        self.add_subscription(client, topic, name, 0);
+    fn subscribe(&self, client: u64, topic: Topic, name: &Bytes, database: u8) -> Result<(), Error> {
+        self.add_subscription(client, topic, name, database);
         Ok(())
     }
 

@@ -46,6 +46,9 @@ pub trait Client: Send + 'static {
     /// call goes on waiting for another node's answer.
     fn settle(&mut self) -> impl Future<Output = ()> + Send;
 
+    /// The client has disconnected while its blocking command waits at another node. [`Client::settle`] still returns.
+    fn cancel(&mut self);
+
     /// Whether `CLIENT KILL` named this connection.
     fn killed(&self) -> bool;
 
@@ -283,6 +286,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         if !self.session.waits_elsewhere() {
             return;
         }
+        self.client.cancel();
         self.client.settle().await;
         let limits = self.limits();
         let mut parser = Parser::default();

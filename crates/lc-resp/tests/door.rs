@@ -97,6 +97,8 @@ impl Client for Visitor {
             false => Ok(()),
         }
     }
+    fn cancel(&mut self) {}
+
     fn killed(&self) -> bool {
         self.world.killed.load(Ordering::SeqCst)
     }

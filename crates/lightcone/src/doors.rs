@@ -77,6 +77,10 @@ impl Client for NodeClient {
         self.connection.settle().await;
     }
 
+    fn cancel(&mut self) {
+        self.connection.cancel();
+    }
+
     fn killed(&self) -> bool {
         self.connection.killed()
     }

@@ -63,7 +63,7 @@ fn begin(session: &mut Session, host: &dyn Host, topic: Topic, names: Args<'_>) 
             if session.subscribed.len() >= SUBSCRIPTIONS_MAX {
                 return Err(Error::caller(format!("a connection has at most {SUBSCRIPTIONS_MAX} subscriptions")));
             }
-            host.subscribe(session.id, topic, &name)?;
+            host.subscribe(session.id, topic, &name, session.database())?;
             session.subscribed.insert((topic, name.clone()));
         }
         told.push(topic.told(false, Some(&name), session.subscriptions_beside(topic)));

@@ -52,6 +52,29 @@ fn beside_an_earlier_release_only_the_first_key_may_hold_a_reply() {
 }
 
 #[test]
+fn a_retry_finds_its_reply_after_placements_have_changed() {
+    let mut oslo = oslo();
+    let request = "WITH ID r EVAL \"redis.call('INCR', KEYS[1]) return redis.call('GET', KEYS[2])\" 2 open:n papers:1";
+    assert_eq!(oslo.run(request), "SECRET");
+    let note = oslo.journal.last().and_then(|entry| entry.ops.last()?.key()).expect("a stored reply");
+    assert!(note.starts_with(b"papers:1"), "{note:?}");
+    for tables in [placed(&[("open", "oslo")]), placed(&[("papers", "everywhere")])] {
+        oslo.tables = tables;
+        assert_eq!([oslo.run(request), oslo.run("GET open:n")], ["SECRET", "1"]);
+    }
+}
+
+#[test]
+fn a_write_with_an_id_is_refused_if_no_key_may_hold_its_reply() {
+    let mut oslo = oslo();
+    let refused =
+        oslo.run("WITH ID a EVAL \"redis.call('DEL', KEYS[1]) return redis.call('GET', KEYS[2])\" 2 papers:1 bills:1");
+    assert!(refused.contains("the write was not applied"), "{refused}");
+    assert_eq!(oslo.run("EXISTS papers:1"), "1");
+    assert_eq!(oslo.run("WITH ID b MSET papers:1 x bills:1 y"), "OK", "this reply reveals nothing");
+}
+
+#[test]
 fn a_forwarded_write_without_a_key_for_its_reply_is_recorded_without_the_reply() {
     let (reply, stored) = forward(&mut oslo(), &["SET papers:2 x", "GET bills:1"]);
     assert_eq!((reply.as_str(), stored.len()), ("[OK SECRET]", 0));

@@ -131,7 +131,8 @@ fn count(reader: &mut Reader) -> Result<usize, Malformed> {
 }
 
 /// The kinds of values that have a size limit.
-const MEASURED: &[&str] = &["key", "value", "field or member", "transaction", "client name", "copied value"];
+const MEASURED: &[&str] =
+    &["key", "value", "field or member", "transaction", "client name", "copied value", "reply to a forwarded write"];
 
 const TAG_WRONG_TYPE: u8 = 1;
 const TAG_SYNTAX: u8 = 2;

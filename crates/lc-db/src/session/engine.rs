@@ -41,9 +41,9 @@ pub trait Host {
     }
     /// The number of existing keys. Keys that have expired and are not removed yet may be counted.
     fn key_count(&self) -> u64;
-    /// A connection gets what is published under a name from now on.
-    fn subscribe(&self, client: u64, topic: Topic, name: &Bytes) -> Result<(), Error> {
-        let _ = (client, topic, name);
+    /// A connection gets what is published under a name from now on. `database` is the one that it has selected.
+    fn subscribe(&self, client: u64, topic: Topic, name: &Bytes, database: u8) -> Result<(), Error> {
+        let _ = (client, topic, name, database);
         Err(Error::NotOffered("this door has no subscriptions: use the Redis protocol".to_owned()))
     }
     /// Ends a subscription.

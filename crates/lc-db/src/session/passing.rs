@@ -29,8 +29,9 @@ impl Session {
     ) -> Result<Reply, Error> {
         let tables = engine.tables();
         let elsewhere = goes_elsewhere(&tables, engine.node(), keys)?;
-        // The wait of this write is settled first: this node may decide it by now, or nobody may have in time.
-        if (elsewhere || self.resumed)
+        // The wait of this write is settled first: this node may decide it by now, or nobody may have in time. A write that an
+        // earlier primary may have executed is never forwarded as a new one.
+        if (elsewhere && self.lost.is_none() || self.resumed)
             && let Some(reply) = self.pass_on(engine, write(), wait_ms)?
         {
             return Ok(reply);

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use lc_core::{Dot, ReplicaId};
 use lc_crdt::{Entry, Op};
-use lc_db::{Again, View};
+use lc_db::{Again, View, possible_reply_keys, reply_key};
 use lc_journal::{Journal, Position};
 use lc_policy::{Tables, mark_of_question};
 use lc_repl::Time;
@@ -120,17 +120,25 @@ impl Member {
         (reply.is_some() || is_noted && self.exchange.answered.knows_since(asked)).then_some(Again { mark, reply })
     }
 
+    /// The key under which the reply to a forwarded request is stored: where an earlier attempt stored it, or else beside
+    /// the request's most restricted key.
+    pub(super) fn mark_of(&self, keys: &[&[u8]], asker: u64, number: u64) -> Bytes {
+        let beside = |key: &[u8]| Bytes::from(mark_of_question(key, asker, number));
+        let first = keys.first().copied().unwrap_or_default();
+        if self.tables.placement_version() == 0 || possible_reply_keys(keys).nth(1).is_none() {
+            return beside(first);
+        }
+        // Placements may have changed since an earlier attempt, and with them the most restricted key.
+        let stored = possible_reply_keys(keys).map(beside).find(|mark| self.reply_of(mark) != Some(None));
+        stored.unwrap_or_else(|| beside(reply_key(&self.tables, keys).unwrap_or(first)))
+    }
+
     /// The reply to a write, if it is known here. `None`: records cannot be read.
     fn reply_of(&self, mark: &[u8]) -> Option<Option<Bytes>> {
         // A node that decided between the lost one and this one may have carried it out, too.
         let repeated = View::new(&self.records, NEVER_ENDED, 0).string(mark).ok()?;
         Some(repeated.or_else(|| self.exchange.answered.reply_at(mark, &self.tables)))
     }
-}
-
-/// The key of the note about a write to these keys that a process has passed on.
-pub(super) fn mark_of(keys: &[&[u8]], asker: u64, number: u64) -> Bytes {
-    mark_of_question(keys.first().copied().unwrap_or_default(), asker, number).into()
 }
 
 /// How many of this node's own entries are looked at when it starts: as many of them as can be read without delaying the start.

@@ -63,7 +63,7 @@ impl Answers {
 impl Member {
     pub(super) fn on_ask(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
         if let Ask::Decide(decide) = ask {
-            return self.on_decide(now, wall_ms, (to, id), decide, out);
+            return self.on_forwarded((now, wall_ms), (to, id), decide, out);
         }
         if !self.can_judge(ask) && self.exchange.answers.deferred.len() < DEFERRED_MAX {
             self.exchange.answers.deferred.push_back(Deferred {
@@ -159,7 +159,7 @@ impl Member {
             self.exchange.answers.bytes -= answer.frame.len();
             out.push(answer);
         }
-        self.answer_decided(out);
+        self.send_outcomes(out);
     }
 
     fn answer_rows(&self, keys: &[Bytes]) -> (Answer, Option<Position>) {

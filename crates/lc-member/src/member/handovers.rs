@@ -74,7 +74,7 @@ impl Member {
             let takes_entries = self.places.leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
             !view.up || !takes_entries || view.have.get(self.me) >= self.write_path.last_seq
         };
-        !self.decides_for_others() && self.replicator.peers().all(has_all)
+        !self.exchange.forwarding.waits_for_journal() && self.replicator.peers().all(has_all)
     }
 
     /// The tables of which this node is a primary.

@@ -63,7 +63,7 @@ impl Member {
     /// Tells the clients whose turn has come.
     pub(super) fn call_waiters(&mut self) {
         for ticket in self.exchange.waiters.take_called() {
-            if !self.exchange.decisions.call(ticket) {
+            if !self.exchange.forwarding.wake(ticket) {
                 self.exchange.requests.settle(ticket, Settled::Here(Delivered::default()));
             }
         }

@@ -103,7 +103,7 @@ fn exchange(recently: Recently, random: u64) -> super::Exchange {
         ack_waiters: super::AckWaiters::default(),
         answers: super::Answers::default(),
         answered: super::Answered::default(),
-        decisions: super::Decisions::of_process(random),
+        forwarding: super::Forwarding::of_process(random),
         waiters: super::Waiters::default(),
         recently,
         notifier: super::notices::Notifier::default(),

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use lc_core::{Level, NodeId, VersionVector};
+use lc_core::{NodeId, VersionVector};
 use lc_crdt::{JoinedKeys, KeyRows};
 use lc_db::{Again, Among, Beyond, Demand, Reply, Work, is_among};
 use lc_policy::Ack;
@@ -12,11 +12,7 @@ use lc_repl::{Input, Time};
 
 use super::{Member, Outgoing, UnheldTable};
 use crate::settings::Peer;
-use crate::wire::{self, Answer, Ask, Decide, Decided};
-
-mod early_replies;
-
-use early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
+use crate::wire::{self, Answer, Ask};
 
 /// Names a request while it waits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -73,34 +69,19 @@ pub(super) struct Requests {
     pending: BTreeMap<Ticket, Pending>,
     /// Questions about another node itself, and whom they went to.
     pub(super) questions: BTreeMap<Ticket, NodeId>,
-    early: EarlyReplies,
     settled: Vec<(Ticket, Settled)>,
-    /// When writes that were passed on are looked at again.
-    writes_next: Time,
 }
 
-pub(super) struct Pending {
+struct Pending {
     demand: Demand,
-    pub(super) since: Time,
+    since: Time,
     /// When the wait for missing writes ends. The request as a whole ends at `give_up_at`.
-    pub(super) wait_until: Time,
-    pub(super) give_up_at: Time,
-    pub(super) asked: Vec<(NodeId, Time)>,
-    /// For a write that was passed on: when any node was first asked.
-    pub(super) asked_first: Time,
-    /// For a write that was passed on: whether every node knew how to note the reply when it was first asked.
-    pub(super) is_noted: bool,
-    /// For a write that was passed on: whether a node that was asked is lost, and another one is asked in its place.
-    pub(super) is_again: bool,
-    /// For a write that was passed on: not to be asked for again before this.
-    pub(super) ask_from: Time,
-    /// For a write that was passed on: the process that the first question went to; 0: unknown.
-    asked_process: u64,
-    /// How often any node was asked.
-    attempts: u32,
+    wait_until: Time,
+    give_up_at: Time,
+    asked: Vec<(NodeId, Time)>,
     refused: Vec<(NodeId, String)>,
     sides: BTreeMap<NodeId, Side>,
-    pub(super) delivered: Delivered,
+    delivered: Delivered,
 }
 
 struct Side {
@@ -110,7 +91,7 @@ struct Side {
 
 /// The next step for a pending request.
 #[allow(clippy::large_enum_variant, reason = "a step lives for one turn of a loop and is never kept")]
-pub(super) enum Step {
+enum Step {
     Wait,
     Settle(Settled),
     Ask(NodeId),
@@ -138,12 +119,6 @@ impl Requests {
         Some(self.settled.swap_remove(place).1)
     }
 
-    /// The lowest number of a write that was passed on and may be asked about again.
-    fn writes_from(&self) -> u64 {
-        let is_write = |pending: &Pending| matches!(pending.demand.work, Some(Work::Write(_)));
-        self.pending.iter().find(|(_, pending)| is_write(pending)).map_or(self.last + 1, |(ticket, _)| ticket.0)
-    }
-
     pub(super) fn settle(&mut self, ticket: Ticket, settled: Settled) {
         self.settled.push((ticket, settled));
     }
@@ -153,8 +128,10 @@ impl Member {
     /// Waits for a command's read requirement; `None` if it is met already. The ticket settles in time, see [`Member::take_settled`].
     pub fn demand(&mut self, now: Time, demand: Demand, out: &mut Vec<Outgoing>) -> Option<Ticket> {
         self.note_time(now);
-        let is_write = matches!(demand.work, Some(Work::Write(_)));
-        let here = !is_write && demand.quorum.is_none() && self.holds_here(now, &demand);
+        if let Some(Work::Write(write)) = demand.work {
+            return Some(self.forward(now, (*write, demand.wait_ms), None, out));
+        }
+        let here = demand.quorum.is_none() && self.holds_here(now, &demand);
         if here {
             return None;
         }
@@ -166,12 +143,6 @@ impl Member {
             wait_until: now + wait,
             give_up_at: now + wait * 2,
             asked: Vec::new(),
-            asked_first: now,
-            is_noted: false,
-            is_again: false,
-            ask_from: now,
-            asked_process: 0,
-            attempts: 0,
             refused: Vec::new(),
             sides: BTreeMap::new(),
             delivered: Delivered::default(),
@@ -185,6 +156,7 @@ impl Member {
     pub fn forget_request(&mut self, ticket: Ticket) {
         self.exchange.requests.pending.remove(&ticket);
         self.exchange.requests.questions.remove(&ticket);
+        self.exchange.forwarding.forget(ticket);
     }
 
     /// Requests that have settled since the last call.
@@ -199,7 +171,7 @@ impl Member {
 
     /// How many requests wait.
     pub fn pending_requests(&self) -> usize {
-        self.exchange.requests.pending.len() + self.exchange.requests.early.count()
+        self.exchange.requests.pending.len() + self.exchange.forwarding.pending()
     }
 
     /// How old the data here may be: the worst staleness of all other nodes, also of removed ones; `None` if that of any node is unknown.
@@ -237,27 +209,16 @@ impl Member {
     /// Goes on with every request that waits: something arrived, or time passed.
     pub(super) fn advance_all(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.answer_deferred(now, out);
-        self.settle_decisions(out);
-        let requests = &mut self.exchange.requests;
-        requests.early.release(now, self.replicator.applied(), &mut requests.settled);
-        if requests.pending.is_empty() {
-            return;
-        }
-        // Thousands of writes may be on their way to their homes, and little of what arrives concerns them before their answers.
-        let looks_at_writes = now >= requests.writes_next;
-        if looks_at_writes {
-            requests.writes_next = now + WRITES_EVERY;
-        }
-        let is_write = |pending: &Pending| matches!(pending.demand.work, Some(Work::Write(_)));
-        let due = requests.pending.iter().filter(|(_, pending)| looks_at_writes || !is_write(pending));
-        let tickets: Vec<Ticket> = due.map(|(ticket, _)| *ticket).collect();
+        self.collect_acknowledgements(out);
+        self.advance_writes(now, out);
+        let tickets: Vec<Ticket> = self.exchange.requests.pending.keys().copied().collect();
         tickets.into_iter().for_each(|ticket| self.advance(now, ticket, out));
     }
 
     fn advance(&mut self, now: Time, ticket: Ticket, out: &mut Vec<Outgoing>) {
         loop {
             let Some(pending) = self.exchange.requests.pending.get(&ticket) else { return };
-            match self.next_step(now, ticket, pending) {
+            match self.next_step(now, pending) {
                 Step::Wait => return,
                 Step::Ask(node) => self.send_ask(now, ticket, node, out),
                 Step::Settle(mut settled) => {
@@ -271,10 +232,7 @@ impl Member {
         }
     }
 
-    fn next_step(&self, now: Time, ticket: Ticket, pending: &Pending) -> Step {
-        if let Some(Work::Write(write)) = &pending.demand.work {
-            return self.next_of_write(now, ticket, pending, write);
-        }
+    fn next_step(&self, now: Time, pending: &Pending) -> Step {
         if pending.demand.quorum.is_some() {
             return self.next_of_quorum(now, pending);
         }
@@ -415,38 +373,9 @@ impl Member {
     }
 
     fn send_ask(&mut self, now: Time, ticket: Ticket, to: NodeId, out: &mut Vec<Outgoing>) {
-        let (asker, settled_below) = (self.exchange.requests.begin, self.exchange.requests.writes_from());
         let Some(pending) = self.exchange.requests.pending.get_mut(&ticket) else { return };
-        // Another node may have taken the place of the one that was asked first.
-        let is_repeated = pending.asked.last().is_some_and(|(asked, _)| *asked == to);
         pending.asked.push((to, now));
         let ask = match &pending.demand.work {
-            Some(Work::Write(write)) => {
-                // One question stands for all that were sent: the latest tells how long the silence lasts.
-                let is_first = pending.asked.len() == 1;
-                pending.asked = vec![(to, now)];
-                pending.is_again |= !is_first && !is_repeated;
-                if is_first && !pending.is_again {
-                    (pending.asked_first, pending.is_noted) = (now, self.tables.level() >= Level::ANSWERS);
-                }
-                if !is_repeated {
-                    pending.asked_process = self.exchange.decisions.deciders.get(&to).copied().unwrap_or(0);
-                }
-                pending.attempts += 1;
-                let asked_ms = now.saturating_sub(pending.asked_first).as_millis() as u64 + 1;
-                // No process has the number 0, and none of the node that is asked now was asked before the lost one.
-                let repeated_to = if pending.is_again { Some(0) } else { is_repeated.then_some(pending.asked_process) };
-                Ask::Decide(Box::new(Decide {
-                    write: (**write).clone(),
-                    asker,
-                    settled_below,
-                    repeated_to,
-                    asked_ms,
-                    is_lost: pending.is_again,
-                    is_noted: pending.is_noted,
-                    attempt: pending.attempts,
-                }))
-            }
             Some(work) if pending.demand.quorum.is_none() => {
                 // `covers` lists only what is missing here. The other region must also have what this one has applied.
                 let mut covers = pending.demand.covers.clone();
@@ -474,18 +403,16 @@ impl Member {
         let ticket = Ticket(id);
         let answer = match answer {
             Answer::Unheld { tables } => return self.on_unheld(from, ticket, tables),
+            Answer::Decided { by, outcome } => return self.on_outcome(now, (from, by), ticket, (outcome, bytes)),
             answer => answer,
         };
-        if let Answer::Decided { by, .. } = &answer {
-            self.exchange.decisions.deciders.insert(from, *by);
-        }
         let Some(pending) = self.exchange.requests.pending.get_mut(&ticket) else { return };
         if !pending.asked.iter().any(|(asked, _)| *asked == from) {
             return;
         }
         pending.delivered.wan_bytes += bytes as u64;
         match answer {
-            Answer::Unheld { .. } => {}
+            Answer::Unheld { .. } | Answer::Decided { .. } => {}
             Answer::Refused { why } => pending.refused.push((from, why)),
             Answer::Rows { applied, rows } => {
                 let wanted = pending.demand.quorum.map_or(0, |_| pending.demand.keys.len());
@@ -497,7 +424,6 @@ impl Member {
                     seen.for_each(|applied| pending.delivered.seen.merge(applied));
                 }
             }
-            Answer::Decided { outcome, .. } => self.on_decided(now, from, ticket, outcome),
             Answer::Reply { reply, applied, staleness_ms } => {
                 let mut delivered = std::mem::take(&mut pending.delivered);
                 delivered.regions = vec![from];
@@ -515,41 +441,6 @@ impl Member {
             }
         }
         self.advance(now, ticket, out);
-    }
-
-    /// Another node has decided a write that was passed on to it, or has not.
-    fn on_decided(&mut self, now: Time, from: NodeId, ticket: Ticket, outcome: Decided) {
-        let Some(mut pending) = self.exchange.requests.pending.remove(&ticket) else { return };
-        let settled = match outcome {
-            Decided::NotHere { attempt, .. } => {
-                // While this answer was on its way, the node may have been asked again and have decided the write.
-                if attempt != pending.attempts {
-                    self.exchange.requests.pending.insert(ticket, pending);
-                    return;
-                }
-                pending.asked.clear();
-                pending.ask_from = now + ASKED_AGAIN_AFTER;
-                self.exchange.requests.pending.insert(ticket, pending);
-                return;
-            }
-            Decided::Unknown => Settled::Failed(lc_db::Error::Unknown(format!(
-                "{} has started anew since it was asked to decide this write: it may have been done",
-                self.region_of(from)
-            ))),
-            Decided::Reply { reply, entry, held_by } => {
-                let Some(Work::Write(write)) = &pending.demand.work else { return };
-                let of_table = || write.keys().first().map(|key| self.tables.of_key(key).policy.ack);
-                let decided = write.ack.or_else(of_table);
-                let (regions, copies, seen) = (vec![from], usize::from(held_by), entry);
-                let delivered = Delivered { regions, copies, seen, decided, ..pending.delivered };
-                let early = EarlyReply { ticket, reply, delivered, since: pending.since, until: now + HELD_MAX };
-                if !early.is_due(now, self.replicator.applied()) {
-                    return self.exchange.requests.early.hold(from, early);
-                }
-                early.settled(now).1
-            }
-        };
-        self.exchange.requests.settle(ticket, settled);
     }
 
     fn holds_here(&self, now: Time, demand: &Demand) -> bool {
@@ -679,10 +570,6 @@ impl Settled {
     }
 }
 
-/// A write that no node has decided, because its table is getting another decider, is asked for again after this.
-const ASKED_AGAIN_AFTER: Time = Time::from_millis(20);
-/// How often writes on their way to their homes are looked at, beside their answers.
-const WRITES_EVERY: Time = Time::from_millis(10);
 /// Least time before a silent region is given up for the next one.
 const PATIENCE_MIN: Time = Time::from_millis(20);
 /// Bytes of records that one region gives for a quorum read, all keys and elements together.

@@ -105,6 +105,11 @@ impl Member {
         self.upkeep.voids.looked_at = Some(self.tables.version).filter(|_| !waits);
     }
 
+    /// Whether every discarded write that was applied here is out of the rows, or its keys are marked as missing.
+    pub(super) fn has_rolled_back(&self) -> bool {
+        self.tables.homes().voids.is_empty() || self.upkeep.voids.looked_at == Some(self.tables.version)
+    }
+
     /// Those of these nodes that know which writes are void and have passed over all that are applied here. Records of any other node may still count some, or do not
     /// tell that they are to go.
     pub(super) fn past_void(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {

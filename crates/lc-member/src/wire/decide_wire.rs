@@ -5,10 +5,10 @@ use lc_core::limits;
 use lc_core::wire::{Malformed, Reader};
 use lc_db::{PassedOn, Reply};
 
-use super::{Answer, Decide, Decided, FrameError, encoded, pairs, vector};
+use super::{Answer, Decide, Decided, FrameError, Intent, Target, encoded, pairs, vector};
 
 pub(super) fn of(decide: &Decide) -> DecideMessage {
-    let Decide { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt } = decide;
+    let Decide { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = decide;
     DecideMessage {
         commands: write.commands.iter().map(|words| CommandMessage { words: words.clone() }).collect(),
         is_transaction: write.is_transaction,
@@ -24,6 +24,11 @@ pub(super) fn of(decide: &Decide) -> DecideMessage {
         is_lost: *is_lost,
         is_noted: *is_noted,
         attempt: *attempt,
+        first_sent_ms: decide.first_sent_ms,
+        target_process: decide.target.map(|target| target.process),
+        target_version: decide.target.map_or(0, |target| target.version),
+        after: decide.after,
+        intent: decide.intent as u32,
     }
 }
 
@@ -46,7 +51,21 @@ pub(super) fn decoded(message: DecideMessage) -> Result<Decide, FrameError> {
         seen: vector(&message.seen)?,
     };
     let DecideMessage { asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = message;
-    Ok(Decide { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt })
+    let intents = [Intent::Execute, Intent::Confirm, Intent::Cancel];
+    Ok(Decide {
+        write,
+        asker,
+        settled_below,
+        repeated_to,
+        asked_ms,
+        is_lost,
+        is_noted,
+        attempt,
+        first_sent_ms: message.first_sent_ms,
+        target: message.target_process.map(|process| Target { process, version: message.target_version }),
+        after: message.after,
+        intent: *intents.get(message.intent as usize).ok_or(Malformed::Unknown("intent"))?,
+    })
 }
 
 pub(super) fn of_outcome(by: u64, outcome: &Decided) -> DecidedMessage {
@@ -112,6 +131,16 @@ pub(super) struct DecideMessage {
     is_noted: bool,
     #[prost(uint32, tag = "12")]
     attempt: u32,
+    #[prost(uint64, tag = "15")]
+    first_sent_ms: u64,
+    #[prost(fixed64, optional, tag = "16")]
+    target_process: Option<u64>,
+    #[prost(uint64, tag = "17")]
+    target_version: u64,
+    #[prost(uint64, optional, tag = "18")]
+    after: Option<u64>,
+    #[prost(uint32, tag = "19")]
+    intent: u32,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -144,7 +173,7 @@ mod tests {
     use lc_db::{PassedOn, Reply};
     use lc_policy::Ack;
 
-    use super::super::{Answer, Ask, Decide, Decided, Frame, decode, encode_answer, encode_ask};
+    use super::super::{Answer, Ask, Decide, Decided, Frame, Intent, Target, decode, encode_answer, encode_ask};
 
     #[test]
     fn a_write_and_its_outcome_come_back() {
@@ -166,6 +195,10 @@ mod tests {
             is_lost: true,
             is_noted: true,
             attempt: 3,
+            first_sent_ms: 1_800_000_000_000,
+            target: Some(Target { process: 5, version: 12 }),
+            after: Some(39),
+            intent: Intent::Cancel,
         };
         let ask = Ask::Decide(Box::new(decide));
         let Ok(Frame::Ask { id: 41, ask: read }) = decode(encode_ask(41, &ask)) else { panic!("an ask") };

@@ -28,6 +28,10 @@ pub struct Cluster {
     pub cut_off: Option<usize>,
     /// Another such member.
     pub lost: Option<usize>,
+    /// Two members between which nothing gets through.
+    pub partition: Option<(usize, usize)>,
+    /// While set, forwarded writes go into it instead of on the wire, with their sender and receiver.
+    pub intercepted: Option<Vec<(usize, usize, Bytes)>>,
     frozen: Vec<Option<u64>>,
     places: Vec<(Settings, Arc<MemoryDisk>, Arc<MemoryStore>)>,
     now_ms: u64,
@@ -52,6 +56,8 @@ impl Cluster {
             tells_time: true,
             cut_off: None,
             lost: None,
+            partition: None,
+            intercepted: None,
             frozen: vec![None; count],
             now_ms: 0,
             wire: VecDeque::new(),
@@ -229,11 +235,21 @@ impl Cluster {
         }
     }
 
-    fn send(&mut self, from: usize, out: Vec<Outgoing>) {
+    /// Puts an intercepted frame on the wire.
+    pub fn deliver(&mut self, (from, to, frame): (usize, usize, Bytes)) {
+        self.wire.push_back((self.now_ms + WAY_MS, from, to, frame));
+    }
+
+    pub fn send(&mut self, from: usize, out: Vec<Outgoing>) {
         for Outgoing { to, frame, .. } in out {
             let to = usize::from(to.0) - 1;
             let is_silent = |index: usize| index == from || index == to;
-            if !self.cut_off.is_some_and(is_silent) && !self.lost.is_some_and(is_silent) {
+            let is_partitioned = self.partition.is_some_and(|(one, other)| is_silent(one) && is_silent(other));
+            if let Some(intercepted) = &mut self.intercepted
+                && matches!(wire::decode(frame.clone()), Ok(Frame::Ask { .. }))
+            {
+                intercepted.push((from, to, frame));
+            } else if !self.cut_off.is_some_and(is_silent) && !self.lost.is_some_and(is_silent) && !is_partitioned {
                 let frame = if self.tells_time { frame } else { without_time(frame) };
                 self.wire.push_back((self.now_ms + WAY_MS, from, to, frame));
             }

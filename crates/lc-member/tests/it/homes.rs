@@ -11,15 +11,15 @@ use lc_policy::{Ack, Copies, Homes, Policy, Preparing, Table, Tables, Void};
 
 use crate::cluster::Cluster;
 
-const HOME: usize = 0;
-const AFAR: usize = 1;
+pub const HOME: usize = 0;
+pub const AFAR: usize = 1;
 
-fn table(writers: &str) -> Table {
+pub fn table(writers: &str) -> Table {
     let policy = Policy { writers: writers.parse().unwrap(), ..Policy::default() };
     Table { name: "orders".to_owned(), version: 1, policy, placement_version: 0, target: None }
 }
 
-fn tables(version: u64, writers: &str, floor: &[(u16, u64)]) -> Tables {
+pub fn tables(version: u64, writers: &str, floor: &[(u16, u64)]) -> Tables {
     let nodes = (0..3).map(|index| (format!("region-{index}"), NodeId(index + 1)));
     let floor = floor.iter().map(|&(replica, seq)| (ReplicaId(replica), seq)).collect();
     let floors = BTreeMap::from([("orders".to_owned(), floor)]);
@@ -30,30 +30,30 @@ fn tables(version: u64, writers: &str, floor: &[(u16, u64)]) -> Tables {
     })
 }
 
-fn adopt(cluster: &mut Cluster, tables: Tables) {
+pub fn adopt(cluster: &mut Cluster, tables: Tables) {
     let tables = Arc::new(tables);
     cluster.members.iter_mut().for_each(|member| member.set_tables(tables.clone()));
 }
 
-fn three_regions() -> Cluster {
+pub fn three_regions() -> Cluster {
     let mut cluster = Cluster::of(3);
     adopt(&mut cluster, tables(2, "home(region-0)", &[]));
     cluster.pass(300);
     cluster
 }
 
-fn passed_on(line: &str) -> PassedOn {
+pub fn passed_on(line: &str) -> PassedOn {
     let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
     PassedOn { commands: vec![words], ..PassedOn::default() }
 }
 
-fn ask(cluster: &mut Cluster, from: usize, write: PassedOn) -> Option<Ticket> {
+pub fn ask(cluster: &mut Cluster, from: usize, write: PassedOn) -> Option<Ticket> {
     let demand = Demand { wait_ms: 2000, work: Some(Work::Write(Box::new(write))), ..Demand::default() };
     cluster.demand(from, demand)
 }
 
 /// The reply to a write that another node decides, after at most this long.
-fn reply(cluster: &mut Cluster, from: usize, write: PassedOn, ms: u64) -> Result<(Reply, usize), Error> {
+pub fn reply(cluster: &mut Cluster, from: usize, write: PassedOn, ms: u64) -> Result<(Reply, usize), Error> {
     let ticket = ask(cluster, from, write).expect("another node decides");
     for _ in 0..ms / 10 {
         cluster.pass(10);

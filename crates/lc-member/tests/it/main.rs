@@ -7,6 +7,7 @@ mod cluster;
 mod departed;
 mod ending_keys;
 mod far_future;
+mod forwarding;
 mod full_inbox;
 mod golden;
 mod homes;

@@ -1,5 +1,7 @@
 //! Links over real loopback sockets: admission, delivery, cuts.
 
+#![allow(clippy::disallowed_methods, reason = "uses links without a node, so there is no placement to check")]
+
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -95,6 +95,12 @@ pub(super) const METRICS: &[Metric] = &[
         "Frames for other nodes that the placement check dropped. A few are normal while a placement changes.",
         |node, _| Some(node.frames_withheld.load(Ordering::Relaxed) as f64),
     ),
+    gauge(
+        Section::Clients,
+        "lightcone_commands_blocked",
+        "Blocking commands that wait at this node for an element, including those that other nodes have forwarded.",
+        |node, _| Some(node.member.read().waiting_clients() as f64),
+    ),
     gauge(Section::Clients, "lightcone_requests_waiting", "Commands that wait for other regions.", |node, _| {
         Some(node.member.read().pending_requests() as f64)
     })

@@ -1,5 +1,5 @@
-//! Replies of homes that have come before their entries. Programs use several connections: a worker pops a job's id on one, and reads the job on another. So a
-//! reply waits until this node shows the write, and with it everything that the home had seen.
+//! Replies that have arrived before their entries. Programs use several connections: a worker pops a job's id on one, and reads
+//! the job on another. So a reply waits until this node has applied the write, and with it everything that the primary had seen.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,9 +7,9 @@ use lc_core::{NodeId, VersionVector};
 use lc_db::Reply;
 use lc_repl::Time;
 
-use super::{Delivered, Settled, Ticket};
+use crate::member::{Delivered, Settled, Ticket};
 
-/// For each home in the order in which they came, which is that of its entries or nearly so.
+/// For each primary in the order of arrival, which is that of its entries or nearly so.
 #[derive(Default)]
 pub(super) struct EarlyReplies(BTreeMap<NodeId, VecDeque<EarlyReply>>);
 
@@ -35,15 +35,17 @@ impl EarlyReply {
 }
 
 impl EarlyReplies {
-    pub(super) fn hold(&mut self, home: NodeId, reply: EarlyReply) {
-        self.0.entry(home).or_default().push_back(reply);
+    pub(super) fn hold(&mut self, primary: NodeId, reply: EarlyReply) {
+        self.0.entry(primary).or_default().push_back(reply);
     }
 
-    pub(super) fn release(&mut self, now: Time, applied: &VersionVector, settled: &mut Vec<(Ticket, Settled)>) {
+    pub(super) fn release(&mut self, now: Time, applied: &VersionVector) -> Vec<(Ticket, Settled)> {
+        let mut settled = Vec::new();
         for replies in self.0.values_mut() {
             let due = replies.iter().take_while(|reply| reply.is_due(now, applied)).count();
             settled.extend(replies.drain(..due).map(|reply| reply.settled(now)));
         }
+        settled
     }
 
     pub(super) fn count(&self) -> usize {

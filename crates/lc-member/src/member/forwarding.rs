@@ -1,0 +1,151 @@
+//! Write forwarding: a node sends a write of a home table to the key's primary and returns the primary's reply.
+//!
+//! | guarantee | how |
+//! |---|---|
+//! | at most once | a request names the primary's process and term (`terms.rs`); the primary caches its replies (`primary.rs`), and entries carry them to its successor (`answered.rs`) |
+//! | in order | a pipelined request names its predecessor (`sender.rs`) |
+//! | no element for a client that is gone | the sender confirms before a blocked command pops (`blocked.rs`) |
+//! | the reply arrives | a reply that no frame can carry aborts the write; large ones are kept until received (`large_replies.rs`) |
+//! | around a partition | a third node relays (`routes.rs`) |
+//!
+//! Start at [`Member::forward`] for the sending side and `Member::on_forwarded` for the primary's.
+
+mod blocked;
+mod early_replies;
+mod large_replies;
+mod primary;
+mod routes;
+mod sender;
+mod terms;
+
+use bytes::Bytes;
+use lc_core::NodeId;
+use lc_policy::Tables;
+use lc_repl::Time;
+
+use super::{Member, Ticket};
+use crate::wire::{self, Answer, Ask, Forwarding as Message, Frame};
+use crate::{FrameError, Outgoing};
+use primary::Primary;
+use routes::{Route, Routes};
+use sender::Sender;
+use terms::Terms;
+
+/// Both sides of write forwarding.
+#[derive(Default)]
+pub(super) struct Forwarding {
+    sender: Sender,
+    routes: Routes,
+    primary: Primary,
+    terms: Terms,
+}
+
+impl Forwarding {
+    /// `random` tells this process from earlier ones of the node.
+    pub(super) fn of_process(random: u64) -> Forwarding {
+        Forwarding { primary: Primary::of_process(random), ..Forwarding::default() }
+    }
+
+    /// Starts a new term for each table whose primaries have changed.
+    pub(super) fn set_tables(&mut self, before: &Tables, after: &Tables) {
+        self.terms.update(before, after);
+    }
+
+    /// The peer may have restarted by the time its link is back.
+    pub(super) fn link_down(&mut self, peer: NodeId) {
+        self.primary.introduced.remove(&peer);
+        self.routes.forget_process(peer);
+    }
+
+    /// Drops a write for which no client waits any more.
+    pub(super) fn forget(&mut self, ticket: Ticket) {
+        self.sender.forget(ticket);
+    }
+
+    /// How many writes of this node's clients wait for a primary.
+    pub(super) fn pending(&self) -> usize {
+        self.sender.len()
+    }
+
+    /// Wakes a forwarded command that is blocked here. False if the ticket belongs to a local client.
+    pub(super) fn wake(&mut self, ticket: Ticket) -> bool {
+        self.primary.blocked.wake(ticket)
+    }
+
+    /// Whether forwarded commands are blocked here.
+    pub(super) fn has_blocked(&self) -> bool {
+        !self.primary.blocked.is_empty()
+    }
+
+    /// Whether a reply to another node waits for the journal.
+    pub(super) fn waits_for_journal(&self) -> bool {
+        self.primary.waits_for_journal()
+    }
+}
+
+impl Member {
+    /// The periodic work of both sides.
+    pub(super) fn tick_forwarding(&mut self, now: Time, wall_ms: u64, out: &mut Vec<Outgoing>) {
+        self.exchange.forwarding.sender.set_clock(now, self.clocks.right(wall_ms));
+        self.exchange.forwarding.primary.large_replies.expire(now);
+        self.introduce(out);
+        self.serve_blocked(now, wall_ms, out);
+        self.send_probes(now, out);
+    }
+
+    /// Handles a forwarding message that came from `peer` over its own link.
+    pub(super) fn on_forwarding(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        peer: NodeId,
+        message: Message,
+        out: &mut Vec<Outgoing>,
+    ) -> Result<(), FrameError> {
+        match message {
+            Message::Relay { from, to, keys, frame } if to != self.settings.node => {
+                self.relay(peer, (from, to), keys, frame, out);
+            }
+            Message::Relay { from, frame, .. } => {
+                self.on_relayed((now, wall_ms), Route { node: from, via: Some(peer) }, frame, out)?;
+            }
+            message => self.on_message(now, Route::direct(peer), message, out),
+        }
+        Ok(())
+    }
+
+    fn on_relayed(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        from: Route,
+        frame: Bytes,
+        out: &mut Vec<Outgoing>,
+    ) -> Result<(), FrameError> {
+        if !self.settings.peers.iter().any(|peer| peer.node == from.node) {
+            return Ok(());
+        }
+        let bytes = frame.len();
+        match wire::decode(frame)? {
+            Frame::Ask { id, ask: Ask::Decide(request) } => self.on_request((now, wall_ms), from, id, &request, out),
+            Frame::Answer { id, answer: Answer::Decided { by, outcome } } => {
+                self.on_outcome(now, (from.node, by), Ticket(id), (outcome, bytes));
+            }
+            Frame::Forwarding(message) => self.on_message(now, from, message, out),
+            // Replication and leases have their own ways around a partition.
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn on_message(&mut self, now: Time, from: Route, message: Message, out: &mut Vec<Outgoing>) {
+        let forwarding = &mut self.exchange.forwarding;
+        match message {
+            Message::Probe { sent } => self.send_identity(from, Some(sent), out),
+            Message::Identity { target, probed } => forwarding.routes.on_identity(now, from, target, probed),
+            Message::Available { id } => self.on_available(now, from.node, Ticket(id), out),
+            Message::LargeReply { id, bytes } => forwarding.sender.expect_large_reply(Ticket(id), bytes),
+            Message::Received { asker, id } => forwarding.primary.large_replies.release((from.node, asker, id)),
+            // A frame is relayed once at most.
+            Message::Relay { .. } => {}
+        }
+    }
+}

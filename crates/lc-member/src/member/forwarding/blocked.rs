@@ -1,0 +1,177 @@
+//! Forwarded blocking commands, which wait at the primary for an element.
+//!
+//! ```text
+//! waiting ── an element arrives ──► offered ── the sender confirms ──► executed
+//!    │                                 │
+//!    └── timeout or cancel ──► nil ◄───┘ no confirmation in time
+//! ```
+//!
+//! A popped element exists only in the reply, and the primary cannot see whether the client or its node is still there. So it
+//! reserves the element and asks first. That costs one more round trip, only for commands that had to wait.
+
+use std::collections::VecDeque;
+
+use lc_db::{Again, Error, Reply};
+use lc_repl::Time;
+
+use super::primary::{Executed, Origin};
+use crate::Outgoing;
+use crate::member::{Member, Ticket};
+use crate::wire::{Decide, Forwarding, Intent};
+
+#[derive(Default)]
+pub(super) struct Blocked(VecDeque<Command>);
+
+struct Command {
+    origin: Origin,
+    request: Decide,
+    /// Set if an earlier primary got the request first.
+    again: Option<Again>,
+    /// The command's place in the wait queue.
+    ticket: Ticket,
+    /// When the answer is nil.
+    until: Time,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Asleep,
+    /// One of its keys has changed.
+    Woken,
+    /// An element is reserved for it until this time.
+    Offered(Time),
+    Confirmed,
+    Cancelled,
+}
+
+impl Blocked {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// False if the ticket is not one of these commands.
+    pub(super) fn wake(&mut self, ticket: Ticket) -> bool {
+        let Some(command) = self.0.iter_mut().find(|command| command.ticket == ticket) else { return false };
+        if command.state == State::Asleep {
+            command.state = State::Woken;
+        }
+        true
+    }
+}
+
+impl Member {
+    /// Puts a command that has found nothing into the wait queue, for `wait` at most.
+    pub(super) fn block(&mut self, now: Time, origin: Origin, (request, again): (&Decide, Option<Again>), wait: Time) {
+        let (ticket, _) = self.stand_in_line(now, None, &request.write.keys(), request.write.takes());
+        // It looks once more, as an element may have arrived before it was in the queue.
+        let command =
+            Command { origin, request: request.clone(), again, ticket, until: now + wait, state: State::Woken };
+        self.exchange.forwarding.primary.blocked.0.push_back(command);
+    }
+
+    /// Takes a further attempt of an accepted request, which may be blocked here.
+    pub(super) fn on_blocked_again(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        origin: Origin,
+        intent: Intent,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let id = |origin: &Origin| (origin.route.node, origin.asker, origin.id);
+        let blocked = &mut self.exchange.forwarding.primary.blocked.0;
+        let Some(command) = blocked.iter_mut().find(|command| id(&command.origin) == id(&origin)) else { return };
+        command.origin = origin;
+        command.state = match (intent, command.state) {
+            (Intent::Cancel, _) => State::Cancelled,
+            (Intent::Confirm, State::Offered(_)) => State::Confirmed,
+            _ => return,
+        };
+        self.serve_blocked(now, wall_ms, out);
+    }
+
+    /// Goes on with the commands that were woken, confirmed or cancelled, or whose time is over.
+    pub(super) fn serve_blocked(&mut self, now: Time, wall_ms: u64, out: &mut Vec<Outgoing>) {
+        let is_due = |command: &Command| match command.state {
+            State::Asleep => now >= command.until,
+            State::Offered(until) => now >= until,
+            State::Woken | State::Confirmed | State::Cancelled => true,
+        };
+        // One at a time, so that the others can be woken meanwhile. The count keeps commands that wake each other from looping.
+        for _ in 0..self.exchange.forwarding.primary.blocked.0.len() {
+            let blocked = &mut self.exchange.forwarding.primary.blocked.0;
+            let Some(mut command) = blocked.iter().position(is_due).and_then(|at| blocked.remove(at)) else { break };
+            match self.try_blocked((now, wall_ms), &mut command, out) {
+                Ok(None) => {
+                    self.exchange.forwarding.primary.blocked.0.push_back(command);
+                    continue;
+                }
+                Ok(Some(executed)) => self.exchange.forwarding.primary.finish(command.origin, executed),
+                Err(why) => self.refuse(&command.origin, &command.request, &why.to_string(), out),
+            }
+            self.leave_line(command.ticket);
+        }
+        self.send_outcomes(out);
+    }
+
+    /// `None`: the command stays blocked.
+    fn try_blocked(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        command: &mut Command,
+        out: &mut Vec<Outgoing>,
+    ) -> Result<Option<Executed>, Error> {
+        let (request, sender) = (&command.request, command.origin.route.node);
+        let (keys, takes) = (request.write.keys(), request.write.takes());
+        // A sender of an earlier release cannot confirm, so only its link tells whether it is there.
+        let can_confirm = request.target.is_some();
+        let is_silent = !can_confirm && !(self.replicator.is_up(sender) && self.is_heard(now, sender));
+        let nil = Executed::without_write(Reply::NilArray);
+        if is_silent || matches!(command.state, State::Offered(_) | State::Cancelled) {
+            return Ok(Some(nil));
+        }
+        self.check_place(now, &keys)?;
+        let is_confirmed = command.state == State::Confirmed;
+        if self.is_free(Some(command.ticket), &keys) || !takes {
+            if is_confirmed || !can_confirm {
+                let executed = self.execute((now, wall_ms), &command.origin, request, command.again.as_ref())?;
+                if request.write.waits(&executed.reply).is_none() {
+                    return Ok(Some(executed));
+                }
+            } else if self.would_return(wall_ms, request) {
+                self.offer(now, command, out);
+                return Ok(None);
+            }
+        }
+        if now >= command.until {
+            return Ok(Some(nil));
+        }
+        let (_, has_news) = self.stand_in_line(now, Some(command.ticket), &keys, takes);
+        command.state = if has_news { State::Woken } else { State::Asleep };
+        Ok(None)
+    }
+
+    /// Whether the command would return an element or an error now. It is run and rolled back.
+    fn would_return(&mut self, wall_ms: u64, request: &Decide) -> bool {
+        let mut finds_nothing = false;
+        let _rolled_back = self.write(wall_ms, 0, &mut |txn| {
+            finds_nothing = request.write.waits(&request.write.answer(txn, None, None)?).is_some();
+            Err(Error::Later)
+        });
+        !finds_nothing
+    }
+
+    fn offer(&mut self, now: Time, command: &mut Command, out: &mut Vec<Outgoing>) {
+        let route = command.origin.route;
+        let rtt = route.via.map_or(self.replicator.rtt(route.node).unwrap_or_default(), |_| RELAYED_RTT);
+        command.state = State::Offered(now + rtt * 2 + CONFIRMATION_MARGIN);
+        self.send_message(route, &Forwarding::Available { id: command.origin.id }, out);
+        self.exchange.waiters.reserve(command.ticket);
+        self.call_waiters();
+    }
+}
+
+/// An element is reserved for two round trips and this.
+const CONFIRMATION_MARGIN: Time = Time::from_millis(200);
+/// The primary does not measure the round trip through a relay. This is enough for two intercontinental links.
+const RELAYED_RTT: Time = Time::from_millis(500);

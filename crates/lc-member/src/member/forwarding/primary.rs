@@ -1,0 +1,438 @@
+//! The primary's side: a forwarded write is executed at most once, and answered when it is durable and acknowledged.
+//!
+//! The sender retries until it is answered, so the primary caches its replies until the sender says that they have arrived.
+//! Replies are also stored in the entries, where the primary's next process and its successor find them. If neither can tell
+//! whether a write was executed, the answer is "unknown", and the write is not executed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use lc_core::{Level, NodeId, VersionVector};
+use lc_db::{Again, Error, Message, Reply};
+use lc_journal::Position;
+use lc_repl::Time;
+
+use super::blocked::Blocked;
+use super::large_replies::LargeReplies;
+use super::routes::Route;
+use crate::member::deciding::Place;
+use crate::member::{Member, Settled, Ticket};
+use crate::unsynced::key_hash;
+use crate::wire::{self, Answer, Decide, Decided, Forwarding, Intent, Target};
+use crate::{Label, MAX_FRAME_BYTES, Outgoing};
+
+/// The writes that this node executes for other nodes.
+#[derive(Default)]
+pub(super) struct Primary {
+    /// A random number of this process; never 0.
+    process: u64,
+    senders: BTreeMap<(NodeId, u64), SenderState>,
+    unanswered: Vec<(Origin, Executed)>,
+    pub(super) blocked: Blocked,
+    pub(super) large_replies: LargeReplies,
+    /// Messages that forwarded scripts have published.
+    messages: Vec<Message>,
+    /// Nodes that have been told `process`.
+    pub(super) introduced: BTreeSet<NodeId>,
+}
+
+/// The requests of one process of another node.
+#[derive(Default)]
+struct SenderState {
+    settled_below: u64,
+    requests: BTreeMap<u64, State>,
+    last_heard: Time,
+}
+
+/// The state of a request that may arrive again.
+enum State {
+    /// Not executed, up to this attempt. These attempts are ignored from now on: the sender may have turned to another node.
+    Refused(u32),
+    /// Executed or blocked; the answer will follow.
+    Accepted,
+    Answered(Bytes),
+}
+
+/// A request, and the way back for its answer.
+#[derive(Clone)]
+pub(super) struct Origin {
+    pub route: Route,
+    /// The sending process.
+    pub asker: u64,
+    pub id: u64,
+    label: Label,
+}
+
+/// The outcome of a write, with the conditions under which it may be sent.
+pub(super) struct Executed {
+    pub reply: Reply,
+    entry: VersionVector,
+    wait: Option<Position>,
+    ticket: Option<Ticket>,
+    held_by: u16,
+}
+
+/// An earlier attempt may have been executed, and its reply is lost.
+struct UnknownOutcome;
+
+impl Executed {
+    /// The reply of a command that has written nothing.
+    pub(super) fn without_write(reply: Reply) -> Executed {
+        Executed { reply, entry: VersionVector::new(), wait: None, ticket: None, held_by: 0 }
+    }
+}
+
+impl Primary {
+    pub(super) fn of_process(random: u64) -> Primary {
+        Primary { process: random.max(1), ..Primary::default() }
+    }
+
+    pub(super) fn waits_for_journal(&self) -> bool {
+        self.unanswered.iter().any(|(_, executed)| executed.wait.is_some())
+    }
+
+    /// Queues an answer for [`Member::send_outcomes`].
+    pub(super) fn finish(&mut self, origin: Origin, executed: Executed) {
+        self.set_state(&origin, State::Accepted);
+        self.unanswered.push((origin, executed));
+    }
+
+    fn set_state(&mut self, origin: &Origin, state: State) {
+        if let Some(sender) = self.senders.get_mut(&(origin.route.node, origin.asker)) {
+            sender.requests.insert(origin.id, state);
+        }
+    }
+
+    /// The state of a request's sender, without the requests that it has settled.
+    fn sender(&mut self, now: Time, node: NodeId, request: &Decide) -> &SenderState {
+        if !self.senders.contains_key(&(node, request.asker)) {
+            let of_node = || self.senders.range((node, 0)..=(node, u64::MAX));
+            if of_node().count() >= PROCESSES_MAX
+                && let Some((&oldest, _)) = of_node().min_by_key(|(_, sender)| sender.last_heard)
+            {
+                self.senders.remove(&oldest);
+            }
+        }
+        let sender = self.senders.entry((node, request.asker)).or_default();
+        (sender.settled_below, sender.last_heard) = (sender.settled_below.max(request.settled_below), now);
+        sender.requests = sender.requests.split_off(&sender.settled_below);
+        sender
+    }
+
+    fn frame(&self, id: u64, outcome: Decided) -> Bytes {
+        wire::encode_answer(id, &Answer::Decided { by: self.process, outcome })
+    }
+}
+
+impl Member {
+    /// Tells each reachable node this process's number, which its requests must name.
+    pub(super) fn introduce(&mut self, out: &mut Vec<Outgoing>) {
+        if !self.tables.has_deciders() {
+            return;
+        }
+        let primary = &mut self.exchange.forwarding.primary;
+        for (to, _) in self.replicator.peers().filter(|(node, _)| self.replicator.is_up(*node)) {
+            if primary.introduced.insert(to) {
+                let outcome = Decided::NotHere { why: String::new(), attempt: 0 };
+                out.push(Outgoing::metadata(to, primary.frame(NO_REQUEST, outcome)));
+            }
+        }
+    }
+
+    pub(super) fn send_identity(&self, to: Route, probed: Option<Time>, out: &mut Vec<Outgoing>) {
+        let target = Target { process: self.exchange.forwarding.primary.process, version: self.tables.version };
+        self.send_message(to, &Forwarding::Identity { target, probed }, out);
+    }
+
+    /// Handles an attempt of a forwarded write that came over the sender's own link.
+    pub(in crate::member) fn on_forwarded(
+        &mut self,
+        moment: (Time, u64),
+        (from, id): (NodeId, u64),
+        request: &Decide,
+        out: &mut Vec<Outgoing>,
+    ) {
+        self.on_request(moment, Route::direct(from), id, request, out);
+    }
+
+    pub(super) fn on_request(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        route: Route,
+        id: u64,
+        request: &Decide,
+        out: &mut Vec<Outgoing>,
+    ) {
+        self.note_time(now);
+        let primary = &mut self.exchange.forwarding.primary;
+        if request.target.is_some_and(|target| target.process != primary.process) {
+            // An earlier process may have executed another copy of this attempt. The sender's retry says so.
+            return self.send_identity(route, None, out);
+        }
+        let origin = Origin { route, asker: request.asker, id, label: Label::of_command(&request.write.keys()) };
+        let sender = primary.sender(now, route.node, request);
+        let is_accepted = |id| matches!(sender.requests.get(&id), Some(State::Accepted | State::Answered(_)));
+        let is_in_order = request.after.is_none_or(is_accepted);
+        match sender.requests.get(&id) {
+            _ if id < sender.settled_below => {}
+            Some(State::Answered(frame)) => {
+                let cached = frame.clone();
+                self.answer_again(now, origin, cached, out);
+            }
+            Some(State::Accepted) => self.on_blocked_again((now, wall_ms), origin, request.intent, out),
+            Some(State::Refused(attempt)) if request.attempt <= *attempt => {}
+            Some(State::Refused(_)) | None => self.accept((now, wall_ms), origin, (request, is_in_order), out),
+        }
+    }
+
+    fn answer_again(&mut self, now: Time, origin: Origin, cached: Bytes, out: &mut Vec<Outgoing>) {
+        let large = &mut self.exchange.forwarding.primary.large_replies;
+        let request = (origin.route.node, origin.asker, origin.id);
+        if !large.has(request) {
+            self.send_along(origin.route, cached, origin.label, out);
+        } else if let Some(frame) = large.resend(now, request) {
+            self.send_large(origin, frame, out);
+        }
+    }
+
+    fn send_large(&self, origin: Origin, frame: Bytes, out: &mut Vec<Outgoing>) {
+        self.send_message(origin.route, &Forwarding::LargeReply { id: origin.id, bytes: frame.len() as u64 }, out);
+        self.send_along(origin.route, frame, origin.label, out);
+    }
+
+    /// Executes a request that this process has not executed, or refuses it.
+    fn accept(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        origin: Origin,
+        (request, is_in_order): (&Decide, bool),
+        out: &mut Vec<Outgoing>,
+    ) {
+        let keys = request.write.keys();
+        let terms = &self.exchange.forwarding.terms;
+        if request.target.is_some_and(|target| !terms.is_current(&self.tables, &keys, target.version)) {
+            self.send_identity(origin.route, None, out);
+            return self.refuse(&origin, request, "the primary has changed since the write was sent", out);
+        }
+        if !is_in_order {
+            return self.refuse(&origin, request, "the connection's previous write has not been executed", out);
+        }
+        let mark = self.mark_of(&keys, request.asker, origin.id);
+        if !matches!(self.place_of(&keys), Ok(Place::Here)) || self.awaits_record(&mark) {
+            return self.refuse(&origin, request, "this node is not ready to be the primary", out);
+        }
+        let Ok(again) = self.earlier_outcome((now, wall_ms), request, mark) else {
+            let frame = self.exchange.forwarding.primary.frame(origin.id, Decided::Unknown);
+            return self.send_along(origin.route, frame, Label::Metadata, out);
+        };
+        let outcome = match request.intent {
+            Intent::Cancel if again.as_ref().is_none_or(|again| again.reply.is_none()) => {
+                Ok(Executed::without_write(Reply::NilArray))
+            }
+            _ => self.execute((now, wall_ms), &origin, request, again.as_ref()),
+        };
+        match outcome {
+            Ok(executed)
+                if request.intent != Intent::Cancel
+                    && let Some(wait) = request.write.waits(&executed.reply) =>
+            {
+                self.exchange.forwarding.primary.set_state(&origin, State::Accepted);
+                self.block(now, origin, (request, again), wait);
+            }
+            Ok(executed) => {
+                self.exchange.forwarding.primary.finish(origin, executed);
+                self.send_outcomes(out);
+            }
+            Err(why) => self.refuse(&origin, request, &why.to_string(), out),
+        }
+    }
+
+    /// Tells the sender that its write was not executed, so that it may send it again, here or elsewhere.
+    pub(super) fn refuse(&mut self, origin: &Origin, request: &Decide, why: &str, out: &mut Vec<Outgoing>) {
+        let (primary, attempt) = (&mut self.exchange.forwarding.primary, request.attempt);
+        primary.set_state(origin, State::Refused(attempt));
+        // An earlier process may have executed it, so this one cannot say that. Without an answer the sender retries.
+        if !request.is_lost && request.repeated_to.is_some_and(|process| process != primary.process) {
+            return;
+        }
+        let frame = primary.frame(origin.id, Decided::NotHere { why: why.to_owned(), attempt });
+        self.send_along(origin.route, frame, origin.label.clone(), out);
+    }
+
+    /// What an earlier primary, or an earlier process of this one, has made of a request. `None`: none of them got it.
+    fn earlier_outcome(
+        &self,
+        (now, wall_ms): (Time, u64),
+        request: &Decide,
+        mark: Bytes,
+    ) -> Result<Option<Again>, UnknownOutcome> {
+        if request.repeated_to.is_none_or(|process| process == self.exchange.forwarding.primary.process) {
+            return Ok(None);
+        }
+        // The sender's own count leaves out how long this attempt was delayed. A skewed clock can only make the age larger.
+        let now_ms = self.clocks.right(wall_ms);
+        let by_clocks = if request.first_sent_ms == 0 { 0 } else { now_ms.saturating_sub(request.first_sent_ms) };
+        let age_ms = request.asked_ms.max(by_clocks);
+        let known = match request.is_lost {
+            true => self.again(now.saturating_sub(Time::from_millis(age_ms)), request.is_noted, mark),
+            false => self.again_here(now_ms, age_ms, request.is_noted, mark),
+        };
+        if known.is_none() && !request.write.is_repeatable() { Err(UnknownOutcome) } else { Ok(known) }
+    }
+
+    /// # Errors
+    /// Nothing was done, and the write may be executed later or elsewhere.
+    pub(super) fn execute(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        origin: &Origin,
+        request: &Decide,
+        again: Option<&Again>,
+    ) -> Result<Executed, Error> {
+        let (write, keys) = (&request.write, request.write.keys());
+        self.check_place(now, &keys)?;
+        self.health.answers_clients().map_err(Error::NoHome)?;
+        let nodes = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]);
+        let nodes: Vec<NodeId> = nodes.collect();
+        let (regions, zones) = (self.region_count_of(&nodes), self.zone_count_of(&nodes));
+        let promise = match write.promise(&self.tables, regions, &self.settings.region, zones) {
+            Ok(promise) => promise,
+            Err(error) => return Ok(Executed::without_write(Reply::Error(error))),
+        };
+        // A transaction that the previous primary executed has changed the watched keys itself.
+        if again.is_none_or(|again| again.reply.is_none())
+            && let Some(reply) = self.check_watched(wall_ms, request)
+        {
+            return Ok(Executed::without_write(reply));
+        }
+        if write.is_read() {
+            self.check_latest(&keys)?;
+        }
+        let before = self.last_dot();
+        let (reply, wait) = self.run_forwarded((now, wall_ms), origin, request, again)?;
+        let dot = self.last_dot();
+        if dot == before {
+            // Neither a read nor the reply to a repeated request may show data that a failover could discard.
+            let shows_earlier = write.is_repeatable() || again.is_some();
+            let promise = promise.filter(|promise| shows_earlier && !self.has_copies(promise));
+            let ticket = promise.map(|promise| self.hold(now, dot, promise));
+            return Ok(Executed { wait, ticket, ..Executed::without_write(reply) });
+        }
+        let ticket = promise.map(|promise| self.hold(now, dot, promise));
+        Ok(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 })
+    }
+
+    /// The reply of a transaction that must not run because of its watched keys.
+    fn check_watched(&self, wall_ms: u64, request: &Decide) -> Option<Reply> {
+        let write = &request.write;
+        let was_written = |(key, _): &(Bytes, u128)| self.exchange.recently.is_changed(key_hash(key), &write.seen);
+        match write.is_unchanged(&self.records, self.clocks.right(wall_ms)) {
+            // A node of an earlier release does not say what it has seen.
+            Ok(true) if !write.seen.is_empty() && write.watched.iter().any(was_written) => Some(Reply::NilArray),
+            Ok(true) => None,
+            Ok(false) => Some(Reply::NilArray),
+            Err(error) => Some(Reply::Error(error)),
+        }
+    }
+
+    /// Runs the write's commands as one entry, and rolls them back if their reply cannot be delivered.
+    fn run_forwarded(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        origin: &Origin,
+        request: &Decide,
+        again: Option<&Again>,
+    ) -> Result<(Reply, Option<Position>), Error> {
+        let write = &request.write;
+        let mark = self.mark_of(&write.keys(), request.asker, origin.id);
+        let is_noted = request.is_noted || self.tables.level() >= Level::ANSWERS;
+        let primary = &self.exchange.forwarding.primary;
+        let (seed, free_bytes) = (origin.id ^ primary.process, primary.large_replies.free_bytes());
+        // A sender of an earlier release never reports that a reply has arrived.
+        let is_large = |bytes: usize| bytes > CACHED_BYTES_MAX && request.target.is_some();
+        let (mut messages, mut bytes) = (Vec::new(), 0);
+        let (outcome, wait) = self.write(wall_ms, seed, &mut |txn| {
+            let reply = write.answer(txn, Some(&*mark).filter(|_| is_noted), again)?;
+            bytes = reply.encoded_bytes(PAYLOAD_BYTES_MAX)?;
+            if is_large(bytes) && bytes > free_bytes {
+                return Err(Error::NoHome("the primary is busy delivering other large replies".to_owned()));
+            }
+            messages = txn.take_messages();
+            Ok(reply)
+        });
+        let primary = &mut self.exchange.forwarding.primary;
+        match outcome {
+            Ok(reply) => {
+                primary.messages.extend(messages);
+                if is_large(bytes) {
+                    primary.large_replies.reserve(now, (origin.route.node, origin.asker, origin.id), bytes);
+                }
+                Ok((reply, wait))
+            }
+            Err(error @ (Error::JournalFull { .. } | Error::NoHome(_))) => Err(error),
+            // A script has used a key that it did not name, and that key's record is on its way here.
+            Err(error @ Error::Rows(_)) if self.awaits_records() => Err(error),
+            Err(error) => Ok((Reply::Error(error), wait)),
+        }
+    }
+
+    /// Takes the messages that forwarded writes have published since the last call.
+    pub fn take_messages(&mut self) -> Vec<Message> {
+        std::mem::take(&mut self.exchange.forwarding.primary.messages)
+    }
+
+    /// Takes note of executed writes that enough nodes have acknowledged, or not in time.
+    pub(in crate::member) fn collect_acknowledgements(&mut self, out: &mut Vec<Outgoing>) {
+        let mut settled = false;
+        for (_, executed) in &mut self.exchange.forwarding.primary.unanswered {
+            match executed.ticket.and_then(|ticket| self.exchange.requests.take(ticket)) {
+                None => continue,
+                Some(Settled::Held(delivered)) => executed.held_by = delivered.copies as u16,
+                Some(Settled::NotHeld(error, delivered)) => {
+                    (executed.reply, executed.held_by) = (Reply::Error(error), delivered.copies as u16);
+                }
+                Some(Settled::Failed(error)) => executed.reply = Reply::Error(error),
+                Some(_) => {}
+            }
+            (executed.ticket, settled) = (None, true);
+        }
+        if settled {
+            self.send_outcomes(out);
+        }
+    }
+
+    /// Sends the outcomes of writes that are durable and acknowledged.
+    pub(in crate::member) fn send_outcomes(&mut self, out: &mut Vec<Outgoing>) {
+        let (durable, now) = (self.write_path.journal.durable(), self.last_time());
+        let is_ready = |(_, executed): &mut (Origin, Executed)| {
+            executed.ticket.is_none() && executed.wait.is_none_or(|wait| wait <= durable)
+        };
+        let ready: Vec<_> = self.exchange.forwarding.primary.unanswered.extract_if(.., is_ready).collect();
+        for (origin, Executed { reply, entry, held_by, .. }) in ready {
+            let primary = &mut self.exchange.forwarding.primary;
+            let frame = primary.frame(origin.id, Decided::Reply { reply, entry, held_by });
+            let request = (origin.route.node, origin.asker, origin.id);
+            let is_small = frame.len() <= CACHED_BYTES_MAX + ENVELOPE_BYTES_MAX;
+            let cached = if is_small { frame.clone() } else { primary.frame(origin.id, Decided::Unknown) };
+            primary.set_state(&origin, State::Answered(cached));
+            if is_small {
+                primary.large_replies.release(request);
+            }
+            match primary.large_replies.keep(now, request, &frame) {
+                true => self.send_large(origin, frame, out),
+                false => self.send_along(origin.route, frame, origin.label, out),
+            }
+        }
+    }
+}
+
+/// Requests have numbers above it.
+const NO_REQUEST: u64 = 0;
+/// How many processes of one node the reply cache tells apart.
+const PROCESSES_MAX: usize = 4;
+/// The largest reply in the reply cache.
+pub(super) const CACHED_BYTES_MAX: usize = 64 << 10;
+/// More than an answer adds to its reply.
+const ENVELOPE_BYTES_MAX: usize = 256;
+/// The largest forwarded write or reply. The rest of a frame is for version vectors and a relay's header.
+pub(super) const PAYLOAD_BYTES_MAX: usize = MAX_FRAME_BYTES - (128 << 10);

@@ -1,0 +1,184 @@
+//! How a primary is reached: over its own link, or through a third node while that link is silent.
+//!
+//! A sender that needs a silent primary probes it through every other node. Writes use a relay only after a probe has come
+//! back through it, so a write is never put in doubt by being sent towards a primary that is down. A relay sees the frame,
+//! so its region must be allowed to have the write's tables.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use lc_core::{Level, NodeId};
+use lc_repl::Time;
+
+use crate::member::Member;
+use crate::wire::{self, Forwarding as Message, Target};
+use crate::{Label, Outgoing};
+
+/// A node, and the node that relays frames to and from it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Route {
+    pub node: NodeId,
+    pub via: Option<NodeId>,
+}
+
+impl Route {
+    pub(super) fn direct(node: NodeId) -> Route {
+        Route { node, via: None }
+    }
+}
+
+/// What this node knows about the nodes that it forwards to.
+#[derive(Default)]
+pub(super) struct Routes(BTreeMap<NodeId, Destination>);
+
+#[derive(Default)]
+struct Destination {
+    /// The node's current process; 0: unknown.
+    process: u64,
+    /// The latest catalogue version that the node has reported.
+    version: u64,
+    /// The node is probed until this time, while its link is silent or its process is unknown.
+    wanted_until: Time,
+    next_probe: Time,
+    relays: BTreeMap<NodeId, Relay>,
+}
+
+struct Relay {
+    answered: Time,
+    /// The shortest round trip of a probe. The latest would make the choice flap, and each change disorders pipelines.
+    rtt: Time,
+}
+
+impl Routes {
+    /// The node's current process; 0: unknown.
+    pub(super) fn process(&self, node: NodeId) -> u64 {
+        self.0.get(&node).map_or(0, |destination| destination.process)
+    }
+
+    /// The address of a request. `version` is that of this node's catalogue, which a partition can hold back.
+    pub(super) fn target(&self, node: NodeId, version: u64) -> Target {
+        let reported = self.0.get(&node).map_or(0, |destination| destination.version);
+        Target { process: self.process(node), version: version.max(reported) }
+    }
+
+    pub(super) fn set_process(&mut self, node: NodeId, process: u64) {
+        self.0.entry(node).or_default().process = process;
+    }
+
+    pub(super) fn forget_process(&mut self, node: NodeId) {
+        self.set_process(node, 0);
+    }
+
+    /// A write needs this node.
+    pub(super) fn want(&mut self, now: Time, node: NodeId) {
+        self.0.entry(node).or_default().wanted_until = now + WANTED_FOR;
+    }
+
+    /// `probed`: when the probe was sent that this identity answers.
+    pub(super) fn on_identity(&mut self, now: Time, from: Route, target: Target, probed: Option<Time>) {
+        let destination = self.0.entry(from.node).or_default();
+        (destination.process, destination.version) = (target.process, target.version);
+        if let Some((via, probed)) = from.via.zip(probed) {
+            let rtt = now.saturating_sub(probed);
+            let relay = destination.relays.entry(via).or_insert(Relay { answered: now, rtt });
+            *relay = Relay { answered: now, rtt: relay.rtt.min(rtt) };
+        }
+    }
+}
+
+impl Member {
+    /// Whether every node addresses, orders, confirms and relays forwarded writes.
+    pub(super) fn addresses_requests(&self) -> bool {
+        self.tables.level() >= Level::HANDOVER
+    }
+
+    fn has_live_link(&self, now: Time, node: NodeId) -> bool {
+        self.replicator.is_up(node) && self.is_heard(now, node)
+    }
+
+    /// The way on which a write with this label reaches a node now, and its round trip.
+    pub(super) fn route_to(&self, now: Time, node: NodeId, label: &Label) -> Option<(Route, Time)> {
+        let direct = (Route::direct(node), self.replicator.rtt(node).unwrap_or_default());
+        if !self.addresses_requests() {
+            return (self.replicator.is_up(node) && !self.seems_lost(now, node)).then_some(direct);
+        }
+        let destination = self.exchange.forwarding.routes.0.get(&node).filter(|known| known.process != 0)?;
+        if self.has_live_link(now, node) {
+            return Some(direct);
+        }
+        let is_usable = |(via, relay): &(&NodeId, &Relay)| {
+            now < relay.answered + RELAY_TIMEOUT && self.has_live_link(now, **via) && self.may_relay(**via, label)
+        };
+        let (via, relay) = destination.relays.iter().filter(is_usable).min_by_key(|(_, relay)| relay.rtt)?;
+        Some((Route { node, via: Some(*via) }, relay.rtt))
+    }
+
+    fn may_relay(&self, via: NodeId, label: &Label) -> bool {
+        let empty = Outgoing { to: via, frame: Bytes::new(), label: label.clone() };
+        empty.check_placement(&self.tables, self.region_of(via)).is_ok()
+    }
+
+    pub(super) fn send_probes(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        if !self.addresses_requests() {
+            return;
+        }
+        let is_due = |(_, known): &(&NodeId, &Destination)| now < known.wanted_until && now >= known.next_probe;
+        let due: Vec<NodeId> = self.exchange.forwarding.routes.0.iter().filter(is_due).map(|(node, _)| *node).collect();
+        for node in due {
+            let routes: Vec<Route> = match self.has_live_link(now, node) {
+                true if self.exchange.forwarding.routes.process(node) != 0 => continue,
+                true => vec![Route::direct(node)],
+                false => {
+                    let peers = self.settings.peers.iter().map(|peer| peer.node);
+                    peers
+                        .filter(|via| self.has_live_link(now, *via))
+                        .map(|via| Route { node, via: Some(via) })
+                        .collect()
+                }
+            };
+            routes.into_iter().for_each(|route| self.send_message(route, &Message::Probe { sent: now }, out));
+            let destination = self.exchange.forwarding.routes.0.entry(node).or_default();
+            destination.next_probe = now + PROBE_INTERVAL;
+            destination.relays.retain(|_, relay| now < relay.answered + RELAY_TIMEOUT);
+        }
+    }
+
+    pub(super) fn send_message(&self, route: Route, message: &Message, out: &mut Vec<Outgoing>) {
+        self.send_along(route, wire::encode_forwarding(message), Label::Metadata, out);
+    }
+
+    /// Sends a frame, inside a relay message if the route has a relay.
+    pub(super) fn send_along(&self, route: Route, frame: Bytes, label: Label, out: &mut Vec<Outgoing>) {
+        let Some(via) = route.via else { return out.push(Outgoing { to: route.node, frame, label }) };
+        let mut tables = BTreeSet::new();
+        let keys = match &label {
+            Label::Keys(keys) => {
+                keys.iter().filter(|key| tables.insert(&self.tables.of_key(key).name)).cloned().collect()
+            }
+            _ => Vec::new(),
+        };
+        let message = Message::Relay { from: self.settings.node, to: route.node, keys, frame };
+        out.push(Outgoing { to: via, frame: wire::encode_forwarding(&message), label });
+    }
+
+    /// Passes a relay message from `peer` on to its destination.
+    pub(super) fn relay(
+        &self,
+        peer: NodeId,
+        (from, to): (NodeId, NodeId),
+        keys: Vec<Bytes>,
+        frame: Bytes,
+        out: &mut Vec<Outgoing>,
+    ) {
+        if from == peer && self.replicator.is_up(to) {
+            let label = Label::Keys(keys.clone());
+            out.push(Outgoing { to, frame: wire::encode_forwarding(&Message::Relay { from, to, keys, frame }), label });
+        }
+    }
+}
+
+const PROBE_INTERVAL: Time = Time::from_millis(200);
+/// A relay is not used after this long without an answered probe.
+const RELAY_TIMEOUT: Time = Time::from_millis(700);
+/// Probing goes on for this long after the last write, so that the next write finds a relay at once.
+const WANTED_FOR: Time = Time::from_secs(30);

@@ -1,0 +1,419 @@
+//! The sending side: a write waits for a reachable primary, is retried until it is answered, and follows a failover.
+
+use std::collections::BTreeMap;
+
+use lc_core::{Level, NodeId};
+use lc_db::{Demand, Error, PassedOn, Reply, Work, decider_of};
+use lc_repl::Time;
+
+use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
+use super::large_replies::{delivery_timeout, transfer_time};
+use super::primary::{CACHED_BYTES_MAX, PAYLOAD_BYTES_MAX};
+use crate::member::deciding::Place;
+use crate::member::{Delivered, Member, Settled, Ticket};
+use crate::wire::{self, Ask, Decide, Decided, Forwarding as Message, Intent};
+use crate::{Label, Outgoing};
+
+/// The writes of this node's clients that wait for a primary.
+#[derive(Default)]
+pub(super) struct Sender {
+    writes: BTreeMap<Ticket, Write>,
+    early: EarlyReplies,
+    /// When all writes are looked at again.
+    next_pass: Time,
+    /// A monotonic time and the Unix ms at that time.
+    clock: Option<(Time, u64)>,
+    /// Large replies that have arrived, and whose primaries have not been told yet.
+    received: Vec<(NodeId, Ticket, Label)>,
+}
+
+struct Write {
+    write: PassedOn,
+    label: Label,
+    since: Time,
+    timeout: Time,
+    /// Added to the timeout for a large request or reply.
+    transfer: Time,
+    /// The last attempt, unless the primary has refused it.
+    sent: Option<Sent>,
+    /// When the first attempt that may have been executed was sent.
+    first_sent: Time,
+    /// Whether every node could store a reply in its entry at that time.
+    is_noted: bool,
+    /// Whether an earlier primary may have executed the write.
+    is_after_failover: bool,
+    not_before: Time,
+    attempts: u32,
+    /// The previous write of the connection, until that has ended. If it is no longer in `writes` then, its outcome is open or
+    /// its connection executes it, and no primary may execute this one.
+    after: Option<Ticket>,
+    next: Option<Ticket>,
+    /// Whether the client of a blocking command has disconnected.
+    is_cancelled: bool,
+    wan_bytes: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Sent {
+    to: NodeId,
+    /// The process that got the first of the unanswered attempts; 0: unknown.
+    process: u64,
+    /// The node's failover round at that time.
+    round: u64,
+    retry_at: Time,
+}
+
+#[allow(clippy::large_enum_variant, reason = "a step lives for one call and is never kept")]
+enum Step {
+    Wait,
+    Send(NodeId),
+    Settle(Settled),
+}
+
+impl Write {
+    /// Whether some primary may have executed it.
+    fn is_in_doubt(&self) -> bool {
+        self.sent.is_some() || self.is_after_failover
+    }
+
+    fn delivered(&self, now: Time) -> Delivered {
+        Delivered { wan_bytes: self.wan_bytes, waited: now.saturating_sub(self.since), ..Delivered::default() }
+    }
+}
+
+impl Sender {
+    pub(super) fn len(&self) -> usize {
+        self.writes.len() + self.early.count()
+    }
+
+    pub(super) fn forget(&mut self, ticket: Ticket) {
+        self.writes.remove(&ticket);
+    }
+
+    pub(super) fn set_clock(&mut self, now: Time, wall_ms: u64) {
+        self.clock = Some((now, wall_ms));
+    }
+
+    pub(super) fn expect_large_reply(&mut self, ticket: Ticket, bytes: u64) {
+        if let Some(write) = self.writes.get_mut(&ticket) {
+            write.transfer = write.transfer.max(delivery_timeout(bytes));
+        }
+    }
+
+    /// Lets the write after this one go ahead: this one has been executed, or never will be.
+    fn release_next(&mut self, ended: &Write) {
+        if let Some(next) = ended.next.and_then(|next| self.writes.get_mut(&next)) {
+            next.after = None;
+        }
+    }
+
+    /// The Unix ms at a past time; 0: unknown.
+    fn wall_ms_at(&self, at: Time) -> u64 {
+        let ms = |time: Time| time.as_millis() as u64;
+        self.clock.map_or(0, |(then, wall_ms)| (wall_ms + ms(at)).saturating_sub(ms(then)))
+    }
+}
+
+impl Member {
+    /// Forwards a write to the primary of its keys. The ticket settles in time, see [`Member::take_settled`].
+    pub(in crate::member) fn forward(
+        &mut self,
+        now: Time,
+        (write, wait_ms): (PassedOn, u64),
+        after: Option<Ticket>,
+        out: &mut Vec<Outgoing>,
+    ) -> Ticket {
+        let (ticket, bytes) = (self.exchange.requests.ticket(), request_bytes(&write));
+        if bytes > PAYLOAD_BYTES_MAX {
+            let error = Error::TooLarge { what: "forwarded write", bytes, max: PAYLOAD_BYTES_MAX };
+            self.exchange.requests.settle(ticket, Settled::Failed(error));
+            return ticket;
+        }
+        let pending = Write {
+            label: Label::of_command(&write.keys()),
+            write,
+            since: now,
+            timeout: Time::from_millis(wait_ms),
+            transfer: if bytes > CACHED_BYTES_MAX { delivery_timeout(bytes as u64) } else { Time::ZERO },
+            sent: None,
+            first_sent: now,
+            is_noted: false,
+            is_after_failover: false,
+            not_before: now,
+            attempts: 0,
+            after,
+            next: None,
+            is_cancelled: false,
+            wan_bytes: 0,
+        };
+        let writes = &mut self.exchange.forwarding.sender.writes;
+        if let Some(previous) = after.and_then(|after| writes.get_mut(&after)) {
+            previous.next = Some(ticket);
+        }
+        writes.insert(ticket, pending);
+        self.advance_write(now, ticket, out);
+        ticket
+    }
+
+    /// Forwards the next write of a pipeline without waiting for the reply to `previous`; it is executed after that one.
+    /// `None`: the write must wait for its turn, because `previous` has ended or has another primary.
+    pub fn forward_after(
+        &mut self,
+        now: Time,
+        demand: Demand,
+        previous: Ticket,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<Ticket> {
+        self.note_time(now);
+        let Some(Work::Write(write)) = demand.work else { return None };
+        let before = &self.exchange.forwarding.sender.writes.get(&previous)?.write;
+        let primary = |write: &PassedOn| decider_of(&self.tables, &write.keys()).ok();
+        (primary(before)? == primary(&write)?).then(|| self.forward(now, (*write, demand.wait_ms), Some(previous), out))
+    }
+
+    /// The client of a blocking command has disconnected. The ticket settles with nil, or with an element that the primary had
+    /// already popped.
+    pub fn cancel_blocked(&mut self, now: Time, ticket: Ticket, out: &mut Vec<Outgoing>) {
+        let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket) else { return };
+        write.is_cancelled = true;
+        write.sent.iter_mut().for_each(|sent| sent.retry_at = now);
+        self.advance_write(now, ticket, out);
+    }
+
+    /// Goes on with the writes that wait: something arrived, or time passed.
+    pub(in crate::member) fn advance_writes(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        let sender = &mut self.exchange.forwarding.sender;
+        for (ticket, settled) in sender.early.release(now, self.replicator.applied()) {
+            self.exchange.requests.settle(ticket, settled);
+        }
+        // Thousands of writes may be in flight, and little of what arrives concerns them before their replies.
+        if now < sender.next_pass || sender.writes.is_empty() && sender.received.is_empty() {
+            return;
+        }
+        sender.next_pass = now + PASS_INTERVAL;
+        let (tickets, received): (Vec<Ticket>, _) =
+            (sender.writes.keys().copied().collect(), std::mem::take(&mut sender.received));
+        for (primary, ticket, label) in received {
+            let message = Message::Received { asker: self.exchange.requests.begin(), id: ticket.0 };
+            self.route_to(now, primary, &label)
+                .into_iter()
+                .for_each(|(route, _)| self.send_message(route, &message, out));
+        }
+        tickets.into_iter().for_each(|ticket| self.advance_write(now, ticket, out));
+    }
+
+    fn advance_write(&mut self, now: Time, ticket: Ticket, out: &mut Vec<Outgoing>) {
+        let Some(write) = self.exchange.forwarding.sender.writes.get(&ticket) else { return };
+        match self.next_step_of(now, ticket, write) {
+            Step::Wait => {}
+            Step::Send(node) => self.send_write(now, ticket, (node, Intent::Execute), out),
+            Step::Settle(settled) => {
+                let sender = &mut self.exchange.forwarding.sender;
+                let Some(write) = sender.writes.remove(&ticket) else { return };
+                let is_open = matches!(settled, Settled::Here(_) | Settled::Failed(Error::Unknown(_)));
+                if !is_open && write.after.is_none() {
+                    sender.release_next(&write);
+                }
+                self.exchange.requests.settle(ticket, settled);
+            }
+        }
+    }
+
+    fn next_step_of(&self, now: Time, ticket: Ticket, write: &Write) -> Step {
+        let keys = write.write.keys();
+        let place = match self.place_of(&keys) {
+            Ok(place) => place,
+            Err(error) if !write.is_in_doubt() => return Step::Settle(Settled::Failed(error)),
+            Err(_) => Place::Nobody,
+        };
+        if write.is_cancelled && !write.is_in_doubt() {
+            return Step::Settle(Settled::Answered(Reply::NilArray, write.delivered(now)));
+        }
+        if let Some(error) = self.timeout_of(now, write, &keys) {
+            return Step::Settle(Settled::Failed(error));
+        }
+        let previous = write.after.map(|after| self.exchange.forwarding.sender.writes.get(&after));
+        let is_detached = matches!(previous, Some(None));
+        // A primary refuses a write whose predecessor it has not executed, so sending earlier is of no use.
+        let is_next_at =
+            |node: NodeId| previous.flatten().is_none_or(|previous| previous.sent.is_some_and(|sent| sent.to == node));
+        let is_replaced = |sent: &Sent| self.is_replaced(now, sent);
+        match (place, write.sent) {
+            // With failover=manual this node executes writes without a lease, but it may not have the latest one.
+            (Place::Here, None) if write.write.is_read() && !self.holds_lease() => Step::Wait,
+            (Place::Here, None) if write.is_after_failover => self.execute_after_failover(now, ticket, write),
+            (Place::Here, Some(sent)) if is_replaced(&sent) => self.execute_after_failover(now, ticket, write),
+            (Place::Here, None) => Step::Settle(Settled::Here(write.delivered(now))),
+            // The connection forwards it again when its turn comes.
+            (_, None) if is_detached && !write.is_after_failover => Step::Settle(Settled::Here(write.delivered(now))),
+            (Place::There(..), None) if is_detached => Step::Settle(Settled::Failed(primary_failed())),
+            (Place::There(node, _), None) if now >= write.not_before && is_next_at(node) => Step::Send(node),
+            (Place::There(node, _), Some(sent)) if node != sent.to && is_replaced(&sent) => {
+                match write.write.is_repeatable() || self.tables.level() >= Level::ANSWERS {
+                    true if is_next_at(node) => Step::Send(node),
+                    true => Step::Wait,
+                    false => Step::Settle(Settled::Failed(primary_failed())),
+                }
+            }
+            // Only the node that got the write knows whether it has executed it.
+            (_, Some(sent)) if now >= sent.retry_at => Step::Send(sent.to),
+            _ => Step::Wait,
+        }
+    }
+
+    /// Whether a node that is no longer the primary cannot be expected to answer: it is silent, has restarted, or was fenced.
+    fn is_replaced(&self, now: Time, sent: &Sent) -> bool {
+        !self.is_heard(now, sent.to)
+            || self.tables.homes().round_of(sent.to) != sent.round
+            || self.addresses_requests() && self.exchange.forwarding.routes.process(sent.to) != sent.process
+    }
+
+    /// The error for a write that has waited long enough.
+    fn timeout_of(&self, now: Time, write: &Write, keys: &[&[u8]]) -> Option<Error> {
+        let may_fail_over = keys.iter().any(|key| self.tables.of_key(key).policy.failover.is_auto());
+        let timeout = match (may_fail_over, write.sent) {
+            (true, _) => write.timeout * 2 + FAILOVER_TIME,
+            (false, Some(_)) => write.timeout * 2,
+            (false, None) => write.timeout,
+        };
+        let (waited, transfer) = (now.saturating_sub(write.since), write.sent.map_or(Time::ZERO, |_| write.transfer));
+        if waited < timeout + transfer {
+            return None;
+        }
+        let waited_ms = waited.as_millis();
+        Some(match write.sent.map(|sent| self.region_of(sent.to)) {
+            None if write.is_after_failover => primary_failed(),
+            None => self.no_home(keys),
+            Some(region) if write.write.is_read() => {
+                Error::NoHome(format!("the primary in {region} did not answer this read within {waited_ms} ms; retry"))
+            }
+            Some(region) => Error::Unknown(format!(
+                "the primary in {region} did not answer within {waited_ms} ms: the write may have been applied"
+            )),
+        })
+    }
+
+    /// This node has become the primary after it had forwarded the write to the previous one.
+    fn execute_after_failover(&self, now: Time, ticket: Ticket, write: &Write) -> Step {
+        let mark = self.mark_of(&write.write.keys(), self.exchange.requests.begin(), ticket.0);
+        if self.awaits_record(&mark) {
+            return Step::Wait;
+        }
+        let again = if write.write.is_read() { None } else { self.again(write.first_sent, write.is_noted, mark) };
+        if again.is_none() && !write.write.is_repeatable() {
+            return Step::Settle(Settled::Failed(primary_failed()));
+        }
+        Step::Settle(Settled::Here(Delivered { again: again.map(Box::new), ..write.delivered(now) }))
+    }
+
+    /// Sends an attempt, if there is a route to the node.
+    fn send_write(&mut self, now: Time, ticket: Ticket, (to, intent): (NodeId, Intent), out: &mut Vec<Outgoing>) {
+        self.exchange.forwarding.routes.want(now, to);
+        let sender = &self.exchange.forwarding.sender;
+        let Some(write) = sender.writes.get(&ticket) else { return };
+        let Some((route, rtt)) = self.route_to(now, to, &write.label) else { return };
+        let target = self.exchange.forwarding.routes.target(to, self.tables.version);
+        let earlier = write.sent.filter(|sent| sent.to == to);
+        let is_after_failover = write.is_after_failover || write.sent.is_some() && earlier.is_none();
+        let (first_sent, is_noted) = match write.is_in_doubt() {
+            true => (write.first_sent, write.is_noted),
+            false => (now, self.tables.level() >= Level::ANSWERS),
+        };
+        let request = Decide {
+            write: write.write.clone(),
+            asker: self.exchange.requests.begin(),
+            settled_below: sender.writes.keys().next().unwrap_or(&ticket).0,
+            // No process has the number 0, so the new primary looks for the reply of the previous one.
+            repeated_to: if is_after_failover { Some(0) } else { earlier.map(|sent| sent.process) },
+            asked_ms: now.saturating_sub(first_sent).as_millis() as u64 + 1,
+            first_sent_ms: sender.wall_ms_at(first_sent),
+            is_lost: is_after_failover,
+            is_noted,
+            attempt: write.attempts + 1,
+            target: self.addresses_requests().then_some(target),
+            after: write.after.map(|after| after.0),
+            intent: if write.is_cancelled { Intent::Cancel } else { intent },
+        };
+        let (frame, label) = (wire::encode_ask(ticket.0, &Ask::Decide(Box::new(request))), write.label.clone());
+        let retry_at = now + rtt * 2 + RETRY_MARGIN + transfer_time(frame.len());
+        let first = Sent { to, process: target.process, round: self.tables.homes().round_of(to), retry_at };
+        if let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket) {
+            write.sent = Some(Sent { retry_at, ..earlier.unwrap_or(first) });
+            (write.first_sent, write.is_noted, write.is_after_failover) = (first_sent, is_noted, is_after_failover);
+            write.attempts += 1;
+            write.wan_bytes += frame.len() as u64;
+        }
+        self.send_along(route, frame, label, out);
+    }
+
+    /// The primary has an element for a blocked command, and pops it if the client is still there.
+    pub(super) fn on_available(&mut self, now: Time, from: NodeId, ticket: Ticket, out: &mut Vec<Outgoing>) {
+        let write = self.exchange.forwarding.sender.writes.get(&ticket);
+        if write.and_then(|write| write.sent).is_some_and(|sent| sent.to == from) {
+            self.send_write(now, ticket, (from, Intent::Confirm), out);
+        }
+    }
+
+    /// Takes the outcome of a write from `process` of node `from`, in a frame of `bytes`. Late and repeated ones find no write.
+    pub(in crate::member) fn on_outcome(
+        &mut self,
+        now: Time,
+        (from, process): (NodeId, u64),
+        ticket: Ticket,
+        (outcome, bytes): (Decided, usize),
+    ) {
+        self.exchange.forwarding.routes.set_process(from, process);
+        let confirms_receipt = bytes > CACHED_BYTES_MAX && self.addresses_requests();
+        let sender = &mut self.exchange.forwarding.sender;
+        let Some(write) = sender.writes.get_mut(&ticket) else { return };
+        if write.sent.is_none_or(|sent| sent.to != from) {
+            return;
+        }
+        write.wan_bytes += bytes as u64;
+        if let Decided::NotHere { attempt, .. } = outcome {
+            // While the refusal was on its way, a later attempt may have been executed.
+            if attempt == write.attempts {
+                (write.sent, write.not_before) = (None, now + PAUSE_AFTER_REFUSAL);
+            }
+            return;
+        }
+        let Some(write) = sender.writes.remove(&ticket) else { return };
+        let Decided::Reply { reply, entry, held_by } = outcome else {
+            let region = self.region_of(from);
+            let why = format!("the primary in {region} no longer has the reply: the write may have been applied");
+            return self.exchange.requests.settle(ticket, Settled::Failed(Error::Unknown(why)));
+        };
+        sender.release_next(&write);
+        let of_table = || write.write.keys().first().map(|key| self.tables.of_key(key).policy.ack);
+        let (regions, copies, decided) = (vec![from], usize::from(held_by), write.write.ack.or_else(of_table));
+        let delivered = Delivered { regions, copies, seen: entry, decided, ..write.delivered(now) };
+        let early = EarlyReply { ticket, reply, delivered, since: write.since, until: now + HELD_MAX };
+        if confirms_receipt {
+            sender.received.push((from, ticket, write.label));
+        }
+        match early.is_due(now, self.replicator.applied()) {
+            true => self.exchange.requests.settle(ticket, early.settled(now).1),
+            false => sender.early.hold(from, early),
+        }
+    }
+}
+
+/// An upper bound for the size of a write in a frame.
+fn request_bytes(write: &PassedOn) -> usize {
+    let words = write.commands.iter().flatten().map(|word| word.len() + FRAMING_BYTES);
+    let watched = write.watched.iter().map(|(key, state)| key.len() + size_of_val(state) + 2 * FRAMING_BYTES);
+    words.chain(watched).sum::<usize>() + write.commands.len() * FRAMING_BYTES
+}
+
+fn primary_failed() -> Error {
+    Error::Unknown("the primary failed before it answered: the write may have been applied".to_owned())
+}
+
+/// The tag and the length of a field.
+const FRAMING_BYTES: usize = 5;
+/// An attempt is repeated after two round trips and this.
+const RETRY_MARGIN: Time = Time::from_millis(200);
+/// How long an automatic failover takes. Writes wait that much longer.
+const FAILOVER_TIME: Time = Time::from_secs(3);
+const PAUSE_AFTER_REFUSAL: Time = Time::from_millis(20);
+const PASS_INTERVAL: Time = Time::from_millis(10);

@@ -1,0 +1,157 @@
+//! The messages of write forwarding other than requests and their outcomes. Nodes read them from
+//! [`lc_core::Level::HANDOVER`] on.
+
+use bytes::Bytes;
+use lc_core::NodeId;
+use lc_core::wire::Malformed;
+use lc_repl::Time;
+
+/// The process and the catalogue version to which a forwarded write is addressed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Target {
+    /// The primary's process, by its random number.
+    pub process: u64,
+    /// The latest catalogue version that the sender knows of.
+    pub version: u64,
+}
+
+/// A message between a node that forwards writes and a primary.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Forwarding {
+    /// Asks for the receiver's [`Forwarding::Identity`].
+    Probe {
+        /// The sender's monotonic time.
+        sent: Time,
+    },
+    /// Says how to address the sender of this message.
+    Identity {
+        /// Its process and catalogue version.
+        target: Target,
+        /// `sent` of the probe that this answers, if any.
+        probed: Option<Time>,
+    },
+    /// An element is reserved for a blocked command, and is popped once the receiver confirms.
+    Available {
+        /// The request.
+        id: u64,
+    },
+    /// A large reply follows, so the receiver should wait longer.
+    LargeReply {
+        /// The request.
+        id: u64,
+        /// The size of the reply's frame.
+        bytes: u64,
+    },
+    /// A large reply has arrived, so the primary can drop its copy.
+    Received {
+        /// The process that sent the request.
+        asker: u64,
+        /// The request.
+        id: u64,
+    },
+    /// A frame that travels through a third node. It has the same form on both links.
+    Relay {
+        /// The node that made the frame.
+        from: NodeId,
+        /// The node that the frame is for.
+        to: NodeId,
+        /// A key prefix for each table whose data the frame carries, for the relay's placement check.
+        keys: Vec<Bytes>,
+        /// The frame.
+        frame: Bytes,
+    },
+}
+
+pub(super) fn of(message: &Forwarding) -> ForwardingMessage {
+    let of_kind = |kind| ForwardingMessage { kind, ..ForwardingMessage::default() };
+    let ns = |time: &Time| time.as_nanos() as u64;
+    match message {
+        Forwarding::Probe { sent } => ForwardingMessage { time_ns: Some(ns(sent)), ..of_kind(PROBE) },
+        Forwarding::Identity { target, probed } => ForwardingMessage {
+            process: target.process,
+            number: target.version,
+            time_ns: probed.as_ref().map(ns),
+            ..of_kind(IDENTITY)
+        },
+        Forwarding::Available { id } => ForwardingMessage { id: *id, ..of_kind(AVAILABLE) },
+        Forwarding::LargeReply { id, bytes } => ForwardingMessage { id: *id, number: *bytes, ..of_kind(LARGE_REPLY) },
+        Forwarding::Received { asker, id } => ForwardingMessage { id: *id, process: *asker, ..of_kind(RECEIVED) },
+        Forwarding::Relay { from, to, keys, frame } => ForwardingMessage {
+            from: from.0.into(),
+            to: to.0.into(),
+            keys: keys.clone(),
+            frame: frame.clone(),
+            ..of_kind(RELAY)
+        },
+    }
+}
+
+pub(super) fn decoded(message: ForwardingMessage) -> Result<Forwarding, Malformed> {
+    let ForwardingMessage { kind, id, process, number, time_ns, from, to, keys, frame } = message;
+    let node = |id: u32| u16::try_from(id).map(NodeId).map_err(|_| Malformed::OutOfBounds("node"));
+    let time = time_ns.map(Time::from_nanos);
+    Ok(match kind {
+        PROBE => Forwarding::Probe { sent: time.unwrap_or_default() },
+        IDENTITY => Forwarding::Identity { target: Target { process, version: number }, probed: time },
+        AVAILABLE => Forwarding::Available { id },
+        LARGE_REPLY => Forwarding::LargeReply { id, bytes: number },
+        RECEIVED => Forwarding::Received { asker: process, id },
+        RELAY => Forwarding::Relay { from: node(from)?, to: node(to)?, keys, frame },
+        _ => return Err(Malformed::Unknown("kind of a forwarding message")),
+    })
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct ForwardingMessage {
+    #[prost(uint32, tag = "1")]
+    kind: u32,
+    #[prost(uint64, tag = "2")]
+    id: u64,
+    #[prost(fixed64, tag = "3")]
+    process: u64,
+    #[prost(uint64, tag = "4")]
+    number: u64,
+    #[prost(uint64, optional, tag = "5")]
+    time_ns: Option<u64>,
+    #[prost(uint32, tag = "6")]
+    from: u32,
+    #[prost(uint32, tag = "7")]
+    to: u32,
+    #[prost(bytes = "bytes", repeated, tag = "8")]
+    keys: Vec<Bytes>,
+    #[prost(bytes = "bytes", tag = "9")]
+    frame: Bytes,
+}
+
+const PROBE: u32 = 1;
+const IDENTITY: u32 = 2;
+const AVAILABLE: u32 = 3;
+const LARGE_REPLY: u32 = 4;
+const RECEIVED: u32 = 5;
+const RELAY: u32 = 6;
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use lc_core::NodeId;
+    use lc_repl::Time;
+
+    use super::super::{Frame, decode, encode_forwarding};
+    use super::{Forwarding, Target};
+
+    #[test]
+    fn every_message_survives_encoding() {
+        let (target, keys) = (Target { process: 7, version: 9 }, vec![Bytes::from_static(b"jobs:")]);
+        for message in [
+            Forwarding::Probe { sent: Time::from_nanos(5) },
+            Forwarding::Identity { target, probed: Some(Time::ZERO) },
+            Forwarding::Identity { target, probed: None },
+            Forwarding::Available { id: 3 },
+            Forwarding::LargeReply { id: 3, bytes: 1 << 20 },
+            Forwarding::Received { asker: 8, id: 3 },
+            Forwarding::Relay { from: NodeId(1), to: NodeId(2), keys, frame: Bytes::from_static(b"frame") },
+        ] {
+            assert!(matches!(decode(encode_forwarding(&message)), Ok(Frame::Forwarding(back)) if back == message));
+        }
+    }
+}

@@ -140,7 +140,9 @@ impl Member {
         let mut by_place: BTreeMap<&str, u64> = BTreeMap::new();
         for (node, view) in self.replicator.peers() {
             // A region outside of `among` hears of the write, but gets none of its contents.
-            if !is_among(among, self.region_of(node)) || !self.is_whole_at(&view) {
+            // A failover does not wait for an excluded peer, so a copy there would not survive it.
+            let is_excluded = self.tables.homes().excludes(self.settings.node, node);
+            if is_excluded || !is_among(among, self.region_of(node)) || !self.is_whole_at(&view) {
                 continue;
             }
             let place = match need {
@@ -182,7 +184,8 @@ impl Member {
     /// Nodes that have a write durably, this one first. Where zones are needed, only those of this region count.
     fn holders(&self, dot: Dot, need: Copies, among: &Among) -> Vec<NodeId> {
         let is_near = |node: NodeId| matches!(need, Copies::Regions(_)) || self.other_zone_of(node).is_some();
-        let counts = |node: NodeId| is_among(among, self.region_of(node)) && is_near(node);
+        let is_excluded = |node: NodeId| self.tables.homes().excludes(self.settings.node, node);
+        let counts = |node: NodeId| is_among(among, self.region_of(node)) && is_near(node) && !is_excluded(node);
         let holds =
             |(node, view): &(NodeId, PeerView)| view.have.covers(dot) && counts(*node) && self.is_whole_at(view);
         let others = self.replicator.peers().filter(holds).map(|(node, _)| node);

@@ -57,7 +57,7 @@ pub use reply_wire::REPLY_DEPTH_MAX;
 pub use session::{
     Engine, Host, Outcome, Queued, Session, Tally, Turn, WatchStamp, may_answer, put_back, read_command,
 };
-pub use streams::unpacked as texts_of_entry;
+pub use streams::{readable as readable_stream_op, unpacked as texts_of_entry};
 pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use txn::{Expiry, Part, Txn};
 pub use view::{Beyond, Lookups, ScoreSpan, View, key_state};

@@ -24,6 +24,10 @@ use lc_crdt::Number;
 
 use crate::Error;
 
+mod readable;
+
+pub use readable::readable;
+
 /// The id of a stream's entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct Id {

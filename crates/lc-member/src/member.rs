@@ -56,6 +56,7 @@ mod retention;
 mod returning;
 mod scrub;
 mod snapshot;
+mod staleness;
 mod stamps;
 mod state_transfer;
 mod traced;
@@ -482,6 +483,7 @@ impl Member {
         // Peers judge this node's clock by the time that it shows. Everything done here goes by the corrected time.
         let (hlc, digests) = (self.write_path.clock.last(), self.digests());
         self.replicator.set_ended(self.clocks.ended_ms());
+        self.note_standing(now);
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
         self.look_at_write_health(now);
         self.look_at_places(now, out);

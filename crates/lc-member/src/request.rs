@@ -20,6 +20,10 @@ use lc_repl::Time;
 
 use crate::{Delivered, Member, Outgoing, Settled, Ticket};
 
+mod read_keys;
+
+use read_keys::ReadKeys;
+
 /// The state of one connection's command, and how the last one was answered.
 #[derive(Default)]
 pub struct Request {
@@ -40,6 +44,7 @@ pub struct Request {
     /// The request that the next write of a pipeline follows.
     last_asked: Option<Ticket>,
     last: Last,
+    read_keys: ReadKeys,
 }
 
 /// How far a command is.
@@ -96,6 +101,7 @@ impl Request {
             false => self.read_after_others(member, (wall_ms, seed), keys, run),
         };
         self.last.wrote = false;
+        self.read_keys.set(if member.all_plain() { &[] } else { keys });
         self.must_wait(wait);
         outcome
     }
@@ -337,12 +343,12 @@ impl Request {
         self.last.promised
     }
 
-    /// How the last command was answered. `staleness` is that of the member's own records.
+    /// How the last command was answered. `staleness` is that of the member's own records of some keys.
     pub fn receipt(
         &self,
         region: &str,
         region_of: impl Fn(NodeId) -> String,
-        staleness: impl FnOnce() -> Option<Time>,
+        staleness: impl FnOnce(&[&[u8]]) -> Option<Time>,
     ) -> Receipt {
         let last = &self.last;
         let (source, delivered) = last.delivered.as_deref().cloned().unwrap_or_default();
@@ -356,7 +362,7 @@ impl Request {
         let staleness_ms = match source {
             _ if last.wrote => Some(0),
             Source::Forwarded => delivered.staleness.map(ms),
-            _ => staleness().map(ms),
+            _ => staleness(&self.read_keys.get()).map(ms),
         };
         Receipt {
             ack: last.wrote.then_some(last.ack),

@@ -20,7 +20,7 @@ use lc_core::{Hlc, ReplicaId, VersionVector, limits};
 use lc_crdt::KeyRows;
 use lc_db::{PassedOn, Reply, Work};
 use lc_repl::ranges::RangeMessage;
-use lc_repl::{JournalState, Known, Message, Pulse, Shared, Watermark};
+use lc_repl::{JournalState, Known, Message, Pulse, Shared, Standing, Watermark};
 use prost::Message as _;
 
 use crate::{Label, LeasePulse, UnheldTable};
@@ -252,6 +252,8 @@ pub fn encode(message: &Message) -> Bytes {
                 echo_ns: pulse.echo.map(|(ours, _)| ours),
                 held_ns: pulse.echo.map_or(0, |(_, held)| held),
                 wall_ms: pulse.wall_ms,
+                standing_version: pulse.standing.map(|standing| standing.version),
+                standing_age_ms: pulse.standing.map_or(0, |standing| standing.age_ms),
                 known: known.iter().flat_map(|known| [u64::from(known.origin.0), known.seq, known.age_ms]).collect(),
                 watermarks: watermarks
                     .iter()
@@ -451,6 +453,7 @@ impl Have {
                 sent_ns: self.sent_ns,
                 echo: self.echo_ns.map(|ours| (ours, self.held_ns)),
                 wall_ms: self.wall_ms,
+                standing: self.standing_version.map(|version| Standing { version, age_ms: self.standing_age_ms }),
             },
             known: known.into_iter().map(|(origin, seq, age_ms)| Known { origin, seq, age_ms }).collect(),
             watermarks: watermarks
@@ -655,6 +658,12 @@ struct Have {
     /// Replica, sequence, moment in Unix ms, and again; the sender's own among them.
     #[prost(uint64, repeated, tag = "14")]
     watermarks: Vec<u64>,
+    /// The sender's version of the catalogue when it last held its lease; from level 12 on.
+    #[prost(uint64, optional, tag = "15")]
+    standing_version: Option<u64>,
+    /// How long ago that was.
+    #[prost(uint64, tag = "16")]
+    standing_age_ms: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -670,7 +679,7 @@ mod tests {
     use super::{Frame, decode, encode};
     use bytes::Bytes;
     use lc_core::{Hlc, ReplicaId, VersionVector};
-    use lc_repl::{JournalState, Known, Message, Pulse, Shared, Watermark};
+    use lc_repl::{JournalState, Known, Message, Pulse, Shared, Standing, Watermark};
 
     #[test]
     fn control_messages_come_back() {
@@ -684,7 +693,12 @@ mod tests {
                 journal: Some(JournalState { begins_after: durable.clone(), paused: true }),
                 applied: Some(Shared { at: durable.clone(), digest: 1 << 100, placement: 7 }),
                 hlc: Hlc(99),
-                pulse: Pulse { sent_ns: 5, echo: Some((1 << 60, 7)), wall_ms: 1_800_000_000_000 },
+                pulse: Pulse {
+                    sent_ns: 5,
+                    echo: Some((1 << 60, 7)),
+                    wall_ms: 1_800_000_000_000,
+                    standing: Some(Standing { version: 4, age_ms: 1 }),
+                },
                 known: vec![Known { origin: ReplicaId(4), seq: 9, age_ms: 300 }],
                 watermarks: vec![Watermark { origin: ReplicaId(1), seq: 8, ended_ms: 1_800_000_000_000 }],
             },

@@ -429,7 +429,7 @@ impl Engine for Connection {
 
     fn receipt(&mut self) -> Receipt {
         let node = &self.node;
-        let staleness = || node.member.read().staleness(node.now());
+        let staleness = |keys: &[&[u8]]| node.member.read().staleness_of_keys(node.now(), keys);
         self.request.receipt(&node.config.region, |other| node.region_of(other.0), staleness)
     }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use lc_core::{NodeId, ReplicaId, VersionVector};
 
-use crate::Time;
+use crate::{Standing, Time};
 
 /// The time stamps in a heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -20,6 +20,8 @@ pub struct Pulse {
     pub echo: Option<(u64, u64)>,
     /// The sender's wall clock, Unix ms; 0: not given.
     pub wall_ms: u64,
+    /// When the sender was last certain to be a primary; `None`: not given.
+    pub standing: Option<Standing>,
 }
 
 /// Freshness of an origin, as one replica reports it to another.
@@ -165,7 +167,7 @@ impl Pulses {
             now_ns
         });
         let echo = self.heard.map(|(theirs, at)| (theirs, now.saturating_sub(at).as_nanos() as u64));
-        Pulse { sent_ns, echo, wall_ms }
+        Pulse { sent_ns, echo, wall_ms, standing: None }
     }
 
     /// Takes a peer's pulse. Returns a moment of our own clock at or before which the peer made the message.
@@ -244,7 +246,7 @@ mod tests {
         // The same message, doubled and much later, yields the same moment.
         assert_eq!(paris.heard(MS(9000), &answer), Some(MS(1039)));
         // An echo of a heartbeat from another run yields nothing.
-        assert_eq!(paris.heard(MS(9000), &Pulse { sent_ns: 1, echo: Some((123, 0)), wall_ms: 0 }), None);
+        assert_eq!(paris.heard(MS(9000), &Pulse { sent_ns: 1, echo: Some((123, 0)), ..Pulse::default() }), None);
     }
 
     #[test]

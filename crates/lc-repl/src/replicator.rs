@@ -4,6 +4,7 @@ mod relay;
 mod routes;
 mod silence;
 mod sources;
+mod standing;
 mod step;
 
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ use bytes::Bytes;
 use lc_core::{Dot, Hlc, NodeId, ReplicaId, VersionVector};
 
 use crate::Time;
-use crate::freshness::{Freshness, Known};
+use crate::freshness::{Freshness, Known, Pulse};
 use crate::inbox::{Arrival, Inbox};
 use crate::message::{JournalState, Message, Shared};
 use crate::peer::{Peer, PeerView, Reception};
@@ -23,6 +24,8 @@ use crate::watermarks::{Settled, Watermark, Watermarks};
 use relay::Gap;
 use routes::Routes;
 pub use sources::{Lacks, Told};
+pub use standing::Standing;
+use standing::Standings;
 pub use step::{Alarm, Digests, Input, Log, Output, Settings};
 
 /// The replication state of one replica.
@@ -41,6 +44,7 @@ pub struct Replicator<P> {
     /// The digests at the last tick, and the version vector at which they were taken.
     digest_now: Option<(VersionVector, Digests)>,
     freshness: Freshness,
+    standings: Standings,
     watermarks: Watermarks,
     /// This replica's own watermark.
     watermark: Watermark,
@@ -72,6 +76,7 @@ impl<P> Replicator<P> {
             untold_since: None,
             digest_now: None,
             freshness: Freshness::default(),
+            standings: Standings::default(),
             watermarks: Watermarks::default(),
             watermark: Watermark::unknown(me),
             hurried: 0,
@@ -264,6 +269,7 @@ impl<P> Replicator<P> {
                         let way_max = now.saturating_sub(made_at);
                         out.push(Output::Clock { peer: from, wall_ms: pulse.wall_ms, way_max });
                     }
+                    self.standings.heard(from, made_at, pulse.standing);
                     self.freshness.told(now, replica, durable.get(replica), made_at, &self.applied);
                     for Known { origin, seq, age_ms } in known.into_iter().filter(|known| known.origin != self.me) {
                         let at = made_at.saturating_sub(Time::from_millis(age_ms));
@@ -486,7 +492,8 @@ impl<P> Replicator<P> {
                 let shared = |digest| Shared { at: self.applied.clone(), digest, placement: digests.placement };
                 let applied = if beat { digests.with(to).map(shared) } else { None };
                 let known = if beat { self.freshness.known(now) } else { Vec::new() };
-                let (durable, pulse) = (self.durable.clone(), peer.pulses.next(now, wall_ms));
+                let standing = self.standings.claim(now).filter(|_| beat);
+                let (durable, pulse) = (self.durable.clone(), Pulse { standing, ..peer.pulses.next(now, wall_ms) });
                 let placement = self.placement;
                 let journal = beat.then(|| self.journal.clone());
                 let watermarks = if beat { self.watermarks.beside(self.watermark) } else { Vec::new() };

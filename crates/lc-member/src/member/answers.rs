@@ -134,8 +134,8 @@ impl Member {
                 (Answer::Refused { why: "it does not know yet where tables lie now".to_owned() }, None)
             }
             Ask::Read { work, covers, fresh_ms, .. } => match self.may_answer(to, work) {
-                Ok(among) => {
-                    let staleness = self.staleness_among(now, &among);
+                Ok(_) => {
+                    let staleness = self.staleness_of_keys(now, &work.keys());
                     self.answer_read(staleness, wall_ms, work, covers, *fresh_ms)
                 }
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),

@@ -6,12 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::{JoinedKeys, KeyRows};
-use lc_db::{Again, Among, Beyond, Demand, Reply, Work, is_among};
+use lc_db::{Again, Beyond, Demand, Reply, Work, is_among};
 use lc_policy::Ack;
 use lc_repl::{Input, Time};
 
 use super::{Member, Outgoing, UnheldTable};
-use crate::settings::Peer;
 use crate::wire::{self, Answer, Ask};
 
 /// Names a request while it waits.
@@ -172,38 +171,6 @@ impl Member {
     /// How many requests wait.
     pub fn pending_requests(&self) -> usize {
         self.exchange.requests.pending.len() + self.exchange.forwarding.pending()
-    }
-
-    /// How old the data here may be: the worst staleness of all other nodes, also of removed ones; `None` if that of any node is unknown.
-    pub fn staleness(&self, now: Time) -> Option<Time> {
-        self.staleness_among(now, &None)
-    }
-
-    /// The same over the nodes in these regions only. No other region writes a table that is only placed there. The region of a removed node is not known any
-    /// more, so its last writes count for every table until they are here.
-    pub(super) fn staleness_among(&self, now: Time, among: &Among) -> Option<Time> {
-        let peers = self.settings.peers.iter().filter(|peer| is_among(among, &peer.region));
-        let mut of_peers = peers.map(|peer| self.staleness_that_counts(now, peer));
-        of_peers.try_fold(self.staleness_of_departed(now)?, |worst, staleness| Some(worst.max(staleness?)))
-    }
-
-    /// The staleness of one node's writes as reads go by it. A machine that has been silent for long does not hold up the reads while its region is heard
-    /// through another node: what that node has of its writes is here. When it comes back, the writes that only it had are still on their way.
-    fn staleness_that_counts(&self, now: Time, peer: &Peer) -> Option<Time> {
-        // This node is such a neighbour itself, provided that it is not the one that is cut off: any other node will do as a witness.
-        let witness = |node: NodeId| peer.region == self.settings.region || self.region_of(node) == peer.region;
-        let is_done_without = self.replicator.is_done_without(now, peer.node, witness);
-        if is_done_without { Some(Time::ZERO) } else { self.replicator.staleness_of_counting(now, peer.node) }
-    }
-
-    fn staleness_of_departed(&self, now: Time) -> Option<Time> {
-        let is_present = |node: NodeId| self.settings.peers.iter().any(|peer| peer.node == node);
-        self.replicator.staleness_of_departed(now, is_present)
-    }
-
-    /// How old the data that came from one node may be; `None`: unknown.
-    pub fn staleness_of(&self, now: Time, node: NodeId) -> Option<Time> {
-        self.replicator.staleness(now, node)
     }
 
     /// Goes on with every request that waits: something arrived, or time passed.
@@ -448,7 +415,7 @@ impl Member {
     }
 
     fn is_fresh(&self, now: Time, demand: &Demand) -> bool {
-        let fresh = |ms| self.staleness_among(now, &demand.among).is_some_and(|age| age <= Time::from_millis(ms));
+        let fresh = |ms| self.staleness_of_keys(now, &demand.keys).is_some_and(|age| age <= Time::from_millis(ms));
         demand.fresh_ms.is_none_or(fresh)
     }
 
@@ -525,18 +492,9 @@ impl Member {
         if let Some(ms) = pending.demand.fresh_ms
             && !self.is_fresh(now, &pending.demand)
         {
-            let peers = self.settings.peers.iter().filter(|peer| is_among(&pending.demand.among, &peer.region));
-            let of_peers = peers.map(|peer| (peer.region.as_str(), self.staleness_that_counts(now, peer)));
-            let of_departed = ("removed or renewed nodes", self.staleness_of_departed(now));
-            let stale = of_peers.chain([of_departed]).filter_map(|(whose, staleness)| match staleness {
-                Some(age) if age <= Time::from_millis(ms) => None,
-                Some(age) => Some(format!("of {whose} {} ms", age.as_millis())),
-                None => Some(format!("of {whose} unknown")),
-            });
-            let stale: Vec<String> = stale.collect();
             return lc_db::Error::Stale(format!(
                 "bounded({ms}ms) cannot be kept: the staleness in {here} is {}, and no region that answered is fresher",
-                stale.join(", ")
+                self.stale_sources(now, &pending.demand.keys, Time::from_millis(ms))
             ));
         }
         if self.beyond(&pending.demand.keys) == Some(Beyond::Uneven) {

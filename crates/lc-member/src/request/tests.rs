@@ -37,7 +37,7 @@ fn delivered() -> Delivered {
 }
 
 fn receipt(request: &Request) -> lc_db::Receipt {
-    request.receipt("here", |_| "there".to_owned(), || None)
+    request.receipt("here", |_| "there".to_owned(), |_| None)
 }
 
 #[test]

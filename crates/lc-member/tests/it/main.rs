@@ -19,6 +19,7 @@ mod repair;
 mod rot;
 mod settling;
 mod small_disk;
+mod staleness;
 mod unknown_question;
 mod watching;
 mod zones;

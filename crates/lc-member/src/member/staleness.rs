@@ -1,0 +1,157 @@
+//! Staleness of keys: how old the records here may be, for `bounded` reads and receipts.
+//!
+//! A key has two upper bounds, and the lower one counts. Every node in its table's placement may have written it, so
+//! the stalest of those nodes is one bound. If the table has a home, the key's current primary alone is another.
+
+use lc_core::{Level, NodeId};
+use lc_policy::{Decider, Home, Table, Writers};
+use lc_repl::Time;
+
+use super::Member;
+use crate::settings::Peer;
+
+impl Member {
+    /// How old any data here may be: the worst staleness of all other nodes, including removed ones; `None`: unknown.
+    pub fn staleness(&self, now: Time) -> Option<Time> {
+        worst(self.settings.peers.iter().map(|peer| self.staleness_that_counts(now, peer)))
+            .and_then(|age| Some(age.max(self.staleness_of_departed(now)?)))
+    }
+
+    /// How old the data that came from one node may be; `None`: unknown.
+    pub fn staleness_of(&self, now: Time, node: NodeId) -> Option<Time> {
+        self.replicator.staleness(now, node)
+    }
+
+    /// How old the records of these keys may be; `None`: unknown. No keys stand for all keys of this region.
+    pub fn staleness_of_keys<K: AsRef<[u8]>>(&self, now: Time, keys: &[K]) -> Option<Time> {
+        let of_shards = worst(self.shards(keys).iter().map(|shard| self.staleness_of_shard(now, shard)))?;
+        // The region of a removed node is not known any more, so its last writes count for every table.
+        Some(of_shards.max(self.staleness_of_departed(now)?))
+    }
+
+    /// True if no table has a home or a placement, so that all keys are equally stale.
+    pub(crate) fn all_plain(&self) -> bool {
+        self.tables.all_plain()
+    }
+
+    /// Names the sources of writes that make these keys staler than `limit`, for an error message.
+    pub(super) fn stale_sources<K: AsRef<[u8]>>(&self, now: Time, keys: &[K], limit: Time) -> String {
+        let is_stale = |age: Option<Time>| age.is_none_or(|age| age > limit);
+        let mut sources = vec![("removed or renewed nodes".to_owned(), self.staleness_of_departed(now))];
+        for shard in self.shards(keys).iter().filter(|shard| is_stale(self.staleness_of_shard(now, shard))) {
+            match shard.primary.filter(|_| self.tables.level() >= Level::HANDOVER) {
+                Some(node) => sources.push((self.primary_name(node), self.staleness_of_shard(now, shard))),
+                None => sources.extend(
+                    self.holders_of(shard.table)
+                        .map(|peer| (peer.region.clone(), self.staleness_that_counts(now, peer))),
+                ),
+            }
+        }
+        let mut texts: Vec<String> = Vec::new();
+        for (source, age) in sources.into_iter().filter(|(_, age)| is_stale(*age)) {
+            let age = age.map_or("unknown".to_owned(), |age| format!("{} ms", age.as_millis()));
+            let text = format!("of {source} {age}");
+            if !texts.contains(&text) {
+                texts.push(text);
+            }
+        }
+        texts.join(", ")
+    }
+
+    /// Records whether this node is certain that no failover has replaced it. Heartbeats pass that on.
+    pub(super) fn note_standing(&mut self, now: Time) {
+        self.note_time(now);
+        let stands = self.tables.level() >= Level::HANDOVER
+            && self.lease().is_some_and(|holds| holds || self.is_irreplaceable());
+        self.replicator.set_standing(now, self.tables.version, stands);
+    }
+
+    /// True if the other nodes are no majority of regions without this one, so that they cannot fail it over.
+    fn is_irreplaceable(&self) -> bool {
+        let mut regions = self.settings.peers.iter().map(|peer| &peer.region);
+        regions.next().is_none_or(|first| *first != self.settings.region && regions.all(|region| region == first))
+    }
+
+    fn primary_name(&self, node: NodeId) -> String {
+        match node == self.settings.node {
+            true => "this primary, which has no lease,".to_owned(),
+            false => format!("the primary in {}", self.region_of(node)),
+        }
+    }
+
+    /// The distinct shards of these keys, or all shards of this region if there are no keys.
+    fn shards<K: AsRef<[u8]>>(&self, keys: &[K]) -> Vec<Shard<'_>> {
+        let mut shards: Vec<Shard<'_>> = Vec::new();
+        if keys.is_empty() {
+            for table in self.tables.iter().filter(|table| table.is_held_in(&self.settings.region)) {
+                shards.extend(self.primaries_of(table).into_iter().map(|primary| Shard { table, primary }));
+            }
+        }
+        for key in keys.iter().map(AsRef::as_ref) {
+            let table: &Table = self.tables.of_key(key);
+            let primary = if let Ok(Decider::Node(node, _)) = self.tables.decider(key) { Some(node) } else { None };
+            if !shards.iter().any(|shard| std::ptr::eq(shard.table, table) && shard.primary == primary) {
+                shards.push(Shard { table, primary });
+            }
+        }
+        shards
+    }
+
+    /// The primaries of all keys of a table; `None` stands for keys without a known primary.
+    fn primaries_of(&self, table: &Table) -> Vec<Option<NodeId>> {
+        let homes = self.tables.homes();
+        let is_moving = self.tables.preparing().is_some_and(|preparing| preparing.decider_changes);
+        let regions: Vec<&String> = match &table.policy.writers {
+            Writers::Home(Home::Segment(_)) if !is_moving => {
+                homes.nodes.keys().filter(|region| table.is_held_in(region)).collect()
+            }
+            Writers::Home(home) if !is_moving => home.named().iter().collect(),
+            _ => Vec::new(),
+        };
+        let heirs = homes.heirs.get(&table.name);
+        let primary = |region: &String| {
+            let region = heirs.and_then(|heirs| heirs.get(region)).unwrap_or(region);
+            homes.node_in(&table.name, region).map(|(_, node)| node)
+        };
+        if regions.is_empty() { vec![None] } else { regions.into_iter().map(primary).collect() }
+    }
+
+    fn staleness_of_shard(&self, now: Time, shard: &Shard<'_>) -> Option<Time> {
+        let of_holders = worst(self.holders_of(shard.table).map(|peer| self.staleness_that_counts(now, peer)));
+        // The floor lists the last writes of earlier primaries.
+        let floor = self.tables.homes().floors.get(&shard.table.name);
+        let primary = shard.primary.filter(|_| floor.is_none_or(|floor| self.replicator.applied().covers_all(floor)));
+        let of_primary = primary.and_then(|node| self.replicator.staleness_of_primary(now, node));
+        of_holders.into_iter().chain(of_primary).min()
+    }
+
+    fn holders_of<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = &'a Peer> {
+        self.settings.peers.iter().filter(|peer| table.is_held_in(&peer.region))
+    }
+
+    /// The staleness of one node's writes. A node that has long been silent does not block reads while another node of
+    /// its region is heard: everything that the other node has of its writes is here.
+    fn staleness_that_counts(&self, now: Time, peer: &Peer) -> Option<Time> {
+        // This node is such a witness for its own region, provided that it is not the isolated one: any peer proves that.
+        let witness = |node: NodeId| peer.region == self.settings.region || self.region_of(node) == peer.region;
+        let is_done_without = self.replicator.is_done_without(now, peer.node, witness);
+        if is_done_without { Some(Time::ZERO) } else { self.replicator.staleness_of_counting(now, peer.node) }
+    }
+
+    fn staleness_of_departed(&self, now: Time) -> Option<Time> {
+        let is_present = |node: NodeId| self.settings.peers.iter().any(|peer| peer.node == node);
+        self.replicator.staleness_of_departed(now, is_present)
+    }
+}
+
+/// Keys of one table that have the same primary.
+struct Shard<'a> {
+    table: &'a Table,
+    /// `None`: the table has no home, or its home is moving.
+    primary: Option<NodeId>,
+}
+
+/// The greatest staleness; `None` if any is unknown.
+fn worst(mut ages: impl Iterator<Item = Option<Time>>) -> Option<Time> {
+    ages.try_fold(Time::ZERO, |worst, age| Some(worst.max(age?)))
+}

@@ -1,0 +1,91 @@
+//! The staleness of a key follows its current primary, and is never reported too low.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_core::{Level, ReplicaId};
+use lc_policy::{Homes, Placement, Policy, Table, Tables};
+
+use crate::cluster::{Cluster, node};
+
+fn table(name: &str, policy: Policy) -> Table {
+    Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None }
+}
+
+/// Keys of `users` name their home. The table `local` lies in region-0 alone.
+fn tables(version: u64, regions: usize, homes: Homes) -> Arc<Tables> {
+    let users = table("users", Policy { writers: "home(segment(2))".parse().unwrap(), ..Policy::default() });
+    let placement = Placement::Regions(vec!["region-0".to_owned()]);
+    let tables = Tables::new(version, vec![users, table("local", Policy { placement, ..Policy::default() })]);
+    let nodes = (0..regions).map(|index| (format!("region-{index}"), node(index))).collect();
+    Arc::new(tables.at_level(Level::NEWEST).decided_by(Homes { nodes, ..homes }))
+}
+
+fn cluster_of(regions: usize) -> Cluster {
+    let mut cluster = Cluster::of(regions);
+    cluster.members.iter_mut().for_each(|member| member.set_tables(tables(2, regions, Homes::default())));
+    cluster.pass(1500);
+    cluster
+}
+
+/// The keys of region-2 have moved to region-1 after the write `last` of region-2.
+fn moved(last: u64) -> Arc<Tables> {
+    let heirs = BTreeMap::from([("users".to_owned(), [("region-2".to_owned(), "region-1".to_owned())].into())]);
+    let floors = BTreeMap::from([("users".to_owned(), [(ReplicaId(3), last)].into_iter().collect())]);
+    tables(3, 3, Homes { heirs, floors, ..Homes::default() })
+}
+
+fn is_fresh(cluster: &Cluster, index: usize, keys: &[&str]) -> bool {
+    let staleness = cluster.members[index].staleness_of_keys(cluster.now(index), keys);
+    staleness.is_some_and(|age| age < Duration::from_secs(1))
+}
+
+#[test]
+fn a_failed_region_makes_only_the_keys_that_it_may_write_stale() {
+    let mut cluster = cluster_of(3);
+    cluster.cut_off = Some(2);
+    cluster.pass(4000);
+    assert!(is_fresh(&cluster, 0, &["users:region-0:a", "users:region-1:a", "local:a"]));
+    assert!(!is_fresh(&cluster, 0, &["users:region-0:a", "users:region-2:a"]));
+    assert!(!is_fresh(&cluster, 0, &["local:a", "plain"]), "every region writes the default table");
+    assert!(!is_fresh(&cluster, 0, &[]), "a scan shows all tables");
+    assert!(!is_fresh(&cluster, 2, &["users:region-2:a"]), "an isolated primary may have been replaced");
+}
+
+#[test]
+fn the_old_primary_stops_counting_once_its_last_writes_are_here() {
+    let mut cluster = cluster_of(3);
+    cluster.cut_off = Some(2);
+    cluster.pass(4000);
+    for (last, expected) in [(1, false), (0, true)] {
+        cluster.members[..2].iter_mut().for_each(|member| member.set_tables(moved(last)));
+        cluster.pass(1000);
+        assert_eq!(is_fresh(&cluster, 0, &["users:region-2:a"]), expected);
+    }
+}
+
+#[test]
+fn a_primary_that_is_heard_does_not_count_without_its_lease() {
+    let mut cluster = cluster_of(4);
+    (cluster.cut_off, cluster.lost) = (Some(2), Some(3));
+    cluster.pass(4000);
+    assert!(!is_fresh(&cluster, 0, &["users:region-1:a"]));
+}
+
+#[test]
+fn a_primary_with_a_newer_catalogue_may_have_given_its_keys_away() {
+    let mut cluster = cluster_of(3);
+    cluster.cut_off = Some(1);
+    cluster.members[2].set_tables(moved(0));
+    cluster.pass(4000);
+    assert!(!is_fresh(&cluster, 0, &["users:region-2:a"]));
+}
+
+#[test]
+fn with_two_regions_no_failover_is_possible_and_the_primary_stays_fresh() {
+    let mut cluster = cluster_of(2);
+    cluster.cut_off = Some(1);
+    cluster.pass(4000);
+    assert!(is_fresh(&cluster, 0, &["users:region-0:a"]) && !is_fresh(&cluster, 0, &["users:region-1:a"]));
+}

@@ -6,14 +6,16 @@
 //! removed          r                                       -> how many entries varint, the highest id that XDEL removed as two varints
 //! group            g  length varint, name  0               -> the id after which it began
 //! entries read     g  length varint, name  0 r             -> decimal text: by how much ENTRIESREAD differed from the entries up to that id
-//! place of a node  g  length varint, name  1 node          -> the last id that it has looked at, in the order in which entries came to it
+//! place of a node  g  length varint, name  1 node          -> the last id that it has looked at, in the order in which entries came to it; then its epoch
 //! given out        g  length varint, name  2 writer scope  -> the last id of that writer's entries that was given to a consumer
 //! pending          g  length varint, name  3 id            -> when Unix ms varint, how often varint, consumer
 //! consumer         g  length varint, name  4 consumer      -> when it was last seen, Unix ms varint
 //! ```
 //!
 //! An entry may come from another region after later ones have been given out, so one last id is not enough. But of one writer they come in order.
-//! The scope is a region: in an ordinary table each region gives every entry to its own consumers once. In a table with a home it is empty.
+//! The scope says for which regions a delivery counts; see [`position`].
+
+pub(crate) mod position;
 
 use std::fmt;
 

@@ -5,6 +5,7 @@ use lc_crdt::{Cell, Kind, LAST_ID, Op};
 
 use super::Txn;
 use crate::Error;
+use crate::streams::position::{Position, cursor_epoch};
 use crate::streams::{GroupNames, Id, Pending, REMOVED, Removed, moment, packed};
 use crate::view::text_of;
 
@@ -135,45 +136,34 @@ impl<'a> Txn<'a> {
         is_noted: bool,
     ) -> Result<Vec<(Id, Bytes)>, Error> {
         let Some(began) = self.view().of_group(key, &names.group())? else { return Ok(Vec::new()) };
-        let place = names.place(self.stamp.dot.replica.node().0);
-        let (began, from) = (Id::of(&began), self.view().of_group(key, &place)?.map(|id| Id::of(&id)));
-        let scope: &[u8] = if self.has_home(key) { b"" } else { self.region.as_bytes() };
-        let (mut given, mut last, mut failed) = (Vec::new(), began, None);
-        let mut upto: Vec<(u16, Id, bool)> = Vec::new();
+        let (place, epoch) = (names.place(self.stamp.dot.replica.node().0), cursor_epoch(self.tables, key));
+        let cursor = self.view().of_group(key, &place)?.filter(|cursor| cursor.get(16..) == Some(&epoch));
+        let began = Id::of(&began);
         let view = self.view();
+        // Read at the first entry, so that polling an idle stream stays cheap.
+        let mut position = None;
+        let (mut given, mut last) = (Vec::new(), began);
         let mut give = |id: Id, cell: Cell| {
             let Some(latest) = cell.winner() else { return true };
-            let writer = latest.dot.replica.0;
-            if !upto.iter().any(|(known, ..)| *known == writer) {
-                match view.of_group(key, &names.given(writer, scope)) {
-                    Ok(given) => upto.push((writer, given.map_or(began, |id| Id::of(&id)), false)),
-                    Err(error) => {
-                        failed = Some(error);
-                        return false;
-                    }
-                }
-            }
+            let read = || Position::read(&view, (key, names), began, (self.tables, self.region));
+            let Ok(position) = position.get_or_insert_with(read) else { return false };
             last = id;
-            let Some(of_writer) = upto.iter_mut().find(|(known, ..)| *known == writer) else { return false };
-            if id > of_writer.1 {
-                (of_writer.1, of_writer.2) = (id, true);
+            if position.advance(latest.dot.replica.0, id) {
                 given.push((id, cell.visible().map(text_of).unwrap_or_default()));
             }
             given.len() < count
         };
-        match from {
-            Some(from) => view.each_arrived(key, from, &mut give)?,
+        match cursor {
+            Some(cursor) => view.each_arrived(key, Id::leading(&cursor), &mut give)?,
             // A group begins by id, which is the same in every region, as the order of arrival is not.
             None => view.each_behind(key, &began.bytes(), &mut give)?,
         }
         drop(view);
-        failed.map_or(Ok(()), Err)?;
-        if given.is_empty() {
-            return Ok(given);
-        }
-        self.put_of_group(key, &place, &last.bytes())?;
-        for (writer, id, _) in upto.iter().filter(|(.., is_new)| *is_new) {
-            self.put_of_group(key, &names.given(*writer, scope), &id.bytes())?;
+        let Some(position) = position.transpose()? else { return Ok(given) };
+        // Stored even if every entry was skipped, so that the next read does not scan them again.
+        self.put_of_group(key, &place, &[last.bytes().as_slice(), &epoch].concat())?;
+        for (name, id) in position.changes(names) {
+            self.put_of_group(key, &name, &id.bytes())?;
         }
         if is_noted {
             let pending = Pending { given_ms: self.now_ms(), count: 1, consumer: Bytes::copy_from_slice(consumer) };

@@ -82,7 +82,8 @@ pub enum Error {
     Later,
     /// Too few regions or zones acknowledged a write in time.
     #[error(
-        "{have} of the {need} {places} that {ack} asks for have this write after {waited_ms} ms; it is not undone and will still arrive",
+        "{have} of the {need} {places} that {ack} asks for have this write after {waited_ms} ms; it is not undone and replication continues, \
+         but if its table has a home, a failover can discard it",
         places = if ack.starts_with("zones") { "zones" } else { "regions" }
     )]
     NoAck {

@@ -1,4 +1,5 @@
-//! `lightcone stranded`: exports writes that only one region has, for a region that was removed.
+//! `lightcone stranded`: lists, replays and drops writes that a failover discarded, and exports writes that only a
+//! removed region has.
 
 use serde_json::{Value, json};
 
@@ -10,20 +11,27 @@ use crate::text_table::TextTable;
 use crate::utc::utc;
 use crate::{Error, terminal};
 
+type Print<'a> = &'a mut dyn FnMut(&str) -> Result<(), Error>;
+
 /// Requests the stranded writes and prints them.
 pub async fn run(options: StrandedOptions) -> Result<(), Error> {
     let door = NodeDoor::open(&options.door)?;
-    if !matches!(options.action, StrandedAction::Export) {
-        return terminal::print(&settle(&door, &options, terminal::bold()).await?);
+    let mut print = |text: &str| terminal::print(text);
+    match &options.action {
+        StrandedAction::List { table } => return list(&door, table.as_deref(), options.door.json, &mut print).await,
+        StrandedAction::Replay { writes, table, .. } | StrandedAction::Drop { writes, table, .. } => {
+            return settle(&door, &options, (table.as_deref(), writes), &mut print).await;
+        }
+        StrandedAction::Export => {}
     }
-    let summary = export(&door, &mut |lines| terminal::print(lines)).await?;
+    let summary = export(&door, &mut print).await?;
     // Printed to standard error, because a program may read the lines on standard output.
     eprintln!("{summary}");
     Ok(())
 }
 
 /// Passes page after page to `print`; returns a summary in words.
-async fn export(door: &NodeDoor, print: &mut dyn FnMut(&str) -> Result<(), Error>) -> Result<String, Error> {
+async fn export(door: &NodeDoor, print: Print<'_>) -> Result<String, Error> {
     let (mut count, mut unsure, mut after) = (0, 0, String::new());
     loop {
         let body = door.ask("GET", &format!("/v1/stranded{after}"), None, &[]).await?;
@@ -43,86 +51,150 @@ async fn export(door: &NodeDoor, print: &mut dyn FnMut(&str) -> Result<(), Error
     }
 }
 
-/// Prints the operations of writes that were stranded with a lost home.
-async fn export_noted(door: &NodeDoor, print: &mut dyn FnMut(&str) -> Result<(), Error>) -> Result<usize, Error> {
-    let mut count = 0;
-    for write in door.ask("GET", "/v1/stranded-writes", None, &[]).await?.list("writes")? {
-        for mut operation in write["operations"].as_array().cloned().unwrap_or_default() {
-            (operation["table"], operation["decided_ms"]) = (write["table"].clone(), write["decided_ms"].clone());
-            (operation["dot"], operation["elsewhere"]) = (write["id"].clone(), "no".into());
-            print(&format!("{operation}\n"))?;
-            count += 1;
-        }
+/// Calls `visit` with each page of the writes that failovers discarded. Returns the tables that this region cannot list.
+async fn each_page(
+    door: &NodeDoor,
+    table: Option<&str>,
+    visit: &mut dyn FnMut(&[Value]) -> Result<(), Error>,
+) -> Result<Vec<Value>, Error> {
+    let of_table = table.map_or(String::new(), |table| format!("&table={}", segment(table)));
+    let mut path = format!("/v1/stranded-writes?limit={PAGE_WRITES}{of_table}");
+    // A node of an older release refuses `limit`, and answers with the whole list without it.
+    let unpaged = format!("/v1/stranded-writes{}", of_table.replacen('&', "?", 1));
+    let mut bytes = match door.fetch(&path, &[]).await {
+        Ok(bytes) => bytes,
+        Err(_) => door.ask("GET", &unpaged, None, &[]).await?.text.into_bytes(),
+    };
+    loop {
+        let page: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        let Some(writes) = page["writes"].as_array() else {
+            return Err(Error::Asked("the response is no list of stranded writes; is it a Lightcone node?".to_owned()));
+        };
+        visit(writes)?;
+        let Some(next) = page["next"].as_str() else {
+            return Ok(page["tables_elsewhere"].as_array().cloned().unwrap_or_default());
+        };
+        path = format!("/v1/stranded-writes?limit={PAGE_WRITES}{of_table}&after={}", segment(next));
+        bytes = door.fetch(&path, &[]).await?;
     }
+}
+
+/// Prints the operations of writes that failovers discarded.
+async fn export_noted(door: &NodeDoor, print: Print<'_>) -> Result<usize, Error> {
+    let mut count = 0;
+    let mut print_page = |writes: &[Value]| {
+        let mut lines = String::new();
+        for write in writes {
+            for mut operation in write["operations"].as_array().cloned().unwrap_or_default() {
+                (operation["table"], operation["decided_ms"]) = (write["table"].clone(), write["decided_ms"].clone());
+                (operation["dot"], operation["elsewhere"]) = (write["id"].clone(), "no".into());
+                lines += &format!("{operation}\n");
+                count += 1;
+            }
+        }
+        print(&lines)
+    };
+    each_page(door, None, &mut print_page).await?;
     Ok(count)
 }
 
-/// Lists, replays or drops writes that were stranded with a lost home.
-async fn settle(door: &NodeDoor, options: &StrandedOptions, bold: bool) -> Result<String, Error> {
-    let (table, wanted) = match &options.action {
-        StrandedAction::Export => (&None, &[][..]),
-        StrandedAction::List { table } => (table, &[][..]),
-        StrandedAction::Replay { writes, table, .. } | StrandedAction::Drop { writes, table, .. } => {
-            (table, writes.as_slice())
+/// Prints the list page by page. As JSON it is one object, however many pages there are.
+async fn list(door: &NodeDoor, table: Option<&str>, is_json: bool, print: Print<'_>) -> Result<(), Error> {
+    let mut count = 0;
+    let mut print_page = |writes: &[Value]| {
+        let is_first = count == 0;
+        count += writes.len();
+        match (writes, is_json) {
+            ([], _) => Ok(()),
+            (_, false) => print(&format!("{}{}", if is_first { "" } else { "\n" }, rows(writes, terminal::bold()))),
+            (_, true) => {
+                let writes: Vec<String> = writes.iter().map(Value::to_string).collect();
+                print(&format!("{}{}", if is_first { JSON_START } else { "," }, writes.join(",")))
+            }
         }
     };
-    let of_table = table.as_ref().map_or(String::new(), |table| format!("?table={}", segment(table)));
-    let body = door.ask("GET", &format!("/v1/stranded-writes{of_table}"), None, &[]).await?;
-    let mut writes = body.list("writes")?;
-    if let Some(unknown) = wanted.iter().find(|id| writes.iter().all(|write| write["id"] != id.as_str())) {
+    let elsewhere = each_page(door, table, &mut print_page).await?;
+    if is_json {
+        let start = if count == 0 { JSON_START } else { "" };
+        return print(&format!("{start}],\"tables_elsewhere\":{}}}\n", json!(elsewhere)));
+    }
+    print(&footer(count, &elsewhere))
+}
+
+/// Replays or drops the named writes, or all, oldest first.
+async fn settle(
+    door: &NodeDoor,
+    options: &StrandedOptions,
+    (table, wanted): (Option<&str>, &[String]),
+    print: Print<'_>,
+) -> Result<(), Error> {
+    let mut chosen: Vec<(String, String)> = Vec::new();
+    let mut choose = |writes: &[Value]| {
+        let names = writes.iter().map(|write| (shown(&write["table"]), shown(&write["id"])));
+        chosen.extend(names.filter(|(_, id)| wanted.is_empty() || wanted.contains(id)));
+        Ok(())
+    };
+    let elsewhere = each_page(door, table, &mut choose).await?;
+    if let Some(unknown) = wanted.iter().find(|id| chosen.iter().all(|(_, found)| found != *id)) {
         return Err(Error::Usage(format!(
             "no stranded write is called {unknown}: `lightcone stranded list` names them"
         )));
     }
-    writes.retain(|write| wanted.is_empty() || wanted.iter().any(|id| write["id"] == id.as_str()));
-    let is_json = options.door.json;
-    let mut text = String::new();
-    for write in &writes {
-        let path =
-            format!("/v1/stranded-writes/{}/{}", segment(&shown(&write["table"])), segment(&shown(&write["id"])));
+    for (table, id) in &chosen {
+        let path = format!("/v1/stranded-writes/{}/{}", segment(table), segment(id));
         let done = match &options.action {
             StrandedAction::Replay { over, .. } => {
                 door.ask("POST", &format!("{path}/replay"), Some(&json!({ "over": over })), &[]).await?
             }
-            StrandedAction::Drop { .. } => door.ask("DELETE", &path, None, &[]).await?,
-            StrandedAction::List { .. } | StrandedAction::Export => break,
+            _ => door.ask("DELETE", &path, None, &[]).await?,
         };
-        text += &if is_json { format!("{}\n", done.text) } else { settled(write, &done.json()?) };
+        let line = if options.door.json { done.text } else { format!("{table} {id}: {}", outcome(&done.json()?)) };
+        print(&format!("{line}\n"))?;
     }
-    Ok(match &options.action {
-        StrandedAction::List { .. } if is_json => format!("{}\n", body.text),
-        StrandedAction::List { .. } => list(&writes, bold),
-        _ if writes.is_empty() && !is_json => "no write is stranded\n".to_owned(),
-        _ => text,
-    })
+    if options.door.json || !wanted.is_empty() { Ok(()) } else { print(&footer(chosen.len(), &elsewhere)) }
 }
 
-fn settled(write: &Value, done: &Value) -> String {
-    let left_out = done["left_out"].as_array().map_or(0, Vec::len);
-    let how = match done["replayed"].as_u64() {
-        None => "dropped".to_owned(),
-        Some(_) if left_out > 0 => {
-            "not replayed, as later values stand there: --over replaces them, `stranded drop` forgets the write"
-                .to_owned()
+fn outcome(done: &Value) -> &'static str {
+    let left_out = done["left_out"].as_array().map_or(&[][..], Vec::as_slice);
+    let is_positional = |operation: &Value| operation["type"] == "list" || operation["type"] == "stream";
+    match done["replayed"].as_u64() {
+        None => "dropped",
+        Some(_) if left_out.is_empty() => "replayed",
+        Some(_) if left_out.iter().any(is_positional) => {
+            "not replayed, as it changes existing elements of a list or stream: repeat it by hand, then `stranded drop` it"
         }
-        Some(_) => "replayed".to_owned(),
-    };
-    format!("{} {}: {how}\n", shown(&write["table"]), shown(&write["id"]))
+        Some(_) => "not replayed, as later values stand there: --over replaces them, `stranded drop` forgets the write",
+    }
 }
 
-fn list(writes: &[Value], bold: bool) -> String {
-    if writes.is_empty() {
-        return "no write is stranded\n".to_owned();
+/// Says that the list is empty, and which tables it leaves out.
+fn footer(count: usize, elsewhere: &[Value]) -> String {
+    let mut text = match (count, elsewhere) {
+        (0, []) => "no write is stranded\n".to_owned(),
+        (0, _) => "no write is stranded in the tables of this region\n".to_owned(),
+        _ => String::new(),
+    };
+    for table in elsewhere {
+        let regions: Vec<String> = table["regions"].as_array().into_iter().flatten().map(shown).collect();
+        let (table, regions) = (shown(&table["table"]), regions.join(", "));
+        text += &format!("table {table} is not placed in this region; list its stranded writes in {regions}\n");
     }
-    let mut table = TextTable::new(["write", "table", "acknowledged", "operations"]);
+    text
+}
+
+fn rows(writes: &[Value], bold: bool) -> String {
+    let mut table = TextTable::new(["write", "table", "acknowledged", "commands"]);
     for write in writes {
-        let operations = write["operations"].as_array().into_iter().flatten().map(operation);
-        let operations = shortened(&operations.collect::<Vec<_>>().join("; "), OPERATIONS_CHARS);
+        let commands: Vec<String> = match write["commands"].as_array() {
+            Some(commands) => commands.iter().map(|command| printable(&shown(command))).collect(),
+            // A node of an older release sends only the operations.
+            None => write["operations"].as_array().into_iter().flatten().map(operation).collect(),
+        };
         table.row([
             shown(&write["id"]),
             shown(&write["table"]),
             utc(write["decided_ms"].as_u64().unwrap_or(0)),
-            operations,
+            shortened(&commands.join("; "), COMMANDS_CHARS),
         ]);
     }
     table.text(bold)
@@ -138,7 +210,9 @@ fn operation(operation: &Value) -> String {
     part("operation", "") + &part("key", " ") + &part("field", " ") + &part("by", " by ") + &part("value", to)
 }
 
-const OPERATIONS_CHARS: usize = 100;
+const COMMANDS_CHARS: usize = 100;
+const PAGE_WRITES: usize = 10_000;
+const JSON_START: &str = "{\"writes\":[";
 
 fn summary(count: usize, unsure: usize, complete: bool) -> String {
     let mut text = format!("{count} operations that no other region is known to have");
@@ -189,7 +263,7 @@ mod tests {
             "3 operations that no other region is known to have; of 1 not every region has said that it lacks them"
         );
         let asked: Vec<String> = door.asked().into_iter().map(|(asked, _)| asked).collect();
-        assert_eq!(asked, ["GET /v1/stranded", "GET /v1/stranded?after=77", "GET /v1/stranded-writes"]);
+        assert_eq!(asked, ["GET /v1/stranded", "GET /v1/stranded?after=77", "GET /v1/stranded-writes?limit=10000"]);
     }
 
     #[test]

@@ -28,13 +28,13 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/stranded-writes",
         group: Group::Regions,
-        summary: "Lists writes of tables with a home that were acknowledged and do not count, because another region had taken the home's place.",
-        query: &[TABLE],
+        summary: "Lists stranded writes: writes that a primary acknowledged and a failover then discarded.",
+        query: &[TABLE, LIMIT, AFTER],
         headers: &[],
         takes: Takes::Nothing,
         gives: &[Gives {
             status: 200,
-            meaning: "All of them, the oldest first.",
+            meaning: "One page, oldest first; the whole list without `limit` and `after`.",
             body: Body::Json("WritesOfLostHomes"),
         }],
         problems: &[Kind::NOT_FOUND],
@@ -44,7 +44,7 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/stranded-writes/{table}/{id}/replay",
         group: Group::Regions,
-        summary: "Makes such a write anew, unless it would replace a later value.",
+        summary: "Executes a stranded write again, unless it would replace a later value.",
         query: &[],
         headers: &[],
         takes: Takes::MaybeJson("Replay"),
@@ -60,7 +60,7 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/stranded-writes/{table}/{id}",
         group: Group::Regions,
-        summary: "Takes such a write off the list, for good.",
+        summary: "Removes a stranded write from the list permanently.",
         query: &[],
         headers: &[],
         takes: Takes::Nothing,
@@ -121,6 +121,13 @@ pub(super) static ROUTES: &[Route] = &[
 const REGION: Parameter = Parameter { name: "region", kind: ParameterKind::Text, meaning: "Only this region." };
 const KEYS: Parameter = Parameter { name: "keys", kind: ParameterKind::Flag, meaning: "Name the keys, too." };
 const TABLE: Parameter = Parameter { name: "table", kind: ParameterKind::Text, meaning: "Only of this table." };
+const LIMIT: Parameter = Parameter {
+    name: "limit",
+    kind: ParameterKind::Whole,
+    meaning: "The most writes in a page, 1 to 10000. A page also ends after about 2 MiB of writes.",
+};
+const AFTER: Parameter =
+    Parameter { name: "after", kind: ParameterKind::Text, meaning: "`next` of the previous page." };
 
 async fn take_over(asked: &mut Asked) -> Result<Response, Problem> {
     let (name, body): (String, Value) = (asked.place_text("table")?, asked.order_json().await?);
@@ -129,7 +136,8 @@ async fn take_over(asked: &mut Asked) -> Result<Response, Problem> {
 
 async fn list(asked: &mut Asked) -> Result<Response, Problem> {
     let table = asked.parameter(TABLE.name).map(str::to_owned);
-    look(asked, async move |node| node.stranded_writes(table.as_deref()).await).await
+    let (after, limit) = (asked.parameter(AFTER.name).map(str::to_owned), asked.number(LIMIT.name, 1, 10_000)?);
+    look(asked, async move |node| node.stranded_writes(table.as_deref(), after.as_deref(), limit).await).await
 }
 
 async fn replay(asked: &mut Asked) -> Result<Response, Problem> {

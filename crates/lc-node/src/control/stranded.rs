@@ -10,6 +10,7 @@ use lc_journal::Position;
 use lc_policy::Tables;
 use serde_json::{Value, json};
 
+use super::stranded_writes::readable::command;
 use super::{Refusal, text_or_base64};
 use crate::Node;
 
@@ -89,6 +90,7 @@ impl Elsewhere {
             let mut line = line(op)?;
             let table = op.key().map(|key| self.tables.of_key(key).name.clone());
             line["table"] = json!(table);
+            line["command"] = json!(command(op, entry.hlc));
             line["decided_ms"] = json!(entry.hlc.ms());
             line["dot"] = json!(format!("{}-{}", entry.dot.replica.0, entry.dot.seq));
             line["elsewhere"] = json!(lacking);
@@ -244,6 +246,7 @@ mod tests {
         ];
         for (mut line, right) in lines.into_iter().zip(right) {
             let line = line.as_object_mut().expect("an object");
+            assert!(line.remove("command").is_some_and(|command| command.is_string()));
             let common = ["table", "decided_ms", "dot", "elsewhere"].map(|name| line.remove(name).expect(name));
             let table = if right["key"].is_null() { Value::Null } else { json!("default") };
             assert_eq!(common, [table, json!(5000), json!("2-4"), json!("unknown")]);

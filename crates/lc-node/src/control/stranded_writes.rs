@@ -1,5 +1,8 @@
-//! Writes of tables with a home that were acknowledged and do not count, because another region had taken the home's place: listing them, writing them anew,
-//! and settling them. Every region has the same list.
+//! Stranded writes: writes that a primary acknowledged and a failover then discarded. Operators list, replay or drop
+//! them. Every region that holds a table has the same list for it.
+
+mod listing;
+pub(super) mod readable;
 
 use std::sync::Arc;
 
@@ -7,7 +10,7 @@ use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Address, Entry, Kind, Number, Op, score_from_bytes};
 use lc_db::{End, Reply, Wish, pushed_at};
-use lc_policy::{Read, stranded_key};
+use lc_policy::{Ack, Read, stranded_key};
 use serde_json::{Value, json};
 
 use super::stranded::line;
@@ -15,25 +18,7 @@ use super::{Refusal, RefusalKind};
 use crate::{Asked, ClientInfo, Connection, Node};
 
 impl Node {
-    /// The stranded writes, of one table or of all, in the order in which they were decided: `{"writes": [...]}`.
-    pub async fn stranded_writes(self: &Arc<Node>, table: Option<&str>) -> Result<Value, Refusal> {
-        let tables = self.tables();
-        let here = tables.iter().filter(|held| held.is_held_in(&self.config.region));
-        let names: Vec<String> = here.map(|table| table.name.clone()).collect();
-        if let Some(table) = table.filter(|table| !names.iter().any(|name| name == table)) {
-            return Err(Refusal::new(RefusalKind::NoSuchTable, format!("no table {table:?} lies in this region")));
-        }
-        let mut writes = Vec::new();
-        for name in names.iter().filter(|name| table.is_none_or(|table| *name == table)) {
-            for (id, entry) in self.stranded_in(name).await? {
-                writes.push((entry.hlc, shown(name, &id, &entry)));
-            }
-        }
-        writes.sort_by_key(|(decided, _)| *decided);
-        Ok(json!({ "writes": writes.into_iter().map(|(_, write)| write).collect::<Vec<_>>() }))
-    }
-
-    /// Makes a stranded write anew, as a new write where the table is decided now. If it would replace a later value, nothing of it is done and it stays on the
+    /// Executes a stranded write again, on the current primary. If it would replace a later value, nothing of it is done and it stays on the
     /// list, unless `body` has `"over": true`.
     pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Value, Refusal> {
         let entry = self.stranded_write(table, id).await?;
@@ -87,6 +72,7 @@ impl Node {
 
     /// Forgets a stranded write.
     pub async fn drop_stranded(self: &Arc<Node>, table: &str, id: &str) -> Result<Value, Refusal> {
+        self.check_holds(table)?;
         let words = [b"HDEL".to_vec(), stranded_key(table), id.as_bytes().to_vec()];
         match self.of_notes(&words).await? {
             Reply::Int(0) => Err(no_such_write(table, id)),
@@ -95,11 +81,13 @@ impl Node {
     }
 
     async fn stranded_write(self: &Arc<Node>, table: &str, id: &str) -> Result<Entry, Refusal> {
+        self.check_holds(table)?;
         let words = [b"HGET".to_vec(), stranded_key(table), id.as_bytes().to_vec()];
         match self.of_notes(&words).await? {
             Reply::Bulk(bytes) => {
                 let entry = Entry::decode(bytes).map_err(|error| Refusal::unavailable(error.to_string()))?;
-                match self.member.read().counts_after_all(&entry) {
+                let is_hidden = !listing::may_show(&self.tables(), &self.config.region, &entry);
+                match is_hidden || self.member.read().counts_after_all(&entry) {
                     true => Err(no_such_write(table, id)),
                     false => Ok(entry),
                 }
@@ -108,36 +96,12 @@ impl Node {
         }
     }
 
-    async fn stranded_in(self: &Arc<Node>, table: &str) -> Result<Vec<(String, Entry)>, Refusal> {
-        let reply = self.of_notes(&[b"HGETALL".to_vec(), stranded_key(table)]).await?;
-        let pairs = match reply {
-            Reply::Map(pairs) | Reply::Pairs(pairs) => pairs,
-            _ => Vec::new(),
-        };
-        let write = |(id, entry)| match (id, entry) {
-            (Reply::Bulk(id), Reply::Bulk(entry)) => {
-                Some((String::from_utf8_lossy(&id).into_owned(), Entry::decode(entry).ok()?))
-            }
-            _ => None,
-        };
-        let writes: Vec<(String, Entry)> = pairs.into_iter().filter_map(write).collect();
-        let (settled, stranded): (Vec<_>, Vec<_>) = {
-            let member = self.member.read();
-            writes.into_iter().partition(|(_, entry)| member.counts_after_all(entry))
-        };
-        for (id, _) in settled {
-            // If this fails, the next look at the list does it.
-            let _ = self.of_notes(&[b"HDEL".to_vec(), stranded_key(table), id.into_bytes()]).await;
-        }
-        Ok(stranded)
-    }
-
     async fn of_notes(self: &Arc<Node>, words: &[Vec<u8>]) -> Result<Reply, Refusal> {
         let mut connection: Connection =
             self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
         let words: Vec<Bytes> = words.iter().cloned().map(Bytes::from).collect();
         // Every region may write these notes, whatever the table's dials ask of its records.
-        let asked = Asked { wish: Wish { read: Some(Read::Session), ..Wish::default() }, ..Asked::default() };
+        let asked = Asked { wish: Wish { read: Some(Read::Session), ack: Some(Ack::Local) }, ..Asked::default() };
         match connection.call(&words, asked).await.map(|answered| answered.reply).unwrap_or_else(Reply::Error) {
             Reply::Error(error) => Err(Refusal::unavailable(format!("{}: {error}", error.code()))),
             reply => Ok(reply),
@@ -145,16 +109,10 @@ impl Node {
     }
 }
 
-fn shown(table: &str, id: &str, entry: &Entry) -> Value {
-    let is_of_client = |op: &&Op| op.key().is_none_or(|key| !lc_policy::is_mark(key));
-    let operations: Vec<Value> = entry.ops.iter().filter(is_of_client).filter_map(line).collect();
-    json!({ "id": id, "table": table, "decided_ms": entry.hlc.ms(), "operations": operations })
-}
-
 fn no_such_write(table: &str, id: &str) -> Refusal {
     Refusal::new(
         RefusalKind::NotFound,
-        format!("table {table:?} has no stranded write {id}: it may be settled already"),
+        format!("table {table:?} has no stranded write {id}: it may have been replayed or dropped already"),
     )
 }
 

@@ -15,16 +15,16 @@ pub struct StrandedOptions {
     pub action: StrandedAction,
 }
 
-/// Actions on writes that only one region has, or had when another took its place.
+/// Actions on writes that a failover discarded, or that only a removed region has.
 #[derive(Subcommand, Debug)]
 pub enum StrandedAction {
-    /// List writes that a lost home had acknowledged and nobody else had. They do not count until they are replayed.
+    /// List acknowledged writes that a failover discarded, oldest first. They have no effect until they are replayed.
     List {
         /// Only of this table.
         #[arg(long)]
         table: Option<String>,
     },
-    /// Make such writes anew. One that would replace a later value is left as it is, and stays on the list.
+    /// Execute stranded writes again. A write that would replace a later value is skipped, and stays on the list.
     Replay {
         /// The writes, as `list` names them; none: all.
         writes: Vec<String>,
@@ -35,7 +35,7 @@ pub enum StrandedAction {
         #[arg(long)]
         over: bool,
     },
-    /// Take such writes off the list, for good.
+    /// Remove stranded writes from the list permanently.
     Drop {
         /// The writes, as `list` names them.
         #[arg(required_unless_present = "all")]

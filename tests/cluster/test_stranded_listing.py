@@ -1,0 +1,82 @@
+"""Writes that a failover discards: NOACK warns of it, and operators list, replay and drop them in pages."""
+
+from collections.abc import Callable
+
+import pytest
+import redis
+from harness import Cluster, wait_until
+
+
+def strand(cluster: Cluster, write: Callable[[redis.Redis], None], count: int, *options: str) -> None:
+    """Runs `write` on the isolated primary of table `t`, fails over, and waits until `count` writes are listed."""
+    cluster.cli("table", "create", "t", "--home", "eu-west", "--failover", "manual", *options)
+    eu = cluster.redis("eu-west")
+    wait_until(lambda: eu.xgroup_create("t:log", "g", "0", mkstream=True), "the table takes writes")
+    eu.execute_command("WITH", "ACK", "all", "RPUSH", "t:old", "job")
+    cluster.fault("cut", "eu-west")
+    write(eu)
+    take = ("home", "take", "t", "--to", "us-east", "--accept-loss")
+    wait_until(lambda: cluster.run(*take).returncode == 0, "the failover completes")
+    cluster.fault("heal")
+    wait_until(lambda: len(cluster.http("GET", "/v1/stranded-writes")[1]["writes"]) == count, "the stranded writes are listed", timeout_s=120)
+
+
+def test_writes_are_listed_as_commands_in_pages_and_only_within_the_placement(cluster: Cluster) -> None:
+    def write(eu: redis.Redis) -> None:
+        eu.rpush("t:queue", "first job")
+        eu.xadd("t:log", {"event": "login"}, id="5-1")
+        eu.xreadgroup("g", "worker", {"t:log": ">"})
+        eu.xack("t:log", "g", "5-1")
+        eu.lpop("t:old")
+        with pytest.raises(redis.ResponseError, match="^NOACK .* a failover can discard it"):
+            eu.execute_command("WITH", "ACK", "all", "INCR", "t:count")
+
+    strand(cluster, write, 6, "--placement", "us-east,eu-west")
+    expected = [
+        'RPUSH t:queue "first job"',
+        "XADD t:log 5-1 event login",
+        "XCLAIM t:log g worker 0 5-1",
+        "XACK t:log g 5-1",
+        "(remove an element from list t:old)",
+        "INCRBY t:count 1",
+    ]
+    first = cluster.http("GET", "/v1/stranded-writes?limit=4")[1]
+    cluster.cli("stranded", "replay", first["writes"][0]["id"])
+    second = cluster.http("GET", f"/v1/stranded-writes?limit=4&after={first['next']}")[1]
+    assert [write["commands"][0] for write in first["writes"] + second["writes"]] == expected
+    assert second["next"] is None
+    assert all(command in cluster.cli("stranded", "list") for command in expected[1:])
+    assert len(cluster.http("GET", "/v1/stranded-writes")[1]["writes"]) == 5
+    for invalid in ("after=x", "limit=0"):
+        assert cluster.http("GET", f"/v1/stranded-writes?{invalid}")[0] == 400
+
+    outside = cluster.cli("stranded", "list", node="ap-northeast")
+    assert "t:" not in outside and "table t is not placed in this region" in outside
+    path = f"/v1/stranded-writes/t/{second['writes'][0]['id']}"
+    for method, route in (("GET", "/v1/stranded-writes?table=t"), ("POST", f"{path}/replay"), ("DELETE", path)):
+        status, problem = cluster.http(method, route, node="ap-northeast")
+        assert status == 404 and "excludes ap-northeast" in problem["detail"]
+
+    assert cluster.cli("stranded", "replay").count("changes existing elements") == 2
+    us = cluster.redis("us-east")
+    assert (us.lrange("t:queue", 0, -1), us.xlen("t:log"), us.get("t:count")) == (["first job"], 1, "1")
+    cluster.cli("stranded", "drop", "--all")
+    assert cluster.cli("stranded", "list") == "no write is stranded\n"
+
+
+def test_a_list_of_21_mb_is_listed_replayed_in_order_and_dropped(cluster: Cluster) -> None:
+    jobs = [f"{number:03}" + "x" * 100_000 for number in range(210)]
+
+    def write(eu: redis.Redis) -> None:
+        for job in jobs:
+            eu.rpush("t:queue", job)
+
+    strand(cluster, write, len(jobs))
+    writes = cluster.json("stranded", "list")["writes"]
+    assert [write["operations"][0]["value"] for write in writes] == jobs
+    assert cluster.cli("stranded", "list").count("RPUSH t:queue") == len(jobs)
+    assert cluster.cli("stranded", "export").count("\n") >= len(jobs)
+    cluster.cli("stranded", "drop", writes[-1]["id"])
+    cluster.cli("stranded", "replay")
+    assert cluster.redis("us-east").lrange("t:queue", 0, -1) == jobs[:-1]
+    assert cluster.json("stranded", "list")["writes"] == []

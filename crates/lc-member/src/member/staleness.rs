@@ -66,10 +66,9 @@ impl Member {
         self.replicator.set_standing(now, self.tables.version, stands);
     }
 
-    /// True if the other nodes are no majority of regions without this one, so that they cannot fail it over.
+    /// True in a cluster of two nodes: the other node is no majority, and so cannot fail this one over.
     fn is_irreplaceable(&self) -> bool {
-        let mut regions = self.settings.peers.iter().map(|peer| &peer.region);
-        regions.next().is_none_or(|first| *first != self.settings.region && regions.all(|region| region == first))
+        self.settings.peers.len() <= 1
     }
 
     fn primary_name(&self, node: NodeId) -> String {
@@ -111,7 +110,8 @@ impl Member {
         let heirs = homes.heirs.get(&table.name);
         let primary = |region: &String| {
             let region = heirs.and_then(|heirs| heirs.get(region)).unwrap_or(region);
-            homes.node_in(&table.name, region).map(|(_, node)| node)
+            let (_, node) = homes.node_in(&table.name, region)?;
+            (!homes.is_handing_over(node, &table.name)).then_some(node)
         };
         if regions.is_empty() { vec![None] } else { regions.into_iter().map(primary).collect() }
     }

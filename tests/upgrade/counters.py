@@ -17,16 +17,26 @@ class Counters:
     def __init__(self, nodes: list[Node], checks: Checks) -> None:
         self.nodes, self.checks = nodes, checks
         self.tenths = 0
+        # The level of the cluster before any node is upgraded.
+        self.old_level = FIRST_LEVEL
+
+    def begin(self) -> None:
+        """Waits until a cluster of the earlier release has reached its own level."""
+        if level(self.nodes[0]) is None:
+            return
+        self.old_level = max(peer["link_version"] or 0 for peer in self.nodes[0].region.status()["peers"])
+        reached = comes(lambda: all(level(node) == self.old_level for node in self.nodes), 30)
+        self.checks.hold(reached, f"the earlier release reaches level {self.old_level}")
 
     def look(self, when: str, number: int, exact: bool) -> None:
         """`exact`: every node runs the new program."""
         levels = {level(node) for node in self.nodes} - {None}
         if exact:
-            risen = comes(lambda: all((level(node) or 0) > FIRST_LEVEL for node in self.nodes), 20)
+            risen = comes(lambda: all((level(node) or 0) > self.old_level for node in self.nodes), 20)
             self.checks.hold(risen, f"{when}: the level rises by itself, to {level(self.nodes[0])} in every region")
         else:
-            self.checks.hold(levels <= {FIRST_LEVEL}, f"{when}: the level stays where an earlier release reads all: {levels or ''}")
-        self.sums(when, number, "12345678901234.57" if exact else "12345678901234.6")
+            self.checks.hold(levels <= {self.old_level}, f"{when}: the level stays where an earlier release reads all: {levels or ''}")
+        self.sums(when, number, "12345678901234.57" if exact or self.old_level > FIRST_LEVEL else "12345678901234.6")
         self.across(when)
 
     def sums(self, when: str, number: int, right: str) -> None:

@@ -4,6 +4,7 @@ import threading
 import time
 from collections.abc import Iterator
 
+import home_load
 from cluster import Node
 from examination import Finding
 from wire import Answer, Fate, Wire
@@ -80,28 +81,33 @@ class DialWriter(threading.Thread):
 class Dials:
     """One writer in each region."""
 
-    def __init__(self, nodes: list[Node]) -> None:
+    def __init__(self, nodes: list[Node], has_homes: bool) -> None:
         self.writers = [DialWriter(node, nodes[(at + 1) % len(nodes)]) for at, node in enumerate(nodes)]
-        for writer in self.writers:
+        self.home_writers = [home_load.HomeWriter(node) for node in nodes if has_homes]
+        self.threads = [*self.writers, *self.home_writers]
+        for writer in self.threads:
             writer.start()
 
     def go_on(self) -> None:
-        for writer in self.writers:
+        for writer in self.threads:
             writer.may.set()
 
     def rest(self) -> None:
-        for writer in self.writers:
+        for writer in self.threads:
             writer.may.clear()
-        for writer in self.writers:
+        for writer in self.threads:
             with writer.turn:
                 pass
 
     def end(self) -> None:
-        for writer in self.writers:
+        for writer in self.threads:
             writer.ending = True
             writer.may.set()
-        for writer in self.writers:
+        for writer in self.threads:
             writer.join(timeout=30)
+
+    def home_increments(self) -> int:
+        return sum(len(writer.replies) for writer in self.home_writers)
 
     def kept(self) -> int:
         return sum(len(writer.kept) for writer in self.writers)
@@ -122,7 +128,7 @@ class Dials:
             if int(told or 0) < highest:
                 findings.append(Finding("lost", f"{HIGHEST}:all is {told} in {node.name}, {highest} was acknowledged"))
             wire.close()
-        return findings
+        return findings + home_load.examined(self.home_writers)
 
 
 def lacking(node: Node, wire: Wire, writer: DialWriter) -> Iterator[Finding]:

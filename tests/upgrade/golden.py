@@ -1,7 +1,7 @@
 """Data directories that earlier releases wrote: each release opens them and says the same of them.
 
 `golden/NAME.tar.xz` has the `data` directories of three regions; `golden/NAME.json` what clients saw before they were
-ended, one in order, two with SIGKILL. `python golden.py --binary FILE --name NAME` makes a pair, once for each release."""
+ended, one in order, two with SIGKILL. `python golden.py --binary FILE --name NAME --data DIR` makes a pair, once for each release."""
 
 import argparse
 import hashlib
@@ -17,6 +17,7 @@ TESTS = Path(__file__).parents[1]
 sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets", "backup"))]
 
 import cluster
+import golden_homes
 import redis
 from checks import Checks
 from cluster import Cluster, Node, Sizes, pass_for_the_first, template
@@ -58,6 +59,7 @@ class Golden:
         cluster.TAKEN.clear()
         self.name, self.checks = name, checks
         self.told = json.loads((GOLDEN / f"{name}.json").read_text())
+        self.has_homes = "stranded" in self.told["us-east"]
         home.parent.mkdir(parents=True, exist_ok=True)
         # Certificates and configurations are made anew: none lie in the repository.
         template(new.binary, home, [])
@@ -90,7 +92,10 @@ class Golden:
 
     def compare(self, node: Node, when: str) -> None:
         """Everything that was told of this region."""
-        wanted, found = self.told[node.name], json.loads(json.dumps(seen(node)))
+        wanted, found = self.told[node.name], json.loads(json.dumps(seen(node, self.has_homes)))
+        if self.has_homes and when != "alone":
+            # Once the regions hear each other, they remove expired stored replies, and may fail over.
+            wanted = {what: right for what, right in wanted.items() if what not in ("digest", "keys", "vector")}
         for what, right in wanted.items():
             now = known(right, found.get(what)) if what == "tables" else found.get(what)
             told = "" if now == right else differing(right, now)
@@ -99,6 +104,8 @@ class Golden:
 
     def goes_on(self) -> None:
         """New writes over old records."""
+        if self.has_homes:
+            golden_homes.continues(self.cluster, self.hold)
         for node in self.cluster.nodes:
             door(node).incr("counter")
             door(node).sadd("set", f"new in {node.name}")
@@ -116,11 +123,12 @@ class Golden:
         return held
 
 
-def seen(node: Node) -> dict[str, Any]:
+def seen(node: Node, has_homes: bool) -> dict[str, Any]:
     """What of a region must be the same for ever."""
     status = node.region.status()
-    tables = asked(f"{url(node)}/v1/tables")["tables"]
+    tables = [table for table in asked(f"{url(node)}/v1/tables")["tables"] if table["name"] != golden_homes.MOVABLE]
     return {
+        **(golden_homes.seen(node) if has_homes else {}),
         "digest": status["digest"],
         "keys": status["keys"],
         "vector": status["applied"],
@@ -196,7 +204,7 @@ def make(binary: str, name: str, home: Path) -> None:
     """A world with something of every format, ended: one node in order, two with SIGKILL."""
     shutil.rmtree(home, ignore_errors=True)
     home.parent.mkdir(parents=True, exist_ok=True)
-    template(binary, home, TABLES)
+    template(binary, home, TABLES + golden_homes.TABLES)
     world = Cluster(binary, home)
     try:
         begin(world, alone=False)
@@ -211,7 +219,8 @@ def make(binary: str, name: str, home: Path) -> None:
         wait(lambda: agreed(world.nodes), "the regions agree again")
         after(world)
         wait(lambda: agreed(world.nodes), "and once more")
-        told: dict[str, Any] = {node.name: seen(node) for node in world.nodes}
+        golden_homes.write(world, lambda: wait(lambda: agreed(world.nodes), "the regions agree on the home tables"))
+        told: dict[str, Any] = {node.name: seen(node, has_homes=True) for node in world.nodes}
         told["session"] = session(world.nodes[0])
         world.nodes[0].stop()
         for node in world.nodes[1:]:

@@ -1,4 +1,4 @@
-"""Two releases side by side: a cluster of the previous one becomes one of this, region by region, while it is written to.
+"""Upgrades: a cluster of each earlier release is upgraded to this one, region by region, while it is written to.
 
 (a) One region after the other changes to the new program; after each step both programs must agree on everything.
 (b) Before the last one does, one region goes back to the previous program and forward again.
@@ -25,6 +25,7 @@ sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets
 import cluster
 import dials
 import golden
+import home_load
 import rounds
 from checks import Checks
 from cluster import Cluster, template
@@ -48,16 +49,18 @@ class World:
     def __init__(self, home: Path, previous: Program, new: Program, checks: Checks, seed: int) -> None:
         cluster.TAKEN.clear()
         self.previous, self.new, self.checks = previous, new, checks
-        template(previous.binary, home, TABLES)
+        has_homes = home_load.has_homes(previous.binary)
+        template(previous.binary, home, TABLES + ([home_load.TABLE] if has_homes else []))
         self.cluster = Cluster(previous.binary, home)
         self.load, self.figures = Load([node.region for node in self.cluster.nodes], seed), Figures()
         self.play = Rolling(self.cluster, self.load, Witness(self.cluster, self.load), seed, self.figures)
-        self.play.dials = dials.Dials(self.cluster.nodes)
+        self.play.dials = dials.Dials(self.cluster.nodes, has_homes)
         self.mixture = Mixture(self.cluster, [previous, new], checks)
         self.steps: list[Step] = []
 
     def begin(self) -> None:
         self.play.begin()
+        self.mixture.counters.begin()
         step = self.play.change(0, [], self.previous)
         self.tell(step, f"three regions of the {self.previous.name} program write and agree")
 
@@ -86,6 +89,7 @@ class World:
             "writes_acknowledged": self.load.total(Fate.HELD),
             "writes_unknown": self.load.total(Fate.UNKNOWN),
             "quorum_reads": self.play.dials.fresh_reads(),
+            "home_increments": self.play.dials.home_increments(),
             **self.play.examiner.counts(),
             "steps": [
                 {"regions": step.region, "to": step.to, "down_ms": round(step.down_ms), "settled_ms": round(step.settled_ms)}
@@ -167,14 +171,15 @@ def main() -> int:
     checks, figures, began = Checks(), {}, time.monotonic()
     new = Program("new", options.binary)
     golden.all_opened(new, home / "golden", checks)
-    if options.previous and not options.golden:
-        previous = Program("previous", options.previous)
-        print(f"previous: {options.called or version(previous)}, new: {version(new)}", flush=True)
-        for name, story in STORIES.items():
-            figures[name] = play(name, story, home, previous, new, checks)
+    for number, binary in enumerate([] if options.golden else options.previous):
+        previous = Program("previous", binary)
+        called = options.called[number] if number < len(options.called) else binary
+        print(f"previous: {called} ({version(previous)}), new: {version(new)}", flush=True)
+        (home / str(number)).mkdir()
+        figures[called] = {name: play(name, story, home / str(number), previous, new, checks) for name, story in STORIES.items()}
+        show(figures[called])
     seconds = round(time.monotonic() - began, 1)
-    told = {"previous": options.called, "seconds": seconds, "passed": checks.passed, "failed": checks.failed, **figures}
-    show(told)
+    told = {"seconds": seconds, "passed": checks.passed, "failed": checks.failed, "releases": figures}
     write(told, options.json, told_to)
     print(checks.total(), flush=True)
     if checks.failed:
@@ -226,12 +231,12 @@ def write(told: dict[str, Any], where: str | None, standard_output: Any) -> None
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, metavar="FILE", help="the new lightcone")
-    parser.add_argument("--previous", metavar="FILE", help="the previous lightcone; without it only golden/ is opened")
+    parser.add_argument("--previous", action="append", default=[], metavar="FILE", help="an earlier lightcone; may be repeated")
     parser.add_argument("--golden", action="store_true", help="only open golden/, which needs no previous one")
-    parser.add_argument("--called", metavar="NAME", help="what the previous one is, for the reader")
+    parser.add_argument("--called", action="append", default=[], metavar="NAME", help="the name of each --previous in the output")
     parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew; kept if something failed")
     parser.add_argument("--json", nargs="?", const="-", metavar="FILE", help="all counts as JSON; without FILE on standard output")
-    parser.add_argument("--seconds-max", type=int, default=600, metavar="S", help="give up after this long (600)")
+    parser.add_argument("--seconds-max", type=int, default=1200, metavar="S", help="give up after this long (1200)")
     return parser.parse_args()
 
 

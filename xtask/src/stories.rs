@@ -147,7 +147,7 @@ pub const STORIES: &[Story] = &[
     },
     Story {
         name: "upgrade",
-        usage: "the release before this one, built, becomes this one under load; --previous FILE takes a built one, --golden needs none; --json",
+        usage: "each earlier release is built and upgraded to this one under load; --previous FILE takes a built one, --golden needs none; --json",
         short: &["--golden"],
         prepare: previous::tell,
         ..PLAIN

@@ -1,4 +1,4 @@
-//! The release before this one, built from its own sources, for the story in which it becomes this one.
+//! The earlier releases from which the rolling upgrade is tested, each built from its own sources.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,17 +6,22 @@ use std::process::Command;
 use crate::failure::{Failure, While};
 use crate::{kept, process, workspace};
 
-/// Adds the previous release's program to the arguments, unless they name one that is built already or want none.
+/// A folder with programs that are built already, each named `lightcone-` and the first seven digits of its commit.
+const PREBUILT_VARIABLE: &str = "LIGHTCONE_RELEASES";
+
+/// Adds the programs of the earlier releases to the arguments, unless they name programs already or want none.
 pub(super) fn tell(arguments: &[String], story: &mut Command) -> Result<(), Failure> {
     if arguments.iter().any(|argument| argument == "--previous" || argument == "--golden") {
         return Ok(());
     }
-    let previous = Previous::named()?;
-    story.arg("--previous").arg(previous.built()?).args(["--called", &previous.name]);
+    for previous in Previous::all()? {
+        let program = previous.prebuilt().map_or_else(|| previous.built(), Ok)?;
+        story.arg("--previous").arg(program).args(["--called", &previous.name]);
+    }
     Ok(())
 }
 
-/// The release before this one.
+/// An earlier release.
 struct Previous {
     /// A tag, or the beginning of a commit.
     name: String,
@@ -25,21 +30,31 @@ struct Previous {
 }
 
 impl Previous {
-    /// The latest tag `v…` before this commit; without one, what `tests/upgrade/previous` names.
-    fn named() -> Result<Previous, Failure> {
-        let head = commit("HEAD")?;
-        let words = ["tag", "--list", "v*", "--merged", "HEAD", "--sort=-v:refname"];
-        let tags = process::output(git().args(words))?;
-        for tag in tags.lines() {
-            let commit = commit(tag)?;
-            if commit != head {
-                return Ok(Previous { name: tag.to_owned(), commit });
-            }
-        }
+    /// The commits that `tests/upgrade/previous` lists, and the latest tag `v…` before this commit.
+    fn all() -> Result<Vec<Previous>, Failure> {
         let file = workspace::root().join("tests/upgrade/previous");
         let text = std::fs::read_to_string(&file).during(format!("read {}", workspace::shown(&file)))?;
-        let commit = commit(text.trim())?;
-        Ok(Previous { name: commit[..12].to_owned(), commit })
+        let mut all = Vec::new();
+        for line in text.split_whitespace() {
+            let commit = commit(line)?;
+            all.push(Previous { name: commit[..7].to_owned(), commit });
+        }
+        let head = commit("HEAD")?;
+        let words = ["tag", "--list", "v*", "--merged", "HEAD", "--sort=-v:refname"];
+        for tag in process::output(git().args(words))?.lines() {
+            let commit = commit(tag)?;
+            if commit != head {
+                all.retain(|listed| listed.commit != commit);
+                all.push(Previous { name: tag.to_owned(), commit });
+                break;
+            }
+        }
+        Ok(all)
+    }
+
+    fn prebuilt(&self) -> Option<PathBuf> {
+        let folder = PathBuf::from(std::env::var_os(PREBUILT_VARIABLE)?);
+        Some(folder.join(format!("lightcone-{}", &self.commit[..7]))).filter(|program| program.is_file())
     }
 
     /// Its program: built once for each commit, from a work tree of its own that is removed afterwards.
@@ -48,11 +63,11 @@ impl Previous {
         let folder = home.join(&self.commit);
         let program = folder.join("lightcone");
         if program.exists() {
-            println!("the previous release is {}, built already", self.name);
+            println!("release {} is built already", self.name);
             return Ok(program);
         }
         kept::or_made("previous", &self.commit, &folder, || {
-            println!("the previous release is {}: building it", self.name);
+            println!("building release {}", self.name);
             let (source, target) = (home.join("src"), home.join("target"));
             // The rest of an earlier run that was killed.
             forget(&source);

@@ -1,0 +1,132 @@
+"""The part of a golden directory that needs release 9eb22f9 or later: home tables, failovers, queues and functions."""
+
+import json
+import subprocess
+from collections.abc import Callable
+from typing import Any
+
+import redis
+from cluster import Cluster, Node, Sizes
+from mixture import asked, url
+from patience import comes
+
+HOME = "eu-west"
+TABLES = [
+    # Fails over to us-east while the directory is made, and has stranded writes.
+    ["orders", "--home", HOME, "--failover", "manual"],
+    ["jobs", "--home", HOME, "--failover", "auto"],
+    ["users", "--home", "segment(2)", "--failover", "manual"],
+    ["db1", "--home", "us-east", "--failover", "manual"],
+    # `{bull}:` keys belong to the default table in this release, and must stay readable in every region.
+    ["bull", "--placement", "eu-west,us-east"],
+]
+# A table with automatic failover may get another home while the regions start one after the other.
+MOVABLE = "jobs"
+# The stream `moved:log` is read before its table gets a home.
+STREAMS = ("log", "jobs:log", "moved:log")
+LISTS = ("queue", "jobs:queue", "orders:queue", "{bull}:mail:wait")
+REQUEST = ("WITH", "ID", "order-7", "INCR", "orders:number")
+LIBRARY = "#!lua name=shop\nredis.register_function('add', function(keys, args) return redis.call('INCRBY', keys[1], args[1]) end)"
+
+
+def client(node: Node, database: int = 0) -> redis.Redis:
+    return redis.Redis(port=node.region.resp_port, db=database, decode_responses=True, socket_timeout=20)
+
+
+def write(world: Cluster, settle: Callable[[], None]) -> None:
+    """Writes one of everything. `settle` waits until all regions agree."""
+    us = client(world.named("us-east"))
+    eventually(lambda: us.set("jobs:probe", 1) and us.set("orders:probe", 1), "home tables take writes")
+    for key in LISTS:
+        us.rpush(key, "one", "two", "three")
+        us.lpop(key)
+    for key in STREAMS:
+        us.xgroup_create(key, "workers", "0", mkstream=True)
+        ids = [us.xadd(key, {"job": number}) for number in range(5)]
+        us.xreadgroup("workers", "ann", {key: ">"}, count=4)
+        us.xack(key, "workers", *ids[:2])
+    for node in world.nodes:
+        us.set(f"users:{node.name}:1", node.name)
+    us.hset("{bull}:mail:1", "to", "ann")
+    client(world.named("us-east"), 1).rpush("celery", "task")
+    client(world.named("us-east"), 2).set("greeting", "in database 2")
+    us.function_load(LIBRARY)
+    us.execute_command(*REQUEST)
+    # A stored reply expires after an hour, and this directory is opened for years.
+    assert us.persist("orders:number\0id\0order-7")
+    settle()
+    operate(world, "table", "create", "moved", "--home", HOME, "--failover", "manual")
+    fail_over(world)
+    settle()
+
+
+def fail_over(world: Cluster) -> None:
+    """The home takes three writes alone, and both other regions continue without them."""
+    home, us = world.named(HOME), world.named("us-east")
+    home.stop()
+    world.start(home, Sizes(1, 1, 1), alone=True)
+    eventually(lambda: client(home).incr("orders:stranded"), "the isolated home takes writes")
+    client(home).rpush("orders:queue", "stranded")
+    client(home).xadd("orders:log", {"job": "stranded"})
+    eventually(lambda: client(us).set("jobs:probe", 2), "the automatic failover completes")
+    operate(world, "home", "take", "orders", "--to", "us-east", "--accept-loss")
+    home.hear_others()
+    eventually(lambda: all(len(stranded(node)) == 3 for node in world.nodes), "the stranded writes are listed")
+    operate(world, "home", "move", "jobs", "--to", HOME)
+
+
+def seen(node: Node) -> dict[str, Any]:
+    """The state that every later release must show."""
+    here = client(node)
+    pending = {key: here.xpending_range(key, "workers", "-", "+", 10) for key in STREAMS}
+    return {
+        "lists": {key: here.lrange(key, 0, -1) for key in LISTS},
+        "streams": {key: here.xrange(key) for key in STREAMS},
+        "groups": {key: here.xinfo_groups(key) for key in STREAMS},
+        "pending": {key: [[each["message_id"], each["consumer"]] for each in pending[key]] for key in STREAMS},
+        "databases": [client(node, 1).lrange("celery", 0, -1), client(node, 2).get("greeting")],
+        "functions": here.function_list(withcode=True),
+        "stranded": [[write["id"], write["table"], write["operations"]] for write in stranded(node)],
+    }
+
+
+def continues(world: Cluster, hold: Callable[[bool, str], Any]) -> None:
+    """Uses the old state with the new program."""
+    us, ap = client(world.named("us-east")), client(world.named("ap-northeast"))
+    tables = ("orders", "jobs", "moved", "users:eu-west")
+    eventually(lambda: all(ap.set(f"{table}:probe", 3) for table in tables), "home tables take writes")
+    hold(ap.execute_command(*REQUEST) == 1 and ap.get("orders:number") == "1", "a stored reply answers a retry")
+    for key in STREAMS:
+        jobs = [fields["job"] for _, fields in us.xreadgroup("workers", "bob", {key: ">"})[0][1]]
+        hold(jobs == ["4"], f"the group of {key} delivers only the entry that it had not delivered: {jobs}")
+    hold(len(ap.xautoclaim("jobs:log", "workers", "eve", 0)[1]) == 3, "pending entries can be claimed")
+    hold(ap.fcall("add", 1, "jobs:sum", 5) == 5, "a stored function runs")
+    hold(ap.lpop("{bull}:mail:wait") == "two", "keys with braces stay in their table")
+    hold(client(world.named("ap-northeast"), 1).lpop("celery") == "task", "a database with a home takes writes")
+    operate(world, "stranded", "replay")
+    replayed = (us.get("orders:stranded"), us.lrange("orders:queue", -1, -1), us.xlen("orders:log"))
+    hold(replayed == ("1", ["stranded"], 1), f"stranded writes are replayed: {replayed}")
+
+
+def stranded(node: Node) -> list[Any]:
+    return asked(f"{url(node)}/v1/stranded-writes")["writes"]
+
+
+def operate(world: Cluster, *words: str) -> None:
+    """Runs a command of the cluster's program at us-east until it succeeds."""
+    command = [world.binary, *words, "--at", url(world.named("us-east"))]
+    eventually(lambda: subprocess.run(command, capture_output=True, timeout=60, check=True), json.dumps(words))
+
+
+def eventually(action: Callable[[], Any], what: str) -> None:
+    errors: list[Any] = [None]
+
+    def succeeds() -> bool:
+        try:
+            return bool(action())
+        except (redis.RedisError, OSError, subprocess.CalledProcessError) as error:
+            errors.append(getattr(error, "stderr", error))
+            return False
+
+    if not comes(succeeds, 60):
+        raise RuntimeError(f"not in time: {what}: {errors[-1]}")

@@ -340,10 +340,11 @@ fn losses() -> Value {
             "nodes": list_of(json!({ "type": "integer" })),
         })),
         "StrandedWrite": object(&["operation", "decided_ms", "dot", "elsewhere"], json!({
-            "operation": { "enum": ["set", "increment", "remove", "delete", "expire", "clear"] },
+            "operation": { "enum": ["set", "increment", "remove", "remove several", "delete", "expire", "clear"] },
             "table": { "type": ["string", "null"] },
             "key": reference("Value"),
-            "type": { "enum": ["string", "hash", "list", "set", "zset"] },
+            "command": { "type": ["string", "null"], "description": "The operation as a readable command." },
+            "type": { "enum": ["string", "hash", "list", "set", "zset", "stream"] },
             "field": { "description": "Of a field or member; null for a string.", "oneOf": [reference("Value"), { "type": "null" }] },
             "value": { "description": "What was set; a score as text; null for a member of a set.", "oneOf": [reference("Value"), { "type": "null" }] },
             "by": text("What was added."),
@@ -401,6 +402,12 @@ fn homes() -> Value {
                 "table": { "type": "string" },
                 "decided_ms": { "type": "integer", "description": "Unix ms." },
                 "operations": list_of(json!({ "type": "object", "description": "As in `StrandedWrite`." })),
+                "commands": list_of(text("A readable command; long arguments are cut. Absent from an unpaged list above 2 MiB.")),
+            }))),
+            "next": { "type": ["string", "null"], "description": "`after` for the next page; null on the last one." },
+            "tables_elsewhere": list_of(object(&["table", "regions"], json!({
+                "table": text("Has had a failover, and is not placed in this region."),
+                "regions": list_of(text("Can list its stranded writes.")),
             }))),
         })),
         "Replay": exact(&[], json!({

@@ -60,9 +60,11 @@ pub(crate) fn choice(plan: &Plan, table: &Table, distances: &Distances) -> Choic
     choice
 }
 
-/// A bound for the age of reads cannot be proved while a region is lost, so such reads would fail everywhere until somebody takes it out of the cluster.
+/// Without a home, a staleness bound cannot be proved while any region is down, so such reads would fail everywhere
+/// until that region is removed.
 fn read_through_a_loss(table: &Table, distances: &Distances, choice: &mut Choice) {
-    let is_bounded = matches!(choice.policy(distances).read, Read::Bounded(_));
+    let policy = choice.policy(distances);
+    let is_bounded = matches!(policy.read, Read::Bounded(_)) && policy.writers == Writers::Any;
     if is_bounded && table.preset.is_none() && table.wishes.back_within_s.is_some() {
         choice.dials.read = Some(Read::Session);
         choice.why.push("read=session: bounded reads would fail everywhere while a region is lost".to_owned());

@@ -218,6 +218,8 @@ fn failures_write(policy: &Policy, counts: &Counts) -> usize {
 
 fn failures_read(policy: &Policy, counts: &Counts) -> usize {
     match policy.read {
+        // Only the key's primary counts, and so reads continue whenever a failover lets writes continue.
+        Read::Bounded(_) if policy.writers != Writers::Any => failures_write(policy, counts),
         // Nothing is known of a lost region, so no read can prove its freshness until the region is removed from the
         // cluster.
         Read::Bounded(_) => 0,

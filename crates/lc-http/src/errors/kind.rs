@@ -195,7 +195,7 @@ impl Kind {
         StatusCode::GATEWAY_TIMEOUT,
         "no_ack",
         "Too few regions have the write",
-        "The detail says how many regions have the write. It is not undone: it will still arrive everywhere.",
+        "The detail says how many regions have the write. It is not undone and replication continues, but if its table has a home, a failover can discard it.",
     );
 
     pub const UNKNOWN: Kind = kind(

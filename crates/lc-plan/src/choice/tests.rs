@@ -23,7 +23,7 @@ fn each_need_has_its_pattern() {
         ("conflicts_percent = 0.05", "full-geode"),
         ("conflicts_percent = 8", "crdt"),
         ("written_from = \"Own Region\"", "home-region"),
-        ("written_from = \"own-region\"\nback_within_s = 60", "home-region read=session"),
+        ("written_from = \"own-region\"\nback_within_s = 60", "home-region"),
         ("written_from = \"one-region\"", "active-passive writers=home(us-east)"),
         ("exact = true", "active-passive writers=home(us-east) ack=majority"),
         (

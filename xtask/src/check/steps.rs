@@ -141,6 +141,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("disk", form),
     },
     Step {
+        name: "backup",
+        purpose: "a backup under load and its increments become a cluster of other regions with the same digests",
+        long: Long::Same,
+        run: |form| stories::check("backup", form),
+    },
+    Step {
         name: "memory",
         purpose: "clients that never read, stop half-way or ask for too much, and a slow peer, cost a bounded part of memory each",
         long: Long::Same,
@@ -169,12 +175,6 @@ pub const STEPS: &[Step] = &[
         purpose: "a region's second machine joins, votes once the first one is killed, and gives it its records back",
         long: Long::More("most machines that vote are lost at once"),
         run: |form| stories::check("neighbours", form),
-    },
-    Step {
-        name: "backup",
-        purpose: "a backup under load and its increments become a cluster of other regions with the same digests",
-        long: Long::Same,
-        run: |form| stories::check("backup", form),
     },
     Step {
         name: "machines",
@@ -213,7 +213,7 @@ impl Step {
     /// times, and have ports and folders of their own: `tests/README.md` lists the ports.
     pub fn is_parallel(&self, form: Form) -> bool {
         match self.name {
-            "cluster" | "catchup" | "queues" | "neighbours" | "backup" | "machines" => true,
+            "cluster" | "catchup" | "queues" | "neighbours" | "machines" => true,
             // The long form compiles earlier releases, which takes all cores.
             "upgrade" => form == Form::Short,
             _ => false,

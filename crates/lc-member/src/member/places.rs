@@ -134,7 +134,7 @@ impl Member {
                 self.places.leases.takes_again(now, node);
             }
         }
-        let (readiness, resigns) = (self.readiness(), self.places.health.resigns());
+        let (readiness, resigns) = (self.readiness(), self.has_given_up_lease());
         let announces = tables.level() >= Level::HANDOVER;
         self.places.leases.announce(if announces { readiness } else { Readiness::Unknown }, resigns);
         // A node of an earlier release would end the failover of a primary that it still hears.

@@ -22,13 +22,6 @@ pub(super) struct WriteHealth {
     resigns: bool,
 }
 
-impl WriteHealth {
-    /// True if this node has given up its lease.
-    pub(super) fn resigns(&self) -> bool {
-        self.resigns
-    }
-}
-
 /// Adds `step` to the time for which work has been pending at the same mark. `pending` is the present mark, or `None` if no work is pending.
 fn stalled_for<T: PartialEq>(watch: &mut Option<(T, Time)>, pending: Option<T>, step: Time) -> Time {
     let before = watch.take().filter(|(mark, _)| Some(mark) == pending.as_ref());
@@ -52,6 +45,11 @@ impl Member {
             () if self.health.decides().is_err() || is_behind() => Readiness::Busy,
             () => Readiness::Ready,
         }
+    }
+
+    /// True if this node has given up its lease because it cannot write.
+    pub fn has_given_up_lease(&self) -> bool {
+        self.places.health.resigns
     }
 
     /// Begins an orderly stop: this node hands its tables over and takes no new ones.

@@ -18,7 +18,7 @@ pub(super) struct LinkCarrier {
     pub instance: AtomicU64,
     /// Why the directory may be a clone. An older clone has forgotten votes, so while this is set, no frame of the group is sent or taken.
     pub doubt: Mutex<Option<&'static str>>,
-    /// Set while this node leads but cannot write its log. It sends nothing then, so that the others elect a leader.
+    /// Set while this node leads but cannot write. It sends nothing then, so that the others elect a leader.
     pub is_muted: AtomicBool,
     pub node: OnceLock<Weak<Node>>,
 }

@@ -1,6 +1,7 @@
-//! Silences the catalogue's leader while its disk keeps it from applying the log.
+//! Silences the catalogue's leader while its disk keeps it from applying the log, or while it has given up its lease.
 //!
-//! A leader with a full or stalled disk still sends heartbeats, so no other node would be elected, and no failover could be recorded.
+//! A leader with a full or stalled disk still sends heartbeats, so no other node would be elected, and no failover could be recorded. Below level 12 a node
+//! without a lease sends no lease heartbeats, and its peers propose nothing to a leader that seems lost.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,10 +20,11 @@ pub(super) async fn watch(node: Arc<Node>) {
         let has_bad_disk = readiness.is_disk_down() || readiness == Readiness::DiskLow;
         let waits = has_bad_disk && status.leader == Some(status.me) && status.applied < status.last_index;
         let waiting_at = waits.then_some(status.applied);
-        let is_stuck = waits && waiting_at == was_waiting_at;
+        let has_resigned = status.leader == Some(status.me) && node.member.read().has_given_up_lease();
+        let is_stuck = has_resigned || waits && waiting_at == was_waiting_at;
         was_waiting_at = waiting_at;
         if !node.control_plane.links.is_muted.swap(is_stuck, Ordering::Relaxed) && is_stuck {
-            tracing::warn!("this node leads the control plane but cannot write its log: another node will be elected");
+            tracing::warn!("this node leads the control plane but cannot write: another node will be elected");
         }
     }
 }

@@ -4,6 +4,7 @@ mod admission;
 mod arrivals;
 mod declarations;
 mod handovers;
+mod hash_tags;
 pub(crate) mod homes;
 mod levels;
 mod membership;
@@ -225,6 +226,7 @@ impl Catalogue {
             replaceable: self.replaceable(),
             rounds: self.rounds(),
             voids: self.voids(),
+            untagged_voids: self.deciders.untagged_voids.clone(),
             handovers: self.deciders.handovers.iter().map(|(node, it)| (NodeId(*node), it.clone())).collect(),
             witnesses: self.witnesses(),
             temporary: self.temporary(&homes),

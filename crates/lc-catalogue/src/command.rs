@@ -236,11 +236,13 @@ impl Change {
         match self {
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
-                if policy.failback != Failback::Manual =>
+                if policy.failback != Failback::Manual || policy.hash_tags =>
             {
                 Level::HANDOVER
             }
-            Change::AlterTable { alteration: Alteration::Change(change), .. } if change.failback.is_some() => {
+            Change::AlterTable { alteration: Alteration::Change(change), .. }
+                if change.failback.is_some() || change.hash_tags.is_some() =>
+            {
                 Level::HANDOVER
             }
             Change::Genesis { nodes, .. } => zoned(nodes.iter().any(|claim| claim.zone.is_some())),

@@ -46,7 +46,7 @@ fn may_match(tables: &Tables, table: &Table, pattern: &[u8]) -> bool {
     if literal.contains(&b':') || literal.len() == pattern.len() {
         return tables.of_key(literal).name == table.name;
     }
-    let starts = [format!("{}:", table.name), format!("{{{}}}:", table.name)];
+    let starts = [format!("{}:", table.name), format!("{{{}}}:", table.name), format!("{{{}:", table.name)];
     let is_start =
         |start: &String| start.as_bytes().starts_with(literal) && tables.of_key(start.as_bytes()).name == table.name;
     !is_only_stars(pattern) && (table.name == DEFAULT_TABLE || starts.iter().any(is_start))

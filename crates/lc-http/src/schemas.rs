@@ -196,6 +196,7 @@ fn dials() -> Value {
         },
         "read": text("`eventual`, `causal`, `session`, `bounded(500ms)`, `quorum(2)` or `strong`."),
         "failover": text("`manual`, `auto` or `auto(eu-north, us-east)`: whether another region takes the place of a lost home."),
+        "hash_tags": text("`on` or `off`: whether keys that begin with `{name}:` or `{name:` belong to the table. On for new tables; absent means off."),
         "failback": text("`manual` or `auto`: whether the table returns to its home by itself after a failover."),
         "ack_timeout_ms": { "type": "integer", "description": "How long a write may wait for regions." },
         "wait_ms": { "type": "integer", "description": "How long a read may wait for what it needs." },

@@ -32,7 +32,10 @@ impl Shares {
     /// Whether the digests are those of `tables`.
     pub(crate) fn are_of(&self, tables: &Tables) -> bool {
         let same = |(mine, _): &(Arc<Table>, Digest), table: &Arc<Table>| {
-            mine.name == table.name && mine.policy.placement == table.policy.placement && mine.target == table.target
+            mine.name == table.name
+                && mine.policy.placement == table.policy.placement
+                && mine.target == table.target
+                && mine.policy.hash_tags == table.policy.hash_tags
         };
         self.sums.len() == tables.restricted().len()
             && self.sums.iter().zip(tables.restricted()).all(|(mine, table)| same(mine, table))

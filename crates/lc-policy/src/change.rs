@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Spanned;
 
 use crate::given::Given;
-use crate::{Ack, Dial, Drain, Error, Failback, Failover, Placement, Policy, Read, Writers, merge_text};
+use crate::{Ack, Dial, Drain, Error, Failback, Failover, Placement, Policy, Read, Writers, hash_tags, merge_text};
 
 /// The dials to turn; `None` leaves one as it is. As JSON or TOML: an object of the dials that it names.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -36,6 +36,8 @@ pub struct PolicyChange {
     pub failover: Option<Failover>,
     /// Whether the table returns to its home after a failover.
     pub failback: Option<Failback>,
+    /// Whether the table has the keys that begin with `{name}:` or `{name:`.
+    pub hash_tags: Option<bool>,
 }
 
 impl PolicyChange {
@@ -87,6 +89,7 @@ impl PolicyChange {
         Policy {
             failover: self.failover.clone().unwrap_or_else(kept),
             failback: self.failback.unwrap_or(if has_home { to.failback } else { Failback::Manual }),
+            hash_tags: self.hash_tags.unwrap_or(to.hash_tags),
             writers,
             ack: self.ack.unwrap_or(to.ack),
             merge: self.merge.clone().unwrap_or_else(|| to.merge.clone()),
@@ -127,6 +130,7 @@ impl PolicyChange {
             Dial::WaitMs => self.wait_ms.is_some(),
             Dial::Failover => self.failover.is_some(),
             Dial::Failback => self.failback.is_some(),
+            Dial::HashTags => self.hash_tags.is_some(),
         }
     }
 
@@ -154,6 +158,7 @@ impl PolicyChange {
             Dial::WaitMs => self.wait_ms = Some(number(&given)?),
             Dial::Failover => self.failover = Some(given.text(dial)?.parse()?),
             Dial::Failback => self.failback = Some(given.text(dial)?.parse()?),
+            Dial::HashTags => self.hash_tags = Some(hash_tags::parse(given.text(dial)?)?),
         }
         Ok(())
     }
@@ -199,9 +204,14 @@ pub(crate) fn bounds(dial: Dial) -> (u64, u64) {
         Dial::LedgerAgeMaxS => (60, 100 * 366 * 24 * 3600),
         Dial::AckTimeoutMs => (1, 10 * 60 * 1000),
         Dial::WaitMs => (0, 10 * 60 * 1000),
-        Dial::Writers | Dial::Ack | Dial::Merge | Dial::Placement | Dial::Read | Dial::Failover | Dial::Failback => {
-            (0, 0)
-        }
+        Dial::Writers
+        | Dial::Ack
+        | Dial::Merge
+        | Dial::Placement
+        | Dial::Read
+        | Dial::Failover
+        | Dial::Failback
+        | Dial::HashTags => (0, 0),
     }
 }
 

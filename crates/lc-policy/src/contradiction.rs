@@ -153,7 +153,14 @@ fn a_bound_is_in_range(policy: &Policy, _: &Topology) -> Option<Problem> {
         Dial::LedgerAgeMaxS => &mut instead.ledger_age_max_s,
         Dial::AckTimeoutMs => &mut instead.ack_timeout_ms,
         Dial::WaitMs => &mut instead.wait_ms,
-        Dial::Writers | Dial::Ack | Dial::Merge | Dial::Placement | Dial::Read | Dial::Failover | Dial::Failback => {
+        Dial::Writers
+        | Dial::Ack
+        | Dial::Merge
+        | Dial::Placement
+        | Dial::Read
+        | Dial::Failover
+        | Dial::Failback
+        | Dial::HashTags => {
             return None;
         }
     };

@@ -34,11 +34,13 @@ pub enum Dial {
     Failover,
     /// Whether the table returns to its home after a failover.
     Failback,
+    /// Whether the table has the keys that begin with `{name}:` or `{name:`.
+    HashTags,
 }
 
 impl Dial {
     /// The five dials, then what goes with them.
-    pub const ALL: [Dial; 11] = [
+    pub const ALL: [Dial; 12] = [
         Dial::Writers,
         Dial::Ack,
         Dial::Merge,
@@ -50,6 +52,7 @@ impl Dial {
         Dial::WaitMs,
         Dial::Failover,
         Dial::Failback,
+        Dial::HashTags,
     ];
 
     /// The name as it is written in a policy.
@@ -66,6 +69,7 @@ impl Dial {
             Dial::WaitMs => "wait_ms",
             Dial::Failover => "failover",
             Dial::Failback => "failback",
+            Dial::HashTags => "hash_tags",
         }
     }
 
@@ -116,7 +120,7 @@ mod tests {
         assert_eq!(
             error,
             "unknown dial 'wirters'; did you mean 'writers'? dials: writers, ack, merge, placement, read, \
-             ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback"
+             ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback, hash_tags"
         );
         let error = "shards".parse::<Dial>().expect_err("unknown").to_string();
         assert!(error.starts_with("unknown dial 'shards'; dials: writers, "), "{error}");

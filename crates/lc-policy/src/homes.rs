@@ -19,6 +19,8 @@ pub struct Homes {
     pub floors: BTreeMap<String, VersionVector>,
     /// For each table the writes that nodes decided after they had lost their place.
     pub voids: BTreeMap<String, Vec<Void>>,
+    /// For each table how many of its first `voids` are from before it had hash tags, and so do not concern tagged keys.
+    pub untagged_voids: BTreeMap<String, usize>,
     /// Nodes whose place another one takes by itself when they are lost.
     pub replaceable: BTreeSet<NodeId>,
     /// For nodes that were or may be about to be replaced.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     Ack, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_TO_TAKE_OVER, Read, Region, Topology,
-    Writers, merge_text,
+    Writers, hash_tags, merge_text,
 };
 
 /// One setting of each dial, and limits for the data kept beside the records.
@@ -36,6 +36,8 @@ pub struct Policy {
     pub failover: Failover,
     /// Whether the table returns to its home after a failover.
     pub failback: Failback,
+    /// Whether the table has the keys that begin with `{name}:` or `{name:`.
+    pub hash_tags: bool,
 }
 
 impl Default for Policy {
@@ -52,6 +54,7 @@ impl Default for Policy {
             wait_ms: 1000,
             failover: Failover::default(),
             failback: Failback::default(),
+            hash_tags: false,
         }
     }
 }
@@ -96,14 +99,16 @@ impl Policy {
             Dial::WaitMs => self.wait_ms.to_string(),
             Dial::Failover => self.failover.to_string(),
             Dial::Failback => self.failback.to_string(),
+            Dial::HashTags => hash_tags::print(self.hash_tags).to_owned(),
         }
     }
 
-    /// Whether the dial stands in documents and JSON. Earlier releases do not know `failover` and `failback`, so their defaults are left out.
+    /// Whether the dial stands in documents and JSON. Earlier releases do not know `failover`, `failback` and `hash_tags`, so their defaults are left out.
     fn says(&self, dial: Dial) -> bool {
         match dial {
             Dial::Failover => self.failover != Failover::Manual,
             Dial::Failback => self.failback != Failback::Manual,
+            Dial::HashTags => self.hash_tags,
             _ => true,
         }
     }
@@ -164,7 +169,8 @@ impl Policy {
             | Dial::Placement
             | Dial::Read
             | Dial::Failover
-            | Dial::Failback => None,
+            | Dial::Failback
+            | Dial::HashTags => None,
         }
     }
 

@@ -7,6 +7,7 @@ use hashbrown::HashMap;
 use lc_core::{Dot, Level, NodeId, VersionVector};
 use lc_crdt::Merge;
 
+use crate::hash_tags::{tagged_name, tagged_table_of};
 use crate::{Ack, Homes, Placement, Policy, Read, Writers};
 
 /// The name of the table for keys that belong to no declared table.
@@ -197,7 +198,8 @@ impl Tables {
         let changing = self.preparing.as_ref().filter(|preparing| preparing.decider_changes);
         changing.is_some_and(|preparing| {
             let name = &preparing.table.name;
-            name == table || name.as_bytes() == table_of(key)
+            let is_tagged = preparing.table.policy.hash_tags && tagged_table_of(key) == Some(name.as_bytes());
+            name == table || name.as_bytes() == table_of(key) || is_tagged
         })
     }
 
@@ -223,8 +225,9 @@ impl Tables {
         if self.homes.voids.is_empty() || is_stranded(key) {
             return false;
         }
-        let voids = self.homes.voids.get(&self.of_key(key).name);
-        voids.is_some_and(|voids| voids.iter().any(|void| void.has(dot)))
+        let table = &self.of_key(key).name;
+        let exempt = self.homes.untagged_voids.get(table).filter(|_| key.starts_with(b"{")).copied().unwrap_or(0);
+        self.homes.voids.get(table).is_some_and(|voids| voids.iter().skip(exempt).any(|void| void.has(dot)))
     }
 
     /// Whether homes need to know that no other node has taken their place: for a take-over without an operator, or for strong reads, which any request may ask for.
@@ -276,7 +279,8 @@ impl Tables {
 
     /// The table of keys that begin with this text and a `:`.
     pub fn of_prefix(&self, prefix: &[u8]) -> &Arc<Table> {
-        self.declared.get(prefix).unwrap_or(&self.default)
+        let tagged = || self.declared.get(tagged_name(prefix)?).filter(|table| table.policy.hash_tags);
+        self.declared.get(prefix).or_else(tagged).unwrap_or(&self.default)
     }
 
     /// Tables whose placement names regions or is about to change, by name.

@@ -23,7 +23,8 @@ impl Catalogue {
             Change::CreateTable { name, policy, .. } if policy_of(name).is_none() => dials::drain(default, policy),
             Change::AlterTable { name, alteration, .. } => {
                 let policy = policy_of(name)?;
-                dials::drain(policy, &dials::altered(policy, alteration))
+                let before = if self.tagged_by(&command.change).is_some() { default } else { policy };
+                dials::drain(before, &dials::altered(policy, alteration))
             }
             Change::DropTable { name, .. } => dials::drain(policy_of(name)?, default),
             _ => None,
@@ -102,7 +103,9 @@ impl Catalogue {
         if new == old {
             return Ok(Done::unchanged(declared(table)));
         }
-        if let Some(drain) = dials::drain(&old.policy, &new.policy).filter(|_| !terms.collapse) {
+        self.check_hash_tags(name, &old, &new)?;
+        let before = if old.policy.hash_tags == new.policy.hash_tags { old } else { self.default_placed() };
+        if let Some(drain) = dials::drain(&before.policy, &new.policy).filter(|_| !terms.collapse) {
             return Err(Refused::NeedsCollapse { table: name.to_owned(), from: drain.from, to: drain.to });
         }
         self.check_homes(name, &new.policy)?;
@@ -141,6 +144,9 @@ impl Catalogue {
         let catalogue_version = self.version + 1;
         let before = self.history(name);
         let placement_version = placement_version(before, placed.as_ref(), catalogue_version);
+        let has_tags = |policy: Option<&Policy>| policy.is_some_and(|policy| policy.hash_tags);
+        let gains_tags =
+            has_tags(placed.as_ref().map(|placed| &placed.policy)) && !has_tags(before.and_then(TableHistory::policy));
         let (policy, target) = placed.map(|placed| (placed.policy, placed.target)).unzip();
         let version = Version {
             version: before.map_or(self.forgotten_version, TableHistory::version) + 1,
@@ -171,6 +177,9 @@ impl Catalogue {
         }
         if self.versions_bytes > limits::VERSIONS_BYTES_MAX {
             self.make_room();
+        }
+        if gains_tags {
+            self.exempt_tagged_keys_from_voids(name);
         }
         self.forget_arrivals();
         Ok(())
@@ -246,6 +255,12 @@ fn placement_version(before: Option<&TableHistory>, placed: Option<&Placed>, now
     // Dropped: its keys stay in the same regions, so the placement does not change.
     let Some(placed) = placed else { return last };
     match before.and_then(TableHistory::placed) {
+        // Tagged keys come from `default`.
+        Some(old)
+            if old.policy.hash_tags != placed.policy.hash_tags && old.policy.placement != Placement::Everywhere =>
+        {
+            now
+        }
         Some(old) if old.policy.placement == placed.policy.placement && old.target == placed.target => last,
         Some(_) => now,
         // Declared without restriction: there was no earlier restriction either.

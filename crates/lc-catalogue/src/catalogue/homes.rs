@@ -28,6 +28,9 @@ pub(super) struct Deciders {
     /// For each table the writes that nodes decided after they had lost their place.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) voids: BTreeMap<String, Vec<Voided>>,
+    /// For each table how many of its first `voids` are from before it had hash tags.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) untagged_voids: BTreeMap<String, usize>,
     /// For nodes that were replaced or may be: the latest attempt.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) attempts: BTreeMap<u16, Attempt>,
@@ -133,7 +136,9 @@ impl Catalogue {
         let (name, placed) = self.placed_by(change)?;
         let before = self.history(&name).and_then(|table| table.policy());
         let before = before.map_or_else(|| self.default_placed().policy.writers, |policy| policy.writers.clone());
-        (before != placed.policy.writers || self.gives_back(change)).then_some(placed.policy.writers)
+        let moves_tagged_keys = self.tagged_by(change).is_some() && self.default_placed().policy.writers != before;
+        (before != placed.policy.writers || self.gives_back(change) || moves_tagged_keys)
+            .then_some(placed.policy.writers)
     }
 
     /// Whether the change gives keys back to regions that had left the cluster and have returned: it says again that keys name their home. From
@@ -150,6 +155,7 @@ impl Catalogue {
     pub(super) fn check_homes(&self, table: &str, policy: &Policy) -> Result<(), Refused> {
         let needs_lease = policy.failover.is_auto() || policy.read == Read::Strong;
         let (level, dial) = match &policy.writers {
+            _ if policy.hash_tags => (Level::HANDOVER, "hash_tags=on".to_owned()),
             _ if policy.failback != Failback::Manual => (Level::HANDOVER, format!("failback={}", policy.failback)),
             Writers::Home(_) if needs_lease && policy.read == Read::Strong => {
                 (Level::TAKEOVERS, "read=strong".to_owned())

@@ -30,6 +30,9 @@ pub(super) struct Preparation {
     /// The table's next deciders; `None`: they stay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     writers: Option<Writers>,
+    /// Whether the table has hash tags after the change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    hash_tags: bool,
     /// Nodes that are ready.
     ready: BTreeSet<u16>,
     /// If the deciders change: the last entry of each ready node, by its replica.
@@ -41,14 +44,17 @@ pub(super) struct Preparation {
 
 impl Preparation {
     fn is_for(&self, placed: &Placed) -> bool {
-        (&self.placement, &self.target) == (&placed.policy.placement, &placed.target)
+        (&self.placement, &self.target, self.hash_tags)
+            == (&placed.policy.placement, &placed.target, placed.policy.hash_tags)
     }
 
     pub(super) fn shown(&self, catalogue: &Catalogue) -> Preparing {
-        let policy = Policy { placement: self.placement.clone(), ..Policy::default() };
+        let policy = Policy { placement: self.placement.clone(), hash_tags: self.hash_tags, ..Policy::default() };
         let (name, target) = (self.table.clone(), self.target.clone());
         let now = catalogue.history(&name).and_then(crate::TableHistory::placed);
-        let now = now.unwrap_or_else(|| catalogue.default_placed());
+        // Keys that come into the table are placed like `default` until then.
+        let now =
+            now.filter(|now| now.policy.hash_tags == self.hash_tags).unwrap_or_else(|| catalogue.default_placed());
         Preparing {
             version: self.version,
             placement_changes: (&now.policy.placement, &now.target) != (&self.placement, &self.target),
@@ -91,7 +97,9 @@ impl Catalogue {
         let regions: Vec<&str> = self.regions.keys().map(String::as_str).collect();
         let moves = check_moves(&command.change).is_ok() && after.carry_out(command).is_ok();
         moves
-            && (self.new_writers(&command.change).is_some() || !self.tables().keeps_refills(&after.tables(), &regions))
+            && (self.new_writers(&command.change).is_some()
+                || self.restricts_tagged_keys(&command.change)
+                || !self.tables().keeps_refills(&after.tables(), &regions))
     }
 
     /// Whether a table would get another decider by this change, which has to be prepared then.
@@ -119,9 +127,10 @@ impl Catalogue {
         let asked = Command { change: change.clone(), ..command.clone() };
         self.clone().carry_out(&asked)?;
         let version = self.version + 1;
-        let (placement, target) = (placed.policy.placement, placed.target);
+        let (placement, target, hash_tags) = (placed.policy.placement, placed.target, placed.policy.hash_tags);
         let (ready, decided, at_ms) = (BTreeSet::new(), BTreeMap::new(), command.at_ms);
-        self.preparation = Some(Preparation { version, table, placement, target, writers, ready, decided, at_ms });
+        self.preparation =
+            Some(Preparation { version, table, placement, target, writers, hash_tags, ready, decided, at_ms });
         Ok(Done::changed(Outcome::Prepared { version }))
     }
 

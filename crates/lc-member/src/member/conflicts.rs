@@ -81,6 +81,21 @@ impl Member {
 
     /// Searches up to `limit` keys of a table, from `from` on, for values that a rule for single values would make lose.
     pub fn collapsible(&self, table: &str, from: Option<&[u8]>, limit: usize) -> Result<Conflicts, Error> {
+        self.collapsible_among(&|key| self.belongs(key, table), from, limit)
+    }
+
+    /// Like [`Member::collapsible`], for a table that is about to get `hash_tags`.
+    pub fn collapsible_with_tags(&self, table: &str, from: Option<&[u8]>, limit: usize) -> Result<Conflicts, Error> {
+        let is_tagged = |key: &[u8]| lc_policy::tagged_table_of(key) == Some(table.as_bytes());
+        self.collapsible_among(&|key| self.belongs(key, table) || is_tagged(key), from, limit)
+    }
+
+    fn collapsible_among(
+        &self,
+        is_wanted: &dyn Fn(&[u8]) -> bool,
+        from: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Conflicts, Error> {
         let (start, end) = head_span(0);
         let (mut looked, mut outcome, mut bad) = (0, Conflicts::default(), None);
         self.records.scan(from.unwrap_or(&start), &end, &mut |row, bytes| {
@@ -90,7 +105,7 @@ impl Member {
             }
             looked += 1;
             let key = head_of(row);
-            if self.belongs(key, table) {
+            if is_wanted(key) {
                 match Head::decode(bytes.clone()) {
                     Ok(head) => outcome.look_at(key, &head),
                     Err(malformed) => bad = Some(malformed),
@@ -104,12 +119,9 @@ impl Member {
         }
     }
 
-    /// Whether a key belongs to a table, by the key's own text, so that a table can be searched before it is declared.
+    /// Whether a key belongs to a table, or would by its prefix if the table were declared.
     pub(super) fn belongs(&self, key: &[u8], table: &str) -> bool {
-        match table {
-            lc_policy::DEFAULT_TABLE => self.tables.of_key(key).name == table,
-            _ => lc_policy::table_of(key) == table.as_bytes(),
-        }
+        self.tables.of_key(key).name == table || lc_policy::table_of(key) == table.as_bytes()
     }
 
     /// Collapses each of these keys to one value, all of them in one write.

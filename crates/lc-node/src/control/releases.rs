@@ -37,6 +37,16 @@ impl Node {
         Err(Refusal::new(RefusalKind::Unavailable, why))
     }
 
+    /// Whether the cluster is at this level. A cluster that has just started gets a moment to reach it, unless a node is known to run an earlier release.
+    pub(super) async fn reaches_level(&self, level: Level) -> bool {
+        let is_earlier = |peer: &PeerStatus| (1..level.0).contains(&peer.link_version);
+        if self.tables().level() < level && !self.status().peers.iter().any(is_earlier) {
+            self.control_plane.wait_until(LEVEL_TIMEOUT, |catalogue| catalogue.level() >= level).await;
+            self.control_plane.wait_for(self.control_plane.catalogue().version()).await;
+        }
+        self.tables().level() >= level
+    }
+
     fn new_in(&self, change: &Change) -> Option<New> {
         if let Change::LoseRegion { region, .. } = change {
             let what = "what a lost region alone held can begin anew";
@@ -66,3 +76,6 @@ impl Node {
         after.apply(&command).is_ok().then(|| after.tables())
     }
 }
+
+/// The leader raises the level within about a second of hearing from every node.
+const LEVEL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use lc_catalogue::{Alteration, Answer, Catalogue, Change, Command, TableHistory, Version};
 use lc_core::Level;
 use lc_db::Reply;
-use lc_member::Collapse;
+use lc_member::{Collapse, Member};
 use lc_policy::{
     DEFAULT_TABLE, Home, Measured, Placement, Policy, PolicyChange, Preset, Table, Topology, Writers, explain_towards,
 };
@@ -52,7 +52,12 @@ impl Node {
     fn shown(&self, name: &str, version: u64, dials: &Policy, standing: &Standing) -> Value {
         let policy = Policy { placement: standing.placement.clone(), ..dials.clone() };
         let (measured, topology) = (self.measured(name, &policy), self.topology());
-        let explanation = explain_towards(&policy, standing.target.as_ref(), &topology, &measured);
+        let mut explanation = explain_towards(&policy, standing.target.as_ref(), &topology, &measured);
+        if !policy.hash_tags && policy.placement != Placement::Everywhere && name != DEFAULT_TABLE {
+            explanation.warnings.push(format!(
+                "keys that begin with {{{name}}}: are in the default table and ignore this placement; `lightcone table alter {name} --hash-tags on` moves them here"
+            ));
+        }
         json!({
             "name": name,
             "version": version,
@@ -101,6 +106,8 @@ impl Node {
             Some(preset) => self.preset(&preset, dials.placement.as_ref(), &dials)?,
             None => Policy::default(),
         };
+        // A restored table has the keys that it had in the backup.
+        let base = Policy { hash_tags: self.reaches_level(Level::HANDOVER).await && !restored, ..base };
         let topology = self.topology();
         let policy =
             if restored { dials.apply(&base) } else { self.with_failover(dials.apply(&base), &dials, &topology) };
@@ -112,7 +119,8 @@ impl Node {
         let to = from.towards(&policy.placement, &topology);
         let moved = Move { table: &name, from: &from, to: &to };
         // Records from a backup were written under these dials, so there is nothing to collapse.
-        let counts = if restored { Collapse::default() } else { self.count_drained(&moved, &change).await? };
+        let counts =
+            if restored { Collapse::default() } else { self.count_drained(&moved, &change, policy.hash_tags).await? };
         if dry_run {
             self.check_ready(&change).await?;
             let mut shown = self.shown(&name, version_of(&foreseen), &policy, &to);
@@ -139,19 +147,19 @@ impl Node {
     }
 
     /// Counts the values of a table's keys that its new merge rule would collapse; none if the change drains nothing.
-    async fn count_drained(&self, moved: &Move<'_>, change: &Change) -> Result<Collapse, Refusal> {
+    async fn count_drained(&self, moved: &Move<'_>, change: &Change, hash_tags: bool) -> Result<Collapse, Refusal> {
         let command = Command { at_ms: self.right_ms(), actor: self.actor(), change: change.clone() };
         if self.control_plane.catalogue().drain_of(&command).is_none() {
             return Ok(Collapse::default());
         }
-        Ok(without_kept(self.count_moved(moved).await?, change))
+        Ok(without_kept(self.count_moved(moved, hash_tags).await?, change))
     }
 
     /// Counts the values that a change of merge rule would collapse. If the table leaves this region, only a count of 0 is accepted: no
     /// collapsed value could be written here afterwards.
-    async fn count_moved(&self, moved: &Move<'_>) -> Result<Collapse, Refusal> {
+    async fn count_moved(&self, moved: &Move<'_>, hash_tags: bool) -> Result<Collapse, Refusal> {
         let counts = match moved.from.placement.holds(&self.config.region) {
-            true => self.count_collapsible(moved.table).await?,
+            true => self.count_collapsible(moved.table, hash_tags).await?,
             false => Collapse::default(),
         };
         let nothing = moved.from.placement.holds(&self.config.region) && counts == Collapse::default();
@@ -176,6 +184,7 @@ impl Node {
         let table = self.tables().named(name).cloned().ok_or_else(|| no_such_table(name))?;
         let (current, from) = (&table.policy, Standing::of(&table));
         let base = preset.map(|preset| self.preset_of_table(&preset, &dials, from.wanted())).transpose()?;
+        let base = base.map(|base| Policy { hash_tags: current.hash_tags, ..base });
         let wanted = Policy { placement: from.wanted().clone(), ..current.clone() };
         let topology = self.topology();
         let mut policy = dials.apply(base.as_ref().unwrap_or(&wanted));
@@ -185,11 +194,14 @@ impl Node {
         }
         policy.check(&topology)?;
         let to = from.towards(&policy.placement, &topology);
-        let moved = Move { table: name, from: &from, to: &to };
-        let drains = PolicyChange::drain(current, &policy).is_some();
+        // Turning `hash_tags` on moves keys out of the default table.
+        let source =
+            if policy.hash_tags == current.hash_tags { table.clone() } else { self.tables().of_key(b"").clone() };
+        let moved = Move { table: name, from: &Standing::of(&source), to: &to };
+        let drains = PolicyChange::drain(&source.policy, &policy).is_some();
         let mut counts = Collapse::default();
         if drains {
-            counts = self.count_moved(&moved).await?;
+            counts = self.count_moved(&moved, policy.hash_tags).await?;
         }
         if policy.merge.keeps_types() {
             counts.collections = 0;
@@ -296,10 +308,11 @@ impl Node {
     }
 
     /// Scans the whole table in stretches, so that clients are served in between.
-    async fn count_collapsible(&self, table: &str) -> Result<Collapse, Refusal> {
+    async fn count_collapsible(&self, table: &str, hash_tags: bool) -> Result<Collapse, Refusal> {
         let (mut total, mut from) = (Collapse::default(), None);
+        let search = if hash_tags { Member::collapsible_with_tags } else { Member::collapsible };
         loop {
-            let stretch = self.member.read().collapsible(table, from.as_deref(), STRETCH_KEYS);
+            let stretch = search(&self.member.read(), table, from.as_deref(), STRETCH_KEYS);
             let stretch = stretch.map_err(|error| Refusal::unavailable(error.to_string()))?;
             total.keys += stretch.found.keys;
             total.values += stretch.found.values;

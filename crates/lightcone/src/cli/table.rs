@@ -106,6 +106,9 @@ pub struct DialOptions {
     /// Whether the table returns to its home after a failover: auto, once the node there is healthy and has caught up, or manual.
     #[arg(long, value_name = "HOW")]
     pub failback: Option<String>,
+    /// Whether keys that begin with `{NAME}:` or `{NAME:` belong to the table: on, the default for a new table, or off.
+    #[arg(long, value_name = "HOW")]
+    pub hash_tags: Option<String>,
     /// Start from a named setting: see `lightcone table presets`.
     #[arg(long, value_name = "PRESET")]
     pub preset: Option<String>,

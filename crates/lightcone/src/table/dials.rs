@@ -12,8 +12,8 @@ use crate::shown::{label, shown};
 
 /// The five dials, in the order in which they are explained.
 pub const DIALS: [&str; 5] = ["writers", "ack", "merge", "placement", "read"];
-/// The dials for the failure of the primary.
-pub const FAILOVER: [&str; 2] = ["failover", "failback"];
+/// Dials that a table shows only if they differ from the default.
+pub const OPTIONAL: [&str; 3] = ["failover", "failback", "hash_tags"];
 /// Bounds that accompany the dials.
 pub const BOUNDS: [&str; 4] = ["ledger_bytes_max", "ledger_age_max_s", "ack_timeout_ms", "wait_ms"];
 
@@ -33,6 +33,7 @@ impl Policy {
             ("read", &options.read),
             ("failover", &options.failover),
             ("failback", &options.failback),
+            ("hash_tags", &options.hash_tags),
         ];
         for (name, text) in texts {
             if let Some(text) = text {
@@ -120,7 +121,7 @@ fn from_file(path: &Path) -> Result<Map<String, Value>, Error> {
     }
     let mut policy = Map::new();
     for (name, value) in &table {
-        let known = || ["preset"].into_iter().chain(DIALS).chain(FAILOVER).chain(BOUNDS);
+        let known = || ["preset"].into_iter().chain(DIALS).chain(OPTIONAL).chain(BOUNDS);
         if !known().any(|known| known == name) {
             let all = known().collect::<Vec<_>>().join(", ");
             return Err(wrong(format!("unknown dial '{name}'{}\ndials: {all}", suggestion(name, known()))));

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::{Map, Value};
 
-use super::dials::{BOUNDS, DIALS, FAILOVER, named, of_answer};
+use super::dials::{BOUNDS, DIALS, OPTIONAL, named, of_answer};
 use super::{summary, temporary};
 use crate::shown::{UNKNOWN, label, printable, shown};
 use crate::status::{bytes, duration};
@@ -20,7 +20,7 @@ pub fn text(table: &Value, bold: bool) -> String {
         page.heading("Dials");
     }
     let dials = of_answer(table);
-    let dialled = DIALS.into_iter().chain(FAILOVER).chain(BOUNDS).filter(|name| !dials[name].is_null());
+    let dialled = DIALS.into_iter().chain(OPTIONAL).chain(BOUNDS).filter(|name| !dials[name].is_null());
     let facts = dialled.map(|name| (spoken(name), dial(name, &dials[name])));
     page.facts(1, &facts.chain(moving(table)).collect::<Vec<_>>());
     for (name, heading) in SECTIONS {

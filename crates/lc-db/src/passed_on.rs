@@ -29,6 +29,8 @@ pub struct PassedOn {
     pub ack: Option<Ack>,
     /// The id by which the client tells the request from others, should it send it again.
     pub id: Option<Bytes>,
+    /// Whether it is a blocking command that has waited at the primary before.
+    pub has_waited: bool,
 }
 
 impl PassedOn {

@@ -358,8 +358,9 @@ impl Session {
                 };
                 let waits = self.waiting.is_some().then(|| self.waiting_words(command, args, engine.host().now_ms()));
                 let wait_ms = dials.ack_timeout_ms + if waits.is_some() { WAIT_ELSEWHERE_MS } else { 0 };
+                let has_waited = self.waiting.as_ref().is_some_and(|waiting| waiting.has_waited);
                 let passed_on = || match &waits {
-                    Some(words) => PassedOn { commands: vec![words.clone()], ..PassedOn::default() },
+                    Some(words) => PassedOn { commands: vec![words.clone()], has_waited, ..PassedOn::default() },
                     None => passed_on(command, args),
                 };
                 let outcome = self.write_where_decided(engine, &keys, promise, wait_ms, write, passed_on);

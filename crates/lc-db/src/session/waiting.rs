@@ -23,6 +23,8 @@ pub(super) struct Waiting {
     until_ms: Option<u64>,
     /// The arguments of `XREAD`, with the last ids at the time when it came.
     args: Option<Vec<Bytes>>,
+    /// Whether the primary has answered that there was nothing.
+    pub(super) has_waited: bool,
 }
 
 impl Session {
@@ -53,7 +55,7 @@ impl Session {
             let now_ms = engine.host().now_ms();
             let until_ms = patience.ms.map(|wait_ms| now_ms.saturating_add(wait_ms));
             let args = if command.run.writes() { None } else { Some(last_ids(engine, &keys_of(command, args), args)?) };
-            self.waiting = Some(Waiting { until_ms, args });
+            self.waiting = Some(Waiting { until_ms, args, has_waited: false });
         }
         let known = self.waiting.as_ref().and_then(|waiting| waiting.args.clone());
         let outcome = match known {
@@ -92,7 +94,7 @@ impl Session {
                 return Ok(Reply::NilArray);
             }
             if command.run.writes() && goes_elsewhere(&engine.tables(), engine.node(), &keys)? {
-                // It has waited there already.
+                waiting.has_waited = true;
                 is_free = !engine.is_unblocked()?;
                 if is_free { continue } else { return Ok(Reply::NilArray) }
             }

@@ -16,6 +16,7 @@ pub(super) fn of(decide: &Decide) -> DecideMessage {
         states: write.watched.iter().map(|(_, state)| Bytes::copy_from_slice(&state.to_le_bytes())).collect(),
         ack: write.ack.map(|ack| ack.to_string()),
         id: write.id.clone(),
+        has_waited: write.has_waited,
         seen: pairs(&write.seen),
         asker: *asker,
         settled_below: *settled_below,
@@ -48,6 +49,7 @@ pub(super) fn decoded(message: DecideMessage) -> Result<Decide, FrameError> {
         watched: watched.collect::<Result<_, Malformed>>()?,
         ack,
         id: message.id,
+        has_waited: message.has_waited,
         seen: vector(&message.seen)?,
     };
     let DecideMessage { asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = message;
@@ -141,6 +143,8 @@ pub(super) struct DecideMessage {
     after: Option<u64>,
     #[prost(uint32, tag = "19")]
     intent: u32,
+    #[prost(bool, tag = "20")]
+    has_waited: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -185,6 +189,7 @@ mod tests {
             watched: vec![(Bytes::from_static(b"orders:1"), 1 << 100)],
             ack: Some(Ack::Regions(2)),
             id: Some(Bytes::from_static(b"order-7")),
+            has_waited: true,
         };
         let decide = Decide {
             write,

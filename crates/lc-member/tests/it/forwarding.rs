@@ -176,6 +176,16 @@ fn nothing_is_popped_for_a_client_that_is_gone() {
     }
 }
 
+#[test]
+fn a_wait_that_is_renewed_just_before_its_node_stops_pops_nothing() {
+    let mut cluster = three_regions();
+    ask(&mut cluster, AFAR, PassedOn { has_waited: true, ..passed_on("BLPOP orders:q 1") });
+    cluster.cut_off = Some(AFAR);
+    run_at(&mut cluster, HOME, &passed_on("RPUSH orders:q job")).unwrap();
+    cluster.pass(1500);
+    assert_eq!(read(&cluster, HOME, "LLEN orders:q"), Reply::Int(1));
+}
+
 fn fill_with_megabytes(cluster: &mut Cluster, count: usize) {
     let element = "x".repeat(1 << 20);
     for _ in 0..count {

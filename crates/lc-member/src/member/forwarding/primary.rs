@@ -225,11 +225,12 @@ impl Member {
             let frame = self.exchange.forwarding.primary.frame(origin.id, Decided::Unknown);
             return self.send_along(origin.route, frame, Label::Metadata, out);
         };
-        let outcome = match request.intent {
-            Intent::Cancel if again.as_ref().is_none_or(|again| again.reply.is_none()) => {
-                Ok(Executed::without_write(Reply::NilArray))
-            }
-            _ => self.execute((now, wall_ms), &origin, request, again.as_ref()),
+        // A client that has been blocked for a while may be gone by now, so its command pops only after a confirmation.
+        let must_confirm = request.write.has_waited && request.target.is_some();
+        let was_executed = again.as_ref().is_some_and(|again| again.reply.is_some());
+        let outcome = match !was_executed && (must_confirm || request.intent == Intent::Cancel) {
+            true => Ok(Executed::without_write(Reply::NilArray)),
+            false => self.execute((now, wall_ms), &origin, request, again.as_ref()),
         };
         match outcome {
             Ok(executed)

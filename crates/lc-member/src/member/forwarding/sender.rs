@@ -100,10 +100,14 @@ impl Sender {
         }
     }
 
-    /// Lets the write after this one go ahead: this one has been executed, or never will be.
+    /// Takes a write out of its pipeline: it has been executed, or never will be. Its reply may have overtaken that of an earlier
+    /// write, which a failover can still make run again, so the next write follows that one.
     fn release_next(&mut self, ended: &Write) {
         if let Some(next) = ended.next.and_then(|next| self.writes.get_mut(&next)) {
-            next.after = None;
+            next.after = ended.after;
+        }
+        if let Some(previous) = ended.after.and_then(|previous| self.writes.get_mut(&previous)) {
+            previous.next = ended.next;
         }
     }
 

@@ -32,9 +32,16 @@ pub(super) struct Voids {
     notes: Vec<(String, Bytes, Bytes)>,
     /// The version of the tables that were looked at last, unless something has to wait.
     looked_at: Option<u64>,
+    /// Why this node could not record that it skips its discarded sequence numbers. It writes nothing until a retry succeeds.
+    skip_error: Option<lc_db::Error>,
 }
 
 impl Voids {
+    /// Refuses a write that would get a discarded sequence number.
+    pub(super) fn check_skipped(&self) -> Result<(), lc_db::Error> {
+        self.skip_error.clone().map_or(Ok(()), Err)
+    }
+
     pub(super) fn decode(bytes: Option<Bytes>) -> Result<Voids, Malformed> {
         let mut voids = Voids::default();
         let Some(bytes) = bytes else { return Ok(voids) };
@@ -75,17 +82,27 @@ impl Member {
 
     /// Lets this node's next writes come behind those that do not count, so that every node tells them apart, whenever it hears who decides.
     pub(super) fn begin_behind_void(&mut self) {
+        self.upkeep.voids.skip_error = None;
         let own = self.tables.homes().voids.values().flatten().filter(|void| void.replica == self.me);
         let (last, next) = (self.write_path.last_seq, self.write_path.next_seq);
         let Some(upto) = own.map(|void| void.upto).max().filter(|upto| next <= *upto) else { return };
         match self.identity.pass_over(self.disk.as_ref(), last, upto) {
             Ok(()) => self.write_path.next_seq = self.identity.first_seq,
+            // A full disk may be the very reason for the failover, and the node must resume once there is room.
+            Err(crate::Error::Disk { source, .. }) if source.is_worth_waiting() => {
+                let kind = if source.is_full() { lc_db::Error::DiskFull } else { lc_db::Error::Unavailable };
+                let why = format!("this node cannot record a failover ({source}); the write was not applied, retry");
+                self.upkeep.voids.skip_error = Some(kind(why));
+            }
             Err(error) => self.health.fail(format!("pass over the numbers of void writes: {error}")),
         }
     }
 
     /// Gives back the records of void writes that are applied here.
     pub(super) fn give_back_void(&mut self) {
+        if self.upkeep.voids.skip_error.is_some() {
+            self.begin_behind_void();
+        }
         if self.upkeep.voids.looked_at == Some(self.tables.version) {
             return;
         }

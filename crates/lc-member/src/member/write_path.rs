@@ -129,6 +129,7 @@ impl Member {
         self.health.may_decide().map_err(lc_db::Error::Unavailable)?;
         self.check_filling()?;
         self.check_room()?;
+        self.upkeep.voids.check_skipped()?;
         let dot = Dot::new(self.me, self.write_path.next_seq);
         let wall_ms = self.clocks.right(wall_ms);
         let hlc = stamp(&mut self.write_path.clock, wall_ms);

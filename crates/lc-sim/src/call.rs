@@ -10,6 +10,7 @@ use lc_policy::{Copies, Tables};
 
 use crate::clients::Words;
 use crate::roamer::{Again, Doing};
+use crate::waits::Waits;
 
 /// Commands of one connection, carried out one after the other and answered together.
 pub(crate) struct Call<A> {
@@ -20,6 +21,7 @@ pub(crate) struct Call<A> {
     pub replies: Vec<Reply>,
     pub session: Session,
     pub request: Request,
+    pub waits: Waits,
     pub asked_at: Duration,
     /// The region's tables when the call began.
     pub tables: Arc<Tables>,
@@ -56,7 +58,17 @@ pub(crate) enum Purpose {
 impl<A> Call<A> {
     pub(crate) fn new(about: A, steps: Vec<Words>, asked_at: Duration, tables: Arc<Tables>) -> Call<A> {
         let (session, request) = connection();
-        Call { about, steps, replies: Vec::new(), session, request, asked_at, tables, refused: None }
+        Call {
+            about,
+            steps,
+            replies: Vec::new(),
+            session,
+            request,
+            waits: Waits::default(),
+            asked_at,
+            tables,
+            refused: None,
+        }
     }
 
     /// Whether all steps are done.

@@ -5,17 +5,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
-use lc_db::{Again, Bounds, Demand, Engine, Error, Host, Promise, Reply, SessionKey, Token, Txn, View, WatchStamp};
+use lc_db::{
+    Again, Bounds, Demand, Engine, Error, Host, Promise, Reply, SessionKey, Token, Turn, Txn, View, WatchStamp,
+};
 use lc_journal::Position;
 use lc_member::{Member, Outgoing, Request, Settings, Settled};
 use lc_policy::Tables;
 
 use crate::settings::zone_count;
+use crate::waits::{Line, Waits};
 
 /// An `lc_db::Engine` on a simulated member, for one execution.
 pub(crate) struct Client<'a> {
     pub member: &'a mut Member,
     pub request: &'a mut Request,
+    pub waits: &'a mut Waits,
     pub out: &'a mut Vec<Outgoing>,
     pub tables: Arc<Tables>,
     pub settings: &'a Settings,
@@ -68,7 +72,7 @@ impl Client<'_> {
 
 impl Engine for Client<'_> {
     fn host(&self) -> &dyn Host {
-        &NoHost
+        self
     }
 
     fn read(&mut self, keys: &[&[u8]], run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
@@ -161,6 +165,36 @@ impl Engine for Client<'_> {
         self.request.again()
     }
 
+    fn pass_ahead(&mut self, demand: Demand) -> bool {
+        let ticket = self.request.pass_ahead(self.member, self.now, demand, self.out);
+        self.waits.ahead.extend(ticket);
+        ticket.is_some()
+    }
+
+    fn next_ahead(&mut self) -> Result<Option<Reply>, Error> {
+        self.request.demand(Demand::default(), |_| self.waits.ahead.pop_front())
+    }
+
+    fn is_free(&mut self, keys: &[&[u8]]) -> bool {
+        self.member.is_free(self.waits.line.as_ref().map(|line| line.ticket), keys)
+    }
+
+    fn stand_in_line(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
+        let ticket = self.waits.line.as_ref().map(|line| line.ticket);
+        let (ticket, runs_again) = self.member.stand_in_line(self.now, ticket, keys, takes);
+        let until = left_ms.map(|left_ms| self.now + Duration::from_millis(left_ms));
+        self.waits.line = Some(Line { ticket, is_blocked: !runs_again, until });
+        Ok(if runs_again { Turn::Again } else { Turn::Later })
+    }
+
+    fn is_in_line(&self) -> bool {
+        self.waits.line.is_some()
+    }
+
+    fn leave_line(&mut self) {
+        self.waits.leave_line(self.member);
+    }
+
     fn has_applied(&self, vector: &VersionVector) -> bool {
         self.member.has_applied(vector)
     }
@@ -194,16 +228,14 @@ pub(crate) fn seen_by(token: &[u8]) -> Option<VersionVector> {
 
 const SECRET: [u8; lc_db::SECRET_BYTES] = [7; lc_db::SECRET_BYTES];
 
-/// Simulated clients ask nothing about the node.
-struct NoHost;
-
-impl Host for NoHost {
+/// Simulated clients ask nothing about the node but its time and its limits.
+impl Host for Client<'_> {
     /// Small collections need several entries here when they are copied, as large ones do in a node.
     fn bounds(&self) -> Bounds {
         Bounds { copy_entry_bytes: 64, ..Bounds::default() }
     }
     fn now_ms(&self) -> u64 {
-        0
+        self.wall_ms
     }
     fn info(&self, _section: Option<&str>) -> String {
         String::new()

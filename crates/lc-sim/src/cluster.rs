@@ -58,6 +58,9 @@ pub(crate) trait Cluster {
     /// A command of a call was answered.
     fn executed(&mut self, _call: &mut Call<Self::About>) {}
 
+    /// A command of a call waits for its primary, so the commands behind it may be forwarded too.
+    fn pass_ahead(&mut self, _region: usize, _call: &mut Call<Self::About>) {}
+
     /// All that a member has settled was taken up.
     fn served(&mut self, _region: usize) {}
 
@@ -101,7 +104,13 @@ pub(crate) trait Cluster {
         while !call.is_done() {
             let words = call.steps[call.replies.len()].clone();
             match self.execute(region, &mut call, &words) {
-                Reply::Error(Error::Later) => break,
+                Reply::Error(Error::Later) if call.waits.settle_early(&mut call.request) => continue,
+                Reply::Error(Error::Later) => {
+                    if call.session.passes_on() {
+                        self.pass_ahead(region, &mut call);
+                    }
+                    break;
+                }
                 reply => call.replies.push(reply),
             }
             self.executed(&mut call);
@@ -129,22 +138,50 @@ pub(crate) trait Cluster {
     }
 
     fn on_settled(&mut self, region: usize, ticket: Ticket, settled: Settled) {
-        let waits = |call: &Call<Self::About>| call.request.asks(ticket) || call.request.holds(ticket);
+        let waits = |call: &Call<Self::About>| {
+            call.request.asks(ticket) || call.request.holds(ticket) || call.waits.expects(ticket)
+        };
         let Some(at) = self.calls(region).iter().position(waits) else { return };
         let mut call = self.calls(region).remove(at);
         if call.request.holds(ticket) {
             call.refused = call.request.held(settled).err();
-            self.calls(region).push(call);
-            return;
+        } else if let Some(step) = call.waits.holds.remove(&ticket) {
+            call.request.held(settled).unwrap_or_else(|error| call.replies[step] = Reply::Error(error));
+        } else if call.waits.ahead.contains(&ticket) {
+            call.waits.early.insert(ticket, settled);
+        } else {
+            match call.waits.is_blocked_on(ticket) {
+                true => call.waits.unblock(),
+                false => call.request.settled(self.mistake().settled(settled)),
+            }
+            return self.carry_on(region, call);
         }
-        call.request.settled(self.mistake().settled(settled));
-        self.carry_on(region, call);
+        self.calls(region).push(call);
+    }
+
+    /// Executes blocked commands again whose timeout has passed.
+    fn expire_blocked(&mut self, region: usize) {
+        let (_, now) = self.machine(region);
+        let expired: Vec<_> = self.calls(region).extract_if(.., |call| call.waits.has_timed_out(now)).collect();
+        for mut call in expired {
+            call.waits.unblock();
+            self.carry_on(region, call);
+        }
+    }
+
+    /// Ends a call's connection.
+    fn close(&mut self, region: usize, call: &mut Call<Self::About>) {
+        if let Some((member, _)) = self.member(region) {
+            call.waits.close(member);
+        }
     }
 
     /// Answers clients whose replies have become durable and whose writes enough regions hold.
     fn answer_ready(&mut self, region: usize) {
         let Some(upto) = self.answers_upto(region) else { return };
-        let ready = |call: &mut Call<Self::About>| call.is_done() && call.request.may_leave(upto);
+        let ready = |call: &mut Call<Self::About>| {
+            call.is_done() && call.waits.holds.is_empty() && call.request.may_leave(upto)
+        };
         let ready: Vec<_> = self.calls(region).extract_if(.., ready).collect();
         ready.into_iter().for_each(|call| self.answer(region, call));
     }

@@ -4,12 +4,14 @@
 //! region hears of it in its own time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
 use lc_catalogue::Change;
 use lc_core::Dot;
 use lc_crdt::Entry;
+use lc_policy::PrimaryStep;
 
 use crate::call::Call;
 use crate::cluster::Cluster;
@@ -20,14 +22,19 @@ use crate::rng::Rng;
 use crate::schedule::Schedule;
 use crate::trace::Trace;
 
+mod batches;
 mod bug;
 mod calls;
 mod control;
+mod failback;
 mod faults;
 mod moves;
+mod outages;
 mod place;
 mod post;
+mod queues;
 mod settling;
+mod stops;
 mod truth;
 mod writes;
 
@@ -35,8 +42,11 @@ pub use bug::HomeBug;
 
 use calls::About;
 use control::Control;
+use failback::Failback;
 use moves::Move;
-use place::Place;
+use place::{DiskFault, Place};
+use queues::Queues;
+use stops::Stop;
 use writes::{Shown, Write};
 
 /// The report of a run.
@@ -56,7 +66,23 @@ pub struct HomeReport {
     pub held: u64,
     /// Strong reads that were answered.
     pub strong_reads: u64,
-    /// Crashes and cuts.
+    /// Transactions and scripts that were acknowledged.
+    pub transactions: u64,
+    /// Writes that were forwarded while an earlier one of their connection had no reply yet.
+    pub pipelined: u64,
+    /// Blocking pops that got an element.
+    pub popped: u64,
+    /// Clients that disconnected while they were blocked.
+    pub hang_ups: u64,
+    /// Elements that were put back for those clients.
+    pub put_back: u64,
+    /// Times that a table returned to an earlier primary after a failover.
+    pub failbacks: u64,
+    /// Disks that failed, hung or filled up.
+    pub disk_faults: u64,
+    /// Outages during which writes had to resume.
+    pub outages: u64,
+    /// Crashes, partitions, slow links and disk faults.
     pub faults: u64,
     /// Times that a node took no more entries of another one.
     pub seals: u64,
@@ -64,6 +90,8 @@ pub struct HomeReport {
     pub take_overs: u64,
     /// Times that a sealed home was back before anybody had taken its place.
     pub reopened: u64,
+    /// Times that a primary handed tables over by itself.
+    pub handovers: u64,
     /// Planned moves of a table to another home.
     pub moves: u64,
     /// Writes that did not count, because another region had taken the place of the one that decided them.
@@ -109,12 +137,20 @@ pub struct HomeWorld {
     calls: Vec<Vec<Call<About>>>,
     control: Control,
     moving: Option<Move>,
+    failback: Option<Failback>,
+    /// For each table, the nodes that lost it in a failover and have not got it back.
+    replaced: BTreeSet<(&'static str, usize)>,
+    /// The longest time that records take beyond the link's delay, as if they were large.
+    transfer_delay: Duration,
     /// How often a region hears of a change of the catalogue late.
     late_percent: f64,
     busy: bool,
     /// Every entry as it was decided.
     decided: BTreeMap<Dot, Entry>,
     writes: Vec<Write>,
+    /// The writes that each pipeline sent.
+    pipelines: Vec<Range<usize>>,
+    queues: Queues,
     /// For each key of the table whose writes several regions hold: the numbers and members that clients know of.
     shown: BTreeMap<String, Shown>,
     bug: Option<HomeBug>,
@@ -124,6 +160,8 @@ pub struct HomeWorld {
 
 enum Event {
     Request { region: usize },
+    Batch { region: usize },
+    HangUp { worker: usize },
     Repeat { region: usize, write: usize },
     Propose { region: usize, change: Box<Change> },
     Learn { region: usize, version: usize },
@@ -132,6 +170,9 @@ enum Event {
     SyncDone { region: usize, life: u64 },
     Flush { region: usize, life: u64 },
     NextFault,
+    Failback,
+    Mend { region: usize },
+    Stop(Stop),
     Heal { from: usize, to: usize },
     Start { region: usize },
     Crash { region: usize },
@@ -142,13 +183,13 @@ enum Event {
 }
 
 impl HomeWorld {
-    /// Runs a whole life: busy, healed, all homes deciding again, settled and checked.
+    /// Runs a whole life: faults, healing, recovery, one more outage, and the final checks.
     pub fn run(seed: u64, scenario: HomeScenario) -> HomeReport {
         let mut world = HomeWorld::new(seed, scenario);
         world.begin_life();
         world.advance_to(BUSY);
         world.heal();
-        if world.recover() && world.settle() {
+        if world.recover() && world.settle() && world.survive_outage() {
             world.check_rest();
         }
         world.finish()
@@ -168,6 +209,9 @@ impl HomeWorld {
             places: indexes.clone().map(|index| Place::new(&rng, index, layout, control.last(), bug)).collect(),
             calls: indexes.map(|_| Vec::new()).collect(),
             moving: None,
+            failback: None,
+            replaced: BTreeSet::new(),
+            transfer_delay: if rng.chance(50.0) { ms(2000) } else { Duration::ZERO },
             late_percent: if rng.chance(20.0) { 70.0 } else { 15.0 },
             busy: true,
             network,
@@ -177,6 +221,8 @@ impl HomeWorld {
             schedule: Schedule::new(),
             decided: BTreeMap::new(),
             writes: Vec::new(),
+            pipelines: Vec::new(),
+            queues: Queues::default(),
             shown: BTreeMap::new(),
             bug,
             trace: Trace::new(keep_trace),
@@ -189,6 +235,7 @@ impl HomeWorld {
         for region in 0..self.places.len() {
             self.start(region);
             self.after(self.rng.between(ms(500), ms(1500)), Event::Request { region });
+            self.after(self.rng.between(ms(500), ms(1500)), Event::Batch { region });
         }
         self.after(ms(1), Event::Connect);
         self.after(self.rng.between(ms(1500), ms(4000)), Event::NextFault);
@@ -227,14 +274,19 @@ impl HomeWorld {
     fn on_event(&mut self, event: Event) {
         match event {
             Event::Request { region } => self.on_request(region),
+            Event::Batch { region } => self.on_batch(region),
+            Event::HangUp { worker } => self.hang_up(worker),
             Event::Repeat { region, write } => self.ask_again(region, write),
             Event::Propose { region, change } => self.on_proposal(region, &change),
             Event::Learn { region, version } => self.on_learn(region, version),
             Event::Tick { region, life } => self.on_tick(region, life),
             Event::Frame { from, to, life, frame } => self.on_frame(from, (to, life), frame),
-            Event::SyncDone { region, life } => self.on_sync_done(region, life),
+            Event::SyncDone { region, life } => self.end_sync(region, life),
             Event::Flush { region, life } => self.on_flush(region, life),
             Event::NextFault => self.on_fault(),
+            Event::Failback => self.continue_failback(),
+            Event::Mend { region } => self.mend_disk(region),
+            Event::Stop(stop) => self.continue_stop(stop),
             Event::Heal { from, to } => self.network.set_cut(from, to, false),
             Event::Start { region } => self.start(region),
             Event::Crash { region } => self.crash(region, self.rng.between(ms(20), ms(500))),
@@ -264,6 +316,7 @@ impl HomeWorld {
         let Some(member) = place.machine.member.as_mut().filter(|_| self.now >= place.proposes_from) else { return };
         let me = place.machine.settings.node;
         let steps = member.place_steps(now).into_iter().map(|step| control::change_of(me, step));
+        let steps = steps.chain(member.primary_steps(now).into_iter().map(Change::Primary));
         let changes: Vec<Change> = steps.chain(self.control.readiness_of(me, member)).collect();
         if changes.is_empty() {
             return;
@@ -302,10 +355,12 @@ impl HomeWorld {
                 }
             }
             Change::TakeOver(_) => self.report.take_overs += 1,
+            Change::Primary(PrimaryStep::FinishHandover { .. }) => self.report.handovers += 1,
             Change::Reopen { .. } => self.report.reopened += 1,
             Change::Prepared { .. } => self.report.moves += 1,
             _ => {}
         }
+        self.count_failbacks(change);
         let version = self.control.versions.len() - 1;
         self.trace.line(self.now, format_args!("version {version}: {change:?}; {}", self.control.shown()));
         for region in 0..self.places.len() {
@@ -324,7 +379,7 @@ impl HomeWorld {
         self.trace.line(self.now, format_args!("{index} learns {version}"));
         let tables = self.control.versions[version].clone();
         if let Err(error) = self.places[index].learn(version, &tables, self.bug) {
-            self.violation("disk", format!("{index}: {error}"));
+            self.on_disk_error(index, &error);
         }
     }
 
@@ -336,6 +391,7 @@ impl HomeWorld {
         member.tick(now, wall_ms, &mut out);
         self.note_lease(index);
         self.send(index, out);
+        self.expire_blocked(index);
         self.serve(index);
         self.sync_soon(index);
         self.propose_steps(index);
@@ -358,6 +414,7 @@ impl HomeWorld {
         for (dot, bytes) in member.take_decided() {
             let entry = Entry::decode(bytes).expect("a member writes what it reads");
             last = Some(dot);
+            self.note_pop(index, &entry);
             if self.decided.insert(dot, entry).is_some() {
                 self.violation("dots", format!("{dot} was used twice"));
             }
@@ -369,10 +426,11 @@ impl HomeWorld {
         let place = &mut self.places[index];
         let Some(member) = place.machine.member.as_mut().filter(|_| place.machine.life == life) else { return };
         if !member.wants_sync()
+            && place.disk_fault != Some(DiskFault::Hangs)
             && let Some((job, _)) = member.begin_flush(true)
             && let Err(error) = member.finish_flush(job.run())
         {
-            self.violation("disk", format!("{index}: {error}"));
+            self.on_disk_error(index, &error);
         }
         self.after(self.rng.between(ms(100), ms(2000)), Event::Flush { region: index, life });
     }
@@ -383,6 +441,7 @@ impl HomeWorld {
         let health = member.health();
         let what = match (health.last_alarm(), health.writable()) {
             (Some(alarm), _) => format!("{index}: {alarm:?}").chars().take(400).collect(),
+            (None, Err(_)) if self.places[index].disk_fault.is_some() => return,
             (None, Err(why)) => format!("{index}: {why}"),
             (None, Ok(())) => return,
         };

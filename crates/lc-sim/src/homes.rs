@@ -42,10 +42,19 @@ impl Kind for Homes {
         sum.acknowledged += report.acknowledged;
         sum.held += report.held;
         sum.strong_reads += report.strong_reads;
+        sum.transactions += report.transactions;
+        sum.pipelined += report.pipelined;
+        sum.popped += report.popped;
+        sum.hang_ups += report.hang_ups;
+        sum.put_back += report.put_back;
+        sum.failbacks += report.failbacks;
+        sum.disk_faults += report.disk_faults;
+        sum.outages += report.outages;
         sum.faults += report.faults;
         sum.seals += report.seals;
         sum.take_overs += report.take_overs;
         sum.reopened += report.reopened;
+        sum.handovers += report.handovers;
         sum.moves += report.moves;
         sum.stranded += report.stranded;
         sum.stranded_acknowledged += report.stranded_acknowledged;
@@ -58,10 +67,19 @@ impl Kind for Homes {
             ("acknowledged", sum.acknowledged),
             ("held writes", sum.held),
             ("strong reads", sum.strong_reads),
+            ("transactions", sum.transactions),
+            ("pipelined", sum.pipelined),
+            ("popped", sum.popped),
+            ("hang-ups", sum.hang_ups),
+            ("put back", sum.put_back),
+            ("failbacks", sum.failbacks),
+            ("disk faults", sum.disk_faults),
+            ("outages", sum.outages),
             ("faults", sum.faults),
             ("seals", sum.seals),
             ("take-overs", sum.take_overs),
             ("homes back", sum.reopened),
+            ("handovers", sum.handovers),
             ("planned moves", sum.moves),
             ("stranded writes", sum.stranded),
             ("acked, stranded", sum.stranded_acknowledged),

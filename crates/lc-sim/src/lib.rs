@@ -3,7 +3,7 @@
 //! In:    a seed and a scenario; optionally one seeded bug.
 //! Out:   a report: the violations, if there are any, and a trace that is the same at every run of the seed.
 //! Never: real time, threads, sockets, files; a second implementation of the member.
-//! Proof: tests/alarms.rs: every seeded bug is found, and one seed run twice is identical.
+//! Proof: tests/it/alarms.rs: every seeded bug is found, and one seed run twice is identical.
 //! Start: [`World::run`] in world.rs, then checkers/.
 
 mod bug;
@@ -32,6 +32,7 @@ mod settings;
 mod store;
 mod tables;
 mod trace;
+mod waits;
 mod world;
 
 pub use bug::Bug;

@@ -1,6 +1,7 @@
 //! Many worlds at the same time, one per thread, shown in the order in which they end.
 
 use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -89,7 +90,12 @@ impl<R: Send + 'static> Threads<R> {
                 loop {
                     let seed = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |seed| seed.checked_add(1));
                     let Some(seed) = seed.ok().filter(|seed| *seed < end) else { return };
-                    if send.send(run(seed)).is_err() {
+                    // Otherwise only this thread would end, and the seeds that did run would pass for all of them.
+                    let report = catch_unwind(AssertUnwindSafe(|| run(seed))).unwrap_or_else(|_| {
+                        eprintln!("seed {seed} FAILED with a panic");
+                        std::process::exit(101)
+                    });
+                    if send.send(report).is_err() {
                         return;
                     }
                 }

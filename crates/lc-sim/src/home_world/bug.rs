@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use lc_db::Error;
+use lc_member::wire::{self, Ask, Decide};
+use lc_member::{Frame, LeasePulse, Member, Readiness, Settled};
 use lc_policy::{Homes, Tables};
 
 use crate::client::Mistake;
@@ -16,15 +20,67 @@ pub enum HomeBug {
     VoidsCount,
     /// Most regions are enough for a take-over, although a write may have been acknowledged by others.
     MajorityIsEnough,
+    /// A primary that got its table back executes requests that were sent before it lost the table.
+    TermIgnored,
+    /// A primary that still lacks some records after a failback runs the other commands of a transaction.
+    MissingRecordsSkipped,
+    /// A primary executes a pipelined write without waiting for the one before it.
+    PredecessorIgnored,
+    /// A primary pops for a blocked command without asking whether its client is still there.
+    PopUnconfirmed,
+    /// A client is told that its write was not applied, although the outcome is unknown.
+    UnknownCalledRefused,
+    /// A primary whose disk takes no writes keeps asking for its lease.
+    BrokenDiskKeepsLease,
 }
 
 impl HomeBug {
     /// All of them.
-    pub const ALL: [HomeBug; 3] = [HomeBug::SealForgottenAtStart, HomeBug::VoidsCount, HomeBug::MajorityIsEnough];
+    pub const ALL: [HomeBug; 9] = [
+        HomeBug::SealForgottenAtStart,
+        HomeBug::VoidsCount,
+        HomeBug::MajorityIsEnough,
+        HomeBug::TermIgnored,
+        HomeBug::MissingRecordsSkipped,
+        HomeBug::PredecessorIgnored,
+        HomeBug::PopUnconfirmed,
+        HomeBug::UnknownCalledRefused,
+        HomeBug::BrokenDiskKeepsLease,
+    ];
 
     /// How many regions there must be for this bug to show; `None`: any number.
     pub(super) fn regions(self) -> Option<usize> {
         (self == HomeBug::MajorityIsEnough).then_some(5)
+    }
+
+    /// A frame, changed so that the member that gets it acts as if it had this bug; `None`: the frame stays as it is.
+    pub(super) fn falsified(self, frame: &Bytes, member: &Member, tables: &Tables) -> Option<Bytes> {
+        match wire::decode(frame.clone()).ok()? {
+            Frame::Ask { id, ask: Ask::Decide(mut request) } => {
+                self.falsify_request(&mut request, member, tables);
+                Some(wire::encode_ask(id, &Ask::Decide(request)))
+            }
+            Frame::Lease(pulse) if self == HomeBug::BrokenDiskKeepsLease && pulse.readiness.fault().is_some() => {
+                Some(wire::encode_lease(&LeasePulse { hears_most: true, readiness: Readiness::Ready, ..pulse }))
+            }
+            _ => None,
+        }
+    }
+
+    fn falsify_request(self, request: &mut Decide, member: &Member, tables: &Tables) {
+        match self {
+            HomeBug::TermIgnored => request.target.iter_mut().for_each(|target| target.version = tables.version),
+            HomeBug::MissingRecordsSkipped if request.write.is_transaction => {
+                let has_record = |words: &Vec<Bytes>| member.covered(&words[1]).is_some();
+                if request.write.commands.iter().any(has_record) {
+                    request.write.commands.retain(has_record);
+                }
+            }
+            HomeBug::PredecessorIgnored => request.after = None,
+            // A primary asks for no confirmation from a sender that names no target.
+            HomeBug::PopUnconfirmed if request.write.takes() => request.target = None,
+            _ => {}
+        }
     }
 
     /// The tables as a region goes by them.
@@ -37,4 +93,13 @@ impl HomeBug {
     }
 }
 
-impl Mistake for Option<HomeBug> {}
+impl Mistake for Option<HomeBug> {
+    fn settled(&self, settled: Settled) -> Settled {
+        match settled {
+            Settled::Failed(Error::Unknown(why)) if *self == Some(HomeBug::UnknownCalledRefused) => {
+                Settled::Failed(Error::NoHome(why))
+            }
+            settled => settled,
+        }
+    }
+}

@@ -1,13 +1,15 @@
 //! Clients in every region: their commands, as far as a member can carry them out, and the answers, compared with what others were told before.
 
 use std::fmt::Arguments;
+use std::ops::Range;
 use std::time::Duration;
 
 use lc_db::{Error, Reply, Session};
 use lc_member::Outgoing;
 
 use super::control::{FAR, NEAR, key};
-use super::writes::{Kind, Write};
+use super::place::DiskFault;
+use super::writes::{Kind, Write, was_not_applied};
 use super::{Event, HomeWorld, ms};
 use crate::call::Call;
 use crate::client::{Client, Mistake};
@@ -19,6 +21,11 @@ use crate::network::Network;
 #[derive(Clone, Debug)]
 pub(crate) enum About {
     Write(usize),
+    Transaction(usize),
+    /// One command for each of these writes.
+    Pipeline(Range<usize>),
+    /// The blocking pop of this worker.
+    Pop(usize),
     /// Reads a number that must be at least this.
     Number {
         key: String,
@@ -34,8 +41,8 @@ pub(crate) enum About {
 }
 
 impl About {
-    pub(super) fn write(&self) -> Option<usize> {
-        if let About::Write(write) = self { Some(*write) } else { None }
+    pub(super) fn worker(&self) -> Option<usize> {
+        if let About::Pop(worker) = self { Some(*worker) } else { None }
     }
 }
 
@@ -78,30 +85,51 @@ impl Cluster for HomeWorld {
     }
 
     fn synced(&mut self, index: usize, outcome: Result<(), lc_member::Error>, _is_excused: bool) {
-        // Disks of these worlds fail only together with their machine.
         if let Err(error) = outcome {
-            self.violation("disk", format!("{index}: {error}"));
+            self.on_disk_error(index, &error);
         }
     }
 
     fn execute(&mut self, index: usize, call: &mut Call<About>, words: &Words) -> Reply {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        self.queues.executing = call.about.worker();
         let reply = self.with_client(index, call, |session, client| session.execute(&words, client));
+        self.queues.executing = None;
         reply.unwrap_or(Reply::Error(Error::Later))
     }
 
-    fn answer(&mut self, index: usize, mut call: Call<About>) {
-        let reply = match call.refused.take() {
-            Some(error) => Reply::Error(error),
-            None => call.replies.pop().unwrap_or(Reply::Nil),
-        };
-        if let Reply::Error(error) = &reply {
-            *self.report.refused.entry(error.code()).or_default() += 1;
+    fn executed(&mut self, call: &mut Call<About>) {
+        // The next command of the connection runs while this reply waits for its acknowledgements.
+        call.waits.holds.extend(call.request.take_hold().map(|ticket| (ticket, call.replies.len() - 1)));
+        if let Some(Reply::Error(Error::Unknown(_))) = call.replies.last() {
+            // A node closes the connection instead of sending this error.
+            call.steps.truncate(call.replies.len());
         }
-        self.trace.line(self.now, format_args!("{index} answers {}: {reply:?}", call.shown()));
-        match (call.about, reply) {
-            (About::Write(write), Reply::Int(number)) => self.acknowledge(write, number),
-            (About::Write(write), Reply::Error(_)) => self.think_again(write),
+        if let About::Pop(worker) = call.about {
+            self.on_popped(worker, call);
+        }
+    }
+
+    fn pass_ahead(&mut self, index: usize, call: &mut Call<About>) {
+        self.forward_pipeline(index, call);
+    }
+
+    fn answer(&mut self, index: usize, mut call: Call<About>) {
+        self.close(index, &mut call);
+        for reply in &call.replies {
+            if let Reply::Error(error) = reply {
+                *self.report.refused.entry(error.code()).or_default() += 1;
+            }
+        }
+        self.trace.line(self.now, format_args!("{index} answers {}: {:?}", call.shown(), call.replies));
+        let last = call.replies.last().cloned().unwrap_or(Reply::Nil);
+        match (call.about, last) {
+            (About::Write(write), reply) => self.on_write_reply(write, &reply),
+            (About::Transaction(write), reply) => self.on_transaction_reply(write, &reply),
+            (About::Pipeline(writes), _) => {
+                writes.zip(&call.replies).for_each(|(write, reply)| self.on_write_reply(write, reply));
+            }
+            (About::Pop(worker), _) => self.on_worker_reply(worker, call.replies.swap_remove(0)),
             (About::Number { key, least }, Reply::Bulk(text)) => {
                 self.check_number(index, &key, least, number_of(&text));
             }
@@ -123,7 +151,7 @@ impl HomeWorld {
         self.after(self.rng.between(ms(5), ms(200)), Event::Request { region: index });
         let table = if self.rng.chance(65.0) { FAR } else { NEAR };
         if self.rng.chance(70.0) {
-            let write = self.new_write(table, false);
+            let write = self.new_write(table, None);
             return self.ask_again(index, write);
         }
         let is_number = self.rng.chance(60.0);
@@ -135,52 +163,98 @@ impl HomeWorld {
             (_, false) => About::Members { least: shown.map_or(0, |shown| shown.members.len()), key: key.clone() },
         };
         let command = if is_number { "GET" } else { "SMEMBERS" };
-        self.begin(index, words(&format!("{command} {key}")), about);
+        self.begin(index, vec![words(&format!("{command} {key}"))], about);
     }
 
-    pub(super) fn new_write(&mut self, table: &'static str, insists: bool) -> usize {
-        let serial = self.writes.len();
+    /// Starts a client with a transaction, a pipeline, a job, or a blocking pop.
+    pub(super) fn on_batch(&mut self, index: usize) {
+        if !self.busy {
+            return;
+        }
+        self.after(self.rng.between(ms(5), ms(300)), Event::Batch { region: index });
+        let table = if self.rng.chance(50.0) { FAR } else { NEAR };
+        match self.rng.below(10) {
+            0..3 => self.send_transaction(index, table),
+            3..5 => self.send_pipeline(index, table),
+            5..7 => self.send_job(index, table),
+            _ => self.start_worker(index, table),
+        }
+    }
+
+    /// Completes a sync, unless the disk hangs.
+    pub(super) fn end_sync(&mut self, index: usize, life: u64) {
+        match self.places[index].disk_fault {
+            Some(DiskFault::Hangs) => self.after(ms(50), Event::SyncDone { region: index, life }),
+            _ => self.on_sync_done(index, life),
+        }
+    }
+
+    pub(super) fn new_write(&mut self, table: &'static str, insists_at: Option<usize>) -> usize {
         let kind = match self.rng.below(10) {
             0..6 => Kind::Count,
             6..8 => Kind::Add { with_id: true },
-            _ if insists => Kind::Count,
+            _ if insists_at.is_some() => Kind::Count,
             _ => Kind::Add { with_id: false },
         };
         let key = key_of(&self.rng, table, if kind == Kind::Count { "n" } else { "m" });
+        let write = self.add_write(table, key, kind);
+        self.writes[write].insists_at = insists_at;
+        write
+    }
+
+    /// Registers a write that a client is about to send; returns its number.
+    pub(super) fn add_write(&mut self, table: &'static str, key: String, kind: Kind) -> usize {
+        let serial = self.writes.len();
         let least = self.shown.get(&key).map_or(0, |shown| shown.highest);
         let name = format!("w{serial}");
-        self.writes.push(Write { table, key, name, kind, least, attempts: 0, acknowledged: None, insists });
+        self.writes.push(Write {
+            table,
+            key,
+            name,
+            kind,
+            least,
+            attempts: 0,
+            is_refused: false,
+            acknowledged: None,
+            insists_at: None,
+        });
         serial
     }
 
     /// A client sends its write, for the first time or once more.
     pub(super) fn ask_again(&mut self, index: usize, write: usize) {
-        if self.writes[write].acknowledged.is_some() || !self.busy && !self.writes[write].insists {
+        if self.writes[write].acknowledged.is_some() || !self.busy && self.writes[write].insists_at.is_none() {
             return;
         }
         self.writes[write].attempts += 1;
         let words = self.writes[write].words();
-        if self.places[index].machine.member.is_none() {
+        if !self.accepts_clients(index) {
             return self.think_again(write);
         }
-        self.begin(index, words, About::Write(write));
+        self.begin(index, vec![words], About::Write(write));
     }
 
     /// A client does not know whether its write was done. If it can be repeated, it may be, in any region.
     pub(super) fn think_again(&mut self, write: usize) {
-        let Write { insists, attempts, .. } = self.writes[write];
-        if insists || self.writes[write].is_repeatable() && attempts < ATTEMPTS_MAX && self.rng.chance(70.0) {
-            let region = self.rng.below(self.places.len() as u64) as usize;
+        let Write { insists_at, attempts, .. } = self.writes[write];
+        if insists_at.is_some()
+            || self.writes[write].is_repeatable() && attempts < ATTEMPTS_MAX && self.rng.chance(70.0)
+        {
+            let region = insists_at.unwrap_or_else(|| self.any());
             self.after(self.rng.between(ms(10), ms(1500)), Event::Repeat { region, write });
         }
     }
 
-    fn begin(&mut self, index: usize, words: Words, about: About) {
-        if self.places[index].machine.member.is_none() {
+    fn accepts_clients(&self, index: usize) -> bool {
+        self.places[index].machine.member.is_some() && !self.places[index].is_closed
+    }
+
+    pub(super) fn begin(&mut self, index: usize, steps: Vec<Words>, about: About) {
+        if !self.accepts_clients(index) {
             return;
         }
-        self.report.commands += 1;
-        let call = Call::new(about, vec![words], self.now, self.places[index].machine.tables.clone());
+        self.report.commands += steps.len() as u64;
+        let call = Call::new(about, steps, self.now, self.places[index].machine.tables.clone());
         self.carry_on(index, call);
         self.serve(index);
         self.sync_soon(index);
@@ -197,11 +271,33 @@ impl HomeWorld {
         let (regions, seed, bug) = (self.layout.regions, self.rng.u64(), self.bug);
         let member = place.machine.member.as_mut()?;
         let (mut out, settings, request, mistake) = (Vec::new(), &place.machine.settings, &mut call.request, &bug);
-        let mut client =
-            Client { member, request, out: &mut out, tables, settings, regions, now, wall_ms, seed, mistake };
+        let mut client = Client {
+            member,
+            request,
+            waits: &mut call.waits,
+            out: &mut out,
+            tables,
+            settings,
+            regions,
+            now,
+            wall_ms,
+            seed,
+            mistake,
+        };
         let outcome = run(&mut call.session, &mut client);
         self.send(index, out);
         Some(outcome)
+    }
+
+    pub(super) fn on_write_reply(&mut self, write: usize, reply: &Reply) {
+        match reply {
+            Reply::Int(number) => self.acknowledge(write, *number),
+            Reply::Error(error) => {
+                self.writes[write].is_refused = was_not_applied(error) && !self.writes[write].is_repeatable();
+                self.think_again(write);
+            }
+            _ => self.violation("replies", format!("{} was answered with {reply:?}", self.writes[write].name)),
+        }
     }
 
     /// A client hears that its write is done.
@@ -217,9 +313,10 @@ impl HomeWorld {
         self.report.held += 1;
         let (key, kind, least, name) = (known.key.clone(), known.kind, known.least, known.name.clone());
         let shown = self.shown.entry(key.clone()).or_default();
-        if kind != Kind::Count {
-            shown.members.push(name);
-            return;
+        match kind {
+            Kind::Count => {}
+            Kind::Add { .. } => return shown.members.push(name),
+            _ => return,
         }
         shown.highest = shown.highest.max(number);
         let twice = shown.told.insert(number, write).map(|other| self.writes[other].name.clone());

@@ -39,8 +39,13 @@ impl Control {
                 1 if name == NEAR => "home(segment(2))".to_owned(),
                 _ => format!("home({})", region_name(rng.below(layout.regions as u64) as usize)),
             };
-            let dials = [("writers", home.as_str()), ("failover", "auto"), ("ack", ack), ("read", read)];
-            let policy = Policy::from_words(dials).expect("dials of this world");
+            // With the home as first successor, a second failover gives the table back to it.
+            let is_first = home.starts_with("home(region") && rng.chance(60.0);
+            let failover = if is_first { home.replace("home", "auto") } else { "auto".to_owned() };
+            let failback = if rng.chance(30.0) { "auto" } else { "manual" };
+            let dials = [("writers", home.as_str()), ("failover", failover.as_str()), ("failback", failback)];
+            let policy = Policy::from_words(dials.into_iter().chain([("ack", ack), ("read", read)]))
+                .expect("dials of this world");
             let create = Box::new(Change::CreateTable { name: name.to_owned(), policy, note: String::new() });
             control.must(Change::Prepare { change: create.clone() });
             let version = control.catalogue.version();
@@ -88,7 +93,8 @@ impl Control {
     /// Whether no place is about to be taken or changed.
     pub(super) fn is_settled(&self) -> bool {
         let is_open = |round: &lc_policy::Round| !round.sealed.is_empty();
-        self.last().preparing().is_none() && !self.last().homes().rounds.values().any(is_open)
+        let homes = self.last().homes();
+        self.last().preparing().is_none() && homes.handovers.is_empty() && !homes.rounds.values().any(is_open)
     }
 
     /// A seeded bug: the order to take a place as soon as most regions have sealed its node.
@@ -142,6 +148,19 @@ pub(super) fn move_to(table: &str, region: &str) -> Change {
 /// A key of a table, for numbers or sets. Its second part names a region, which is its home where a table goes by that.
 pub(super) fn key(table: &str, kind: &str, number: usize) -> String {
     format!("{table}:{}:{kind}{number}", region_name(number))
+}
+
+/// A key that has the same primary as every other key of its table and group, under each rule for homes.
+pub(super) fn tagged_key(table: &str, group: usize, name: &str) -> String {
+    format!("{table}:{}:{{{group}}}{name}", region_name(group))
+}
+
+/// The index of the primary for a table's queue and its first group of hashes; `None` during a planned move.
+pub(super) fn primary_in(tables: &Tables, table: &str) -> Option<usize> {
+    match tables.decider(tagged_key(table, 0, "").as_bytes()) {
+        Ok(lc_policy::Decider::Node(node, _)) => Some(usize::from(node.0) - 1),
+        _ => None,
+    }
 }
 
 /// The table whose writes are acknowledged as soon as their home has them.

@@ -1,11 +1,11 @@
-//! Faults: links that are cut or held up, machines that lose power, processes that are killed. Mostly they strike a home.
+//! Faults: partitions, slow links, broken disks, power losses, killed and stopped processes. Most of them strike a primary.
 
 use std::time::Duration;
 
-use lc_policy::Decider;
-
-use super::control::{FAR, NEAR, key};
-use super::{Event, HomeWorld, ms};
+use super::calls::About;
+use super::control::{FAR, NEAR, primary_in};
+use super::place::DiskFault;
+use super::{BUSY, Event, HomeWorld, ms};
 
 impl HomeWorld {
     pub(super) fn on_fault(&mut self) {
@@ -13,6 +13,15 @@ impl HomeWorld {
             return;
         }
         self.after(self.rng.between(ms(300), ms(5000)), Event::NextFault);
+        // Most further faults would only keep a failback from completing.
+        if self.failback.is_some() && self.rng.chance(85.0) {
+            return;
+        }
+        let is_first = self.report.faults == 0;
+        if self.failback.is_none() && self.now < BUSY / 2 && self.rng.chance(if is_first { 40.0 } else { 10.0 }) {
+            self.report.faults += 1;
+            return self.begin_failback(if self.rng.chance(50.0) { NEAR } else { FAR });
+        }
         let first = if self.rng.chance(60.0) { self.a_home() } else { self.any() };
         let lasts = self.rng.between(ms(100), ms(7000));
         self.strike(first, lasts);
@@ -30,20 +39,26 @@ impl HomeWorld {
     /// A region that decides one of the tables, by the latest version of the catalogue.
     fn a_home(&self) -> usize {
         let table = if self.rng.chance(50.0) { NEAR } else { FAR };
-        match self.control.last().decider(key(table, "n", 0).as_bytes()) {
-            Ok(Decider::Node(node, _)) => usize::from(node.0) - 1,
-            _ => self.any(),
-        }
+        self.primary_of(table).unwrap_or_else(|| self.any())
+    }
+
+    /// The primary of a table by the latest version of the catalogue.
+    pub(super) fn primary_of(&self, table: &str) -> Option<usize> {
+        primary_in(self.control.last(), table)
+    }
+
+    /// A random node outside the region of this one.
+    pub(super) fn in_another_region(&self, index: usize) -> usize {
+        let is_apart = |other: &usize| self.layout.region_of(*other) != self.layout.region_of(index);
+        let others: Vec<usize> = (0..self.places.len()).filter(is_apart).collect();
+        others[self.rng.below(others.len() as u64) as usize]
     }
 
     fn strike(&mut self, region: usize, lasts: Duration) {
         self.report.faults += 1;
         let other = (region + 1 + self.rng.below(self.places.len() as u64 - 1) as usize) % self.places.len();
-        match self.rng.below(10) {
-            0 => {
-                self.cut(region, other, lasts);
-                self.cut(other, region, lasts);
-            }
+        match self.rng.below(16) {
+            0 => self.partition(region, other, lasts),
             1 => self.cut(region, other, lasts),
             2 => self.stall(region, lasts),
             3..6 => {
@@ -58,7 +73,62 @@ impl HomeWorld {
                     }
                 }
             }
+            6 => self.partition_regions(region, self.in_another_region(region), lasts),
+            7 => self.delay_link(other, region, lasts * 2),
+            8 => {
+                self.delay_link(other, region, lasts * 2);
+                self.delay_link(region, other, lasts * 2);
+            }
+            9 | 10 => self.break_disk(region, DiskFault::ALL[self.rng.below(3) as usize], lasts),
+            11 | 12 => self.begin_stop(region, lasts),
             _ => self.crash(region, lasts),
+        }
+    }
+
+    pub(super) fn partition(&mut self, a: usize, b: usize, lasts: Duration) {
+        self.cut(a, b, lasts);
+        self.cut(b, a, lasts);
+    }
+
+    /// Partitions the regions of two nodes from each other, and from no other region.
+    pub(super) fn partition_regions(&mut self, a: usize, b: usize, lasts: Duration) {
+        let layout = self.layout;
+        for one in layout.nodes_beside(a) {
+            layout.nodes_beside(b).for_each(|other| self.partition(one, other, lasts));
+        }
+    }
+
+    /// One direction of a link delivers nothing for a while, and everything afterwards. The link stays up.
+    pub(super) fn delay_link(&mut self, from: usize, to: usize, lasts: Duration) {
+        self.trace.line(self.now, format_args!("{from} is slow towards {to} for {lasts:?}"));
+        self.network.stall(from, to, self.now, self.now + lasts);
+    }
+
+    pub(super) fn break_disk(&mut self, index: usize, fault: DiskFault, lasts: Duration) {
+        if self.places[index].disk_fault.is_some() || self.places[index].machine.member.is_none() {
+            return;
+        }
+        self.trace.line(self.now, format_args!("{index} has a disk fault for {lasts:?}: {fault:?}"));
+        self.report.disk_faults += 1;
+        self.places[index].break_disk(fault);
+        self.after(lasts, Event::Mend { region: index });
+    }
+
+    /// Repairs a disk. A node restarts if its disk has failed, and must resume by itself after any other fault.
+    pub(super) fn mend_disk(&mut self, index: usize) {
+        let Some(fault) = self.places[index].disk_fault else { return };
+        self.trace.line(self.now, format_args!("{index} has a working disk again"));
+        if fault == DiskFault::Fails {
+            self.crash(index, self.rng.between(ms(20), ms(500)));
+        }
+        self.places[index].mend_disk();
+    }
+
+    /// Only a disk with a fault may return errors.
+    pub(super) fn on_disk_error(&mut self, index: usize, error: &lc_member::Error) {
+        match self.places[index].disk_fault {
+            Some(_) => self.trace.line(self.now, format_args!("{index} cannot write: {error}")),
+            None => self.violation("disk", format!("{index}: {error}")),
         }
     }
 
@@ -70,7 +140,7 @@ impl HomeWorld {
         }
     }
 
-    fn cut(&mut self, from: usize, to: usize, lasts: Duration) {
+    pub(super) fn cut(&mut self, from: usize, to: usize, lasts: Duration) {
         self.trace.line(self.now, format_args!("{from} cut from {to} for {lasts:?}"));
         self.network.set_cut(from, to, true);
         self.after(lasts, Event::Heal { from, to });
@@ -92,8 +162,13 @@ impl HomeWorld {
         let by_power = self.rng.chance(60.0);
         self.places[index].end(&self.rng, by_power);
         self.trace.line(self.now, format_args!("{index} ends, by power: {by_power}"));
-        let calls = std::mem::take(&mut self.calls[index]);
-        calls.into_iter().filter_map(|call| call.about.write()).for_each(|write| self.think_again(write));
+        for call in std::mem::take(&mut self.calls[index]) {
+            match call.about {
+                About::Write(write) => self.think_again(write),
+                About::Pop(worker) => self.on_worker_lost(worker),
+                _ => {}
+            }
+        }
         for other in (0..self.places.len()).filter(|&other| other != index) {
             self.notice_down(index, other);
         }
@@ -123,6 +198,7 @@ impl HomeWorld {
         self.network.calm();
         self.trace.line(self.now, format_args!("all is healed"));
         for region in 0..self.places.len() {
+            self.mend_disk(region);
             self.after(ms(1), Event::Start { region });
         }
     }

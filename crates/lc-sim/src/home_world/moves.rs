@@ -21,7 +21,14 @@ impl HomeWorld {
         }
         self.after(self.rng.between(ms(2000), ms(9000)), Event::Move);
         let table = if self.rng.chance(50.0) { NEAR } else { FAR };
-        let change = Box::new(control::move_to(table, &self.layout.region_name_of(self.any())));
+        if self.failback.is_none() {
+            self.begin_move(table, self.any());
+        }
+    }
+
+    /// An operator asks to move a table to the region of node `to`.
+    pub(super) fn begin_move(&mut self, table: &str, to: usize) {
+        let change = Box::new(control::move_to(table, &self.layout.region_name_of(to)));
         let asked = self.any();
         if self.moving.is_some() || !self.reaches_most(asked) {
             return;

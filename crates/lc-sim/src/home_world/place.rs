@@ -14,6 +14,20 @@ use crate::layout::Layout;
 use crate::rng::Rng;
 use crate::settings::settings;
 
+/// A way in which a disk stops taking writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum DiskFault {
+    /// The next sync returns an error. The node must be restarted.
+    Fails,
+    /// Syncs and flushes do not return.
+    Hangs,
+    Full,
+}
+
+impl DiskFault {
+    pub(super) const ALL: [DiskFault; 3] = [DiskFault::Fails, DiskFault::Hangs, DiskFault::Full];
+}
+
 pub(super) struct Place {
     pub machine: Machine,
     /// Which version of the catalogue the region knows. The control plane's log keeps it through every crash.
@@ -22,6 +36,9 @@ pub(super) struct Place {
     pub proposes_from: Duration,
     /// Whether the member held its lease when it was last looked at.
     pub lease: Option<bool>,
+    pub disk_fault: Option<DiskFault>,
+    /// True once a stopping node has closed its clients' connections.
+    pub is_closed: bool,
     disk: SimDisk,
     store: MemoryStore,
     skew_ms: i64,
@@ -37,6 +54,8 @@ impl Place {
             known: 0,
             proposes_from: Duration::ZERO,
             lease: None,
+            disk_fault: None,
+            is_closed: false,
             disk: SimDisk::new(rng.u64()),
             store: MemoryStore::default(),
             skew_ms: rng.below(400) as i64 - 200,
@@ -62,9 +81,25 @@ impl Place {
         self.machine.member.as_mut().map_or(Ok(()), |member| member.raise_level(tables.level()))
     }
 
+    pub(super) fn break_disk(&mut self, fault: DiskFault) {
+        self.disk_fault = Some(fault);
+        match fault {
+            DiskFault::Fails => self.disk.fail_sync_after(0),
+            DiskFault::Full => self.disk.leave_room(0),
+            DiskFault::Hangs => {}
+        }
+    }
+
+    pub(super) fn mend_disk(&mut self) {
+        self.disk_fault = None;
+        self.disk.mend();
+    }
+
     /// Starts the member from its disk.
     pub(super) fn start(&mut self, bug: Option<HomeBug>) -> Result<(), lc_member::Error> {
         self.machine.begin_life();
+        self.is_closed = false;
+        self.mend_disk();
         self.disk = self.disk.reopen();
         if bug == Some(HomeBug::SealForgottenAtStart) {
             // There may be none.
@@ -84,7 +119,8 @@ impl Place {
             self.disk.stop_after(Some(rng.below(8)));
             drop(job.run());
         }
-        match by_power {
+        // A file system that failed stays read-only until the machine restarts.
+        match by_power || self.disk.is_read_only() {
             true => self.disk.power_loss(),
             false => self.disk.kill(),
         }

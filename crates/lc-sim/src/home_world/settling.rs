@@ -10,11 +10,17 @@ use super::{Event, HomeWorld, ms};
 impl HomeWorld {
     /// In every region clients write to both tables until they are answered; returns whether all are in time.
     pub(super) fn recover(&mut self) -> bool {
+        let all: Vec<usize> = (0..self.places.len()).collect();
+        self.write_until_answered(&all, "recovery")
+    }
+
+    /// A client of each of these nodes retries a write to each table there; returns whether all are answered in time.
+    pub(super) fn write_until_answered(&mut self, nodes: &[usize], checker: &'static str) -> bool {
         let begun = self.now;
         let first = self.writes.len();
-        for region in 0..self.places.len() {
+        for &region in nodes {
             for table in [NEAR, FAR] {
-                let write = self.new_write(table, true);
+                let write = self.new_write(table, Some(region));
                 self.after(self.rng.between(ms(1), ms(100)), Event::Repeat { region, write });
             }
         }
@@ -27,11 +33,11 @@ impl HomeWorld {
         let waits = |write: &&super::Write| write.acknowledged.is_none();
         let waiting: Vec<&str> = self.writes[first..].iter().filter(waits).map(|write| write.key.as_str()).collect();
         let what = format!(
-            "{} s after everything healed clients still wait for writes of {waiting:?}: {}",
+            "after {} s clients still wait for writes of {waiting:?}: {}",
             RECOVER_MAX.as_secs(),
             self.standings()
         );
-        self.violation("recovery", what);
+        self.violation(checker, what);
         false
     }
 
@@ -87,7 +93,7 @@ impl HomeWorld {
 }
 
 /// How long clients may wait for homes after the last fault: a lost home's promises run out, seals and a take-over are recorded and heard of late.
-const RECOVER_MAX: Duration = Duration::from_secs(25);
+pub(super) const RECOVER_MAX: Duration = Duration::from_secs(25);
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 const QUIET_LOOKS: u32 = 3;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::Dot;
 use lc_crdt::{Entry, Kind, Op, element_row};
-use lc_db::Reply;
+use lc_db::{End, Reply, pushed_at};
 use lc_policy::{id_of_mark, stranded_key};
 
 use super::calls::{About, number_of};
@@ -15,13 +15,13 @@ use crate::call::Call;
 use crate::clients::words;
 
 /// A decided write of a client.
-struct Decided {
-    dot: Dot,
+pub(super) struct Decided {
+    pub dot: Dot,
     key: String,
-    /// The id of the request, or the member that was added.
-    name: String,
+    /// The name of the client's write; `None`: a pop, or an element that was put back.
+    pub name: Option<String>,
     is_increment: bool,
-    is_void: bool,
+    pub is_void: bool,
 }
 
 impl HomeWorld {
@@ -31,6 +31,10 @@ impl HomeWorld {
         self.report.stranded = all.iter().filter(|one| one.is_void).count() as u64;
         self.check_acknowledged(&all);
         self.check_twice(&all);
+        self.check_refused(&all);
+        self.check_atomicity(&all);
+        self.check_order(&all);
+        self.check_pops(&all);
         self.check_numbers(&all);
         self.check_stranded(&all);
         self.check_equal();
@@ -43,13 +47,16 @@ impl HomeWorld {
         let key = op.key()?;
         let id = entry.ops.iter().filter_map(|op| op.key()).find_map(|key| id_of_mark(key));
         let member = match op {
-            Op::Put { at, .. } => Some(at.field.as_ref()),
+            Op::Put { at, value, .. } if at.kind == Kind::List => {
+                (pushed_at(&at.field, entry.hlc) == Some(End::Right)).then_some(value.as_ref())
+            }
+            Op::Put { at, .. } | Op::Add { at, .. } => Some(at.field.as_ref()),
             _ => None,
         };
         Some(Decided {
             dot: entry.dot,
             key: text(key),
-            name: text(id.or(member)?),
+            name: id.or(member).map(text),
             is_increment: matches!(op, Op::Add { .. }),
             is_void: self.control.last().is_void(key, entry.dot),
         })
@@ -59,7 +66,7 @@ impl HomeWorld {
     fn check_acknowledged(&mut self, all: &[Decided]) {
         let mut fates: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
         for one in all {
-            fates.entry(&one.name).or_default().insert(one.is_void);
+            fates.entry(one.name.as_deref().unwrap_or_default()).or_default().insert(one.is_void);
         }
         let mut found = Vec::new();
         for write in self.writes.iter().filter(|write| write.acknowledged.is_some()) {
@@ -68,7 +75,7 @@ impl HomeWorld {
                 (fate.is_some_and(|fate| fate.contains(&false)), fate.is_some_and(|fate| fate.contains(&true)));
             self.report.stranded_acknowledged += u64::from(!counts && is_void);
             // A member that was there already makes no entry.
-            let was_there = write.kind != writes::Kind::Count && write.acknowledged == Some(0);
+            let was_there = matches!(write.kind, writes::Kind::Add { .. }) && write.acknowledged == Some(0);
             if !counts && !was_there && (write.is_held() || !is_void) {
                 let fate = if is_void { "is void" } else { "is in no journal" };
                 found.push(format!("{} on {} was acknowledged and {fate}", write.name, write.key));
@@ -82,11 +89,24 @@ impl HomeWorld {
         let mut counted: BTreeMap<&str, Dot> = BTreeMap::new();
         let mut found = Vec::new();
         for one in all.iter().filter(|one| !one.is_void) {
-            if let Some(other) = counted.insert(&one.name, one.dot) {
-                found.push(format!("{} on {} counts as {other} and as {}", one.name, one.key, one.dot));
+            if let Some(name) = &one.name
+                && let Some(other) = counted.insert(name, one.dot)
+            {
+                found.push(format!("{name} on {} counts as {other} and as {}", one.key, one.dot));
             }
         }
         found.into_iter().for_each(|what| self.violation("twice", what));
+    }
+
+    /// A write whose client was told that it was not applied does not count.
+    fn check_refused(&mut self, all: &[Decided]) {
+        let refused: BTreeSet<&String> =
+            self.writes.iter().filter(|write| write.is_refused).map(|write| &write.name).collect();
+        let applied = all.iter().filter(|one| !one.is_void).filter_map(|one| {
+            let name = one.name.as_ref().filter(|name| refused.contains(name))?;
+            Some(format!("{name} on {} was refused and counts as {}", one.key, one.dot))
+        });
+        applied.collect::<Vec<_>>().into_iter().for_each(|what| self.violation("refused", what));
     }
 
     /// Every counter is the number of increments that count.

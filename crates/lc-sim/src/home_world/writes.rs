@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use lc_db::Error;
+
 use super::control::FAR;
 use crate::clients::{Words, words};
 
@@ -15,10 +17,12 @@ pub(super) struct Write {
     /// The highest number that anybody had been told of this key when the client first asked.
     pub least: i64,
     pub attempts: u64,
+    /// True if the write cannot be retried, and its client was told that it was not applied.
+    pub is_refused: bool,
     /// The number that the client was told; for a set how many members were added.
     pub acknowledged: Option<i64>,
-    /// Whether the client asks until it gets an answer.
-    pub insists: bool,
+    /// The node at which the client retries until it gets an answer, if it does.
+    pub insists_at: Option<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,6 +31,12 @@ pub(super) enum Kind {
     Count,
     /// A new member of a set; whether with an id.
     Add { with_id: bool },
+    /// An increment of a hash field of its own, without an id: only the nodes can keep it from running twice.
+    Increment,
+    /// The same in several keys, as one transaction or script.
+    Transaction { keys: usize },
+    /// A job for a queue.
+    Push,
 }
 
 /// Everything that clients know of one key of the table whose writes several regions hold.
@@ -47,15 +57,22 @@ impl Write {
             Kind::Count => format!("WITH ID {name} INCR {key}"),
             Kind::Add { with_id: true } => format!("WITH ID {name} SADD {key} {name}"),
             Kind::Add { with_id: false } => format!("SADD {key} {name}"),
+            Kind::Increment | Kind::Transaction { .. } => format!("HINCRBY {key} {name} 1"),
+            Kind::Push => format!("RPUSH {key} {name}"),
         })
     }
 
     pub(super) fn is_repeatable(&self) -> bool {
-        self.kind != Kind::Add { with_id: false }
+        matches!(self.kind, Kind::Count | Kind::Add { with_id: true })
     }
 
     /// Whether another region has to hold it before it is acknowledged.
     pub(super) fn is_held(&self) -> bool {
         self.table == FAR
     }
+}
+
+/// True for the errors that promise a client that its write had no effect.
+pub(super) fn was_not_applied(error: &Error) -> bool {
+    ["NOHOME", "CROSSHOME", "DISKFULL"].contains(&error.code())
 }

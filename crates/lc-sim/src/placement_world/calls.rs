@@ -242,8 +242,19 @@ impl PlacementWorld {
         let member = place.machine.member.as_mut()?;
         let before = member.last_dot();
         let (mut out, settings, request, mistake) = (Vec::new(), &place.machine.settings, &mut call.request, &bug);
-        let mut client =
-            Client { member, request, out: &mut out, tables, settings, regions, now, wall_ms, seed, mistake };
+        let mut client = Client {
+            member,
+            request,
+            waits: &mut call.waits,
+            out: &mut out,
+            tables,
+            settings,
+            regions,
+            now,
+            wall_ms,
+            seed,
+            mistake,
+        };
         let outcome = run(&mut call.session, &mut client);
         if self.note_decided(index, before) {
             call.about.decided = self.places[index].machine.member.as_ref().map(|member| member.last_dot());

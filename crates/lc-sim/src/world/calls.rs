@@ -78,8 +78,19 @@ impl Cluster for World {
         let tables = region.machine.in_use.clone();
         let (regions, seed, mistake) = (self.history.regions, self.rng.u64(), &self.scenario.bug);
         let (mut out, request, settings) = (Vec::new(), &mut call.request, &region.machine.settings);
-        let mut client =
-            Client { member, request, out: &mut out, tables, settings, regions, now, wall_ms, seed, mistake };
+        let mut client = Client {
+            member,
+            request,
+            waits: &mut call.waits,
+            out: &mut out,
+            tables,
+            settings,
+            regions,
+            now,
+            wall_ms,
+            seed,
+            mistake,
+        };
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
         let reply = call.session.execute(&words, &mut client);
         if let Some(dot) = self.note_decided(index, decided) {

@@ -1,0 +1,100 @@
+//! The home scenario can be trusted: it is the same at every run, it exercises what it claims to, and every seeded bug makes it fail.
+
+use std::ops::RangeInclusive;
+
+use lc_sim::{HomeBug, HomeReport, HomeScenario, HomeWorld};
+
+#[test]
+fn one_seed_run_twice_is_identical() {
+    let traced = HomeScenario { keep_trace: true, ..HomeScenario::default() };
+    let (first, second) = (HomeWorld::run(3, traced), HomeWorld::run(3, traced));
+    assert!(!first.trace.is_empty());
+    assert_eq!(first.trace, second.trace);
+    assert_ne!(first.trace_hash, HomeWorld::run(4, HomeScenario::default()).trace_hash);
+}
+
+#[test]
+fn a_dozen_seeds_are_clean() {
+    clean(1..=12);
+}
+
+#[test]
+fn a_delayed_request_that_runs_again_after_a_failback_is_found() {
+    assert_found(HomeBug::TermIgnored, "twice");
+}
+
+#[test]
+fn half_a_transaction_after_a_failback_is_found() {
+    assert_found(HomeBug::MissingRecordsSkipped, "atomicity");
+}
+
+#[test]
+fn a_reordered_pipeline_is_found() {
+    assert_found(HomeBug::PredecessorIgnored, "order");
+}
+
+#[test]
+fn a_pop_for_a_client_that_is_gone_is_found() {
+    assert_found(HomeBug::PopUnconfirmed, "pops");
+}
+
+#[test]
+fn a_refused_write_that_was_applied_is_found() {
+    assert_found(HomeBug::UnknownCalledRefused, "refused");
+}
+
+#[test]
+fn a_primary_that_keeps_its_lease_without_a_disk_is_found() {
+    assert_found(HomeBug::BrokenDiskKeepsLease, "disk outage");
+}
+
+#[test]
+fn discarded_writes_that_still_count_are_found() {
+    assert_found(HomeBug::VoidsCount, "counted");
+}
+
+/// Minutes: see tests/README.md.
+mod long_form {
+    use lc_sim::{HomeBug, HomeScenario, HomeWorld};
+
+    #[test]
+    fn a_hundred_seeds_are_clean() {
+        super::clean(13..=112);
+    }
+
+    #[test]
+    fn a_forgotten_seal_is_found() {
+        let with = HomeScenario { bug: Some(HomeBug::SealForgottenAtStart), ..HomeScenario::default() };
+        assert!((1..=300).any(|seed| HomeWorld::run(seed, with).falsehood().is_some()));
+    }
+}
+
+/// Runs seeds with a bug until this checker reports it. A fixed seed would stop showing the bug whenever the protocol changes.
+fn assert_found(bug: HomeBug, checker: &str) {
+    let with = HomeScenario { bug: Some(bug), ..HomeScenario::default() };
+    let finds = |seed| HomeWorld::run(seed, with).violations.iter().any(|violation| violation.checker == checker);
+    assert!((1..=100).any(finds), "see whether it shows at all: cargo xtask sim --homes --bug {bug:?} --seeds 2000");
+}
+
+fn clean(seeds: RangeInclusive<u64>) {
+    let reports: Vec<HomeReport> = seeds.map(|seed| HomeWorld::run(seed, HomeScenario::default())).collect();
+    reports.iter().for_each(|report| assert_eq!(report.violations, [], "seed {}", report.seed));
+    let happened = |count: fn(&HomeReport) -> u64| reports.iter().any(|report| count(report) > 0);
+    for (what, has_happened) in [
+        ("held writes", happened(|report| report.held)),
+        ("strong reads", happened(|report| report.strong_reads)),
+        ("transactions", happened(|report| report.transactions)),
+        ("pipelined writes", happened(|report| report.pipelined)),
+        ("blocking pops", happened(|report| report.popped)),
+        ("elements put back", happened(|report| report.put_back)),
+        ("failovers", happened(|report| report.take_overs)),
+        ("failovers called off", happened(|report| report.reopened)),
+        ("failbacks", happened(|report| report.failbacks)),
+        ("handovers", happened(|report| report.handovers)),
+        ("disk faults", happened(|report| report.disk_faults)),
+        ("outages", happened(|report| report.outages)),
+        ("stranded writes", happened(|report| report.stranded)),
+    ] {
+        assert!(has_happened, "these seeds have no {what}, and so prove nothing about them");
+    }
+}

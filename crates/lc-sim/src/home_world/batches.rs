@@ -47,7 +47,8 @@ impl HomeWorld {
 
     /// Forwards the commands behind one that waits for its primary, as a node's RESP listener does.
     pub(super) fn forward_pipeline(&mut self, index: usize, call: &mut Call<About>) {
-        for words in call.steps[call.replies.len() + 1..].to_vec() {
+        for step in call.replies.len() + 1..call.steps.len() {
+            let words = call.steps[step].clone();
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
             if self.with_client(index, call, |session, client| session.pass_ahead(&words, client)) != Some(true) {
                 return;

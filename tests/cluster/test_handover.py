@@ -66,6 +66,8 @@ def test_after_a_crash_a_table_returns_by_its_dial_or_is_reported(cluster: Clust
     moved = cluster.cli("home", "move", "users", "--to", "segment(2)")
     assert f"{region} (node {node}) is no longer a temporary primary" in moved
     assert "nothing was changed" in cluster.cli("home", "move", "users", "--to", "segment(2)")
+    cluster.cli("table", "alter", "users", "--failback", "auto")
+    assert "failback default -> auto" in cluster.cli("table", "history", "users")
     assert "one of ap-northeast, eu-west, us-east" in cluster.cli("home", "move", "orders", "--to", "hash")
 
 

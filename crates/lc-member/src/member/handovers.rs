@@ -87,7 +87,9 @@ impl Member {
         self.places.handovers.running = None;
         let has_lasted = self.faulty_for(now).is_some_and(|lasted| lasted >= FAULT_LASTS);
         let mut moves = match self.readiness() {
-            Readiness::Stopping => self.moves_away(now, Cause::Stop),
+            Readiness::Stopping if self.stopping_for(now) >= Some(STOP_ANNOUNCED_WITHIN) => {
+                self.moves_away(now, Cause::Stop)
+            }
             Readiness::DiskLow | Readiness::ClockApart if has_lasted => self.moves_away(now, Cause::Fault),
             Readiness::Ready | Readiness::DiskLow | Readiness::ClockApart => {
                 self.tables.homes().temporary.iter().filter_map(|temporary| self.failback(now, temporary)).collect()
@@ -205,6 +207,8 @@ impl Member {
 
 /// A peer that lags by less than one to two times this has caught up.
 const CAUGHT_UP_WITHIN: Time = Time::from_secs(1);
+/// Peers that stop at the same moment say so within a heartbeat interval and a one-way delay.
+const STOP_ANNOUNCED_WITHIN: Time = Time::from_millis(300);
 /// A compaction can take the disk's free space for a moment.
 const FAULT_LASTS: Time = Time::from_secs(2);
 /// Writes wait during a handover, by default for 2 s in tables with manual failover.

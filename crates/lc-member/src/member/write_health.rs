@@ -18,7 +18,7 @@ pub(super) struct WriteHealth {
     /// The number of finished flushes, and how long writers have been waiting for the next one.
     flush: Option<(u64, Time)>,
     fault_since: Option<Time>,
-    is_stopping: bool,
+    stopping_since: Option<Time>,
     resigns: bool,
 }
 
@@ -39,7 +39,7 @@ impl Member {
             () if room.stalled.is_some() => Readiness::DiskStalled,
             () if room.is_used_up() => Readiness::DiskFull,
             () if self.health.is_unconfirmed() => Readiness::Unconfirmed,
-            () if self.places.health.is_stopping => Readiness::Stopping,
+            () if self.places.health.stopping_since.is_some() => Readiness::Stopping,
             () if room.is_low() => Readiness::DiskLow,
             () if self.health.clock_apart().is_some() => Readiness::ClockApart,
             () if self.health.decides().is_err() || is_behind() => Readiness::Busy,
@@ -54,7 +54,13 @@ impl Member {
 
     /// Begins an orderly stop: this node hands its tables over and takes no new ones.
     pub fn begin_stop(&mut self) {
-        self.places.health.is_stopping = true;
+        let now = self.last_time();
+        self.places.health.stopping_since.get_or_insert(now);
+    }
+
+    /// How long ago this node began to stop.
+    pub(super) fn stopping_for(&self, now: Time) -> Option<Time> {
+        self.places.health.stopping_since.map(|since| now.saturating_sub(since))
     }
 
     /// How long this node has had a fault that makes it refuse writes.

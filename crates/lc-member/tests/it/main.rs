@@ -10,6 +10,7 @@ mod far_future;
 mod forwarding;
 mod full_inbox;
 mod golden;
+mod handovers;
 mod homes;
 mod neighbours;
 mod newcomer;

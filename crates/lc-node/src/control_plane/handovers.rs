@@ -70,8 +70,6 @@ impl Node {
         if !self.is_primary() {
             return;
         }
-        // Peers that are stopping at the same moment announce it with their next heartbeat.
-        tokio::time::sleep(ANNOUNCED_WITHIN).await;
         let version = self.tables().version;
         self.poll(HAND_OVER_WITHIN, || !self.member.read().has_tables_to_hand_over(self.now())).await;
         if self.tables().version != version {
@@ -108,8 +106,6 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Writes wait during a handover.
 const PAUSE_IN_HANDOVER: Duration = Duration::from_millis(10);
 const REST: Duration = Duration::from_millis(500);
-/// A heartbeat interval and a one-way delay.
-const ANNOUNCED_WITHIN: Duration = Duration::from_millis(250);
 /// A handover takes two decisions of the catalogue, about a second between continents.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
 /// Longer than the largest round trip.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::dials::{BOUNDS, DIALS, of_answer};
+use super::dials::{BOUNDS, DIALS, OPTIONAL, of_answer};
 use crate::shown::{UNKNOWN, shown};
 use crate::text_table::TextTable;
 use crate::utc::utc;
@@ -42,7 +42,12 @@ fn change(version: &Value, before: Option<&Value>) -> String {
     };
     let changed = DIALS.into_iter().chain(BOUNDS).filter(|dial| now[dial] != before[dial]);
     let changed = changed.map(|dial| format!("{dial} {} -> {}", shown(&before[dial]), shown(&now[dial])));
-    let texts: Vec<String> = changed.chain(moved(version, &last["target"])).collect();
+    // A policy leaves these dials out while they have their default.
+    let setting =
+        |dials: &Value, dial: &str| if dials[dial].is_null() { "default".to_owned() } else { shown(&dials[dial]) };
+    let optional = OPTIONAL.into_iter().filter(|dial| now[dial] != before[dial]);
+    let optional = optional.map(|dial| format!("{dial} {} -> {}", setting(before, dial), setting(now, dial)));
+    let texts: Vec<String> = changed.chain(optional).chain(moved(version, &last["target"])).collect();
     if texts.is_empty() { "nothing".to_owned() } else { texts.join(", ") }
 }
 

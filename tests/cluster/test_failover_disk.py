@@ -117,6 +117,7 @@ def test_a_nearly_full_disk_hands_over_unless_all_disks_are_full(on_tmpfs: Clust
     with pytest.raises(redis.ResponseError, match="disk is nearly full"):
         cluster.redis("us-east").incr("orders:n")
     assert wait_until(lambda: cluster.redis("us-east").delete("orders:n"), "a key can be deleted") == 1
+    assert cluster.redis("us-east").delete("orders:n") == 0
 
 
 @pytest.mark.long

@@ -135,7 +135,7 @@ impl Member {
 
     /// Refuses a write by the ops that it has decided, unless these only remove data.
     pub(super) fn check_room_for(&mut self, ops: &[Op]) -> Result<(), lc_db::Error> {
-        if self.upkeep.room.is_low() && !ops.iter().all(removes) { self.refuse_for_room() } else { Ok(()) }
+        if self.upkeep.room.is_low() && !only_remove(ops) { self.refuse_for_room() } else { Ok(()) }
     }
 
     /// Takes note of whether the journal could be written, or why it waits.
@@ -153,6 +153,12 @@ impl Member {
         self.counters.writes_without_room += 1;
         Err(refusal)
     }
+}
+
+/// True if a write removes data and adds nothing but its stored reply, which a forwarded write has and which expires by itself.
+fn only_remove(ops: &[Op]) -> bool {
+    let is_reply = |op: &Op| op.key().is_some_and(|key| lc_policy::is_mark(key) && !lc_policy::is_stranded(key));
+    ops.iter().all(removes) || ops.iter().all(|op| removes(op) || is_reply(op)) && !ops.iter().all(is_reply)
 }
 
 /// Whether an op leaves less data to keep. Its own entry is small, and the journal drops it in time.

@@ -29,6 +29,7 @@ mod relayed;
 mod reply;
 mod reply_scope;
 mod reply_wire;
+mod routing;
 mod session;
 mod streams;
 pub mod testing;

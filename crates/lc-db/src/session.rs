@@ -17,10 +17,11 @@ use crate::arguments::{Args, is};
 use crate::catalogue::{Command, Group, Run};
 use crate::consistency::{Among, Demand, Dials, Promise, Wish, Work, among, held_here};
 use crate::databases::{self, Named};
-use crate::{Again, Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
+use crate::routing::Routing;
+use crate::{Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
 
 use crate::passed_on::{PassedOn, check_clears, run_once};
-use passing::passed_on;
+use passing::{forwardable, passed_on};
 
 pub use engine::{Engine, Host, Turn, WatchStamp};
 pub use tally::{Outcome, Tally};
@@ -83,16 +84,7 @@ pub struct Session {
     watched_since: VersionVector,
     /// The connection's subscriptions.
     pub(crate) subscribed: BTreeSet<(Topic, Bytes)>,
-    /// The last command is to be executed again.
-    again: bool,
-    /// The command is executed again, so it may have been passed on and done already.
-    resumed: bool,
-    /// It waits for the node that decides it.
-    passing: bool,
-    /// How many of the next commands were passed on ahead.
-    ahead: usize,
-    /// The command was passed on to a node that is lost, and is decided here now.
-    lost: Option<Box<Again>>,
+    routing: Routing,
     /// The command waits for an element.
     waiting: Option<Waiting>,
     /// The selected database.
@@ -135,8 +127,9 @@ impl Session {
     /// Carries out a command: `words` are its name and arguments, at least one.
     pub fn execute(&mut self, words: &[&[u8]], engine: &mut dyn Engine) -> Reply {
         let Some((name, args)) = words.split_first() else { return Reply::Error(Error::Syntax) };
-        let is_in_line = self.again || self.resumed || self.passing || self.ahead > 0;
-        if is_in_line && let Some(reply) = self.take_turn(engine) {
+        if !self.routing.is_idle()
+            && let Some(reply) = self.routing.begin(engine, &mut self.required)
+        {
             self.tally.ends(&reply);
             return reply;
         }
@@ -147,7 +140,6 @@ impl Session {
             engine.refused();
         }
         let reply = outcome.unwrap_or_else(|mut error| {
-            self.again = error == Error::Later;
             if matches!(error, Error::Arity(_)) && is(name, "exec") {
                 // The client will take the transaction for ended.
                 self.discard(engine);
@@ -157,8 +149,9 @@ impl Session {
             self.queue_broken |= self.queue.is_some() && error != Error::Later;
             Reply::Error(error)
         });
-        if self.lost.is_some() && !self.again {
-            self.lost = None;
+        let is_later = matches!(reply, Reply::Error(Error::Later));
+        if is_later || !self.routing.is_idle() {
+            self.routing.end(is_later);
         }
         self.tally.ends(&reply);
         reply
@@ -313,8 +306,11 @@ impl Session {
     #[cold]
     fn is_usual(&mut self) -> bool {
         let nothing_seen = self.required.is_empty() && self.glimpsed.is_empty();
-        self.usual =
-            nothing_seen && self.wish == Wish::default() && self.once == Wish::default() && self.request_id.is_none();
+        self.usual = self.routing.is_idle()
+            && nothing_seen
+            && self.wish == Wish::default()
+            && self.once == Wish::default()
+            && self.request_id.is_none();
         self.usual
     }
 
@@ -359,11 +355,13 @@ impl Session {
                 let waits = self.waiting.is_some().then(|| self.waiting_words(command, args, engine.host().now_ms()));
                 let wait_ms = dials.ack_timeout_ms + if waits.is_some() { WAIT_ELSEWHERE_MS } else { 0 };
                 let has_waited = self.waiting.as_ref().is_some_and(|waiting| waiting.has_waited);
+                let ack = self.once.or(self.wish).ack;
                 let passed_on = || match &waits {
                     Some(words) => PassedOn { commands: vec![words.clone()], has_waited, ..PassedOn::default() },
                     None => passed_on(command, args),
                 };
-                let outcome = self.write_where_decided(engine, &keys, promise, wait_ms, write, passed_on);
+                let forwarded = || forwardable(PassedOn { ack, id: id.clone(), ..passed_on() }, wait_ms);
+                let outcome = self.routing.write(engine, (&keys, promise), write, &forwarded, &mut self.required);
                 self.keep(beside, engine.host(), outcome.is_ok());
                 outcome
             }
@@ -430,7 +428,10 @@ impl Session {
 
     fn dials(&self, engine: &dyn Engine, keys: &[&[u8]]) -> Result<Dials, Error> {
         let tables = engine.tables();
-        held_here(&tables, engine.region(), keys)?;
+        // The client of a forwarded write must get its outcome, even if the placement has changed meanwhile.
+        if !self.routing.is_resumed() {
+            held_here(&tables, engine.region(), keys)?;
+        }
         let mut dials = Dials::of(&tables, keys, self.once.or(self.wish), engine.region_count());
         dials.has_neighbours = engine.has_neighbours();
         Ok(dials)

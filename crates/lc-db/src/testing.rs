@@ -107,6 +107,8 @@ pub struct Replica {
     pub crowded: u32,
     /// The number of writes that still find the lease run out when they are decided.
     pub without_lease: u32,
+    /// The outcomes of the next forwarded writes, the last one first.
+    pub forwarded: Vec<Result<Option<Reply>, Error>>,
     id: ReplicaId,
     clock: HlcClock,
     session: Option<Session>,
@@ -136,6 +138,7 @@ impl Replica {
             ahead: None,
             crowded: 0,
             without_lease: 0,
+            forwarded: Vec::new(),
             id: ReplicaId(id),
             clock: HlcClock::default(),
             session: Some(Session::new(1)),
@@ -268,7 +271,73 @@ pub fn placed(tables: &[(&str, &str)]) -> Arc<Tables> {
     Arc::new(Tables::new(1, tables.iter().map(table).collect()).at_level(Level::NEWEST))
 }
 
+/// The methods of [`Engine`] for a test's engine that is a single node: it has no neighbours, forwards no pipeline, and blocks no client.
+#[macro_export]
+macro_rules! single_node_engine {
+    () => {
+        fn read_latest(
+            &mut self,
+            _keys: &[&[u8]],
+            _promise: Option<$crate::Promise>,
+            _run: &mut dyn FnMut(&$crate::View<'_>) -> Result<$crate::Reply, $crate::Error>,
+        ) -> Result<$crate::Reply, $crate::Error> {
+            Err($crate::Error::NotOffered("this engine is no primary".to_owned()))
+        }
+        fn has_neighbours(&self) -> bool {
+            false
+        }
+        fn zone_count(&self) -> usize {
+            1
+        }
+        fn node(&self) -> ::lc_core::NodeId {
+            ::lc_core::NodeId(0)
+        }
+        fn check_decides(&mut self, _keys: &[&[u8]]) -> Result<(), $crate::Error> {
+            Ok(())
+        }
+        fn is_unchanged(&mut self, _watched: &[(::bytes::Bytes, $crate::WatchStamp)]) -> bool {
+            true
+        }
+        fn key_state(&mut self, _key: &[u8]) -> Result<u128, $crate::Error> {
+            Err($crate::Error::NotOffered("this engine forwards no watched keys".to_owned()))
+        }
+        fn applied(&self) -> ::lc_core::VersionVector {
+            ::lc_core::VersionVector::new()
+        }
+        fn again(&self) -> Option<$crate::Again> {
+            None
+        }
+        fn pass_ahead(&mut self, _demand: $crate::Demand) -> bool {
+            false
+        }
+        fn next_ahead(&mut self) -> Result<Option<$crate::Reply>, $crate::Error> {
+            Ok(None)
+        }
+        fn is_free(&mut self, _keys: &[&[u8]]) -> bool {
+            true
+        }
+        fn stand_in_line(&mut self, _: &[&[u8]], _: Option<u64>, _: bool) -> Result<$crate::Turn, $crate::Error> {
+            Ok($crate::Turn::Over)
+        }
+        fn is_in_line(&self) -> bool {
+            false
+        }
+        fn is_unblocked(&mut self) -> Result<bool, $crate::Error> {
+            Ok(false)
+        }
+        fn leave_line(&mut self) {}
+        fn take_seen(&mut self) -> ::lc_core::VersionVector {
+            ::lc_core::VersionVector::new()
+        }
+        fn receipt(&mut self) -> $crate::Receipt {
+            $crate::Receipt::default()
+        }
+    };
+}
+
 impl Engine for Replica {
+    single_node_engine!();
+
     fn host(&self) -> &dyn Host {
         self
     }
@@ -356,6 +425,9 @@ impl Engine for Replica {
     /// Succeeds if the conditions are met here, and otherwise fails at once, because a replica in a test has no others
     /// to ask.
     fn demand(&mut self, demand: Demand) -> Result<Option<Reply>, Error> {
+        if let Some(outcome) = self.forwarded.pop() {
+            return outcome;
+        }
         if let Some((replica, seq)) = demand.covers.iter().find(|&(replica, seq)| self.vector.get(replica) < seq) {
             return Err(Error::Behind(format!("this replica lacks {replica}:{seq}")));
         }

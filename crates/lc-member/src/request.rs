@@ -263,7 +263,7 @@ impl Request {
 
     /// The command was refused, perhaps before any read or write began: nothing of it was done.
     pub fn refused(&mut self) {
-        self.last = Last::default();
+        (self.step, self.last) = (Step::Ready, Last::default());
     }
 
     /// Makes the reply to the next write wait until this many regions hold it.

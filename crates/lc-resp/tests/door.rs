@@ -129,6 +129,21 @@ impl Drop for Visitor {
 }
 
 impl Engine for Visitor {
+    lc_db::single_node_engine!();
+
+    fn region(&self) -> &str {
+        self.replica.region()
+    }
+    fn has_applied(&self, vector: &lc_core::VersionVector) -> bool {
+        self.replica.has_applied(vector)
+    }
+    fn refused(&mut self) {}
+    fn session_token(&mut self, seen: &lc_core::VersionVector) -> Result<String, Error> {
+        self.replica.session_token(seen)
+    }
+    fn open_token(&mut self, token: &[u8]) -> Result<lc_core::VersionVector, Error> {
+        self.replica.open_token(token)
+    }
     fn host(&self) -> &dyn Host {
         &self.replica
     }

@@ -191,6 +191,20 @@ impl Engine for Client<'_> {
         self.waits.line.is_some()
     }
 
+    /// Simulated clients never send `CLIENT UNBLOCK`.
+    fn is_unblocked(&mut self) -> Result<bool, Error> {
+        Ok(false)
+    }
+
+    /// Simulated clients ask for no receipts.
+    fn receipt(&mut self) -> lc_db::Receipt {
+        lc_db::Receipt::default()
+    }
+
+    fn refused(&mut self) {
+        self.request.refused();
+    }
+
     fn leave_line(&mut self) {
         self.waits.leave_line(self.member);
     }

@@ -94,7 +94,8 @@ pub struct WatchStamp {
     pub(super) end_ms: Option<u64>,
 }
 
-/// The place where commands run: a node, or a replica in a test.
+/// The place where commands run: a node, a simulated node, or a replica in a test. No method has a default, so that the
+/// simulator cannot skip a path by omission.
 pub trait Engine {
     /// The node, apart from its records.
     fn host(&self) -> &dyn Host;
@@ -109,10 +110,7 @@ pub trait Engine {
         keys: &[&[u8]],
         promise: Option<Promise>,
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
-    ) -> Result<Reply, Error> {
-        let _ = (keys, promise, run);
-        Err(Error::NotOffered("this engine decides for no home".to_owned()))
-    }
+    ) -> Result<Reply, Error>;
 
     /// Runs a write as one entry; an error leaves nothing behind.
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error>;
@@ -131,149 +129,89 @@ pub trait Engine {
     fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]);
 
     /// Whether every table is local and typed. Then commands need none of the following methods.
-    fn all_plain(&self) -> bool {
-        true
-    }
+    fn all_plain(&self) -> bool;
 
     /// The tables and their dials.
-    fn tables(&self) -> Arc<Tables> {
-        Arc::default()
-    }
+    fn tables(&self) -> Arc<Tables>;
 
     /// How many regions the cluster has.
-    fn region_count(&self) -> usize {
-        1
-    }
+    fn region_count(&self) -> usize;
 
     /// Whether this region has other nodes.
-    fn has_neighbours(&self) -> bool {
-        false
-    }
+    fn has_neighbours(&self) -> bool;
 
     /// How many zones of this region have nodes.
-    fn zone_count(&self) -> usize {
-        1
-    }
+    fn zone_count(&self) -> usize;
 
     /// The region of this node.
-    fn region(&self) -> &str {
-        ""
-    }
+    fn region(&self) -> &str;
 
     /// This node.
-    fn node(&self) -> NodeId {
-        NodeId(0)
-    }
+    fn node(&self) -> NodeId;
 
     /// Whether this node decides writes of these keys, and nobody can have taken its place. A write that changes nothing would not find out otherwise.
-    fn check_decides(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
-        let _ = keys;
-        Ok(())
-    }
+    fn check_decides(&mut self, keys: &[&[u8]]) -> Result<(), Error>;
 
     /// Whether none of these watched keys has changed here.
-    fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool {
-        let _ = watched;
-        true
-    }
+    fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool;
 
     /// A number that stands for the state of a key, see [`crate::key_state`].
-    fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
-        let _ = key;
-        Err(Error::NotOffered("this engine passes no writes on".to_owned()))
-    }
+    fn key_state(&mut self, key: &[u8]) -> Result<u128, Error>;
 
     /// The vector of everything that is applied here.
-    fn applied(&self) -> VersionVector {
-        VersionVector::new()
-    }
+    fn applied(&self) -> VersionVector;
 
     /// Asks for the conditions that a command needs. [`Error::Later`] means that they are not met yet: the same command
     /// must be executed again later, and then this returns `Ok`, with the reply if another region ran the command.
-    fn demand(&mut self, demand: Demand) -> Result<Option<Reply>, Error> {
-        let _ = demand;
-        Ok(None)
-    }
+    fn demand(&mut self, demand: Demand) -> Result<Option<Reply>, Error>;
 
     /// The last write that was passed on, with all that is known of it, if the node that was asked is lost and this one decides in its place.
-    fn again(&self) -> Option<Again> {
-        None
-    }
+    fn again(&self) -> Option<Again>;
 
     /// Passes a write on although an earlier command of the connection still waits; false: it has to wait for its turn.
-    fn pass_ahead(&mut self, demand: Demand) -> bool {
-        let _ = demand;
-        false
-    }
+    fn pass_ahead(&mut self, demand: Demand) -> bool;
 
     /// The reply to the first write that was passed on ahead and has no reply yet, as [`Engine::demand`] gives it.
-    fn next_ahead(&mut self) -> Result<Option<Reply>, Error> {
-        Ok(None)
-    }
+    fn next_ahead(&mut self) -> Result<Option<Reply>, Error>;
 
     /// Whether a command that takes an element of these keys may run now: nobody who has waited for longer is about to.
-    fn is_free(&mut self, keys: &[&[u8]]) -> bool {
-        let _ = keys;
-        true
-    }
+    fn is_free(&mut self, keys: &[&[u8]]) -> bool;
 
     /// Gives the client a place among those that wait for elements of these keys, for so long; `None`: for ever. A client that has one keeps it. One that
     /// does not take elements away need not wait for the others.
-    fn stand_in_line(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
-        let _ = (keys, left_ms, takes);
-        Ok(Turn::Over)
-    }
+    fn stand_in_line(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error>;
 
     /// Whether the client has a place there.
-    fn is_in_line(&self) -> bool {
-        false
-    }
+    fn is_in_line(&self) -> bool;
 
     /// Whether `CLIENT UNBLOCK` has ended the client's wait, or an error if it is to be told so.
-    fn is_unblocked(&mut self) -> Result<bool, Error> {
-        Ok(false)
-    }
+    fn is_unblocked(&mut self) -> Result<bool, Error>;
 
     /// Gives up the client's place.
-    fn leave_line(&mut self) {}
+    fn leave_line(&mut self);
 
     /// Whether every entry in `vector` is applied here. Once true, this stays true.
-    fn has_applied(&self, vector: &VersionVector) -> bool {
-        let _ = vector;
-        true
-    }
+    fn has_applied(&self, vector: &VersionVector) -> bool;
 
     /// Sets the acknowledgements that the next write waits for before its reply is sent, if it writes anything.
-    fn promise(&mut self, promise: Promise) {
-        let _ = promise;
-    }
+    fn promise(&mut self, promise: Promise);
 
     /// Takes the entries that the last answer showed beyond those applied here. Later reads of the session must include
     /// them.
-    fn take_seen(&mut self) -> VersionVector {
-        VersionVector::new()
-    }
+    fn take_seen(&mut self) -> VersionVector;
 
     /// How the last command was answered.
-    fn receipt(&mut self) -> Receipt {
-        Receipt::default()
-    }
+    fn receipt(&mut self) -> Receipt;
 
     /// The last command was refused: the next receipt must not be that of the one before.
-    fn refused(&mut self) {}
+    fn refused(&mut self);
 
     /// A token for everything that this connection may have written or seen; `seen` holds the entries that it saw in
     /// other regions.
-    fn session_token(&mut self, seen: &VersionVector) -> Result<String, Error> {
-        let _ = seen;
-        Err(Error::NotOffered("this engine has no session tokens".to_owned()))
-    }
+    fn session_token(&mut self, seen: &VersionVector) -> Result<String, Error>;
 
     /// The version vector in a token. An error if the token is from another cluster, or names writes that cannot exist.
-    fn open_token(&mut self, token: &[u8]) -> Result<VersionVector, Error> {
-        let _ = token;
-        Err(Error::NotOffered("this engine has no session tokens".to_owned()))
-    }
+    fn open_token(&mut self, token: &[u8]) -> Result<VersionVector, Error>;
 }
 
 impl WatchStamp {

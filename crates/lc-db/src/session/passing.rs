@@ -9,48 +9,15 @@ use crate::arguments::Args;
 use crate::catalogue::{Command, Group, Run};
 use crate::commands::eval::no_script;
 use crate::commands::{find, keys_of};
-use crate::consistency::{Demand, Dials, Promise, Work};
+use crate::consistency::Dials;
 use crate::databases::{named, names_another, unnamed};
-use crate::passed_on::{again_for, decider_of, goes_elsewhere};
+use crate::passed_on::{decider_of, goes_elsewhere};
+use crate::routing::Forwardable;
 use crate::session::engine::Engine;
 use crate::session::transaction::Queued;
-use crate::{Error, PassedOn, Reply, Txn, View};
+use crate::{Error, PassedOn, Reply, View};
 
 impl Session {
-    /// Runs a write here if this node decides it, and passes it on to the node that does otherwise.
-    pub(super) fn write_where_decided(
-        &mut self,
-        engine: &mut dyn Engine,
-        keys: &[&[u8]],
-        promise: Option<Promise>,
-        wait_ms: u64,
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
-        write: impl Fn() -> PassedOn,
-    ) -> Result<Reply, Error> {
-        let tables = engine.tables();
-        let elsewhere = goes_elsewhere(&tables, engine.node(), keys)?;
-        // The wait of this write is settled first: this node may decide it by now, or nobody may have in time. A write that an
-        // earlier primary may have executed is never forwarded as a new one.
-        if (elsewhere && self.lost.is_none() || self.resumed)
-            && let Some(reply) = self.pass_on(engine, write(), wait_ms)?
-        {
-            return Ok(reply);
-        }
-        let decides = if tables.has_deciders() { engine.check_decides(keys) } else { Ok(()) };
-        let outcome = decides.and_then(|()| {
-            let lost = self.lost.as_deref();
-            let promise = promise.map(|promise| Promise { has_id: promise.has_id || lost.is_some(), ..promise });
-            promise.into_iter().for_each(|promise| engine.promise(promise));
-            engine.write(&mut |txn| again_for(txn, lost, &mut *run))
-        });
-        match outcome {
-            Err(Error::NoHome(why)) if self.lost.is_some() => Err(Error::Unknown(why)),
-            // This node decides, but lacks something that was decided before, or the tables have changed this moment.
-            Err(Error::NoHome(why)) => self.pass_on(engine, write(), wait_ms)?.ok_or(Error::NoHome(why)),
-            outcome => outcome,
-        }
-    }
-
     /// Runs a read where its keys' writes are decided, so that it shows the latest of them.
     pub(super) fn read_latest(
         &mut self,
@@ -69,7 +36,7 @@ impl Session {
             Reply::Array(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
             reply => reply,
         };
-        if (goes_elsewhere(&tables, engine.node(), keys)? || self.resumed)
+        if (goes_elsewhere(&tables, engine.node(), keys)? || self.routing.is_resumed())
             && let Some(reply) = self.pass_on(engine, asked(), dials.ack_timeout_ms)?
         {
             return Ok(only(reply));
@@ -92,20 +59,14 @@ impl Session {
         wait_ms: u64,
     ) -> Result<Option<Reply>, Error> {
         self.usual = false;
-        if lacks_script(&write) {
-            return Err(no_script());
-        }
-        let write = PassedOn { ack: self.chosen_ack(), id: self.request_id.clone(), ..write };
-        let outcome = self.ask(demand_of(write, wait_ms), engine);
-        self.passing = outcome == Err(Error::Later);
-        self.lost = if outcome == Ok(None) { engine.again().map(Box::new) } else { None };
-        outcome
+        let write = forwardable(PassedOn { ack: self.chosen_ack(), id: self.request_id.clone(), ..write }, wait_ms)?;
+        self.routing.forward(engine, write, &mut self.required)
     }
 
     /// Whether the last command waits for another node's decision, so that the ones behind it in a pipeline can be sent after it with
     /// [`Session::pass_ahead`].
     pub fn passes_on(&self) -> bool {
-        self.passing && self.ahead == 0 && self.waiting.is_none()
+        self.routing.can_forward_ahead() && self.waiting.is_none()
     }
 
     /// Passes the next command of a pipeline on, too, if another node decides it as well. Its reply comes when it is executed. False: it was not passed on,
@@ -137,34 +98,7 @@ impl Session {
         }
         let Ok(dials) = self.dials(engine, &keys) else { return false };
         let write = PassedOn { ack: self.chosen_ack(), ..passed_on(command, args) };
-        if lacks_script(&write) {
-            return false;
-        }
-        let is_passed_on = engine.pass_ahead(demand_of(write, dials.ack_timeout_ms));
-        self.ahead += usize::from(is_passed_on);
-        is_passed_on
-    }
-
-    /// Tells a command that is executed again from the next one, which may have been passed on ahead; its reply, if it was.
-    #[cold]
-    pub(super) fn take_turn(&mut self, engine: &mut dyn Engine) -> Option<Reply> {
-        let again = std::mem::take(&mut self.again);
-        self.resumed = std::mem::take(&mut self.passing) && again;
-        if self.ahead == 0 || again {
-            return None;
-        }
-        self.take_ahead(engine).unwrap_or_else(|error| Some(Reply::Error(error)))
-    }
-
-    /// The reply to a command that was passed on ahead; `None`: this node decides it by now.
-    pub(super) fn take_ahead(&mut self, engine: &mut dyn Engine) -> Result<Option<Reply>, Error> {
-        let outcome = engine.next_ahead();
-        if outcome != Err(Error::Later) {
-            self.ahead -= 1;
-            self.required.merge(&engine.take_seen());
-            self.lost = if outcome == Ok(None) { engine.again().map(Box::new) } else { None };
-        }
-        outcome
+        forwardable(write, dials.ack_timeout_ms).is_ok_and(|write| self.routing.forward_ahead(engine, write))
     }
 
     fn chosen_ack(&self) -> Option<Ack> {
@@ -195,19 +129,21 @@ impl Session {
         keys: &[&[u8]],
     ) -> Result<Option<Elsewhere>, Error> {
         let (tables, queue) = (engine.tables(), self.queue.as_deref().unwrap_or_default());
-        if !tables.has_deciders() || !queue.iter().any(|queued| queued.command.run.writes()) {
+        if !(tables.has_deciders() || self.routing.may_have_run())
+            || !queue.iter().any(|queued| queued.command.run.writes())
+        {
             return Ok(None);
         }
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
         let decided: Vec<&[u8]> = watched.filter(|key| tables.decider(key) != Ok(Decider::Anybody)).collect();
         decider_of(&tables, &[keys, &decided].concat())?;
         // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
-        let waits = self.resumed || self.lost.is_some() || matches!(engine.check_decides(keys), Err(Error::NoHome(_)));
+        let waits = self.routing.may_have_run() || matches!(engine.check_decides(keys), Err(Error::NoHome(_)));
         if !goes_elsewhere(&tables, engine.node(), keys)? && !waits {
             return Ok(None);
         }
         // Keys that every region decides are watched here; the deciding node may not have heard of their changes yet.
-        if !self.resumed && !engine.is_unchanged(&self.watched) {
+        if !self.routing.may_have_run() && !engine.is_unchanged(&self.watched) {
             return Ok(Some(Elsewhere::Changed));
         }
         let state = |key: &&[u8]| self.watched_states.iter().find(|(watched, _)| watched == key).cloned();
@@ -243,8 +179,9 @@ pub(super) enum Elsewhere {
     Changed,
 }
 
-fn demand_of(write: PassedOn, wait_ms: u64) -> Demand {
-    Demand { wait_ms, work: Some(Work::Write(Box::new(write))), ..Demand::default() }
+/// Refuses a write that names a script which this node does not know.
+pub(super) fn forwardable(write: PassedOn, wait_ms: u64) -> Result<Forwardable, Error> {
+    if lacks_script(&write) { Err(no_script()) } else { Ok(Forwardable { write, wait_ms }) }
 }
 
 fn is_of_records(queued: &Queued) -> bool {

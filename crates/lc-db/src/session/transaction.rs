@@ -212,7 +212,8 @@ impl Session {
         }
         if may_repeat && matches!(outcome, Err(Error::NoHome(_))) {
             // The lease has run out, or the tables have changed, since the transaction was prepared. Nothing was decided, so it waits like a new one.
-            (self.queue, self.watched, self.resumed) = (Some(queue), watched, false);
+            (self.queue, self.watched) = (Some(queue), watched);
+            self.routing.restart();
             return self.attempt_exec(engine, false);
         }
         self.names_in = self.database;
@@ -235,12 +236,12 @@ impl Session {
             None => None,
             Some(Elsewhere::Changed) => Some(Reply::NilArray),
             Some(Elsewhere::Write(write)) => {
-                let reply = match self.lost {
+                let reply = match self.routing.earlier() {
                     None => self.pass_on(engine, write.clone(), dials.ack_timeout_ms)?,
                     Some(_) => None,
                 };
-                match self.lost.clone() {
-                    Some(lost) => Some(self.exec_again(engine, &write, &lost, &dials)?),
+                match self.routing.earlier() {
+                    Some(lost) => Some(self.exec_again(engine, &write, lost, &dials)?),
                     None => reply,
                 }
             }

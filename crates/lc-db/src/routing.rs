@@ -1,0 +1,209 @@
+//! Where a connection's writes are executed: on this node, or on the primary that they are forwarded to.
+//!
+//! A forwarded command returns [`Error::Later`], and its connection executes it again once the outcome is there. [`Routing`]
+//! keeps what must survive between these executions. It knows nothing of Redis commands.
+
+use lc_core::VersionVector;
+
+use crate::consistency::{Demand, Promise, Work};
+use crate::passed_on::{again_for, goes_elsewhere};
+use crate::{Again, Engine, Error, PassedOn, Reply, Txn};
+
+/// The forwarding state of one connection.
+#[derive(Default)]
+pub(crate) struct Routing {
+    phase: Phase,
+    /// How many of the next commands were forwarded ahead of their turn.
+    ahead: usize,
+    /// Set if the current write was forwarded to a primary that has failed, and this node has become the primary.
+    earlier: Option<Box<Again>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+enum Phase {
+    /// The current command has no forwarded write.
+    #[default]
+    Local,
+    /// The command waits for something other than a primary, and will be executed again.
+    Waiting,
+    /// The command waits for its primary.
+    Forwarded,
+    /// The command is being executed again, and the engine has the outcome of its forwarded write.
+    Resumed,
+}
+
+/// A write in the form for its primary, and how long it may wait there.
+pub(crate) struct Forwardable {
+    pub write: PassedOn,
+    pub wait_ms: u64,
+}
+
+impl Routing {
+    /// Whether no command of the connection is waiting or forwarded.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.phase == Phase::Local && self.ahead == 0 && self.earlier.is_none()
+    }
+
+    /// Whether the current command waits for its primary.
+    pub(crate) fn is_forwarded(&self) -> bool {
+        self.phase == Phase::Forwarded
+    }
+
+    /// Whether the outcome of the current command's forwarded write is there to be taken.
+    pub(crate) fn is_resumed(&self) -> bool {
+        self.phase == Phase::Resumed
+    }
+
+    /// Whether a primary may have executed the current command. It must not run as a new one then, whatever the tables say by now.
+    pub(crate) fn may_have_run(&self) -> bool {
+        self.is_resumed() || self.earlier.is_some()
+    }
+
+    /// What a failed primary has made of the current write.
+    pub(crate) fn earlier(&self) -> Option<&Again> {
+        self.earlier.as_deref()
+    }
+
+    /// Whether the writes behind the current one can be forwarded too.
+    pub(crate) fn can_forward_ahead(&self) -> bool {
+        self.is_forwarded() && self.ahead == 0
+    }
+
+    /// Begins an execution. Returns the reply if the command was forwarded ahead; `seen` gets the entry that it names.
+    #[cold]
+    pub(crate) fn begin(&mut self, engine: &mut dyn Engine, seen: &mut VersionVector) -> Option<Reply> {
+        let is_new = self.phase == Phase::Local;
+        self.phase = if self.is_forwarded() { Phase::Resumed } else { Phase::Local };
+        if self.ahead == 0 || !is_new {
+            return None;
+        }
+        let outcome = engine.next_ahead();
+        if outcome != Err(Error::Later) {
+            self.ahead -= 1;
+            self.take_outcome(engine, &outcome, seen);
+        }
+        outcome.unwrap_or_else(|error| Some(Reply::Error(error)))
+    }
+
+    /// Ends an execution. `is_later`: the command will be executed again.
+    #[cold]
+    pub(crate) fn end(&mut self, is_later: bool) {
+        if !is_later {
+            (self.phase, self.earlier) = (Phase::Local, None);
+        } else if !self.is_forwarded() {
+            self.phase = Phase::Waiting;
+        }
+    }
+
+    /// The current command has taken the outcome of its forwarded write, which was not executed. It starts over.
+    pub(crate) fn restart(&mut self) {
+        self.phase = Phase::Local;
+    }
+
+    /// Runs a write here if this node is its primary or its keys have none, and forwards it otherwise.
+    pub(crate) fn write(
+        &mut self,
+        engine: &mut dyn Engine,
+        (keys, promise): (&[&[u8]], Option<Promise>),
+        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
+        forwardable: &dyn Fn() -> Result<Forwardable, Error>,
+        seen: &mut VersionVector,
+    ) -> Result<Reply, Error> {
+        let tables = engine.tables();
+        // The outcome of a forwarded write is taken first: this node may be the primary by now, or the write may have timed out.
+        if (self.is_resumed() || self.earlier.is_none() && goes_elsewhere(&tables, engine.node(), keys)?)
+            && let Some(reply) = self.forward(engine, forwardable()?, seen)?
+        {
+            return Ok(reply);
+        }
+        let is_primary = if tables.has_deciders() { engine.check_decides(keys) } else { Ok(()) };
+        let outcome = is_primary.and_then(|()| {
+            let earlier = self.earlier();
+            let promise = promise.map(|promise| Promise { has_id: promise.has_id || earlier.is_some(), ..promise });
+            promise.into_iter().for_each(|promise| engine.promise(promise));
+            engine.write(&mut |txn| again_for(txn, earlier, &mut *run))
+        });
+        match outcome {
+            Err(Error::NoHome(why)) if self.earlier.is_some() => Err(Error::Unknown(why)),
+            // This node is the primary but is not ready, or the tables have just changed.
+            Err(Error::NoHome(why)) => self.forward(engine, forwardable()?, seen)?.ok_or(Error::NoHome(why)),
+            outcome => outcome,
+        }
+    }
+
+    /// Forwards a write, or takes its outcome if it was forwarded before. `None`: this node is its primary.
+    pub(crate) fn forward(
+        &mut self,
+        engine: &mut dyn Engine,
+        write: Forwardable,
+        seen: &mut VersionVector,
+    ) -> Result<Option<Reply>, Error> {
+        let outcome = engine.demand(write.demand());
+        if outcome == Err(Error::Later) {
+            self.phase = Phase::Forwarded;
+        }
+        self.take_outcome(engine, &outcome, seen);
+        outcome
+    }
+
+    /// Forwards the next write of a pipeline before its turn. False: neither it nor any write behind it may be sent yet.
+    pub(crate) fn forward_ahead(&mut self, engine: &mut dyn Engine, write: Forwardable) -> bool {
+        let is_sent = engine.pass_ahead(write.demand());
+        self.ahead += usize::from(is_sent);
+        is_sent
+    }
+
+    fn take_outcome(
+        &mut self,
+        engine: &mut dyn Engine,
+        outcome: &Result<Option<Reply>, Error>,
+        seen: &mut VersionVector,
+    ) {
+        self.earlier = if *outcome == Ok(None) { engine.again().map(Box::new) } else { None };
+        if matches!(outcome, Ok(Some(_))) {
+            seen.merge(&engine.take_seen());
+        }
+    }
+}
+
+impl Forwardable {
+    fn demand(self) -> Demand {
+        Demand { wait_ms: self.wait_ms, work: Some(Work::Write(Box::new(self.write))), ..Demand::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use lc_core::NodeId;
+    use lc_policy::{Homes, Policy, Table, Tables};
+
+    use crate::testing::{Replica, placed};
+    use crate::{Error, Reply};
+
+    fn with_home_in_oslo() -> Arc<Tables> {
+        let policy = Policy::from_words([("writers", "home(oslo)")]).expect("valid");
+        let table = Table { name: "jobs".to_owned(), version: 1, policy, placement_version: 0, target: None };
+        let homes = Homes { nodes: BTreeMap::from([("oslo".to_owned(), NodeId(2))]), ..Homes::default() };
+        Arc::new(Tables::new(1, vec![table]).decided_by(homes))
+    }
+
+    #[test]
+    fn a_forwarded_write_gets_the_primarys_reply_whatever_has_become_of_its_table() {
+        let (single, transaction) = (["INCR jobs:n"], ["MULTI", "INCR jobs:n", "EXEC"]);
+        let cases = [(&single[..], Reply::Int(7), "7"), (&transaction, Reply::Array(vec![Reply::Int(7)]), "[7]")];
+        for (lines, reply, shown) in cases {
+            for changed in [Arc::default(), placed(&[("jobs", "oslo")])] {
+                let mut paris = Replica::new(1).under(with_home_in_oslo());
+                paris.forwarded = vec![Ok(Some(reply.clone())), Err(Error::Later)];
+                let replies: Vec<String> = lines.iter().map(|line| paris.run(line)).collect();
+                assert!(replies[lines.len() - 1].starts_with("LATER"), "{replies:?}");
+                paris.tables = changed;
+                assert_eq!(paris.run(lines[lines.len() - 1]), shown);
+                assert!(paris.journal.is_empty(), "it is not executed here as well");
+            }
+        }
+    }
+}

@@ -182,6 +182,13 @@ impl Catalogue {
         }
         if let Some(preparation) = self.preparation.as_ref().filter(|preparation| preparation.writers.is_some()) {
             after.decides_from(&table, preparation.decided.iter().map(|(&replica, &seq)| (replica, seq)).collect());
+            // A change that does not name the home, such as one of hash_tags, must not make a temporary home permanent.
+            let before = self.history(&table).and_then(crate::TableHistory::policy);
+            if !gives_back && before.is_some_and(|before| before.writers == placed.policy.writers) {
+                after.deciders.declared.clone_from(&self.deciders.declared);
+                after.deciders.stopped.clone_from(&self.deciders.stopped);
+                after.forget_returned();
+            }
         }
         after.preparation = None;
         *self = after;

@@ -162,6 +162,14 @@ fn a_handover_discards_nothing_and_a_stopped_node_gets_its_keys_back() {
 }
 
 #[test]
+fn a_change_that_does_not_name_the_home_keeps_a_primary_temporary() {
+    let mut catalogue = with_table(&THREE, "home(oslo)", "local");
+    hand_over(&mut catalogue, 2, 1, Cause::Stop);
+    prepared(&mut catalogue, 40, &alter("t", &[("hash_tags", "on")], None));
+    assert_eq!(temporary(&catalogue), [("oslo".to_owned(), 1, true)]);
+}
+
+#[test]
 fn keys_return_to_their_own_homes_after_two_handovers() {
     for writers in ["home(segment(2))", "home(hash(kyiv, oslo, rome))"] {
         let mut catalogue = with_table(&THREE, writers, "local");

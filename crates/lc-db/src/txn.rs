@@ -35,6 +35,8 @@ pub struct Txn<'a> {
     seed: u64,
     ops: Vec<Op>,
     tables: Option<&'a Tables>,
+    /// The tables even while all are plain: consumer groups also depend on past and upcoming placements.
+    catalogue: Option<&'a Tables>,
     level: Level,
     bounds: Bounds,
     /// The room for data that its commands gather from existing records.
@@ -75,6 +77,7 @@ impl<'a> Txn<'a> {
             seed,
             ops,
             tables: None,
+            catalogue: None,
             level,
             bounds,
             room,
@@ -90,6 +93,7 @@ impl<'a> Txn<'a> {
     /// Applies the merge rules of these tables, and the format level of their cluster.
     pub fn under(mut self, tables: &'a Tables) -> Txn<'a> {
         self.level = tables.level();
+        self.catalogue = Some(tables);
         self.has_placements = tables.placement_version() > 0;
         self.tables = if tables.all_plain() { None } else { Some(tables) };
         self

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use lc_core::Level;
 use lc_crdt::Kind;
-use lc_policy::{Decider, Placement, Tables};
+use lc_policy::{Decider, Placement, Table, Tables, table_of};
 
 use super::{GroupNames, Id};
 use crate::{Error, View};
@@ -113,10 +113,16 @@ fn outside(tables: &Tables, key: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// True if a region no longer holds the key's table, or is no longer in the cluster.
+/// True if a region is no longer in the cluster, or does not hold the key's table once a change of placement is complete.
+///
+/// A change counts from its beginning: consumers may move as soon as `table alter` returns, before this node sees its end.
 fn has_left(tables: &Tables, key: &[u8], region: &[u8]) -> bool {
     let (region, members) = (String::from_utf8_lossy(region), &tables.homes().nodes);
-    !tables.of_key(key).is_held_in(&region) || !members.is_empty() && !members.contains_key(region.as_ref())
+    let is_of_key = |table: &&Table| table.name == tables.of_key(key).name || table.name.as_bytes() == table_of(key);
+    let prepared = tables.preparing().map(|preparing| &preparing.table).filter(is_of_key);
+    let table = prepared.unwrap_or(tables.of_key(key));
+    let placement = table.target.as_ref().unwrap_or(&table.policy.placement);
+    !placement.holds(&region) || !members.is_empty() && !members.contains_key(region.as_ref())
 }
 
 /// No region's name begins with this.
@@ -127,7 +133,7 @@ mod tests {
     use std::sync::Arc;
 
     use lc_core::{Level, NodeId};
-    use lc_policy::{Homes, Policy, Table, Tables};
+    use lc_policy::{Homes, Policy, Preparing, Table, Tables};
 
     use crate::testing::{Replica, settle};
 
@@ -154,8 +160,12 @@ mod tests {
             let (writers, placement) = (writers.parse().unwrap(), placement.parse().unwrap());
             let (policy, version) = (Policy { writers, placement, ..Policy::default() }, self.version);
             let table = Table { name: "t".to_owned(), version, policy, placement_version: version, target: None };
+            self.adopt(Tables::new(version, vec![table]));
+        }
+
+        fn adopt(&mut self, tables: Tables) {
             let nodes = [("paris".to_owned(), NodeId(1)), ("tokyo".to_owned(), NodeId(2))].into();
-            let tables = Tables::new(version, vec![table]).at_level(Level::NEWEST);
+            let tables = tables.at_level(Level::NEWEST);
             let tables = Arc::new(tables.decided_by(Homes { nodes, ..Homes::default() }));
             self.replicas = self.replicas.drain(..).map(|replica| replica.under(tables.clone())).collect();
         }
@@ -194,6 +204,17 @@ mod tests {
             regions.alter("any", placement);
             assert_eq!(regions.add_and_read(region, id), id.to_string(), "{placement}");
         }
+    }
+
+    #[test]
+    fn a_region_that_is_being_removed_passes_its_position_on() {
+        let mut regions = Regions::new("any", "everywhere");
+        assert_eq!(regions.add_and_read(PARIS, 1), "1");
+        let policy = Policy { placement: "tokyo".parse().unwrap(), ..Policy::default() };
+        let table = Table { name: "t".to_owned(), version: 2, policy, placement_version: 2, target: None };
+        let preparing = Preparing { version: 2, table, placement_changes: true, decider_changes: false };
+        regions.adopt(Tables::new(2, Vec::new()).while_preparing(Some(preparing)));
+        assert_eq!(regions.add_and_read(TOKYO, 2), "2");
     }
 
     #[test]

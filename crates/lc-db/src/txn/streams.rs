@@ -136,7 +136,7 @@ impl<'a> Txn<'a> {
         is_noted: bool,
     ) -> Result<Vec<(Id, Bytes)>, Error> {
         let Some(began) = self.view().of_group(key, &names.group())? else { return Ok(Vec::new()) };
-        let (place, epoch) = (names.place(self.stamp.dot.replica.node().0), cursor_epoch(self.tables, key));
+        let (place, epoch) = (names.place(self.stamp.dot.replica.node().0), cursor_epoch(self.catalogue, key));
         let cursor = self.view().of_group(key, &place)?.filter(|cursor| cursor.get(16..) == Some(&epoch));
         let began = Id::of(&began);
         let view = self.view();
@@ -145,7 +145,7 @@ impl<'a> Txn<'a> {
         let (mut given, mut last) = (Vec::new(), began);
         let mut give = |id: Id, cell: Cell| {
             let Some(latest) = cell.winner() else { return true };
-            let read = || Position::read(&view, (key, names), began, (self.tables, self.region));
+            let read = || Position::read(&view, (key, names), began, (self.catalogue, self.region));
             let Ok(position) = position.get_or_insert_with(read) else { return false };
             last = id;
             if position.advance(latest.dot.replica.0, id) {

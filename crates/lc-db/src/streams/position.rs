@@ -103,26 +103,29 @@ pub(crate) fn cursor_epoch(tables: Option<&Tables>, key: &[u8]) -> Vec<u8> {
     }
 }
 
-/// The scope of all regions outside of the table's placement; `None` if the table is everywhere.
+/// The scope of all regions that are outside of the table's placement, or are leaving it; `None` if there are none.
 fn outside(tables: &Tables, key: &[u8]) -> Option<Vec<u8>> {
-    match &tables.of_key(key).policy.placement {
-        Placement::Regions(regions) if tables.level() >= Level::HANDOVER => {
-            Some([OUTSIDE, regions.join(",").as_bytes()].concat())
-        }
-        _ => None,
-    }
+    let (now, next) = (&tables.of_key(key).policy.placement, next_placement(tables, key));
+    let ((Placement::Regions(regions), other) | (other, Placement::Regions(regions))) = (now, next) else {
+        return None;
+    };
+    let staying: Vec<&str> = regions.iter().map(String::as_str).filter(|region| other.holds(region)).collect();
+    (tables.level() >= Level::HANDOVER).then(|| [OUTSIDE, staying.join(",").as_bytes()].concat())
 }
 
-/// True if a region is no longer in the cluster, or does not hold the key's table once a change of placement is complete.
-///
-/// A change counts from its beginning: consumers may move as soon as `table alter` returns, before this node sees its end.
+/// True if a region has left the cluster or the placement of the key's table, or is leaving that placement.
 fn has_left(tables: &Tables, key: &[u8], region: &[u8]) -> bool {
     let (region, members) = (String::from_utf8_lossy(region), &tables.homes().nodes);
+    !next_placement(tables, key).holds(&region) || !members.is_empty() && !members.contains_key(region.as_ref())
+}
+
+/// The key's placement once a change in progress is complete. Consumers may move as soon as `table alter` returns,
+/// which can be before this node sees the end of the change.
+fn next_placement<'a>(tables: &'a Tables, key: &[u8]) -> &'a Placement {
     let is_of_key = |table: &&Table| table.name == tables.of_key(key).name || table.name.as_bytes() == table_of(key);
     let prepared = tables.preparing().map(|preparing| &preparing.table).filter(is_of_key);
     let table = prepared.unwrap_or(tables.of_key(key));
-    let placement = table.target.as_ref().unwrap_or(&table.policy.placement);
-    !placement.holds(&region) || !members.is_empty() && !members.contains_key(region.as_ref())
+    table.target.as_ref().unwrap_or(&table.policy.placement)
 }
 
 /// No region's name begins with this.
@@ -215,6 +218,8 @@ mod tests {
         let preparing = Preparing { version: 2, table, placement_changes: true, decider_changes: false };
         regions.adopt(Tables::new(2, Vec::new()).while_preparing(Some(preparing)));
         assert_eq!(regions.add_and_read(TOKYO, 2), "2");
+        regions.alter("any", "paris");
+        assert_eq!(regions.add_and_read(PARIS, 3), "3");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_core::{Level, ReplicaId};
-use lc_policy::{Homes, Placement, Policy, Table, Tables};
+use lc_policy::{Homes, Placement, Policy, Round, Table, Tables};
 
 use crate::cluster::{Cluster, node};
 
@@ -67,9 +67,13 @@ fn the_old_primary_stops_counting_once_its_last_writes_are_here() {
 
 #[test]
 fn a_primary_that_is_heard_does_not_count_without_its_lease() {
-    let mut cluster = cluster_of(4);
-    (cluster.cut_off, cluster.lost) = (Some(2), Some(3));
+    let mut cluster = cluster_of(3);
+    cluster.cut_off = Some(2);
+    // An operator has asked for a failover, so region-0 grants region-1 no lease.
+    let rounds = [(node(1), Round { is_asked: true, ..Round::default() })].into();
+    cluster.members[0].set_tables(tables(3, 3, Homes { rounds, ..Homes::default() }));
     cluster.pass(4000);
+    assert!(cluster.members[0].staleness_of(cluster.now(0), node(1)).is_some_and(|age| age < Duration::from_secs(1)));
     assert!(!is_fresh(&cluster, 0, &["users:region-1:a"]));
 }
 

@@ -28,6 +28,7 @@ mod calls;
 mod control;
 mod failback;
 mod faults;
+mod fences;
 mod moves;
 mod outages;
 mod place;
@@ -43,6 +44,7 @@ pub use bug::HomeBug;
 use calls::About;
 use control::Control;
 use failback::Failback;
+use fences::Fence;
 use moves::Move;
 use place::{DiskFault, Place};
 use queues::Queues;
@@ -138,6 +140,7 @@ pub struct HomeWorld {
     control: Control,
     moving: Option<Move>,
     failback: Option<Failback>,
+    fences: Vec<Fence>,
     /// For each table, the nodes that lost it in a failover and have not got it back.
     replaced: BTreeSet<(&'static str, usize)>,
     /// The longest time that records take beyond the link's delay, as if they were large.
@@ -210,6 +213,7 @@ impl HomeWorld {
             calls: indexes.map(|_| Vec::new()).collect(),
             moving: None,
             failback: None,
+            fences: Vec::new(),
             replaced: BTreeSet::new(),
             transfer_delay: if rng.chance(50.0) { ms(2000) } else { Duration::ZERO },
             late_percent: if rng.chance(20.0) { 70.0 } else { 15.0 },
@@ -360,6 +364,7 @@ impl HomeWorld {
             Change::Prepared { .. } => self.report.moves += 1,
             _ => {}
         }
+        self.note_fence(change);
         self.count_failbacks(change);
         let version = self.control.versions.len() - 1;
         self.trace.line(self.now, format_args!("version {version}: {change:?}; {}", self.control.shown()));
@@ -390,6 +395,7 @@ impl HomeWorld {
         let mut out = Vec::new();
         member.tick(now, wall_ms, &mut out);
         self.note_lease(index);
+        self.check_fences(index);
         self.send(index, out);
         self.expire_blocked(index);
         self.serve(index);

@@ -53,19 +53,16 @@ fn discarded_writes_that_still_count_are_found() {
     assert_found(HomeBug::VoidsCount, "counted");
 }
 
+#[test]
+fn a_fence_that_a_restart_forgets_is_found() {
+    assert_found(HomeBug::SealForgottenAtStart, "fences");
+}
+
 /// Minutes: see tests/README.md.
 mod long_form {
-    use lc_sim::{HomeBug, HomeScenario, HomeWorld};
-
     #[test]
     fn a_hundred_seeds_are_clean() {
         super::clean(13..=112);
-    }
-
-    #[test]
-    fn a_forgotten_seal_is_found() {
-        let with = HomeScenario { bug: Some(HomeBug::SealForgottenAtStart), ..HomeScenario::default() };
-        assert!((1..=300).any(|seed| HomeWorld::run(seed, with).falsehood().is_some()));
     }
 }
 

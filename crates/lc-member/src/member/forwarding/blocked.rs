@@ -125,7 +125,7 @@ impl Member {
         let (keys, takes) = (request.write.keys(), request.write.takes());
         // A sender of an earlier release cannot confirm, so only its link tells whether it is there.
         let can_confirm = request.target.is_some();
-        let is_silent = !can_confirm && !(self.replicator.is_up(sender) && self.is_heard(now, sender));
+        let is_silent = !can_confirm && !self.has_live_link(now, sender);
         let nil = Executed::without_write(Reply::NilArray);
         if is_silent || matches!(command.state, State::Offered(_) | State::Cancelled) {
             return Ok(Some(nil));

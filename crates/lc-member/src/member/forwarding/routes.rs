@@ -92,7 +92,7 @@ impl Member {
         self.tables.level() >= Level::HANDOVER
     }
 
-    fn has_live_link(&self, now: Time, node: NodeId) -> bool {
+    pub(super) fn has_live_link(&self, now: Time, node: NodeId) -> bool {
         self.replicator.is_up(node) && self.is_heard(now, node)
     }
 

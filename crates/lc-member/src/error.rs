@@ -100,7 +100,7 @@ impl Error {
     }
 
     /// As [`Error::of`], for an error that does not say whether bytes have rotted.
-    pub(crate) fn of_rows(self, records: &crate::records::Records, what: &'static str) -> Error {
+    pub(crate) fn of_rows(self, records: &crate::member::storage::records::Records, what: &'static str) -> Error {
         let rotten = records.table.store().corrupt_reads() > 0;
         if rotten { Error::Rotten { what, source: Box::new(self) } } else { self }
     }

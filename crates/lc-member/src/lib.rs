@@ -13,32 +13,24 @@
 pub mod backup;
 mod error;
 mod identity;
-mod leases;
 pub mod ledger;
 mod log;
 mod member;
-mod missing;
 mod outgoing;
 mod placement;
-mod ranges;
-mod readiness;
-mod recently;
-mod records;
 mod request;
-mod salvage;
-mod scrub_pass;
-mod seals;
 mod settings;
 mod shares;
 mod unsynced;
-mod waiters;
 mod watches;
 pub mod wire;
 
 pub use error::Error;
 pub use identity::Identity;
-pub use leases::LeasePulse;
 pub use member::clock_watch::{Apart, ClockWatch};
+pub use member::failover::leases::LeasePulse;
+pub use member::failover::readiness::Readiness;
+pub use member::storage::salvage::open_records;
 pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,
     DiskRepairView, Divergence, Elsewhere, Health, JournalView, Kept, Member, PeerClock, PlaceStep, PoppedTwice,
@@ -46,8 +38,6 @@ pub use member::{
     Unheld, UnheldTable, frozen_rows,
 };
 pub use outgoing::{Label, Outgoing, Withheld};
-pub use readiness::Readiness;
 pub use request::Request;
-pub use salvage::open_records;
 pub use settings::{DiskBounds, Peer, Settings};
 pub use wire::{Frame, FrameError, MAX_FRAME_BYTES};

@@ -8,7 +8,7 @@ use hashbrown::HashMap;
 use lc_crdt::{Cell, Kind, RowKind, element_prefix, key_of_row};
 use lc_db::WatchStamp;
 
-use crate::records::life_of;
+use crate::member::storage::records::life_of;
 
 /// Only watched keys are kept, so an idle table costs nothing on a write.
 #[derive(Default)]

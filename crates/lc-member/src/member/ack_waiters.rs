@@ -11,7 +11,7 @@ use lc_policy::{Copies, Tables, Void};
 use lc_repl::{Input, PeerView, Time};
 
 use super::Member;
-use super::requests::{Delivered, Settled, Ticket};
+use super::reads::requests::{Delivered, Settled, Ticket};
 
 /// Writes that wait, grouped by the copies they need, and in each group in the order in which they were decided.
 #[derive(Default)]

@@ -12,10 +12,10 @@ use lc_journal::{Position, ReadJob};
 use lc_store::Frozen;
 
 use super::Member;
+use super::storage::records::Records;
 use crate::Error;
 use crate::backup::put_row;
 use crate::log::begins_after;
-use crate::records::Records;
 
 /// A member's records at one position of its journal.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -34,7 +34,7 @@ pub struct BackupMoment {
 
 /// Whether a backup wants a flush that nothing else needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) enum FlushWish {
+pub(crate) enum FlushWish {
     #[default]
     No,
     Asked,

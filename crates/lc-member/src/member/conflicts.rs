@@ -6,9 +6,9 @@ use lc_db::{Expiry, Reply};
 use lc_journal::Position;
 
 use super::Member;
+use super::storage::records::Records;
 use crate::Error;
 use crate::ledger::{Bounds, Filter, Ledger, Loss, LossId, LossRecord, Noted, Page, Totals};
-use crate::records::Records;
 
 /// Values of a table that a rule for single values could not keep.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -12,7 +12,7 @@ use lc_db::Reply;
 use lc_repl::Time;
 
 use super::Member;
-use crate::records::expiry_owner;
+use super::storage::records::expiry_owner;
 
 /// The state that a member keeps between two searches for ended keys.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use lc_crdt::{Entry, Op, Rows, head_row};
 use lc_db::{Keys, Message, Notices};
 
 use super::Member;
-use crate::records::{Records, life_of};
+use super::storage::records::{Records, life_of};
 
 #[derive(Default)]
 pub(super) struct Notifier {

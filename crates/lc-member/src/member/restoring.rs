@@ -12,10 +12,10 @@ use lc_store::{RowTable, Store, TableOptions};
 
 use super::backup::{BackupMoment, is_copied, is_ledger};
 use super::opening::replay_one;
+use super::state_transfer::ranges::Ranges;
+use super::storage::missing::key_of_any;
+use super::storage::records::{Records, Standing};
 use crate::ledger::Ledger;
-use crate::missing::key_of_any;
-use crate::ranges::Ranges;
-use crate::records::{Records, Standing};
 use crate::{Error, Identity};
 
 /// Another store, and a choice of the keys that go there.

@@ -1,6 +1,12 @@
 //! State transfer: getting records from another region where their entries cannot be had any more, where a table arrives in this region, and
-//! where records have to be repaired. `lc_repl::ranges` has the protocol, and `crate::ranges` applies it to rows. This file decides when a transfer
+//! where records have to be repaired. `lc_repl::ranges` has the protocol, and `crate::member::state_transfer::ranges` applies it to rows. This file decides when a transfer
 //! begins and which records it may touch, and holds its effects back until a flush has made the records durable.
+
+pub(crate) mod departed;
+pub(crate) mod newcomer;
+pub(crate) mod ranges;
+pub(crate) mod repair;
+pub(crate) mod returning;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,17 +19,17 @@ use lc_policy::Tables;
 use lc_repl::ranges::{CatchUpSettings, MerkleTree, Mode, RangeAnswer, RangeMessage};
 use lc_repl::{Input, JournalState, Lacks, Replicator, Time};
 
-use super::departed::Departed;
-use super::newcomer::Newcomer;
-use super::repair::Repairs;
-use super::returning::Returning;
+use super::storage::records::{ADOPTED_ROW, Records};
 use super::{Member, Outgoing};
 use crate::log::begins_after;
 use crate::placement::Alone;
-use crate::ranges::{Do, Here, Purpose, Ranges};
-use crate::records::{ADOPTED_ROW, Records};
 use crate::settings::{Peer, Settings};
 use crate::wire;
+use departed::Departed;
+use newcomer::Newcomer;
+use ranges::{Do, Here, Purpose, Ranges};
+use repair::Repairs;
+use returning::Returning;
 
 /// A member's state of state transfer.
 pub(super) struct StateTransfer {

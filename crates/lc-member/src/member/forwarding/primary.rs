@@ -14,8 +14,8 @@ use lc_repl::Time;
 
 use super::blocked::Blocked;
 use super::large_replies::LargeReplies;
+use super::primary_lookup::Place;
 use super::routes::Route;
-use crate::member::deciding::Place;
 use crate::member::{Member, Settled, Ticket};
 use crate::unsynced::key_hash;
 use crate::wire::{self, Answer, Decide, Decided, Forwarding, Intent, Target};

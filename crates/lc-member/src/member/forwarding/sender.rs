@@ -9,7 +9,7 @@ use lc_repl::Time;
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
 use super::large_replies::{delivery_timeout, transfer_time};
 use super::primary::{CACHED_BYTES_MAX, PAYLOAD_BYTES_MAX};
-use crate::member::deciding::Place;
+use super::primary_lookup::Place;
 use crate::member::{Delivered, Member, Settled, Ticket};
 use crate::wire::{self, Ask, Decide, Decided, Forwarding as Message, Intent};
 use crate::{Label, Outgoing};

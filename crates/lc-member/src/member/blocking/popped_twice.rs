@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use lc_crdt::Entry;
 
-use super::Member;
+use crate::member::Member;
 
 /// A table's elements that were popped twice, since the start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -22,12 +22,12 @@ impl Member {
     }
 
     /// Another node's entry is about to be applied. Rows that came by state transfer may show that very entry already, so nothing is counted then.
-    pub(super) fn look_for_popped_twice(&mut self) {
+    pub(crate) fn look_for_popped_twice(&mut self) {
         self.records.popped_twice = (self.state_transfer.is_even() && self.records.missing.is_empty()).then(Vec::new);
     }
 
     /// Counts the elements that the entry found gone.
-    pub(super) fn count_popped_twice(&mut self, entry: &Entry) {
+    pub(crate) fn count_popped_twice(&mut self, entry: &Entry) {
         for list in self.records.popped_twice.take().unwrap_or_default() {
             let table = self.tables.of_key(&list);
             if !table.is_arriving_in(&self.settings.region) {

@@ -4,11 +4,11 @@
 use lc_core::VersionVector;
 use lc_repl::Time;
 
-use super::Member;
+use crate::member::Member;
 
 /// How far a new node has to get before it answers clients.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Newcomer {
+pub(crate) struct Newcomer {
     /// Whether the cluster has said which place this node has in it. Before that, it may have neighbours of which it does not know.
     is_placed: bool,
     /// Since when it knows its neighbours.
@@ -61,7 +61,7 @@ impl Member {
     }
 
     /// Lets clients in once a new node has what was there when it came.
-    pub(super) fn look_at_newcomer(&mut self, now: Time) {
+    pub(crate) fn look_at_newcomer(&mut self, now: Time) {
         let Some(mut newcomer) = self.state_transfer.newcomer.take() else { return };
         newcomer.goal = newcomer.goal.take().or_else(|| self.had_by_nearest());
         if newcomer.is_placed {
@@ -72,7 +72,7 @@ impl Member {
     }
 
     /// Whether this new node should not get records from another region yet, because it may have a neighbour that is about to link.
-    pub(super) fn looks_for_neighbour(&self, now: Time) -> bool {
+    pub(crate) fn looks_for_neighbour(&self, now: Time) -> bool {
         let Some(newcomer) = &self.state_transfer.newcomer else { return false };
         let sources = self.replicator.sources();
         let mut neighbours = self.settings.peers.iter().filter(|peer| peer.region == self.settings.region).peekable();

@@ -3,12 +3,12 @@
 use lc_crdt::{Digest, Rows};
 use lc_repl::Time;
 
-use super::Member;
-use crate::scrub_pass::{LAST_ROW, ScrubPass};
+use super::scrub_pass::{LAST_ROW, ScrubPass};
+use crate::member::Member;
 
 /// A member's state of scrubbing.
 #[derive(Default)]
-pub(super) struct Scrub {
+pub(crate) struct Scrub {
     begun: Option<Time>,
     stepped: Time,
     why: Why,
@@ -28,7 +28,7 @@ enum Why {
 
 impl Member {
     /// Hashes some rows, if it is time.
-    pub(super) fn recount(&mut self, now: Time) {
+    pub(crate) fn recount(&mut self, now: Time) {
         let per_second = self.settings.disk.recount_rows_per_second;
         let routine = self.upkeep.scrub.why == Why::Routine;
         let waits = routine && (per_second == 0 || now.saturating_sub(self.upkeep.scrub.stepped) < STEP_EVERY);
@@ -51,12 +51,12 @@ impl Member {
     }
 
     /// Whether the rows are being counted for somebody who waits for the outcome.
-    pub(super) fn recounts_at_once(&self) -> bool {
+    pub(crate) fn recounts_at_once(&self) -> bool {
         self.upkeep.scrub.why != Why::Routine
     }
 
     /// Makes a recount begin at once and go on as fast as it may; the repair that asks for it ends with it.
-    pub(super) fn recount_after_repair(&mut self) {
+    pub(crate) fn recount_after_repair(&mut self) {
         self.records.scrub_pass = None;
         self.upkeep.scrub.why = Why::Repair;
     }

@@ -13,18 +13,18 @@ use lc_core::{Level, NodeId, ReplicaId};
 use lc_policy::{Round, Votes};
 use lc_repl::Time;
 
+use super::fencing::Seals;
 use super::handovers::Handovers;
+use super::leases::{LeasePulse, Leases};
 use super::write_health::WriteHealth;
-use super::{Member, Outgoing};
-use crate::leases::{LeasePulse, Leases};
-use crate::seals::Seals;
+use crate::member::{Member, Outgoing};
 use crate::{Readiness, wire};
 
 /// Places that may change, as this node knows them.
-pub(super) struct Places {
-    pub(super) leases: Leases,
-    pub(super) health: WriteHealth,
-    pub(super) handovers: Handovers,
+pub(crate) struct Places {
+    pub(crate) leases: Leases,
+    pub(crate) health: WriteHealth,
+    pub(crate) handovers: Handovers,
     seals: Seals,
     /// The latest time that this node was told.
     now: Time,
@@ -69,7 +69,7 @@ pub enum PlaceStep {
 }
 
 impl Places {
-    pub(super) fn new(random: u64, seals: Seals) -> Places {
+    pub(crate) fn new(random: u64, seals: Seals) -> Places {
         let leases = Leases::of_process(random.max(1));
         let (enough_since, back_since) = (BTreeMap::new(), BTreeMap::new());
         let (health, handovers) = (WriteHealth::default(), Handovers::default());
@@ -85,12 +85,12 @@ impl Member {
     }
 
     /// The last time that the member was told.
-    pub(super) fn last_time(&self) -> Time {
+    pub(crate) fn last_time(&self) -> Time {
         self.places.now
     }
 
     /// Whether nobody can have taken this node's place.
-    pub(super) fn holds_lease(&self) -> bool {
+    pub(crate) fn holds_lease(&self) -> bool {
         self.places.leases.holds(self.places.now)
     }
 
@@ -100,7 +100,7 @@ impl Member {
     }
 
     /// Whether entries of a node are not taken now.
-    pub(super) fn is_sealed(&self, node: NodeId) -> bool {
+    pub(crate) fn is_sealed(&self, node: NodeId) -> bool {
         // An older copy of the catalogue may not show yet that the round is over, and then the seal stays.
         self.places.seals.round_of(node).is_some_and(|round| round >= self.tables.homes().round_of(node))
     }
@@ -111,7 +111,7 @@ impl Member {
     }
 
     /// Gives the leases the nodes of the cluster, and the peers that this node has excluded.
-    pub(super) fn tell_leases(&mut self) {
+    pub(crate) fn tell_leases(&mut self) {
         let (me, peers) = (self.settings.node, &self.settings.peers);
         let nodes = peers.iter().map(|peer| (peer.node, peer.region.as_str()));
         let votes = Votes::of(nodes.chain([(me, self.settings.region.as_str())]));
@@ -120,7 +120,7 @@ impl Member {
     }
 
     /// Sends pulses when they are due, and seals nodes that are lost. Call often.
-    pub(super) fn look_at_places(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    pub(crate) fn look_at_places(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.note_time(now);
         let tables = self.tables.clone();
         let homes = tables.homes();
@@ -165,7 +165,7 @@ impl Member {
         }
     }
 
-    pub(super) fn on_lease(&mut self, now: Time, from: NodeId, pulse: &LeasePulse) {
+    pub(crate) fn on_lease(&mut self, now: Time, from: NodeId, pulse: &LeasePulse) {
         self.note_time(now);
         let round = self.tables.homes().round_of(self.settings.node);
         let refuses = self.refuses(from);
@@ -173,7 +173,7 @@ impl Member {
     }
 
     /// Whether a node was heard lately, as far as nodes tell each other that. A node whose disk is down answers no write, and so counts as silent.
-    pub(super) fn is_heard(&self, now: Time, node: NodeId) -> bool {
+    pub(crate) fn is_heard(&self, now: Time, node: NodeId) -> bool {
         !self.tables.needs_leases() || self.places.leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
     }
 
@@ -188,7 +188,7 @@ impl Member {
     }
 
     /// Whether a node that decides seems to be lost: what is asked of it now would not be answered.
-    pub(super) fn seems_lost(&self, now: Time, node: NodeId) -> bool {
+    pub(crate) fn seems_lost(&self, now: Time, node: NodeId) -> bool {
         self.tables.homes().replaceable.contains(&node)
             && !self.is_heard(now, node)
             && !self.places.leases.asks(now, node)

@@ -9,11 +9,11 @@ use lc_core::NodeId;
 use lc_policy::{Report, Witnesses};
 use lc_repl::Time;
 
-use super::Member;
+use crate::member::Member;
 
 impl Member {
     /// The report that the catalogue lacks, if any.
-    pub(super) fn report(&self, now: Time) -> Option<Report> {
+    pub(crate) fn report(&self, now: Time) -> Option<Report> {
         let none = Witnesses::default();
         let recorded = self.tables.homes().witnesses.get(&self.settings.node).unwrap_or(&none);
         let is_primary = self.primary_tables().next().is_some();
@@ -31,7 +31,7 @@ impl Member {
     }
 
     /// True if the catalogue would not choose this node as a successor while it cannot write.
-    pub(super) fn is_health_recorded(&self) -> bool {
+    pub(crate) fn is_health_recorded(&self) -> bool {
         let recorded = self.tables.homes().witnesses.get(&self.settings.node);
         self.readiness().fault().is_none() || recorded.is_some_and(|witnesses| witnesses.cannot_write)
     }

@@ -9,8 +9,8 @@ use lc_crdt::Entry;
 use lc_policy::{Table, is_mark};
 use lc_repl::Time;
 
-use super::requests::{Settled, Ticket};
-use super::{Member, Outgoing};
+use crate::member::reads::requests::{Settled, Ticket};
+use crate::member::{Member, Outgoing};
 use crate::wire::{self, Ask};
 
 /// Writes of this node on one table that no other region holds, as far as this node has heard.
@@ -138,7 +138,7 @@ impl Member {
         ticket
     }
 
-    pub(super) fn on_unheld(&mut self, from: NodeId, ticket: Ticket, tables: Vec<UnheldTable>) {
+    pub(crate) fn on_unheld(&mut self, from: NodeId, ticket: Ticket, tables: Vec<UnheldTable>) {
         if self.exchange.requests.questions.remove(&ticket) == Some(from) {
             self.exchange.requests.settle(ticket, Settled::Unheld(tables));
         }

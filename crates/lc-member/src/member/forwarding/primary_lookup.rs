@@ -6,10 +6,10 @@ use lc_db::{check_clears, decider_of};
 use lc_policy::Decider;
 use lc_repl::Time;
 
-use super::Member;
+use crate::member::Member;
 
 /// The place where a write is decided.
-pub(super) enum Place {
+pub(crate) enum Place {
     Here,
     There(NodeId, String),
     /// Nobody decides at the moment, or this node will once it has applied what was decided before.
@@ -18,7 +18,7 @@ pub(super) enum Place {
 
 impl Member {
     /// Refuses ops on keys that another node decides.
-    pub(super) fn check_decides(&self, ops: &[Op]) -> Result<(), lc_db::Error> {
+    pub(crate) fn check_decides(&self, ops: &[Op]) -> Result<(), lc_db::Error> {
         if !self.tables.has_deciders() {
             return Ok(());
         }
@@ -32,11 +32,11 @@ impl Member {
     }
 
     /// Whether this node decides writes of a key.
-    pub(super) fn decides(&self, key: &[u8]) -> bool {
+    pub(crate) fn decides(&self, key: &[u8]) -> bool {
         matches!(self.place_of(&[key]), Ok(Place::Here))
     }
 
-    pub(super) fn place_of(&self, keys: &[&[u8]]) -> Result<Place, lc_db::Error> {
+    pub(crate) fn place_of(&self, keys: &[&[u8]]) -> Result<Place, lc_db::Error> {
         Ok(match decider_of(&self.tables, keys)? {
             Decider::Anybody => Place::Here,
             Decider::Node(node, region) if node != self.settings.node => Place::There(node, region.to_owned()),
@@ -60,12 +60,12 @@ impl Member {
     }
 
     /// Whether this node is fetching records from other nodes, after a rollback or a disk repair.
-    pub(super) fn awaits_records(&self) -> bool {
+    pub(crate) fn awaits_records(&self) -> bool {
         !self.records.missing.is_empty() && !self.settings.peers.is_empty()
     }
 
     /// Whether this key's record is among them.
-    pub(super) fn awaits_record(&self, key: &[u8]) -> bool {
+    pub(crate) fn awaits_record(&self, key: &[u8]) -> bool {
         self.awaits_records() && self.records.missing.has(key)
     }
 
@@ -93,7 +93,7 @@ impl Member {
         }
     }
 
-    pub(super) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {
+    pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {
         let decides =
             || matches!(decider_of(&self.tables, keys), Ok(Decider::Node(node, _)) if node == self.settings.node);
         lc_db::Error::NoHome(match self.place_of(keys) {

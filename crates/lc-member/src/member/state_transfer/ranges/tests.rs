@@ -12,8 +12,8 @@ use lc_store::{MemoryStore, RowTable, Store, TableOptions};
 
 use super::sending::answers_beside;
 use super::{Do, Here, Ranges};
-use crate::missing::Missing;
-use crate::records::Records;
+use crate::member::storage::missing::Missing;
+use crate::member::storage::records::Records;
 
 const KEYS: u64 = 200;
 const BITS: u8 = 10;

@@ -7,7 +7,7 @@ use lc_core::{Level, NodeId};
 use lc_policy::{Decider, Home, Table, Writers};
 use lc_repl::Time;
 
-use super::Member;
+use crate::member::Member;
 use crate::settings::Peer;
 
 impl Member {
@@ -35,7 +35,7 @@ impl Member {
     }
 
     /// Names the sources of writes that make these keys staler than `limit`, for an error message.
-    pub(super) fn stale_sources<K: AsRef<[u8]>>(&self, now: Time, keys: &[K], limit: Time) -> String {
+    pub(crate) fn stale_sources<K: AsRef<[u8]>>(&self, now: Time, keys: &[K], limit: Time) -> String {
         let is_stale = |age: Option<Time>| age.is_none_or(|age| age > limit);
         let mut sources = vec![("removed or renewed nodes".to_owned(), self.staleness_of_departed(now))];
         for shard in self.shards(keys).iter().filter(|shard| is_stale(self.staleness_of_shard(now, shard))) {
@@ -59,7 +59,7 @@ impl Member {
     }
 
     /// Records whether this node is certain that no failover has replaced it. Heartbeats pass that on.
-    pub(super) fn note_standing(&mut self, now: Time) {
+    pub(crate) fn note_standing(&mut self, now: Time) {
         self.note_time(now);
         let stands = self.tables.level() >= Level::HANDOVER
             && self.lease().is_some_and(|holds| holds || self.is_irreplaceable());

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use lc_core::{NodeId, VersionVector};
 use lc_repl::Time;
 
-use super::{Member, StateTransferView};
+use crate::member::{Member, StateTransferView};
 
 /// How far a node has to get before it answers clients again.
 #[derive(Debug, Default)]
-pub(super) struct Returning {
+pub(crate) struct Returning {
     /// The neighbours that were heard, and the entries that they had then.
     heard: BTreeSet<NodeId>,
     goal: VersionVector,
@@ -41,7 +41,7 @@ impl Member {
     }
 
     /// Lets clients in once a node that came back has what it missed.
-    pub(super) fn look_at_missed(&mut self, now: Time) {
+    pub(crate) fn look_at_missed(&mut self, now: Time) {
         let Some(mut returning) = self.state_transfer.returning.take() else { return };
         let awaits = self.lacks_missed(&mut returning, now);
         self.await_with(awaits.then_some(returning));

@@ -8,12 +8,12 @@ use lc_crdt::Entry;
 use lc_journal::{Position, Span, TruncateDone, TruncateJob};
 use lc_repl::{PeerView, Time};
 
-use super::Member;
+use crate::member::Member;
 use crate::settings::DiskBounds;
 
 /// A member's notes about its journal's oldest part.
 #[derive(Debug, Default)]
-pub(super) struct Retention {
+pub(crate) struct Retention {
     /// The store has everything before this position durably.
     flushed: Position,
     /// The store has everything before this position once the flush under way has succeeded.
@@ -65,30 +65,30 @@ pub struct JournalView {
 
 impl Retention {
     /// A journal of which the store has everything before `flushed`.
-    pub(super) fn new(flushed: Position) -> Retention {
+    pub(crate) fn new(flushed: Position) -> Retention {
         Retention { flushed, ..Retention::default() }
     }
 
-    pub(super) fn flush_begins(&mut self, at: Position) {
+    pub(crate) fn flush_begins(&mut self, at: Position) {
         self.flushing = at;
     }
 
     /// The position before which the store has everything once the flush that was begun last has succeeded.
-    pub(super) fn flushing(&self) -> Position {
+    pub(crate) fn flushing(&self) -> Position {
         self.flushing
     }
 
-    pub(super) fn flush_succeeded(&mut self) {
+    pub(crate) fn flush_succeeded(&mut self) {
         self.flushed = self.flushing;
     }
 
     /// Forgets what can be dropped, because placements have changed or are about to.
-    pub(super) fn look_again(&mut self) {
+    pub(crate) fn look_again(&mut self) {
         (self.before, self.looked_at) = (Position::default(), None);
     }
 
     /// Whether the journal has outgrown the store, although few rows changed: a restart would read all of that again.
-    pub(super) fn wants_flush(&self, appended: Position) -> bool {
+    pub(crate) fn wants_flush(&self, appended: Position) -> bool {
         appended.0.saturating_sub(self.flushed.0) > UNFLUSHED_BYTES_MAX
     }
 }
@@ -133,7 +133,7 @@ impl Member {
     }
 
     /// Checks every few seconds which part of the journal could go.
-    pub(super) fn look_at_retention(&mut self, now: Time, wall_ms: u64) {
+    pub(crate) fn look_at_retention(&mut self, now: Time, wall_ms: u64) {
         if self.upkeep.retention.looked_at.is_some_and(|at| now.saturating_sub(at) < LOOK_EVERY && now >= at) {
             return;
         }
@@ -200,7 +200,7 @@ impl Member {
 
     /// Tells peers by which version of the catalogue this node goes. A change in preparation does not count yet while a part of the journal is being dropped
     /// that was chosen before it; and nothing is told while entries that were here before a change of tables or nodes are not durable.
-    pub(super) fn tell_placement(&mut self) {
+    pub(crate) fn tell_placement(&mut self) {
         if !self.knows_what_it_has() {
             return;
         }

@@ -10,8 +10,8 @@ use lc_journal::Position;
 use lc_policy::Tables;
 use lc_store::{RowTable, Store};
 
-use crate::missing::Missing;
-use crate::scrub_pass::ScrubPass;
+use super::missing::Missing;
+use super::scrub_pass::ScrubPass;
 use crate::shares::Shares;
 use crate::unsynced::key_hash;
 use crate::watches::{Change, Watches};

@@ -10,13 +10,13 @@ use lc_journal::Position;
 use lc_repl::Time;
 
 use super::requests::ROWS_BYTES_MAX;
-use super::{Member, Outgoing, UnheldTable};
 use crate::Label;
+use crate::member::{Member, Outgoing, UnheldTable};
 use crate::wire::{self, Answer, Ask};
 
 /// Answers that show writes which are not durable yet, and questions about writes which are not applied yet; oldest first.
 #[derive(Default)]
-pub(super) struct Answers {
+pub(crate) struct Answers {
     waiting: VecDeque<Waiting>,
     bytes: usize,
     deferred: VecDeque<Deferred>,
@@ -42,7 +42,7 @@ struct Deferred {
 impl Answers {
     /// Sends an answer once the journal is durable up to a position. If too much waits the answer is dropped: the peer asks again, or asks
     /// another region.
-    pub(super) fn when_durable(&mut self, position: Position, answer: Outgoing) {
+    pub(crate) fn when_durable(&mut self, position: Position, answer: Outgoing) {
         self.wait(Waiting { position, answer, question: None });
     }
 
@@ -54,14 +54,14 @@ impl Answers {
     }
 
     /// Tables lie elsewhere by now: waiting answers may show records that the peer must not have any more, so their questions are answered anew.
-    pub(super) fn placements_changed(&mut self) {
+    pub(crate) fn placements_changed(&mut self) {
         self.bytes = 0;
         self.deferred.extend(self.waiting.drain(..).filter_map(|waiting| waiting.question));
     }
 }
 
 impl Member {
-    pub(super) fn on_ask(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
+    pub(crate) fn on_ask(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
         if let Ask::Decide(decide) = ask {
             return self.on_forwarded((now, wall_ms), (to, id), decide, out);
         }
@@ -79,13 +79,13 @@ impl Member {
     }
 
     /// Refuses a question of a kind that only later releases know.
-    pub(super) fn refuse_unknown(to: NodeId, id: u64, kind: u32, out: &mut Vec<Outgoing>) {
+    pub(crate) fn refuse_unknown(to: NodeId, id: u64, kind: u32, out: &mut Vec<Outgoing>) {
         let why = format!("it does not know questions of kind {kind}");
         out.push(Outgoing::metadata(to, wire::encode_answer(id, &Answer::Refused { why })));
     }
 
     /// Answers questions whose writes have been applied meanwhile, and questions that have waited for too long.
-    pub(super) fn answer_deferred(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    pub(crate) fn answer_deferred(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         for deferred in std::mem::take(&mut self.exchange.answers.deferred) {
             let waited = now.saturating_sub(deferred.since);
             if waited < DEFERRED_FOR && !self.can_judge(&deferred.ask) {
@@ -153,7 +153,7 @@ impl Member {
     }
 
     /// Sends answers that have become durable.
-    pub(super) fn release_answers(&mut self, durable: Position, out: &mut Vec<Outgoing>) {
+    pub(crate) fn release_answers(&mut self, durable: Position, out: &mut Vec<Outgoing>) {
         while self.exchange.answers.waiting.front().is_some_and(|next| next.position <= durable) {
             let Some(Waiting { answer, .. }) = self.exchange.answers.waiting.pop_front() else { break };
             self.exchange.answers.bytes -= answer.frame.len();

@@ -4,8 +4,8 @@
 use lc_crdt::Op;
 use lc_repl::Time;
 
-use super::Member;
 use crate::Error;
+use crate::member::Member;
 
 /// The room on the disk, as far as it is known.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -114,7 +114,7 @@ impl Member {
     }
 
     /// Measures the room about once a second, more often when little is left. A disk that does not tell its room counts as one with room, until a write fails.
-    pub(super) fn look_at_disk(&mut self, now: Time) {
+    pub(crate) fn look_at_disk(&mut self, now: Time) {
         let every = self.upkeep.room.look_again_after(self.settings.disk.reserve_bytes);
         if self.upkeep.room.looked_at.is_some_and(|at| now.saturating_sub(at) < every && now >= at) {
             return;
@@ -128,23 +128,23 @@ impl Member {
     }
 
     /// Refuses a write before it is tried.
-    pub(super) fn check_room(&mut self) -> Result<(), lc_db::Error> {
+    pub(crate) fn check_room(&mut self) -> Result<(), lc_db::Error> {
         let room = &self.upkeep.room;
         if room.is_used_up() || room.stalled.is_some() { self.refuse_for_room() } else { Ok(()) }
     }
 
     /// Refuses a write by the ops that it has decided, unless these only remove data.
-    pub(super) fn check_room_for(&mut self, ops: &[Op]) -> Result<(), lc_db::Error> {
+    pub(crate) fn check_room_for(&mut self, ops: &[Op]) -> Result<(), lc_db::Error> {
         if self.upkeep.room.is_low() && !only_remove(ops) { self.refuse_for_room() } else { Ok(()) }
     }
 
     /// Takes note of whether the journal could be written, or why it waits.
-    pub(super) fn journal_waits(&mut self, error: Option<&Error>) {
+    pub(crate) fn journal_waits(&mut self, error: Option<&Error>) {
         self.upkeep.room.journal_waits = self.upkeep.room.waits(error);
     }
 
     /// Takes note of whether rows could be flushed, or why they wait.
-    pub(super) fn flush_waits(&mut self, error: Option<&Error>) {
+    pub(crate) fn flush_waits(&mut self, error: Option<&Error>) {
         self.upkeep.room.flush_waits = self.upkeep.room.waits(error);
     }
 

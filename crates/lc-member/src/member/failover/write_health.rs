@@ -6,12 +6,12 @@
 use lc_journal::Position;
 use lc_repl::Time;
 
-use super::Member;
 use crate::Readiness;
+use crate::member::Member;
 
 /// The progress of the disk, and the duration of a fault.
 #[derive(Debug, Default)]
-pub(super) struct WriteHealth {
+pub(crate) struct WriteHealth {
     looked_at: Option<Time>,
     /// The durable position of the journal, and how long a sync has been pending there.
     journal: Option<(Position, Time)>,
@@ -59,17 +59,17 @@ impl Member {
     }
 
     /// How long ago this node began to stop.
-    pub(super) fn stopping_for(&self, now: Time) -> Option<Time> {
+    pub(crate) fn stopping_for(&self, now: Time) -> Option<Time> {
         self.places.health.stopping_since.map(|since| now.saturating_sub(since))
     }
 
     /// How long this node has had a fault that makes it refuse writes.
-    pub(super) fn faulty_for(&self, now: Time) -> Option<Time> {
+    pub(crate) fn faulty_for(&self, now: Time) -> Option<Time> {
         self.places.health.fault_since.map(|since| now.saturating_sub(since))
     }
 
     /// Detects a stalled disk, and decides whether to give up the lease. Call with each tick.
-    pub(super) fn look_at_write_health(&mut self, now: Time) {
+    pub(crate) fn look_at_write_health(&mut self, now: Time) {
         self.look_for_stall(now);
         let readiness = self.readiness();
         let since = self.places.health.fault_since;

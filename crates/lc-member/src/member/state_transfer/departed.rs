@@ -12,14 +12,14 @@ use lc_crdt::Entry;
 use lc_journal::Position;
 use lc_repl::{Time, Told};
 
-use super::Member;
 use crate::identity::SEQ_SKIP;
+use crate::member::Member;
 use crate::placement::{self, Alone};
 use crate::settings::{Peer, Settings};
 
 /// A member's notes of such writes.
 #[derive(Debug, Default)]
-pub(super) struct Departed {
+pub(crate) struct Departed {
     /// Writes that came without all of their parts, from senders that have no more of them by the current placements.
     partly: BTreeMap<Dot, Partly>,
     /// How many bytes these writes came in.
@@ -67,7 +67,7 @@ impl Departed {
 impl Member {
     /// Nodes left, or placements changed: everything that was known of incomplete writes counts no more. Waiting entries are dropped, because the lost node
     /// itself may have sent them, and no other region could count on that; a region that has such an entry durably sends it again.
-    pub(super) fn departed_changed(&mut self) {
+    pub(crate) fn departed_changed(&mut self) {
         self.state_transfer.departed =
             Departed { told_after: self.write_path.journal.appended(), ..Departed::default() };
         if !self.settings.left.is_empty() {
@@ -76,24 +76,24 @@ impl Member {
     }
 
     /// Notes whether all other nodes can be reached, and forgets writes that are applied by now; call often.
-    pub(super) fn look_at_departed(&mut self, now: Time) {
+    pub(crate) fn look_at_departed(&mut self, now: Time) {
         self.state_transfer.departed.forget(self.replicator.applied());
         self.state_transfer.departed.together =
             self.is_everybody_there().then(|| self.state_transfer.departed.together.unwrap_or(now));
     }
 
-    pub(super) fn is_everybody_there(&self) -> bool {
+    pub(crate) fn is_everybody_there(&self) -> bool {
         self.settings.peers.iter().all(|peer| self.replicator.is_up(peer.node))
     }
 
     /// Whether this node may report by which placements it goes.
-    pub(super) fn knows_what_it_has(&self) -> bool {
+    pub(crate) fn knows_what_it_has(&self) -> bool {
         self.write_path.journal.durable() >= self.state_transfer.departed.told_after
     }
 
     /// As much as there is of a write that came without parts which this region should have: all of it, put together from several regions, or the parts that
     /// are left if no node has more. `None`: some node may have more.
-    pub(super) fn all_there_is(&mut self, from: NodeId, entry: &Entry, bytes: usize) -> Option<Entry> {
+    pub(crate) fn all_there_is(&mut self, from: NodeId, entry: &Entry, bytes: usize) -> Option<Entry> {
         let (dot, region) = (entry.dot, &self.settings.region);
         if self.settings.left.is_empty() {
             return None;
@@ -131,7 +131,7 @@ impl Member {
     }
 
     /// Counts incomplete writes of departed nodes when records take their place: no records contain the tables that only this region should have.
-    pub(super) fn count_departed(&mut self, adopted: &[(ReplicaId, u64)]) {
+    pub(crate) fn count_departed(&mut self, adopted: &[(ReplicaId, u64)]) {
         if !self.has_something_alone() {
             return;
         }
@@ -144,7 +144,7 @@ impl Member {
     /// Ends the wait for a departed node's writes that came as records, and only in part: some ranges have had writes that no journal has, or a crash took
     /// them from under writes that were decided here. They count as applied from now on, and the other regions get records from here. Two regions that do this
     /// at once must not seem to have the same writes, so each raises the vector to a sequence number of its own, which no other node will ever use.
-    pub(super) fn close_departed(&mut self, now: Time) {
+    pub(crate) fn close_departed(&mut self, now: Time) {
         let changed = *self.state_transfer.departed.changed.get_or_insert(now);
         if self.settings.left.is_empty() || self.state_transfer.is_even() || now.saturating_sub(changed) < KNOWN_WITHIN
         {

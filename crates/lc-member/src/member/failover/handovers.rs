@@ -12,12 +12,12 @@ use lc_core::{Level, NodeId};
 use lc_policy::{Cause, Handover, Move, PrimaryStep, Table, TemporaryPrimary};
 use lc_repl::{PeerView, Time};
 
-use super::Member;
+use crate::member::Member;
 use crate::{Peer, Readiness};
 
 /// The handover in progress, and the history that keeps tables from moving back and forth.
 #[derive(Debug, Default)]
-pub(super) struct Handovers {
+pub(crate) struct Handovers {
     running: Option<Running>,
     /// The last own entry at two recent times, the earlier time first. A peer that has the earlier entry has caught up.
     marks: [(Time, u64); 2],

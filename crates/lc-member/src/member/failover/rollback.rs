@@ -14,8 +14,8 @@ use lc_db::{Bounds, Reply};
 use lc_policy::{Void, is_mark, stranded_key};
 use lc_repl::PeerView;
 
-use super::Member;
 use crate::log::begins_after;
+use crate::member::Member;
 use crate::placement::encoded;
 
 /// Names a stretch of void writes: table, replica, and the last number that is void. Two stretches can begin at the same one, if nobody heard of what came between.
@@ -23,7 +23,7 @@ type Name = (String, u16, u64);
 
 /// How far this node is with void writes that it had applied.
 #[derive(Default)]
-pub(super) struct Voids {
+pub(crate) struct Voids {
     /// Stretches of which nothing is in the rows any more.
     done: BTreeSet<Name>,
     /// Stretches whose records have been given back, and whose writes are being noted as stranded.
@@ -38,11 +38,11 @@ pub(super) struct Voids {
 
 impl Voids {
     /// Refuses a write that would get a discarded sequence number.
-    pub(super) fn check_skipped(&self) -> Result<(), lc_db::Error> {
+    pub(crate) fn check_skipped(&self) -> Result<(), lc_db::Error> {
         self.skip_error.clone().map_or(Ok(()), Err)
     }
 
-    pub(super) fn decode(bytes: Option<Bytes>) -> Result<Voids, Malformed> {
+    pub(crate) fn decode(bytes: Option<Bytes>) -> Result<Voids, Malformed> {
         let mut voids = Voids::default();
         let Some(bytes) = bytes else { return Ok(voids) };
         let mut reader = Reader::new(bytes);
@@ -71,7 +71,7 @@ impl Voids {
 
 impl Member {
     /// An entry without the ops that do not count; `None`: all of them do.
-    pub(super) fn as_it_counts(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
+    pub(crate) fn as_it_counts(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
         let is_void = |op: &Op| op.key().is_some_and(|key| self.tables.is_void(key, entry.dot));
         if self.tables.homes().voids.is_empty() || !entry.ops.iter().any(is_void) {
             return None;
@@ -81,7 +81,7 @@ impl Member {
     }
 
     /// Lets this node's next writes come behind those that do not count, so that every node tells them apart, whenever it hears who decides.
-    pub(super) fn begin_behind_void(&mut self) {
+    pub(crate) fn begin_behind_void(&mut self) {
         self.upkeep.voids.skip_error = None;
         let own = self.tables.homes().voids.values().flatten().filter(|void| void.replica == self.me);
         let (last, next) = (self.write_path.last_seq, self.write_path.next_seq);
@@ -99,7 +99,7 @@ impl Member {
     }
 
     /// Gives back the records of void writes that are applied here.
-    pub(super) fn give_back_void(&mut self) {
+    pub(crate) fn give_back_void(&mut self) {
         if self.upkeep.voids.skip_error.is_some() {
             self.begin_behind_void();
         }
@@ -123,13 +123,13 @@ impl Member {
     }
 
     /// Whether every discarded write that was applied here is out of the rows, or its keys are marked as missing.
-    pub(super) fn has_rolled_back(&self) -> bool {
+    pub(crate) fn has_rolled_back(&self) -> bool {
         self.tables.homes().voids.is_empty() || self.upkeep.voids.looked_at == Some(self.tables.version)
     }
 
     /// Those of these nodes that know which writes are void and have passed over all that are applied here. Records of any other node may still count some, or do not
     /// tell that they are to go.
-    pub(super) fn past_void(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
+    pub(crate) fn past_void(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
         if self.tables.homes().voids.is_empty() {
             return nodes;
         }
@@ -221,7 +221,7 @@ impl Member {
     }
 
     /// Writes the stranded writes down, as records of their tables that every region gets. Some in each tick.
-    pub(super) fn note_stranded(&mut self, wall_ms: u64) {
+    pub(crate) fn note_stranded(&mut self, wall_ms: u64) {
         if self.upkeep.voids.noting.is_empty() {
             return;
         }
@@ -258,7 +258,7 @@ impl Member {
 }
 
 /// The row that names the stretches that were given back.
-pub(super) const VOIDS_ROW: &[u8] = b"m\0voids";
+pub(crate) const VOIDS_ROW: &[u8] = b"m\0voids";
 const VERSION: u8 = 1;
 const NAME_BYTES_MAX: usize = 1024;
 const STRETCH_BYTES: usize = 1 << 20;

@@ -4,17 +4,17 @@ use lc_core::Fault;
 use lc_journal::Position;
 use lc_store::{FlushDone, FlushJob, Flushed, Store};
 
-use super::Member;
-use super::backup::FlushWish;
+use super::records::{Records, Standing};
 use crate::Error;
-use crate::records::{Records, Standing};
+use crate::member::Member;
+use crate::member::backup::FlushWish;
 
 /// The flush under way, and the one that is asked for.
 #[derive(Default)]
-pub(super) struct Flushes {
+pub(crate) struct Flushes {
     under_way: bool,
     /// The flush that a backup needs before it begins.
-    pub(super) wish: FlushWish,
+    pub(crate) wish: FlushWish,
 }
 
 impl Member {
@@ -79,7 +79,7 @@ impl Member {
         }
     }
 
-    pub(super) fn standing(&self) -> Standing {
+    pub(crate) fn standing(&self) -> Standing {
         Standing {
             applied: self.state_transfer.standing(self.replicator.applied()),
             position: self.write_path.journal.appended(),

@@ -10,8 +10,8 @@ use lc_core::Span;
 use lc_crdt::{Digest, Head, RowKind};
 use lc_store::{Error, FjallOptions, FjallStore, Gap, Row, Store, survey};
 
-use crate::missing::{Missing, clipped};
-use crate::records::{ADOPTED_ROW, MISSING_ROW, Records, STANDING_ROW, Standing};
+use super::missing::{Missing, clipped};
+use super::records::{ADOPTED_ROW, MISSING_ROW, Records, STANDING_ROW, Standing};
 
 /// The part of a store that cannot be read.
 #[derive(Clone, Debug, Default)]

@@ -23,7 +23,7 @@ use lc_repl::ranges::{
     ServingSettings, Subject,
 };
 
-use crate::missing::Missing;
+use crate::member::storage::missing::Missing;
 use crate::placement::Alone;
 
 use merged_cells::doubtful_in;

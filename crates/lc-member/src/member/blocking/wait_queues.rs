@@ -4,8 +4,8 @@ use lc_crdt::{Entry, Kind, Op, StoredHead};
 use lc_policy::Decider;
 use lc_repl::Time;
 
-use super::Member;
-use super::requests::{Delivered, Settled, Ticket};
+use crate::member::Member;
+use crate::member::reads::requests::{Delivered, Settled, Ticket};
 use crate::unsynced::key_hash;
 
 impl Member {
@@ -21,7 +21,7 @@ impl Member {
     }
 
     /// Holds back the elements that another node's entry adds, and forgets those that it has taken.
-    pub(super) fn note_fresh(&mut self, now: Time, entry: &Entry) {
+    pub(crate) fn note_fresh(&mut self, now: Time, entry: &Entry) {
         let waiters = &mut self.exchange.waiters;
         if !waiters.listens(now) {
             return;
@@ -61,7 +61,7 @@ impl Member {
     }
 
     /// Tells the clients whose turn has come.
-    pub(super) fn call_waiters(&mut self) {
+    pub(crate) fn call_waiters(&mut self) {
         for ticket in self.exchange.waiters.take_called() {
             if !self.exchange.forwarding.wake(ticket) {
                 self.exchange.requests.settle(ticket, Settled::Here(Delivered::default()));
@@ -70,7 +70,7 @@ impl Member {
     }
 
     /// Looks at what came from other regions.
-    pub(super) fn look_at_lines(&mut self, now: Time) {
+    pub(crate) fn look_at_lines(&mut self, now: Time) {
         let waiters = &mut self.exchange.waiters;
         self.records.take_heard().into_iter().for_each(|key| waiters.changed(key));
         waiters.tick(now);

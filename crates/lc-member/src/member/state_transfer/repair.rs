@@ -1,6 +1,6 @@
 //! Divergence of replicas that should be equal: finding the records that differ from a peer's, and replacing them by the peer's.
 //!
-//! Both read all records once, as a state transfer does ([`super::state_transfer`]). No node knows which side is right, so a comparison begins by itself,
+//! Both read all records once, as a state transfer does ([`super`]). No node knows which side is right, so a comparison begins by itself,
 //! and a replacement only when an operator asks for it.
 
 use std::collections::BTreeMap;
@@ -9,8 +9,8 @@ use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_repl::{Alarm, Time};
 
-use super::Member;
-use crate::ranges::Purpose;
+use super::ranges::Purpose;
+use crate::member::Member;
 
 /// Records that differ from a peer's, as far as they were found.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -94,7 +94,7 @@ pub enum RepairRefused {
 
 /// A member's state of divergence and repair.
 #[derive(Default)]
-pub(super) struct Repairs {
+pub(crate) struct Repairs {
     diverged: BTreeMap<NodeId, Divergence>,
     repair: Option<Repair>,
     /// The differences that the comparison or repair under way has found.
@@ -105,13 +105,13 @@ pub(super) struct Repairs {
 
 impl Repairs {
     /// A node is no peer any more.
-    pub(super) fn forget(&mut self, node: NodeId) {
+    pub(crate) fn forget(&mut self, node: NodeId) {
         self.diverged.remove(&node);
     }
 }
 
 impl Differences {
-    pub(super) fn add(&mut self, table: &str, key: &Bytes, rows: u64) {
+    pub(crate) fn add(&mut self, table: &str, key: &Bytes, rows: u64) {
         self.records += 1;
         self.rows += rows;
         *self.tables.entry(table.to_owned()).or_default() += 1;
@@ -187,7 +187,7 @@ impl Member {
     }
 
     /// Takes an alarm of replication, which comes once each time that its cause begins.
-    pub(super) fn on_alarm(&mut self, alarm: Alarm) {
+    pub(crate) fn on_alarm(&mut self, alarm: Alarm) {
         if let Alarm::Diverged { peer, at } = &alarm {
             self.counters.divergences += 1;
             let of_peer = Divergence { peer: *peer, at: at.clone(), found: None, compared: None };
@@ -197,7 +197,7 @@ impl Member {
     }
 
     /// A peer has the same records again.
-    pub(super) fn on_agreed(&mut self, peer: NodeId) {
+    pub(crate) fn on_agreed(&mut self, peer: NodeId) {
         self.state_transfer.repairs.diverged.remove(&peer);
         self.health.agreed(peer);
         if self.state_transfer.repairs.diverged.is_empty() {
@@ -206,7 +206,7 @@ impl Member {
     }
 
     /// Notes keys whose records differed from the peer's, with the number of rows of each.
-    pub(super) fn on_differed(&mut self, differed: &BTreeMap<Bytes, u64>) {
+    pub(crate) fn on_differed(&mut self, differed: &BTreeMap<Bytes, u64>) {
         let tables = self.tables.clone();
         self.state_transfer.repairs.found.stretches += 1;
         for (key, rows) in differed {
@@ -216,7 +216,7 @@ impl Member {
     }
 
     /// Begins a comparison with a peer that has diverged and was not compared lately.
-    pub(super) fn compare_diverged(&mut self, now: Time) {
+    pub(crate) fn compare_diverged(&mut self, now: Time) {
         let sources = self.replicator.sources();
         let due = |divergence: &&mut Divergence| {
             sources.contains(&divergence.peer)
@@ -230,7 +230,7 @@ impl Member {
     }
 
     /// The comparison with this peer has ended.
-    pub(super) fn on_compared(&mut self, peer: Option<NodeId>) {
+    pub(crate) fn on_compared(&mut self, peer: Option<NodeId>) {
         let found = std::mem::take(&mut self.state_transfer.repairs.found);
         if let Some(divergence) = peer.and_then(|peer| self.state_transfer.repairs.diverged.get_mut(&peer)) {
             divergence.found = Some(found);
@@ -238,7 +238,7 @@ impl Member {
     }
 
     /// All differences are replaced; to be flushed.
-    pub(super) fn on_replaced(&mut self, bytes: u64) {
+    pub(crate) fn on_replaced(&mut self, bytes: u64) {
         self.note_progress();
         if let Some(repair) = &mut self.state_transfer.repairs.repair {
             repair.bytes = bytes;
@@ -246,7 +246,7 @@ impl Member {
     }
 
     /// All differences are replaced, and on the disk.
-    pub(super) fn on_repaired(&mut self) {
+    pub(crate) fn on_repaired(&mut self) {
         self.counters.repairs += 1;
         self.counters.repaired_stretches += self.state_transfer.repairs.found.stretches;
         self.note_progress();
@@ -256,7 +256,7 @@ impl Member {
         self.recount_after_repair();
     }
 
-    pub(super) fn end_repair(&mut self, outcome: Result<(), String>) {
+    pub(crate) fn end_repair(&mut self, outcome: Result<(), String>) {
         let now = self.state_transfer.now();
         if let Some(repair) = self.state_transfer.repairs.repair.as_mut().filter(|repair| repair.is_under_way()) {
             repair.state = match outcome {
@@ -275,7 +275,7 @@ impl Member {
     }
 
     /// Gives up a comparison or a repair whose peer has not answered for long, and a comparison that finds too much.
-    pub(super) fn look_at_progress(&mut self, now: Time) {
+    pub(crate) fn look_at_progress(&mut self, now: Time) {
         let Some(view) = self.state_transfer.ranges.view() else { return };
         if view.left.is_some() {
             self.state_transfer.comes_since.get_or_insert(now);

@@ -10,7 +10,7 @@ use lc_db::{Again, Beyond, Demand, Reply, Work, is_among};
 use lc_policy::Ack;
 use lc_repl::{Input, Time};
 
-use super::{Member, Outgoing, UnheldTable};
+use crate::member::{Member, Outgoing, UnheldTable};
 use crate::wire::{self, Answer, Ask};
 
 /// Names a request while it waits.
@@ -61,13 +61,13 @@ pub struct Delivered {
 
 /// Requests that wait, and settled ones that were not fetched yet.
 #[derive(Default)]
-pub(super) struct Requests {
+pub(crate) struct Requests {
     /// The number before the first one: random, so it tells this process from others.
     begin: u64,
     last: u64,
     pending: BTreeMap<Ticket, Pending>,
     /// Questions about another node itself, and whom they went to.
-    pub(super) questions: BTreeMap<Ticket, NodeId>,
+    pub(crate) questions: BTreeMap<Ticket, NodeId>,
     settled: Vec<(Ticket, Settled)>,
 }
 
@@ -98,27 +98,27 @@ enum Step {
 
 impl Requests {
     /// Numbers requests from a random one on, so that a late answer to a request from before a restart is not taken for the answer to a new one.
-    pub(super) fn beginning_at(random: u64) -> Requests {
+    pub(crate) fn beginning_at(random: u64) -> Requests {
         Requests { begin: random >> 1, last: random >> 1, ..Requests::default() }
     }
 
-    pub(super) fn ticket(&mut self) -> Ticket {
+    pub(crate) fn ticket(&mut self) -> Ticket {
         self.last += 1;
         Ticket(self.last)
     }
 
     /// A random number of this process.
-    pub(super) fn begin(&self) -> u64 {
+    pub(crate) fn begin(&self) -> u64 {
         self.begin
     }
 
     /// Takes the outcome of one request.
-    pub(super) fn take(&mut self, ticket: Ticket) -> Option<Settled> {
+    pub(crate) fn take(&mut self, ticket: Ticket) -> Option<Settled> {
         let place = self.settled.iter().position(|(settled, _)| *settled == ticket)?;
         Some(self.settled.swap_remove(place).1)
     }
 
-    pub(super) fn settle(&mut self, ticket: Ticket, settled: Settled) {
+    pub(crate) fn settle(&mut self, ticket: Ticket, settled: Settled) {
         self.settled.push((ticket, settled));
     }
 }
@@ -174,7 +174,7 @@ impl Member {
     }
 
     /// Goes on with every request that waits: something arrived, or time passed.
-    pub(super) fn advance_all(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    pub(crate) fn advance_all(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.answer_deferred(now, out);
         self.collect_acknowledgements(out);
         self.advance_writes(now, out);
@@ -358,7 +358,7 @@ impl Member {
     }
 
     /// Takes a peer's answer. Late and repeated answers find no request that waits.
-    pub(super) fn on_answer(
+    pub(crate) fn on_answer(
         &mut self,
         now: Time,
         from: NodeId,
@@ -440,7 +440,7 @@ impl Member {
         Ok(joined)
     }
 
-    pub(super) fn key_rows(&self, key: &[u8]) -> Result<KeyRows, lc_db::Error> {
+    pub(crate) fn key_rows(&self, key: &[u8]) -> Result<KeyRows, lc_db::Error> {
         KeyRows::read(&self.records, key, ROWS_BYTES_MAX).map_err(|error| lc_db::Error::caller(error.to_string()))
     }
 
@@ -531,4 +531,4 @@ impl Settled {
 /// Least time before a silent region is given up for the next one.
 const PATIENCE_MIN: Time = Time::from_millis(20);
 /// Bytes of records that one region gives for a quorum read, all keys and elements together.
-pub(super) const ROWS_BYTES_MAX: usize = 8 << 20;
+pub(crate) const ROWS_BYTES_MAX: usize = 8 << 20;

@@ -12,11 +12,11 @@ use lc_journal::{Journal, Position};
 use lc_policy::{Tables, mark_of_question};
 use lc_repl::Time;
 
-use super::Member;
+use crate::member::Member;
 
 /// The latest replies, as they came with the entries.
 #[derive(Default)]
-pub(super) struct Answered {
+pub(crate) struct Answered {
     /// No reply is missing that was given from then on; `None`: this process has not begun.
     since: Option<Time>,
     /// By the keys of their notes.
@@ -29,7 +29,7 @@ pub(super) struct Answered {
 
 impl Answered {
     /// Notes the replies in an entry that has been applied.
-    pub(super) fn applied(&mut self, now: Time, entry: &Entry) {
+    pub(crate) fn applied(&mut self, now: Time, entry: &Entry) {
         // It is the last op of its write.
         let Some(Op::Answered { key, reply }) = entry.ops.last() else { return };
         // A copy, because the entry's bytes are a part of a larger frame.
@@ -47,7 +47,7 @@ impl Answered {
     }
 
     /// Finds the last replies of this node's earlier processes in the journal.
-    pub(super) fn resume(&mut self, journal: &Journal, me: ReplicaId, last_seq: u64) {
+    pub(crate) fn resume(&mut self, journal: &Journal, me: ReplicaId, last_seq: u64) {
         let begins = OWN_ENTRIES.map(|count| journal.seek(me.0, last_seq.saturating_sub(count).max(1)));
         let is_short = |from: &Position| journal.appended().0 - from.0 <= READ_BYTES_MAX;
         let Some(mut from) = begins.into_iter().find(is_short) else { return };
@@ -79,12 +79,12 @@ impl Answered {
     }
 
     /// The process is there.
-    pub(super) fn begins(&mut self, now: Time) {
+    pub(crate) fn begins(&mut self, now: Time) {
         self.since.get_or_insert(now);
     }
 
     /// Records have come without their entries, so replies may be missing.
-    pub(super) fn skipped(&mut self, now: Time) {
+    pub(crate) fn skipped(&mut self, now: Time) {
         self.since = Some(now);
     }
 
@@ -107,7 +107,7 @@ impl Member {
     }
 
     /// All that is known of a write that an earlier process of this node was asked to decide so long ago. `None`: nobody can tell whether it has.
-    pub(super) fn again_here(&self, now_ms: u64, asked_ms: u64, is_noted: bool, mark: Bytes) -> Option<Again> {
+    pub(crate) fn again_here(&self, now_ms: u64, asked_ms: u64, is_noted: bool, mark: Bytes) -> Option<Again> {
         let reply = self.reply_of(&mark)?;
         let is_sure = self.exchange.answered.own_from_ms.is_some_and(|from_ms| from_ms + asked_ms + LATE_MS < now_ms);
         (reply.is_some() || is_noted && is_sure).then_some(Again { mark, reply })
@@ -115,14 +115,14 @@ impl Member {
 
     /// All that is known of a write that another node was asked to decide, at the earliest at `asked`. `None`: nobody can tell whether that node has carried it out.
     /// `is_noted`: that node had to note its reply.
-    pub(super) fn again(&self, asked: Time, is_noted: bool, mark: Bytes) -> Option<Again> {
+    pub(crate) fn again(&self, asked: Time, is_noted: bool, mark: Bytes) -> Option<Again> {
         let reply = self.reply_of(&mark)?;
         (reply.is_some() || is_noted && self.exchange.answered.knows_since(asked)).then_some(Again { mark, reply })
     }
 
     /// The key under which the reply to a forwarded request is stored: where an earlier attempt stored it, or else beside
     /// the request's most restricted key.
-    pub(super) fn mark_of(&self, keys: &[&[u8]], asker: u64, number: u64) -> Bytes {
+    pub(crate) fn mark_of(&self, keys: &[&[u8]], asker: u64, number: u64) -> Bytes {
         let beside = |key: &[u8]| Bytes::from(mark_of_question(key, asker, number));
         let first = keys.first().copied().unwrap_or_default();
         if self.tables.placement_version() == 0 || possible_reply_keys(keys).nth(1).is_none() {

@@ -5,7 +5,7 @@
 //! well -> scan all rows -> flush -> rebuild -> well, with keys missing -> state transfer of these -> well
 //! ```
 //!
-//! Keys whose rows could not be read are *missing*, not absent ([`crate::missing`]). They are written as missing together with the rows of the moment
+//! Keys whose rows could not be read are *missing*, not absent ([`crate::member::storage::missing`]). They are written as missing together with the rows of the moment
 //! from which on entries are not applied to them. So a crash between any two steps leaves rows that are those of this replica, except for missing keys.
 //!
 //! Table files that could not be opened at the start were put aside before ([`crate::open_records`]). Repair begins with the flush then, and removes
@@ -22,17 +22,17 @@ use lc_store::FlushJob;
 use lc_store::{Gap, Store};
 use parking_lot::Mutex;
 
-use super::Member;
+use super::records::{Records, Standing};
+use super::salvage::{Lost, Notes, Plan, Sums, keys_of_lost, look, lost_at_opening, rebuild};
 use crate::ledger::Ledger;
 use crate::log::unreadable_upto;
-use crate::ranges::{Purpose, Ranges};
-use crate::records::{Records, Standing};
-use crate::salvage::{Lost, Notes, Plan, Sums, keys_of_lost, look, lost_at_opening, rebuild};
+use crate::member::Member;
+use crate::member::state_transfer::ranges::{Purpose, Ranges};
 use crate::watches::Change;
 
 /// A member's state of disk repair.
 #[derive(Default)]
-pub(super) struct DiskRepair {
+pub(crate) struct DiskRepair {
     stage: Stage,
     /// How many failed reads, and how many suspicions, a scan has followed up.
     seen: u64,
@@ -83,7 +83,7 @@ enum Outcome {
 
 impl DiskRepair {
     /// Begins with what opening the store found. Keys that may lack rows are missing from here on.
-    pub(super) fn open(records: &mut Records) -> Result<DiskRepair, lc_store::Error> {
+    pub(crate) fn open(records: &mut Records) -> Result<DiskRepair, lc_store::Error> {
         let store = records.table.store().clone();
         let mut mending =
             DiskRepair { aside: store.aside().files, keys_missing: keys_of_lost(&*store), ..DiskRepair::default() };
@@ -98,12 +98,12 @@ impl DiskRepair {
     }
 
     /// How many gaps among the rows were found when the store was opened.
-    pub(super) fn stretches_at_opening(&self) -> u64 {
+    pub(crate) fn stretches_at_opening(&self) -> u64 {
         self.lost.gaps.len() as u64
     }
 
     /// How many files were put aside, and their bytes.
-    pub(super) fn put_aside(&self) -> (u64, u64) {
+    pub(crate) fn put_aside(&self) -> (u64, u64) {
         (self.aside.len() as u64, self.aside.iter().map(|(_, bytes)| bytes).sum())
     }
 }
@@ -124,7 +124,7 @@ pub struct DiskRepairView {
 /// Applies an entry, except to missing keys: the records that will come in their place contain it. While these come, the entry is applied to missing
 /// keys, too, as in a repair by an operator: records sent before it lack it, and records sent after it replace what it made of nothing. A key whose
 /// rows cannot be read is missing from here on.
-pub(super) fn apply_readable(records: &mut Records, ranges: &Ranges, entry: &Entry) -> Result<(), RowError> {
+pub(crate) fn apply_readable(records: &mut Records, ranges: &Ranges, entry: &Entry) -> Result<(), RowError> {
     let failed_before = records.table.store().corrupt_reads();
     let they_come = ranges.progress().is_some_and(|(purpose, _)| matches!(purpose, Purpose::Mend(_)));
     for op in &entry.ops {
@@ -179,7 +179,7 @@ impl Member {
     }
 
     /// Whether a read has failed since the last call because the disk did not give back what was written.
-    pub(super) fn rot_was_met(&mut self) -> bool {
+    pub(crate) fn rot_was_met(&mut self) -> bool {
         let failed = self.records.table.store().corrupt_reads();
         let met = failed > self.upkeep.disk_repair.noted;
         self.upkeep.disk_repair.noted = failed;
@@ -187,7 +187,7 @@ impl Member {
     }
 
     /// Begins disk repair if reads have failed, those of clients among them.
-    pub(super) fn look_for_rot(&mut self, now: Time) {
+    pub(crate) fn look_for_rot(&mut self, now: Time) {
         self.upkeep.disk_repair.now = now;
         self.records.alone = self.settings.peers.is_empty();
         let store = self.records.table.store();
@@ -206,7 +206,7 @@ impl Member {
     }
 
     /// Whether the store is about to be given other rows, so that no state transfer may go on.
-    pub(super) fn is_rebuilding(&self) -> bool {
+    pub(crate) fn is_rebuilding(&self) -> bool {
         match self.upkeep.disk_repair.stage {
             Stage::Well | Stage::Dropping => false,
             // Until the next try a state transfer may go on: the repair may be waiting for its very end.
@@ -215,12 +215,12 @@ impl Member {
         }
     }
 
-    pub(super) fn mending_wants_flush(&self) -> bool {
+    pub(crate) fn mending_wants_flush(&self) -> bool {
         self.upkeep.disk_repair.stage == Stage::Flush
     }
 
     /// Takes note that a flush of everything in memory begins.
-    pub(super) fn mending_flush_begins(&mut self, standing: &Standing) {
+    pub(crate) fn mending_flush_begins(&mut self, standing: &Standing) {
         match self.upkeep.disk_repair.stage {
             Stage::Flush => self.upkeep.disk_repair.stage = Stage::Flushing,
             Stage::Flushing | Stage::Rebuild => {}
@@ -230,7 +230,7 @@ impl Member {
     }
 
     /// The next step of the repair that needs the store for itself, as a job that runs like a flush.
-    pub(super) fn begin_mending(&mut self) -> Option<FlushJob<dyn Store>> {
+    pub(crate) fn begin_mending(&mut self) -> Option<FlushJob<dyn Store>> {
         if self.upkeep.disk_repair.now < self.upkeep.disk_repair.again_at {
             return None;
         }
@@ -272,7 +272,7 @@ impl Member {
     }
 
     /// Goes on to the next step after a job or a flush that succeeded.
-    pub(super) fn mending_goes_on(&mut self) -> Result<(), crate::Error> {
+    pub(crate) fn mending_goes_on(&mut self) -> Result<(), crate::Error> {
         let outcome = self.upkeep.disk_repair.outcome.lock().take();
         match (self.upkeep.disk_repair.stage, outcome) {
             (Stage::Looking, Some(Outcome::Looked(Ok(lost)))) => self.looked(lost),
@@ -305,7 +305,7 @@ impl Member {
     }
 
     /// Whether the job under way is not a flush.
-    pub(super) fn has_worked(&self) -> bool {
+    pub(crate) fn has_worked(&self) -> bool {
         matches!(self.upkeep.disk_repair.stage, Stage::Looking | Stage::Rebuilding | Stage::Dropping)
     }
 
@@ -376,7 +376,7 @@ impl Member {
     }
 
     /// Begins to get the missing records from another region; returns whether there are any.
-    pub(super) fn fetch_missing(&mut self, now: Time) -> bool {
+    pub(crate) fn fetch_missing(&mut self, now: Time) -> bool {
         if self.records.missing.is_empty() || self.is_rebuilding() || self.upkeep.disk_repair.stage == Stage::Look {
             return !self.records.missing.is_empty();
         }
@@ -391,7 +391,7 @@ impl Member {
     }
 
     /// The nodes in reach that can give the missing records.
-    pub(super) fn sources_of_missing(&self) -> Vec<NodeId> {
+    pub(crate) fn sources_of_missing(&self) -> Vec<NodeId> {
         let peers = self.replicator.sources();
         // Where the missing keys are known, a region with their tables is enough.
         let spans = self.records.missing.spans().iter().filter(|_| !self.tables.restricted().is_empty());
@@ -412,7 +412,7 @@ impl Member {
     }
 
     /// The missing records of these ranges have come. More may be missing by now.
-    pub(super) fn mended(&mut self, spans: &[Span], bytes: u64) {
+    pub(crate) fn mended(&mut self, spans: &[Span], bytes: u64) {
         self.counters.mended_bytes += bytes;
         let more = self.records.misses != self.upkeep.disk_repair.misses;
         let whole = !more && self.records.missing.spans().iter().all(|span| spans.contains(span));
@@ -427,7 +427,7 @@ impl Member {
 
     /// Parts of the journal could not be read at the start. The rows contain the entries of these parts, so nothing is lost. Peers get records in place of
     /// all entries that may have been there.
-    pub(super) fn begin_with_damage(&mut self, damage: &[Damage], held: &Held) {
+    pub(crate) fn begin_with_damage(&mut self, damage: &[Damage], held: &Held) {
         let Some(first) = damage.first() else { return };
         self.counters.journal_read_errors += damage.len() as u64;
         self.counters.alarms += u64::from(self.health.damage(first.to_string()));
@@ -436,7 +436,7 @@ impl Member {
 
     /// A part of the journal cannot be read. Peers are told that this node has no entries up to the end of that part. So they do not wait for ever, but get
     /// them from another region, or records in their place. The next start forgets this.
-    pub(super) fn pass_over_damage(&mut self, now: Time, at: Position) {
+    pub(crate) fn pass_over_damage(&mut self, now: Time, at: Position) {
         let upto = unreadable_upto(&self.write_path.journal, at, self.replicator.applied());
         let more: Vec<(ReplicaId, u64)> =
             upto.iter().filter(|&(replica, seq)| seq > self.state_transfer.adopted.get(replica)).collect();
@@ -463,10 +463,10 @@ impl Member {
     }
 }
 
-impl super::StateTransfer {
+impl crate::member::StateTransfer {
     /// The value of the row that notes what was adopted; `None`: nothing was.
-    pub(super) fn adopted_row(&self) -> Option<Bytes> {
-        (!self.adopted.is_empty()).then(|| super::state_transfer::adopted_bytes(&self.adopted))
+    pub(crate) fn adopted_row(&self) -> Option<Bytes> {
+        (!self.adopted.is_empty()).then(|| crate::member::state_transfer::adopted_bytes(&self.adopted))
     }
 }
 

@@ -1,0 +1,11 @@
+//! Failover of home tables: leases, fencing, promotion of a successor, rollback of discarded writes, and handovers.
+
+pub(crate) mod fencing;
+pub(crate) mod handovers;
+pub(crate) mod leases;
+pub(crate) mod promotion;
+pub(crate) mod readiness;
+pub(crate) mod rollback;
+pub(crate) mod rpo;
+pub(crate) mod witnesses;
+pub(crate) mod write_health;

@@ -1,0 +1,11 @@
+//! Records on disk: flushes, journal retention, free space, scrubbing and repair.
+
+pub(crate) mod disk;
+pub(crate) mod disk_repair;
+pub(crate) mod flush;
+pub(crate) mod missing;
+pub(crate) mod records;
+pub(crate) mod retention;
+pub(crate) mod salvage;
+pub(crate) mod scrub;
+pub(crate) mod scrub_pass;

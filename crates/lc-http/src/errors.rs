@@ -8,7 +8,7 @@ use axum::extract::rejection::JsonRejection;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use lc_core::Fault;
-use lc_node::control::{Refusal, RefusalKind};
+use lc_node::admin::{Refusal, RefusalKind};
 use serde::Serialize;
 
 pub(crate) use self::kind::Kind;
@@ -233,7 +233,7 @@ impl Error {
 
 #[cfg(test)]
 mod tests {
-    use lc_node::control::{Refusal, RefusalKind};
+    use lc_node::admin::{Refusal, RefusalKind};
 
     use super::Problem;
 

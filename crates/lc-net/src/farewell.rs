@@ -11,11 +11,11 @@ use std::time::Duration;
 use quinn::Connection;
 use tokio::time::{sleep, timeout};
 
+use crate::addresses::Places;
 use crate::certificate::NodeName;
 use crate::error::{CLOSE_LEFT, Error};
 use crate::link::{LinkEvent, PeerAddress};
 use crate::node::Node;
-use crate::places::Places;
 
 /// The answer to nodes that are no peers.
 pub trait Farewell: Send + Sync {

@@ -11,10 +11,11 @@
 
 mod accept;
 mod address;
+mod addresses;
 mod authority;
 mod certificate;
 mod congestion;
-mod dial;
+mod connect;
 mod door_tls;
 mod error;
 mod farewell;
@@ -29,7 +30,6 @@ mod node;
 mod outbox;
 mod own;
 mod peer;
-mod places;
 mod random;
 mod rival;
 mod session;

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::accept::accept_all;
 use crate::address::Address;
 use crate::certificate::{Identity, NodeName, Validity};
-use crate::dial::keep_dialling;
+use crate::connect::keep_dialling;
 use crate::error::{Error, SendError};
 use crate::farewell::{Farewell, Search};
 use crate::hello::CLUSTER_ID_BYTES_MAX;

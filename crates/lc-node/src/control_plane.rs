@@ -3,18 +3,18 @@
 //! Clients' commands never wait for consensus. They use [`Known`], which is replaced whenever the catalogue changes. Without a reachable
 //! leader the last known state stays in force.
 
-mod anew;
 mod arrivals;
-mod doubt;
+mod bootstrap;
+mod clone_detection;
+mod failover;
 mod frames;
 mod handovers;
 mod instance;
 mod level;
 mod newcomer;
-mod places;
+mod quorum_recovery;
 mod readiness;
 mod removal;
-mod seat;
 mod stuck_leader;
 mod voters;
 mod whereabouts;
@@ -35,17 +35,17 @@ use lc_raft::{Group, Machine};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
-pub(crate) use anew::{Kinship, LINK_VERSION};
 pub(crate) use level::{link_version_min, of_records};
 pub use newcomer::BEGINS_CLUSTER;
+pub(crate) use quorum_recovery::{Kinship, LINK_VERSION};
 pub(crate) use removal::on_farewell;
 
 use frames::{LinkCarrier, REFUSAL_FRAME, REGISTER_FRAME, STAMP_BYTES, STAMPED_FRAME, UNFOUNDED_FRAME, refusal_frame};
 
-use crate::{Config, Error, Node, Peer, control};
-use anew::Kin;
+use crate::{Config, Error, Node, Peer, admin};
 use instance::Directory;
 use newcomer::Newcomer;
+use quorum_recovery::Kin;
 use removal::Removal;
 use whereabouts::Whereabouts;
 
@@ -147,7 +147,7 @@ impl ControlPlane {
         let known = published.borrow().node(NodeId(config.node_id)).and_then(|node| node.instance);
         let instance = known.filter(|_| config.only_copy).unwrap_or(directory.number);
         links.instance.store(instance, Ordering::Relaxed);
-        *links.doubt.lock() = (directory.moved || instance != directory.number).then_some(doubt::ASKING);
+        *links.doubt.lock() = (directory.moved || instance != directory.number).then_some(clone_detection::ASKING);
         Ok(ControlPlane {
             group: RwLock::new(group),
             node_id: config.node_id,
@@ -199,14 +199,14 @@ impl ControlPlane {
             STAMPED_FRAME => {
                 let instance = u64::from_le_bytes(frame.get(1..STAMP_BYTES)?.try_into().ok()?);
                 let catalogue = self.catalogue();
-                if seat::is_anothers(&catalogue, from, instance) {
+                if bootstrap::is_anothers(&catalogue, from, instance) {
                     return Some(refusal_frame(from, instance));
                 }
-                if seat::is_awaited(&catalogue, from) {
+                if bootstrap::is_awaited(&catalogue, from) {
                     return None;
                 }
                 if !self.group().frame(from, frame.slice(STAMP_BYTES..)) {
-                    anew::on_other_group(node, from);
+                    quorum_recovery::on_other_group(node, from);
                 }
             }
             _ => return None,
@@ -215,24 +215,21 @@ impl ControlPlane {
     }
 
     /// Proposes a change. If the future is dropped, the change may still be decided.
-    pub(crate) async fn propose(&self, at_ms: u64, actor: String, change: Change) -> Result<Answer, control::Refusal> {
+    pub(crate) async fn propose(&self, at_ms: u64, actor: String, change: Change) -> Result<Answer, admin::Refusal> {
         let leaves = removal::Leaving::of(&self.catalogue(), self.node_id, &change);
         let command = encode_command(&Command { at_ms, actor, change });
         let group = self.group();
         let answer = tokio::select! {
             biased;
-            answer = group.propose(command) => answer.map_err(control::Refusal::of_group)?,
+            answer = group.propose(command) => answer.map_err(admin::Refusal::of_group)?,
             // The others do not answer a node that they have removed.
             answer = removal::confirmed(self, leaves) => return Ok(answer),
         };
         // An unreadable answer does not tell whether the change was decided.
         let answer = decode_answer(&answer).map_err(|error| {
-            control::Refusal::new(
-                control::RefusalKind::Unknown,
-                format!("the catalogue's answer is unreadable: {error}"),
-            )
+            admin::Refusal::new(admin::RefusalKind::Unknown, format!("the catalogue's answer is unreadable: {error}"))
         })?;
-        answer.map_err(control::Refusal::of_catalogue)
+        answer.map_err(admin::Refusal::of_catalogue)
     }
 
     /// Returns once version `version` or a later one of the catalogue is in force here, and after two seconds in any case.
@@ -293,12 +290,12 @@ pub(crate) fn follow(node: &Arc<Node>) {
     }
     tokio::spawn(whereabouts::look(node.clone()));
     tokio::spawn(apply_changes(node.clone()));
-    doubt::begin(node);
-    tokio::spawn(doubt::settle(node.clone()));
-    tokio::spawn(seat::take_part(node.clone()));
+    clone_detection::begin(node);
+    tokio::spawn(clone_detection::settle(node.clone()));
+    tokio::spawn(bootstrap::take_part(node.clone()));
     tokio::spawn(arrivals::tell(node.clone()));
     tokio::spawn(readiness::tell(node.clone()));
-    tokio::spawn(places::follow(node.clone()));
+    tokio::spawn(failover::follow(node.clone()));
     tokio::spawn(handovers::follow(node.clone()));
     tokio::spawn(stuck_leader::watch(node.clone()));
     tokio::spawn(level::raise(node.clone()));
@@ -321,17 +318,17 @@ async fn has_majority(node: &Node) -> bool {
 
 /// Whether a frame belongs to the control plane.
 pub(crate) fn is_control_frame(frame: &[u8]) -> bool {
-    frames::is_control_frame(frame) || anew::is_frame(frame)
+    frames::is_control_frame(frame) || quorum_recovery::is_frame(frame)
 }
 
 /// Takes a frame of the control plane from a peer.
 pub(crate) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
-    if anew::is_frame(frame) {
-        anew::on_frame(node, from, frame);
+    if quorum_recovery::is_frame(frame) {
+        quorum_recovery::on_frame(node, from, frame);
     } else if frame.first() == Some(&REFUSAL_FRAME) {
-        seat::on_refusal(node, from, frame);
+        bootstrap::on_refusal(node, from, frame);
     } else if frame.first() == Some(&REGISTER_FRAME) {
-        seat::on_register(node, from, frame);
+        bootstrap::on_register(node, from, frame);
     } else if frame.first() == Some(&UNFOUNDED_FRAME) {
         node.control_plane.unfounded.lock().insert(from);
     } else if let Some(refusal) = node.control_plane.frame(node, from, frame) {

@@ -7,19 +7,18 @@
 //! Start: [`Node::start`] in node.rs, then disk_threads.rs and connection.rs.
 
 mod activity;
+pub mod admin;
 mod audience;
 mod call;
 mod clients;
 mod config;
 mod connection;
-pub mod control;
 mod control_plane;
 mod disk_repair_log;
 mod disk_threads;
 mod divergence_log;
 mod drill;
 mod durable;
-mod errands;
 mod error;
 mod host;
 mod info;
@@ -34,6 +33,7 @@ mod node;
 mod outbound;
 mod overview;
 mod reclaiming;
+mod relayed_commands;
 mod reports;
 mod restored;
 mod status;

@@ -11,7 +11,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
 
 use crate::divergence_log::DivergenceLog;
-use crate::{Error, LinkConfig, Node, audience, control_plane, drill, errands, messages, reports};
+use crate::{Error, LinkConfig, Node, audience, control_plane, drill, messages, relayed_commands, reports};
 
 /// The links, and the WAN emulation of a development world.
 pub(crate) struct Wired {
@@ -126,8 +126,8 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
                 reports::on_frame(&node, *peer, frame);
                 continue;
             }
-            if errands::is_errand_frame(frame) {
-                errands::on_frame(&node, *peer, frame);
+            if relayed_commands::is_errand_frame(frame) {
+                relayed_commands::on_frame(&node, *peer, frame);
                 continue;
             }
         }

@@ -50,15 +50,15 @@ pub struct Node {
     pub(crate) refused: AtomicBool,
     /// Whether every table is local and typed, so that commands need no look at the dials.
     pub(crate) plain: AtomicBool,
-    pub(crate) backups: crate::control::Backups,
-    pub(crate) told: crate::control::Told,
+    pub(crate) backups: crate::admin::Backups,
+    pub(crate) told: crate::admin::Told,
     pub(crate) drills: crate::drill::Drills,
     pub(crate) messages: crate::messages::Messages,
     pub(crate) latencies: crate::latencies::Latencies,
     pub(crate) traces: crate::traces::Traces,
     pub(crate) reports: crate::reports::Reports,
     pub(crate) glances: crate::overview::Glances,
-    pub(crate) errands: crate::errands::Errands,
+    pub(crate) errands: crate::relayed_commands::Errands,
     seeds: AtomicU64,
     /// Frames that the placement check has dropped.
     pub(crate) frames_withheld: AtomicU64,
@@ -118,15 +118,15 @@ impl Node {
             refused: AtomicBool::new(false),
             plain: AtomicBool::new(known.tables.all_plain()),
             known: RwLock::new(known),
-            backups: crate::control::Backups::default(),
-            told: crate::control::Told::default(),
+            backups: crate::admin::Backups::default(),
+            told: crate::admin::Told::default(),
             drills: crate::drill::Drills::default(),
             messages: crate::messages::Messages::default(),
             latencies: crate::latencies::Latencies::default(),
             traces: crate::traces::Traces::default(),
             reports: crate::reports::Reports::default(),
             glances: crate::overview::Glances::default(),
-            errands: crate::errands::Errands::default(),
+            errands: crate::relayed_commands::Errands::default(),
             seeds: AtomicU64::new(RealRandom.u64()),
             frames_withheld: AtomicU64::new(0),
             threads: parking_lot::Mutex::default(),
@@ -138,7 +138,7 @@ impl Node {
         *node.threads.lock() = threads;
         links::start(&node)?;
         control_plane::follow(&node);
-        tokio::spawn(crate::control::ask_around(node.clone()));
+        tokio::spawn(crate::admin::ask_around(node.clone()));
         Ok(node)
     }
 

@@ -4,7 +4,7 @@ mod answer;
 
 use lc_env::{Clock, RealClock};
 use lc_net::{CertificateFacts, SigningRequest};
-use lc_node::control::Invitation;
+use lc_node::admin::Invitation;
 use serde_json::{Value, json};
 
 use self::answer::Admitted;

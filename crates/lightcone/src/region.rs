@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use lc_net::Fingerprint;
-use lc_node::control::Invitation;
+use lc_node::admin::Invitation;
 use serde_json::{Value, json};
 
 use crate::cli::{DoorOptions, RegionAction, RegionOptions};

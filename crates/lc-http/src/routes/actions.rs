@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use axum::response::Response;
 use lc_node::Node;
-use lc_node::control::Refusal;
+use lc_node::admin::Refusal;
 use serde_json::Value;
 
 use crate::Problem;

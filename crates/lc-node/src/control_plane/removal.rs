@@ -18,7 +18,7 @@ use lc_net::{Farewell, PeerAddress};
 use parking_lot::Mutex;
 
 use super::{ControlPlane, newcomer};
-use crate::control::Witness;
+use crate::admin::Witness;
 use crate::{Error, Node};
 
 /// This node's removal, as far as other nodes have reported it.

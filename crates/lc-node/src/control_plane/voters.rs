@@ -10,7 +10,7 @@ use std::time::Duration;
 use lc_catalogue::Catalogue;
 use lc_raft::Status;
 
-use super::seat::is_awaited;
+use super::bootstrap::is_awaited;
 use crate::Node;
 
 /// The nodes that the leader hears.

@@ -11,7 +11,7 @@ use super::plan::{Plan, Planned, is_decided_in, plan};
 use super::probe::Probe;
 use super::report::{Drill, State};
 use crate::Node;
-use crate::control::{Refusal, RefusalKind};
+use crate::admin::{Refusal, RefusalKind};
 
 impl Node {
     /// Begins a drill, or only checks whether it could begin. `body`: `{"region", "for_ms"?, "dry_run"?, "accept_stop"?}`.

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::report::{Drill, OfTable, State};
 use crate::Node;
-use crate::control::{Refusal, RefusalKind};
+use crate::admin::{Refusal, RefusalKind};
 
 /// A drill that can be begun.
 pub(super) struct Plan {

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::Node;
-use crate::control::text_or_base64;
+use crate::admin::text_or_base64;
 
 /// A state transfer from another region.
 #[derive(Clone, Debug, Serialize)]

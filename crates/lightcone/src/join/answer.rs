@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use lc_net::{Address, Fingerprint, Identity, NodeName, SigningRequest};
-use lc_node::control::Invitation;
+use lc_node::admin::Invitation;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap::Parser;
 use lc_net::{Authority, Fingerprint, Identity, NodeName};
-use lc_node::control::Invitation;
+use lc_node::admin::Invitation;
 use serde_json::{Value, json};
 
 use super::join;

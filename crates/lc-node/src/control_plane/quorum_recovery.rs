@@ -18,7 +18,7 @@ use lc_raft::{Group, Machine};
 use parking_lot::Mutex;
 
 use super::frames::STAMP_BYTES;
-use super::{CatalogueMachine, ControlPlane, has_majority, removal, seat};
+use super::{CatalogueMachine, ControlPlane, bootstrap, has_majority, removal};
 use crate::Node;
 
 /// The control-plane groups of this node's peers, as far as they are known.
@@ -119,7 +119,7 @@ pub(super) fn on_other_group(node: &Node, from: u16) {
 /// Takes a frame that describes a group or its beginning.
 pub(super) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
     let Some(instance) = frame.get(1..STAMP_BYTES).and_then(|bytes| bytes.try_into().ok()) else { return };
-    if seat::is_anothers(&node.control_plane.catalogue(), from, u64::from_le_bytes(instance)) {
+    if bootstrap::is_anothers(&node.control_plane.catalogue(), from, u64::from_le_bytes(instance)) {
         return;
     }
     let content = frame.slice(STAMP_BYTES..);

@@ -18,7 +18,7 @@ pub(super) fn commands(ops: &[&Op], hlc: Hlc) -> Vec<String> {
 }
 
 /// `None`: the operation is internal bookkeeping.
-pub(in crate::control) fn command(op: &Op, hlc: Hlc) -> Option<String> {
+pub(in crate::admin) fn command(op: &Op, hlc: Hlc) -> Option<String> {
     let joined = |words: Vec<Bytes>| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
     // The journal names a list's element by an internal position, which is neither its index nor its value.
     lc_db::readable_stream_op(op).or_else(|| command_of(op, hlc)).map(joined).or_else(|| match op {

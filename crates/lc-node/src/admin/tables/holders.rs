@@ -89,7 +89,7 @@ mod tests {
     use lc_policy::{Placement, Preset, Region, Topology};
 
     use super::{Move, Standing};
-    use crate::control::RefusalKind;
+    use crate::admin::RefusalKind;
 
     fn topology() -> Topology {
         let region = |name: &str| Region { name: name.to_owned(), ..Region::default() };

@@ -14,8 +14,7 @@ mod releases;
 mod repairs;
 mod rpo;
 mod stamps;
-mod stranded;
-mod stranded_writes;
+pub(crate) mod stranded;
 mod tables;
 
 pub(crate) use backups::Backups;
@@ -23,4 +22,4 @@ pub(crate) use conflicts::text_or_base64;
 pub use invitation::Invitation;
 pub use refusal::{Refusal, RefusalKind};
 pub(crate) use rpo::{Told, ask_around};
-pub(crate) use stranded::Witness;
+pub(crate) use stranded::removed_region::Witness;

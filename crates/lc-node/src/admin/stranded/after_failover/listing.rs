@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::readable::commands;
 use crate::Node;
-use crate::control::stranded::line;
-use crate::control::{Refusal, RefusalKind};
+use crate::admin::stranded::removed_region::line;
+use crate::admin::{Refusal, RefusalKind};
 
 impl Node {
     /// One page of the stranded writes of one table, or of all tables in this region. `after` is the `next` of the

@@ -2,7 +2,7 @@
 //! them. Every region that holds a table has the same list for it.
 
 mod listing;
-pub(super) mod readable;
+pub(crate) mod readable;
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use lc_db::{End, Reply, Wish, pushed_at};
 use lc_policy::{Ack, Read, stranded_key};
 use serde_json::{Value, json};
 
-use super::stranded::line;
-use super::{Refusal, RefusalKind};
+use super::removed_region::line;
+use crate::admin::{Refusal, RefusalKind};
 use crate::{Asked, ClientInfo, Connection, Node};
 
 impl Node {

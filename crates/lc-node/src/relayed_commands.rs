@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-use crate::control::{Refusal, RefusalKind, text_or_base64};
+use crate::admin::{Refusal, RefusalKind, text_or_base64};
 use crate::{Answered, Asked, ClientInfo, Node};
 
 /// The commands that other nodes carry out for this one, and those that it carries out for others.

@@ -9,13 +9,13 @@ use std::time::Duration;
 use lc_env::SeededRandom;
 use tokio::time::sleep;
 
+use crate::addresses::Places;
 use crate::error::Error;
 use crate::farewell;
 use crate::link::LinkEvent;
 use crate::moment;
 use crate::node::Node;
 use crate::peer::{Opened, Peer};
-use crate::places::Places;
 use crate::random::fraction;
 use crate::session::{self, GOOD_LIFE};
 

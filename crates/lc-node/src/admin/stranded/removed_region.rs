@@ -10,9 +10,9 @@ use lc_journal::Position;
 use lc_policy::Tables;
 use serde_json::{Value, json};
 
-use super::stranded_writes::readable::command;
-use super::{Refusal, text_or_base64};
+use super::after_failover::readable::command;
 use crate::Node;
+use crate::admin::{Refusal, text_or_base64};
 
 /// The version vector that a node of another region has reported.
 #[derive(Clone, Debug)]
@@ -113,7 +113,7 @@ impl Elsewhere {
 }
 
 /// An operation in the format of docs/operate/stranded.md; `None`: it changes nothing here.
-pub(super) fn line(op: &Op) -> Option<Value> {
+pub(crate) fn line(op: &Op) -> Option<Value> {
     let of_cell = |at: &Address, operation: &str| {
         let field = (at.kind != Kind::String).then(|| text_or_base64(&at.field));
         json!({ "key": text_or_base64(&at.key), "type": at.kind.name(), "operation": operation, "field": field })

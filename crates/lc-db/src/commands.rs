@@ -2,151 +2,60 @@
 
 use crate::Error;
 use crate::arguments::{Args, shown};
-use crate::catalogue::Command;
+use crate::command_spec::Command;
 use crate::databases::INTERNAL;
+use blocking::blpop;
+use connection::{auth, client, echo, hello, ping, quit, readonly, reset, select};
+use consistency::{delex, receipt, resolve, session, siblings, with};
+use counters::{decr, incr, incrby, incrbyfloat};
+use hashes::{
+    hdel, hexists, hget, hgetall, hincrby, hincrbyfloat, hkeys, hlen, hmget, hrandfield, hscan, hset, hsetnx, hstrlen,
+    hvals,
+};
+use keyspace::{
+    copy, dbsize, del, exists, expire, flushall, key_type, keys, object, persist, randomkey, rename, scan, ttl,
+};
+use lists::{lmove, lmpop, lpop, lpos, lpush, lrange, lset, sort};
+use pubsub::{publish, subscribe};
+use scripts::{eval, fcall, function, script};
+use server::{cluster, command, config, info, time};
+use sets::{
+    sadd, scard, sdiff, sinter, sintercard, sismember, smembers, smismember, smove, spop, srandmember, srem, sscan,
+    sunion,
+};
+use sorted_sets::{
+    zadd, zcard, zcount, zdiff, zincrby, zinter, zintercard, zlexcount, zmpop, zmscore, zpopmin, zrandmember, zrange,
+    zrangebylex, zrangebyscore, zrangestore, zrank, zrem, zremrangebylex, zremrangebyrank, zremrangebyscore, zrevrange,
+    zscan, zscore, zunion,
+};
+use streams::{xack, xadd, xgroup, xinfo, xrange, xread};
+use strings::{append, get, getdel, getex, getrange, getset, lcs, mget, mset, set, setex, setnx, setrange, strlen};
+use transactions::multi;
 
-mod append;
-mod auth;
-mod blpop;
-mod client;
-mod cluster;
-mod command;
-mod config;
-mod copy;
+pub(crate) mod blocking;
+pub(crate) mod connection;
+pub(crate) mod consistency;
 mod counted_keys;
-mod dbsize;
-mod decr;
-mod del;
-mod delex;
-mod echo;
+pub(crate) mod counters;
 mod element_scan;
-pub(crate) mod eval;
-mod exists;
-mod expire;
-pub(crate) mod fcall;
-mod flushall;
-mod function;
-mod get;
-mod getdel;
-mod getex;
-mod getrange;
-mod getset;
-mod hdel;
-mod hello;
-mod hexists;
-mod hget;
-mod hgetall;
-mod hincrby;
-mod hincrbyfloat;
-mod hkeys;
-mod hlen;
-mod hmget;
-mod hrandfield;
-mod hscan;
-mod hset;
-mod hsetnx;
-mod hstrlen;
-mod hvals;
-mod incr;
-mod incrby;
-mod incrbyfloat;
-mod info;
-mod key_type;
-mod keys;
-mod lcs;
-mod list_ranges;
-mod lmove;
-mod lmpop;
-mod lpop;
-mod lpos;
-mod lpush;
-mod lrange;
-mod lset;
-mod mget;
-mod mset;
-mod multi;
-mod object;
-mod persist;
+pub(crate) mod hashes;
+pub(crate) mod keyspace;
+pub(crate) mod lists;
 mod picks;
-mod ping;
-mod publish;
-mod quit;
-mod randomkey;
-mod readonly;
-mod receipt;
-pub(crate) mod rename;
-mod reset;
-mod resolve;
-mod sadd;
-mod scan;
+pub(crate) mod pubsub;
 mod scan_options;
-mod scard;
-mod score_algebra;
-mod score_bounds;
-mod score_range;
-mod script;
-mod sdiff;
-mod select;
-mod session;
-mod set;
-mod set_algebra;
-mod setex;
-mod setnx;
-mod setrange;
-mod siblings;
-mod sinter;
-mod sintercard;
-mod sismember;
-mod smembers;
-mod smismember;
-mod smove;
-mod sort;
-mod spop;
-mod srandmember;
-mod srem;
-mod sscan;
-mod strlen;
+pub(crate) mod scripts;
+pub(crate) mod server;
+pub(crate) mod sets;
+pub(crate) mod sorted_sets;
+pub(crate) mod streams;
+pub(crate) mod strings;
 mod subcommand;
-mod subscribe;
-mod sunion;
-mod time;
-mod ttl;
-pub(crate) mod with;
-mod xack;
-mod xadd;
-mod xgroup;
-mod xinfo;
-mod xrange;
-mod xread;
-mod zadd;
-mod zcard;
-mod zcount;
-mod zdiff;
-mod zincrby;
-mod zinter;
-mod zintercard;
-mod zlexcount;
-mod zmpop;
-mod zmscore;
-mod zpopmin;
-mod zrandmember;
-mod zrange;
-mod zrangebylex;
-mod zrangebyscore;
-mod zrangestore;
-mod zrank;
-mod zrem;
-mod zremrangebylex;
-mod zremrangebyrank;
-mod zremrangebyscore;
-mod zrevrange;
-mod zscan;
-mod zscore;
-mod zunion;
+pub(crate) mod transactions;
 
-pub(crate) use blpop::patience;
-pub(crate) use command::key_positions;
-pub(crate) use xread::with_last_ids;
+pub(crate) use blocking::blpop::patience;
+pub(crate) use server::command::key_positions;
+pub(crate) use streams::xread::with_last_ids;
 
 /// Every command, by group.
 pub static COMMANDS: &[&Command] = &[

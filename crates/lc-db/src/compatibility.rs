@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use crate::catalogue::{Command, Group};
+use crate::command_spec::{Command, Group};
 use crate::commands::{COMMANDS, NOT_OFFERED};
 
 /// Renders `docs/compatibility.md` from the catalogue.

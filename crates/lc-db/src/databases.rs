@@ -8,8 +8,10 @@ use bytes::Bytes;
 use lc_policy::Decider;
 
 use crate::arguments::{Args, database, is};
-use crate::catalogue::{Command, Group, Run};
-use crate::commands::{eval, fcall, key_positions, rename};
+use crate::command_spec::{Command, Group, Run};
+use crate::commands::key_positions;
+use crate::commands::keyspace::rename;
+use crate::commands::scripts::{eval, fcall};
 use crate::{Arity, Error, KeySpec, Part, Reply, Txn, View, check_clears};
 
 /// A command as it runs on the keys of a table.

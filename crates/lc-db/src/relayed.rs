@@ -3,9 +3,10 @@
 use lc_policy::Tables;
 
 use crate::arguments::{Args, is};
-use crate::catalogue::{Command, Group, Run};
 use crate::channel_scope::literal_prefix;
-use crate::commands::{self, with};
+use crate::command_spec::{Command, Group, Run};
+use crate::commands;
+use crate::commands::consistency::with;
 use crate::{Error, held_here};
 
 /// Checks that a command may travel from region `from` to region `to`, and its reply back. Returns the keys and channels

@@ -6,7 +6,7 @@
 use lc_core::VersionVector;
 
 use crate::consistency::{Demand, Promise, Work};
-use crate::passed_on::{again_for, goes_elsewhere};
+use crate::forwarded_write::{again_for, goes_elsewhere};
 use crate::{Again, Engine, Error, PassedOn, Reply, Txn};
 
 /// The forwarding state of one connection.

@@ -1,7 +1,7 @@
 //! The state of one client connection, and the dispatch of its commands: run at once, queued by `MULTI`, or refused.
 
 mod engine;
-mod passing;
+mod forwarding;
 mod tally;
 mod transaction;
 mod waiting;
@@ -14,14 +14,14 @@ use lc_core::limits::{COPY_ENTRY_BYTES, ENTRY_BYTES_MAX, FIELD_BYTES_MAX, KEY_BY
 use lc_policy::{Read, Tables};
 
 use crate::arguments::{Args, is};
-use crate::catalogue::{Command, Group, Run};
+use crate::command_spec::{Command, Group, Run};
 use crate::consistency::{Among, Demand, Dials, Promise, Wish, Work, among, held_here};
 use crate::databases::{self, Named};
 use crate::routing::Routing;
 use crate::{Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
 
-use crate::passed_on::{PassedOn, check_clears, run_once};
-use passing::{forwardable, passed_on};
+use crate::forwarded_write::{PassedOn, check_clears, run_once};
+use forwarding::{forwardable, passed_on};
 
 pub use engine::{Engine, Host, Turn, WatchStamp};
 pub use tally::{Outcome, Tally};

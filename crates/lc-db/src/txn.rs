@@ -13,7 +13,7 @@ use lc_crdt::{
 use lc_policy::{Tables, table_of};
 
 use crate::arguments::float;
-use crate::passed_on::kept;
+use crate::forwarded_write::kept;
 use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
 use crate::{Bounds, Error, Lookups, Message, Reply, Room, View};

@@ -4,13 +4,13 @@ use bytes::Bytes;
 use lc_core::limits::{ENTRY_BYTES_MAX, KEY_BYTES_MAX};
 
 use super::engine::{Engine, WatchStamp};
-use super::passing::Elsewhere;
+use super::forwarding::Elsewhere;
 use super::{Session, bounded, counted, publish_all, refs};
 use crate::arguments::Args;
-use crate::catalogue::{Command, Group, Run};
+use crate::command_spec::{Command, Group, Run};
 use crate::consistency::{Dials, Promise};
 use crate::databases::unnamed;
-use crate::passed_on::again_for;
+use crate::forwarded_write::again_for;
 use crate::{Again, Error, Lookups, PassedOn, Reply, Room, Txn, View, commands};
 
 /// A command that waits for `EXEC`.

@@ -10,9 +10,9 @@ use lc_crdt::Kind;
 
 use super::{Session, refs};
 use crate::arguments::Args;
-use crate::catalogue::{Command, Group};
+use crate::command_spec::{Command, Group};
 use crate::commands::{find, keys_of, patience, with_last_ids};
-use crate::passed_on::goes_elsewhere;
+use crate::forwarded_write::goes_elsewhere;
 use crate::session::engine::{Engine, Turn};
 use crate::{Error, Reply};
 

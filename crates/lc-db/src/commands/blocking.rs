@@ -1,0 +1,3 @@
+//! Commands that block until there is an element.
+
+pub(crate) mod blpop;

@@ -1,0 +1,162 @@
+//! `BLPOP` and its kind: commands that wait for an element if there is none. The session does the waiting: see `session/waiting.rs`.
+
+use bytes::Bytes;
+
+use crate::arguments::{Args, float, int};
+use crate::commands::lists::lpop::take;
+use crate::commands::lists::{lmove, lmpop};
+use crate::commands::sorted_sets::{zmpop, zpopmin};
+use crate::commands::streams::xread;
+use crate::lists::End;
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
+
+pub(crate) static BLPOP: Command = Command {
+    name: "blpop",
+    arity: Arity::AtLeast(2),
+    group: Group::Blocking,
+    keys: KeySpec { first: 1, last: -2, step: 1 },
+    syntax: "key [key ...] timeout",
+    summary: "Takes an element from the beginning of the first list that has one, and waits for it up to timeout seconds; 0: for ever.",
+    concurrent: "As LPOP. What another region pushed is given out 50 ms after it came, so that a client that waits there gets it alone.",
+    run: Run::Write(|txn, args| pop(txn, args, End::Left)),
+};
+
+pub(crate) static BRPOP: Command = Command {
+    name: "brpop",
+    summary: "BLPOP from the end of a list.",
+    concurrent: "As BLPOP.",
+    run: Run::Write(|txn, args| pop(txn, args, End::Right)),
+    ..BLPOP
+};
+
+pub(crate) static BLMOVE: Command = Command {
+    name: "blmove",
+    arity: Arity::Exactly(5),
+    keys: KeySpec::TWO,
+    syntax: "source destination LEFT | RIGHT LEFT | RIGHT timeout",
+    summary: "LMOVE that waits for an element.",
+    concurrent: "As LMOVE and BLPOP.",
+    run: Run::Write(|txn, args| {
+        timeout_ms(args[4])?;
+        let ends = lmove::ends(&args[2..])?;
+        Ok(Reply::bulk_or_nil(lmove::shift(txn, args[0], args[1], ends)?))
+    }),
+    ..BLPOP
+};
+
+pub(crate) static BRPOPLPUSH: Command = Command {
+    name: "brpoplpush",
+    arity: Arity::Exactly(3),
+    keys: KeySpec::TWO,
+    syntax: "source destination timeout",
+    summary: "BLMOVE source destination RIGHT LEFT timeout.",
+    concurrent: "As LMOVE and BLPOP.",
+    run: Run::Write(|txn, args| {
+        timeout_ms(args[2])?;
+        Ok(Reply::bulk_or_nil(lmove::shift(txn, args[0], args[1], (End::Right, End::Left))?))
+    }),
+    ..BLPOP
+};
+
+pub(crate) static BLMPOP: Command = Command {
+    name: "blmpop",
+    arity: Arity::AtLeast(4),
+    keys: KeySpec::NONE,
+    syntax: "timeout numkeys key [key ...] LEFT | RIGHT [COUNT count]",
+    summary: "LMPOP that waits for an element.",
+    concurrent: "As BLPOP.",
+    run: Run::Write(|txn, args| timeout_ms(args[0]).and_then(|_| lmpop::run(txn, &args[1..]))),
+    ..BLPOP
+};
+
+pub(crate) static BZPOPMIN: Command = Command {
+    name: "bzpopmin",
+    summary: "Takes the member with the lowest score from the first sorted set that has one, and waits for it.",
+    concurrent: "As ZPOPMIN and BLPOP.",
+    run: Run::Write(|txn, args| pop_scored(txn, args, false)),
+    ..BLPOP
+};
+
+pub(crate) static BZPOPMAX: Command = Command {
+    name: "bzpopmax",
+    summary: "BZPOPMIN of the member with the highest score.",
+    run: Run::Write(|txn, args| pop_scored(txn, args, true)),
+    ..BZPOPMIN
+};
+
+pub(crate) static BZMPOP: Command = Command {
+    name: "bzmpop",
+    arity: Arity::AtLeast(4),
+    keys: KeySpec::NONE,
+    syntax: "timeout numkeys key [key ...] MIN | MAX [COUNT count]",
+    summary: "ZMPOP that waits for a member.",
+    run: Run::Write(|txn, args| timeout_ms(args[0]).and_then(|_| zmpop::run(txn, &args[1..]))),
+    ..BZPOPMIN
+};
+
+fn pop(txn: &mut Txn<'_>, args: Args<'_>, end: End) -> Result<Reply, Error> {
+    timeout_ms(args[args.len() - 1])?;
+    for key in &args[..args.len() - 1] {
+        if let Some(value) = take(txn, key, end, 1)?.pop() {
+            return Ok(Reply::Array(vec![Reply::bulk(key), Reply::Bulk(value)]));
+        }
+    }
+    Ok(Reply::NilArray)
+}
+
+fn pop_scored(txn: &mut Txn<'_>, args: Args<'_>, highest: bool) -> Result<Reply, Error> {
+    timeout_ms(args[args.len() - 1])?;
+    for key in &args[..args.len() - 1] {
+        if let Some((member, score)) = zpopmin::take(txn, key, 1, highest)?.pop() {
+            return Ok(Reply::Array(vec![Reply::bulk(key), Reply::Bulk(member), Reply::Double(score)]));
+        }
+    }
+    Ok(Reply::NilArray)
+}
+
+/// How long a command waits if there is nothing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Patience {
+    /// Where the time is among its arguments.
+    at: usize,
+    /// Whether it is in milliseconds there, and not in seconds.
+    in_ms: bool,
+    /// The time, ms; `None`: for ever.
+    pub(crate) ms: Option<u64>,
+}
+
+impl Patience {
+    /// The same arguments with another time.
+    pub(crate) fn replaced(self, args: Args<'_>, ms: u64) -> Vec<Bytes> {
+        let mut words: Vec<Bytes> = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
+        words[self.at] = if self.in_ms { ms.to_string() } else { (ms as f64 / 1000.0).to_string() }.into();
+        words
+    }
+}
+
+/// How long a command waits; `None`: it does not.
+pub(crate) fn patience(command: &Command, args: Args<'_>) -> Result<Option<Patience>, Error> {
+    if command.reads_streams() {
+        let options = xread::parse(command, args)?;
+        let ms = Some(options.block_ms).filter(|&ms| ms > 0);
+        return Ok(options.block_at.map(|at| Patience { at, in_ms: true, ms }));
+    }
+    if command.group != Group::Blocking {
+        return Ok(None);
+    }
+    let at = if command.syntax.starts_with("timeout") { 0 } else { args.len() - 1 };
+    Ok(Some(Patience { at, in_ms: false, ms: timeout_ms(args[at])? }))
+}
+
+fn timeout_ms(text: &[u8]) -> Result<Option<u64>, Error> {
+    let seconds = match int(text) {
+        Ok(seconds) => seconds as f64,
+        Err(_) => float(text).map_err(|_| Error::caller("timeout is not a float or out of range"))?,
+    };
+    match (seconds * 1000.0).ceil() {
+        ms if ms < 0.0 => Err(Error::caller("timeout is negative")),
+        ms if ms >= i64::MAX as f64 || ms.is_nan() => Err(Error::caller("timeout is out of range")),
+        0.0 => Ok(None),
+        ms => Ok(Some(ms as u64)),
+    }
+}

@@ -1,0 +1,11 @@
+//! Commands about the connection.
+
+pub(crate) mod auth;
+pub(crate) mod client;
+pub(crate) mod echo;
+pub(crate) mod hello;
+pub(crate) mod ping;
+pub(crate) mod quit;
+pub(crate) mod readonly;
+pub(crate) mod reset;
+pub(crate) mod select;

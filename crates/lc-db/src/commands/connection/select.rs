@@ -1,0 +1,31 @@
+//! `SELECT`: selects the database.
+
+use crate::arguments::database;
+use crate::{Arity, Command, Group, KeySpec, Reply, Run};
+
+pub(crate) static COMMAND: Command = Command {
+    name: "select",
+    arity: Arity::Exactly(1),
+    group: Group::Connection,
+    keys: KeySpec::NONE,
+    syntax: "index",
+    summary: "Chooses a database, 0 to 15. Database n shows the keys of the table `dbn` without that prefix, so that it can have dials of its own.",
+    concurrent: "",
+    run: Run::Session(|session, _, args| {
+        session.select(database(args[0])?);
+        Ok(Reply::OK)
+    }),
+};
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Replica;
+
+    #[test]
+    fn there_are_sixteen_databases() {
+        let mut paris = Replica::new(1);
+        assert_eq!((paris.run("SELECT 15"), paris.run("SELECT 0")), ("OK".into(), "OK".into()));
+        assert_eq!(paris.run("SELECT 16"), "ERR DB index is out of range");
+        assert_eq!(paris.run("SELECT x"), "ERR value is not an integer or out of range");
+    }
+}

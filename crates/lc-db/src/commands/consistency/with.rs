@@ -1,0 +1,102 @@
+//! `WITH`: runs one command with other consistency levels than its tables and its connection have, or once for each id.
+
+use super::session::{ack, read};
+use crate::arguments::{Args, is};
+use crate::consistency::Wish;
+use crate::{Arity, Command, Engine, Error, Group, KeySpec, Reply, Run, Session};
+
+pub(crate) static COMMAND: Command = Command {
+    name: "with",
+    arity: Arity::AtLeast(1),
+    group: Group::Consistency,
+    // The position of the command depends on the words before it, which a key specification cannot express.
+    keys: KeySpec::NONE,
+    syntax: "[ACK level] [READ level] [ID id] command [argument ...]",
+    summary: "Runs one command that reads or writes records, with the levels given here instead of those of its tables and its connection. A write with an ID that was carried out within the last hour is not done again, and gets the same reply.",
+    concurrent: "",
+    run: Run::Transaction(run),
+};
+
+fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result<Reply, Error> {
+    let Asked { wish, id, words } = parse(args)?;
+    let name = words.first().ok_or(Error::Arity("with".into()))?;
+    let about_records = |command: &Command| matches!(command.run, Run::Read(_) | Run::Write(_));
+    if crate::commands::find(name).is_some_and(|command| !about_records(command)) {
+        return Err(Error::caller("WITH goes before a command that reads or writes records"));
+    }
+    session.with(wish, id, words, engine)
+}
+
+/// The words of the command behind the options of `WITH`.
+pub(crate) fn command_of(args: Args<'_>) -> Result<Args<'_>, Error> {
+    parse(args).map(|asked| asked.words)
+}
+
+struct Asked<'a> {
+    wish: Wish,
+    id: Option<&'a [u8]>,
+    words: Args<'a>,
+}
+
+fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
+    let mut asked = Asked { wish: Wish::default(), id: None, words };
+    loop {
+        match *asked.words {
+            [word, level, ref rest @ ..] if is(word, "ack") => {
+                once(asked.wish.ack.replace(ack(level)?))?;
+                asked.words = rest;
+            }
+            [word, level, ref rest @ ..] if is(word, "read") => {
+                once(asked.wish.read.replace(read(level)?))?;
+                asked.words = rest;
+            }
+            [word, id, ref rest @ ..] if is(word, "id") => {
+                if id.is_empty() || id.len() > ID_BYTES_MAX {
+                    return Err(Error::caller(format!("an ID has 1 to {ID_BYTES_MAX} bytes")));
+                }
+                once(asked.id.replace(id))?;
+                asked.words = rest;
+            }
+            _ => return Ok(asked),
+        }
+    }
+}
+
+fn once<Level>(earlier: Option<Level>) -> Result<(), Error> {
+    if earlier.is_some() { Err(Error::Syntax) } else { Ok(()) }
+}
+
+const ID_BYTES_MAX: usize = 128;
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Replica;
+
+    #[test]
+    fn a_write_with_an_id_is_done_once_in_every_region_that_knows_of_it() {
+        let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+        assert_eq!(
+            [paris.run("WITH ID a INCR n"), paris.run("WITH ID a INCR n"), paris.run("WITH ID b INCR n")],
+            ["1", "1", "2"]
+        );
+        tokyo.pull(&paris);
+        assert_eq!([tokyo.run("WITH ID b INCR n"), tokyo.run("GET n")], ["2", "2"]);
+        assert_eq!((paris.run("KEYS *"), paris.run("SCAN 0")), ("[n]".to_owned(), "[0 [n]]".to_owned()));
+        paris.now_ms += 3_600_000;
+        assert_eq!(paris.run("WITH ID a INCR n"), "3", "after an hour it is forgotten");
+        assert_eq!(paris.run("WITH ID c GET n"), "3", "reads need none");
+    }
+
+    #[test]
+    fn what_was_refused_or_changed_nothing_may_be_tried_again() {
+        let mut paris = Replica::new(1);
+        paris.run("SADD s x");
+        assert!(paris.run("WITH ID a INCR s").starts_with("WRONGTYPE"));
+        assert_eq!(paris.run("WITH ID a SREM s y"), "0");
+        paris.run("SADD s y");
+        assert_eq!([paris.run("WITH ID a SREM s y"), paris.run("WITH ID a SREM s y")], ["1", "1"]);
+        let long = "x".repeat(200);
+        assert!(paris.run(&format!("WITH ID {long} INCR n")).starts_with("ERR an ID has 1 to 128 bytes"));
+        assert_eq!(paris.run("WITH ID a ID b INCR n"), "ERR syntax error");
+    }
+}

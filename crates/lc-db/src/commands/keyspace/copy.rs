@@ -1,0 +1,329 @@
+//! `COPY`: a second key with the same value. `RENAME` is a copy that removes its source.
+//!
+//! Cost: every element is read and written, with nobody else served meanwhile. A collection that does not fit into one entry takes several; other
+//! regions see the copy once the last one has arrived.
+
+use bytes::Bytes;
+use lc_core::limits::{COPY_BYTES_MAX, COPY_ENTRY_BYTES};
+use lc_crdt::{Cell, Kind};
+
+use crate::arguments::{Args, is};
+use crate::lists::End;
+use crate::view::text_of;
+use crate::{Arity, Command, Error, Expiry, Group, KeySpec, Part, Reply, Run, Txn, View};
+
+pub(crate) static COMMAND: Command = Command {
+    name: "copy",
+    arity: Arity::AtLeast(2),
+    group: Group::Keys,
+    keys: KeySpec::TWO,
+    syntax: "source destination [DB destination-db] [REPLACE]",
+    summary: "Copies a value of any type, up to 64 MiB, with its expiry; answers 1 if it did. Others wait while a large one is written. Above 12 MiB not within MULTI.",
+    concurrent: "A DEL and new writes at the destination, which other regions see at once; above 12 MiB the destination is missing there while it arrives. Increments become plain values there; what another region writes to the source at the same time is not copied.",
+    run: Run::Write(run),
+};
+
+fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+    let (source, destination) = (args[0], args[1]);
+    let replace = parse(&args[2..])?;
+    if source == destination {
+        return Err(Error::caller("source and destination objects are the same"));
+    }
+    let outcome = Transfer { source, destination, replace, removes_source: false }.run(txn)?;
+    Ok(Reply::flag(outcome == Outcome::Done))
+}
+
+fn parse(mut words: Args<'_>) -> Result<bool, Error> {
+    let mut replace = false;
+    // `databases.rs` has taken out the option DB.
+    while let Some((word, rest)) = words.split_first() {
+        if !is(word, "replace") {
+            return Err(Error::Syntax);
+        }
+        (replace, words) = (true, rest);
+    }
+    Ok(replace)
+}
+
+/// One `COPY` or `RENAME` between two different keys.
+pub(crate) struct Transfer<'a> {
+    pub(crate) source: &'a [u8],
+    pub(crate) destination: &'a [u8],
+    /// Whether a value at the destination is replaced.
+    pub(crate) replace: bool,
+    pub(crate) removes_source: bool,
+}
+
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum Outcome {
+    Done,
+    NoSource,
+    DestinationTaken,
+}
+
+impl Transfer<'_> {
+    pub(crate) fn run(&self, txn: &mut Txn<'_>) -> Result<Outcome, Error> {
+        // RENAME does not count as a read, nor do further entries of the same copy.
+        let counts = !self.removes_source && txn.part().is_none();
+        let head = if counts { txn.look_up(|view| view.head(self.source)) } else { txn.view().head(self.source) };
+        let Some(head) = head? else { return Ok(Outcome::NoSource) };
+        let Some(kind) = head.kind() else { return Ok(Outcome::NoSource) };
+        if let Some(part) = txn.part() {
+            self.put_part(txn, kind, part, head.expires_ms())?;
+            return Ok(Outcome::Done);
+        }
+        if !self.replace && txn.view().exists(self.destination)? {
+            return Ok(Outcome::DestinationTaken);
+        }
+        txn.check_string(self.destination, b"")?;
+        if kind == Kind::String {
+            self.put_string(txn, head.expires_ms())?;
+        } else {
+            self.put_collection(txn, kind, head.expires_ms())?;
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn put_string(&self, txn: &mut Txn<'_>, expires_ms: Option<u64>) -> Result<(), Error> {
+        let text = txn.view().string(self.source)?.unwrap_or_default();
+        txn.delete(self.destination)?;
+        txn.set_string(self.destination, &text, expires_ms.map_or(Expiry::Never, Expiry::At))?;
+        self.end(txn)
+    }
+
+    /// Writes a whole collection, or the beginning of one that needs several entries.
+    fn put_collection(&self, txn: &mut Txn<'_>, kind: Kind, expires_ms: Option<u64>) -> Result<(), Error> {
+        let page = self.page(txn, kind, 0)?;
+        let source_bytes = if self.removes_source { txn.deletion_bytes(self.source)? } else { 0 };
+        let deletions = txn.deletion_bytes(self.destination)?.max(source_bytes);
+        if page.next.is_none() && page.bytes + 2 * deletions <= txn.bounds().copy_entry_bytes {
+            txn.delete(self.destination)?;
+            txn.check_elements(self.destination, kind, [])?;
+            page.put(txn, self.destination, kind)?;
+            self.put_groups(txn, kind)?;
+            if expires_ms.is_some() {
+                txn.expire(self.destination, expires_ms)?;
+            }
+            return self.end(txn);
+        }
+        let bytes = total_bytes(&txn.view(), self.source, kind)?.max(deletions);
+        if bytes > COPY_BYTES_MAX || deletions > COPY_ENTRY_BYTES {
+            return Err(Error::TooLarge { what: "copied value", bytes, max: COPY_BYTES_MAX });
+        }
+        txn.go_on_with(Part::From(0))?;
+        txn.hide(self.destination)?;
+        txn.check_elements(self.destination, kind, [])
+    }
+
+    fn put_part(&self, txn: &mut Txn<'_>, kind: Kind, part: Part, expires_ms: Option<u64>) -> Result<(), Error> {
+        let Part::From(hash) = part else {
+            self.put_groups(txn, kind)?;
+            txn.show(self.destination, expires_ms)?;
+            return self.end(txn);
+        };
+        let page = self.page(txn, kind, hash)?;
+        let next = page.next.map_or(Part::Last, Part::From);
+        page.put(txn, self.destination, kind)?;
+        txn.go_on_with(next)
+    }
+
+    /// Copies the state of a stream's consumer groups.
+    fn put_groups(&self, txn: &mut Txn<'_>, kind: Kind) -> Result<(), Error> {
+        if kind != Kind::Stream {
+            return Ok(());
+        }
+        let mut known = Vec::new();
+        txn.view().each_element(self.source, Kind::Group, 0, &mut |_, name, cell| {
+            known.extend(copied(Kind::Group, &cell).map(|value| (Bytes::copy_from_slice(name), value)));
+            true
+        })?;
+        known.into_iter().try_for_each(|(name, value)| txn.put_copied(self.destination, Kind::Group, &name, value))
+    }
+
+    /// The elements of the source, from this hash on, that fit into one entry of the destination.
+    fn page(&self, txn: &Txn<'_>, kind: Kind, from: u32) -> Result<Page, Error> {
+        let room = txn.bounds().copy_entry_bytes;
+        Page::read(&txn.view(), self.source, kind, from, (self.destination.len() + ELEMENT_BYTES, room))
+    }
+
+    fn end(&self, txn: &mut Txn<'_>) -> Result<(), Error> {
+        if self.removes_source { txn.delete(self.source).map(drop) } else { Ok(()) }
+    }
+}
+
+/// The elements that one entry takes.
+struct Page {
+    elements: Vec<(Bytes, Bytes)>,
+    /// About how many bytes they take in an entry.
+    bytes: usize,
+    /// The hash of the first element that is left.
+    next: Option<u32>,
+}
+
+impl Page {
+    /// `each` is what an element takes beside its field and value, `room` what all of them may take; at least one is read.
+    fn read(view: &View<'_>, key: &[u8], kind: Kind, from: u32, (each, room): (usize, usize)) -> Result<Page, Error> {
+        let mut page = Page { elements: Vec::new(), bytes: 0, next: None };
+        let mut last = None;
+        view.each_element(key, kind, from, &mut |hash, field, cell| {
+            let Some(value) = copied(kind, &cell) else { return true };
+            let bytes = each + field.len() + value.len();
+            // The next entry begins with a hash, so elements with equal hashes stay together.
+            if page.bytes + bytes > room && last.is_some_and(|last| last != hash) {
+                page.next = Some(hash);
+                return false;
+            }
+            last = Some(hash);
+            page.bytes += bytes;
+            page.elements.push((Bytes::copy_from_slice(field), value));
+            true
+        })?;
+        Ok(page)
+    }
+
+    fn put(self, txn: &mut Txn<'_>, key: &[u8], kind: Kind) -> Result<(), Error> {
+        self.elements.into_iter().try_for_each(|(field, value)| match kind {
+            // Elements of a list are placed anew, so that their places are short again.
+            Kind::List => txn.push(key, End::Right, &value),
+            _ => txn.put_copied(key, kind, &field, value),
+        })
+    }
+}
+
+/// The value with which an element is put elsewhere; a counter becomes a plain value.
+fn copied(kind: Kind, cell: &Cell) -> Option<Bytes> {
+    match kind {
+        Kind::Sorted => cell.score().map(|score| Bytes::copy_from_slice(&score.to_bits().to_le_bytes())),
+        Kind::Set => Some(Bytes::new()),
+        Kind::Hash | Kind::List | Kind::Stream | Kind::Group | Kind::String => cell.visible().map(text_of),
+    }
+}
+
+/// The size of all fields and values of a collection.
+fn total_bytes(view: &View<'_>, key: &[u8], kind: Kind) -> Result<usize, Error> {
+    let mut total = 0;
+    view.each_element(key, kind, 0, &mut |_, field, cell| {
+        total += field.len() + copied(kind, &cell).map_or(0, |value| value.len());
+        true
+    })?;
+    Ok(total)
+}
+
+/// More than an element takes in an entry beside its key, field and value.
+const ELEMENT_BYTES: usize = 16;
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Replica;
+
+    #[test]
+    fn every_type_is_copied_with_its_expiry() {
+        let mut paris = Replica::new(1);
+        for (fill, read) in [
+            ("INCRBY a 5", "GET b"),
+            ("HSET a f 1 g 2", "HGETALL b"),
+            ("RPUSH a x y x", "LRANGE b 0 -1"),
+            ("SADD a x y", "SMEMBERS b"),
+            ("ZADD a 1.5 x 2 y", "ZRANGE b 0 -1 WITHSCORES"),
+        ] {
+            paris.run("FLUSHALL");
+            paris.run(fill);
+            paris.run("EXPIRE a 9");
+            assert_eq!(paris.run("COPY a b"), "1");
+            assert_eq!(paris.run(read), paris.run(&read.replace(" b", " a")), "{fill}");
+            assert_eq!((paris.run("TTL a"), paris.run("TTL b")), ("9".into(), "9".into()));
+        }
+    }
+
+    #[test]
+    fn a_destination_is_only_replaced_on_request() {
+        let mut paris = Replica::new(1);
+        paris.run("SET a 1");
+        paris.run("SADD b x");
+        paris.run("EXPIRE b 5");
+        assert_eq!(paris.run("COPY a b"), "0");
+        assert_eq!(paris.run("COPY none b REPLACE"), "0");
+        assert_eq!(paris.run("COPY a b DB 0 REPLACE"), "1");
+        assert_eq!((paris.run("GET b"), paris.run("TTL b")), ("1".into(), "-1".into()));
+        assert_eq!(paris.run("COPY a a"), "ERR source and destination objects are the same");
+        assert_eq!(paris.run("COPY a c DB 16"), "ERR DB index is out of range");
+        assert_eq!(paris.run("COPY a c DB"), "ERR syntax error");
+    }
+
+    /// A hash of 16 MiB with an end, at Paris.
+    fn album() -> Replica {
+        let mut paris = Replica::new(1);
+        let large = "x".repeat(4 << 20);
+        for field in ["a", "b", "c", "d"] {
+            paris.run(&format!("HSET album {field} {large}"));
+        }
+        paris.run("EXPIRE album 900");
+        paris
+    }
+
+    #[test]
+    fn a_value_of_several_entries_is_shown_to_other_regions_by_the_last_one() {
+        for (line, left) in [("COPY album other", "1"), ("RENAME album other", "0"), ("RENAMENX album other", "0")] {
+            let (mut paris, mut tokyo) = (album(), Replica::new(2));
+            tokyo.pull(&paris);
+            let before = paris.journal.len();
+            assert!(!paris.run(line).contains(' '), "{line}");
+            assert!(paris.journal.len() > before + 3, "the copy has several entries");
+            for entry in &paris.journal[before..] {
+                assert_eq!((tokyo.run("EXISTS other"), tokyo.run("EXISTS album")), ("0".into(), "1".into()), "{line}");
+                tokyo.receive(entry);
+            }
+            for replica in [&mut paris, &mut tokyo] {
+                assert_eq!(
+                    [replica.run("HLEN other"), replica.run("TTL other"), replica.run("EXISTS album")],
+                    ["4", "900", left]
+                );
+                assert_eq!(replica.run("HSTRLEN other d"), (4 << 20).to_string());
+            }
+            assert_eq!(paris.rows.digest(), tokyo.rows.digest());
+        }
+    }
+
+    #[test]
+    fn an_element_added_while_the_parts_arrive_is_kept_with_them() {
+        let (mut paris, mut tokyo) = (album(), Replica::new(2));
+        tokyo.pull(&paris);
+        let before = paris.journal.len();
+        paris.run("RENAME album other");
+        let (last, parts) =
+            paris.journal[before..].split_last().map(|(last, parts)| (last.clone(), parts.to_vec())).unwrap();
+        parts.iter().for_each(|part| tokyo.receive(part));
+        tokyo.run("HSET other e 1");
+        tokyo.receive(&last);
+        paris.pull(&tokyo);
+        assert_eq!((tokyo.run("HLEN other"), paris.run("HLEN other")), ("5".into(), "5".into()));
+        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
+    }
+
+    #[test]
+    fn a_value_beyond_every_limit_or_within_a_transaction_is_refused_and_left_as_it_was() {
+        let mut paris = album();
+        paris.run("MULTI");
+        paris.run("COPY album other");
+        assert!(paris.run("EXEC").contains("send the command outside of it"));
+        let large = "x".repeat(8 << 20);
+        (0..7).for_each(|field| drop(paris.run(&format!("HSET album {field} {large}"))));
+        for line in ["COPY album other", "RENAME album other", "RENAMENX album other"] {
+            assert!(paris.run(line).starts_with("TOOLARGE copied value of 75497"), "{line}");
+            assert_eq!((paris.run("HLEN album"), paris.run("EXISTS other")), ("11".into(), "0".into()));
+        }
+    }
+
+    #[test]
+    fn an_increment_made_meanwhile_is_not_in_the_copy() {
+        let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+        paris.run("INCRBY a 5");
+        tokyo.pull(&paris);
+        paris.run("COPY a b");
+        tokyo.run("INCR a");
+        paris.pull(&tokyo);
+        tokyo.pull(&paris);
+        assert_eq!((paris.run("MGET a b"), tokyo.run("MGET a b")), ("[6 5]".into(), "[6 5]".into()));
+        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
+    }
+}

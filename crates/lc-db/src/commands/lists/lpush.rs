@@ -1,0 +1,88 @@
+//! `LPUSH`, `RPUSH`, `LPUSHX`, `RPUSHX`: elements at an end of a list.
+
+use lc_crdt::Kind;
+
+use crate::arguments::Args;
+use crate::lists::End;
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
+
+pub(crate) static LPUSH: Command = Command {
+    name: "lpush",
+    arity: Arity::AtLeast(2),
+    group: Group::Lists,
+    keys: KeySpec::FIRST,
+    syntax: "key element [element ...]",
+    summary: "Puts elements at the beginning of a list, each before the one before it; answers its length.",
+    concurrent: "All stay. Those of one command are together, in their order; single ones are mixed by time.",
+    run: Run::Write(|txn, args| push(txn, args, End::Left)),
+};
+
+pub(crate) static RPUSH: Command = Command {
+    name: "rpush",
+    summary: "Puts elements at the end of a list; answers its length.",
+    run: Run::Write(|txn, args| push(txn, args, End::Right)),
+    ..LPUSH
+};
+
+pub(crate) static LPUSHX: Command = Command {
+    name: "lpushx",
+    summary: "LPUSH, if there is a list.",
+    concurrent: "As LPUSH. Whether there is a list is judged by what this region sees.",
+    run: Run::Write(|txn, args| push_if_there(txn, args, End::Left)),
+    ..LPUSH
+};
+
+pub(crate) static RPUSHX: Command = Command {
+    name: "rpushx",
+    summary: "RPUSH, if there is a list.",
+    run: Run::Write(|txn, args| push_if_there(txn, args, End::Right)),
+    ..LPUSHX
+};
+
+fn push_if_there(txn: &mut Txn<'_>, args: Args<'_>, end: End) -> Result<Reply, Error> {
+    if txn.view().length(args[0], Kind::List)? == 0 { Ok(Reply::Int(0)) } else { push(txn, args, end) }
+}
+
+fn push(txn: &mut Txn<'_>, args: Args<'_>, end: End) -> Result<Reply, Error> {
+    let (key, values) = (args[0], &args[1..]);
+    txn.check_elements(key, Kind::List, values.iter().map(|&value| (b"".as_slice(), value)))?;
+    values.iter().try_for_each(|value| txn.push(key, end, value))?;
+    Ok(Reply::count(txn.view().length(key, Kind::List)? as usize))
+}
+
+#[cfg(test)]
+mod tests {
+    use lc_core::Level;
+
+    use crate::testing::{Replica, settle};
+
+    #[test]
+    fn elements_stand_at_their_ends() {
+        let mut paris = Replica::new(1);
+        assert_eq!(paris.run("LPUSHX jobs a"), "0");
+        assert_eq!((paris.run("RPUSH jobs c d"), paris.run("LPUSH jobs b a")), ("2".into(), "4".into()));
+        assert_eq!((paris.run("RPUSHX jobs e"), paris.run("LRANGE jobs 0 -1")), ("5".into(), "[a b c d e]".into()));
+        assert_eq!((paris.run("TYPE jobs"), paris.run("OBJECT ENCODING jobs")), ("list".into(), "quicklist".into()));
+        paris.run("SET text x");
+        assert!(paris.run("RPUSH text x").starts_with("WRONGTYPE") && paris.run("GET jobs").starts_with("WRONGTYPE"));
+    }
+
+    #[test]
+    fn what_two_regions_push_at_once_stays_in_the_order_of_each() {
+        let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+        paris.run("RPUSH jobs a1 a2");
+        tokyo.now_ms += 5;
+        tokyo.run("RPUSH jobs b1 b2");
+        paris.now_ms += 9;
+        paris.run("RPUSH jobs a3");
+        settle(&mut [&mut paris, &mut tokyo]);
+        assert_eq!(tokyo.run("LRANGE jobs 0 -1"), "[a1 a2 b1 b2 a3]");
+    }
+
+    #[test]
+    fn a_cluster_with_a_node_of_an_earlier_release_takes_no_lists() {
+        let mut paris = Replica::new(1).at_level(Level::TAKEOVERS);
+        assert!(paris.run("RPUSH jobs a").starts_with("NOTYET lists and streams can be written"));
+        assert_eq!((paris.run("LRANGE jobs 0 -1"), paris.rows.is_empty()), ("[]".into(), true));
+    }
+}

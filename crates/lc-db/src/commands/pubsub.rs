@@ -1,0 +1,4 @@
+//! Commands that publish and subscribe.
+
+pub(crate) mod publish;
+pub(crate) mod subscribe;

@@ -1,0 +1,6 @@
+//! Commands for Lua scripts and functions.
+
+pub(crate) mod eval;
+pub(crate) mod fcall;
+pub(crate) mod function;
+pub(crate) mod script;

@@ -1,0 +1,334 @@
+//! `EVAL` and its kind: a script runs as one write or one read, and other regions get what it did, not its text.
+
+use bytes::Bytes;
+use lc_policy::{Decider, Tables};
+use lc_script::{Failure, Limits, Script, Value, library};
+
+use super::fcall::{FCALL_IN, FCALL_RO_IN};
+use crate::arguments::{Args, database, int, shown};
+use crate::commands::pubsub::publish;
+use crate::commands::server::time;
+use crate::databases::{self, Named};
+use crate::reply_wire;
+use crate::session::run_one;
+use crate::{
+    Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, decider_of, float,
+    read_command,
+};
+
+pub(crate) static EVAL: Command = Command {
+    name: "eval",
+    arity: Arity::AtLeast(2),
+    group: Group::Scripts,
+    keys: KeySpec::NONE,
+    syntax: "script numkeys [key [key ...]] [arg [arg ...]]",
+    summary: "Runs a Lua script as one atomic write. An error that the script does not catch undoes all of it.",
+    concurrent: "Each change merges by its own rule; no region ever shows a part of what the script did.",
+    run: Run::Write(|txn, args| write(txn, args, &|| Ok(Bytes::copy_from_slice(args[0])))),
+};
+
+pub(crate) static EVALSHA: Command = Command {
+    name: "evalsha",
+    syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]",
+    summary: "EVAL of a script that this node knows by the SHA-1 of its text; NOSCRIPT asks for the text.",
+    run: Run::Write(|txn, args| check_name(args[0]).and_then(|()| write(txn, args, &|| known(args)))),
+    ..EVAL
+};
+
+pub(crate) static EVAL_RO: Command = Command {
+    name: "eval_ro",
+    summary: "Runs a Lua script that only reads.",
+    concurrent: "",
+    run: Run::Read(|view, args| read(view, args, &|| Ok(Bytes::copy_from_slice(args[0])))),
+    ..EVAL
+};
+
+pub(crate) static EVALSHA_RO: Command = Command {
+    name: "evalsha_ro",
+    summary: "EVAL_RO of a script that this node knows by the SHA-1 of its text.",
+    concurrent: "",
+    run: Run::Read(|view, args| check_name(args[0]).and_then(|()| read(view, args, &|| known(args)))),
+    ..EVALSHA
+};
+
+/// `EVAL` within a database: the first argument is its number. See `databases.rs`.
+pub(crate) static EVAL_IN: Command = Command {
+    name: "db:eval",
+    arity: Arity::AtLeast(3),
+    syntax: "database script numkeys [key [key ...]] [arg [arg ...]]",
+    run: Run::Write(|txn, args| write_in(txn, &args[1..], &|| Ok(Bytes::copy_from_slice(args[1])), database(args[0])?)),
+    ..EVAL
+};
+
+pub(crate) static EVAL_RO_IN: Command = Command {
+    name: "db:eval_ro",
+    run: Run::Read(|view, args| read_in(view, &args[1..], &|| Ok(Bytes::copy_from_slice(args[1])), database(args[0])?)),
+    ..EVAL_IN
+};
+
+/// The command that runs a script or a function within a database, and the script's text or the function's name.
+pub(crate) fn within_database(command: &Command, args: Args<'_>) -> Result<(&'static Command, Bytes), Error> {
+    let within = match command.name {
+        "fcall" => &FCALL_IN,
+        "fcall_ro" => &FCALL_RO_IN,
+        name if name.ends_with("_ro") => &EVAL_RO_IN,
+        _ => &EVAL_IN,
+    };
+    let text = match command.name.starts_with("evalsha") {
+        true => check_name(args[0]).and_then(|()| split(args)).and_then(|_| known(args))?,
+        false => Bytes::copy_from_slice(args[0]),
+    };
+    Ok((within, text))
+}
+
+fn known(args: Args<'_>) -> Result<Bytes, Error> {
+    library::find(args[0]).ok_or_else(no_script)
+}
+
+/// Refuses a name that can be none before anything else is looked at.
+fn check_name(name: &[u8]) -> Result<(), Error> {
+    if name.len() == SHA1_DIGITS { Ok(()) } else { Err(no_script()) }
+}
+
+pub(crate) fn no_script() -> Error {
+    Error::Raised("NOSCRIPT No matching script. Please use EVAL.".to_owned())
+}
+
+const SHA1_DIGITS: usize = 40;
+
+/// Splits `script numkeys key ... arg ...` into keys and arguments.
+fn split<'a>(args: Args<'a>) -> Result<(Args<'a>, Args<'a>), Error> {
+    let count = int(args[1])?;
+    let count = usize::try_from(count).map_err(|_| Error::caller("Number of keys can't be negative"))?;
+    args[2..].split_at_checked(count).ok_or(Error::caller("Number of keys can't be greater than number of args"))
+}
+
+/// Finds the text of a script, once its keys are known to be right.
+pub(crate) type Text<'a> = dyn Fn() -> Result<Bytes, Error> + 'a;
+
+fn write(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error> {
+    write_in(txn, args, text, 0)
+}
+
+pub(crate) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, database: u8) -> Result<Reply, Error> {
+    let ((keys, arguments), text) = (split(args)?, text()?);
+    if lc_script::only_reads(&text) {
+        return read_in(&txn.view(), args, &|| Ok(text.clone()), database);
+    }
+    let (named, mut selected) = (named_keys(keys, database), database);
+    // The entry's own bound is checked at its end, and by then a loop could have filled the node's memory.
+    let written = Room::for_entry();
+    txn.run_together();
+    // After such an error the records are half changed, so the script must not go on, whatever it catches.
+    let (mut fatal, mut lookups) = (None, Lookups::default());
+    let outcome = run(&text, &shown_keys(keys, database), arguments, &mut |words| {
+        if let Some(error) = &fatal {
+            return Err(Error::clone(error));
+        }
+        // A script cannot widen the placement of its messages by selecting database 0.
+        let published_in = if selected > 0 { selected } else { database };
+        let before = txn.extent();
+        let reply = call_in(words, &mut selected, &mut |command, args| {
+            let used = commands::keys_of(command, args);
+            check_unnamed(&txn.view(), &used, &named)?;
+            if let Some(tables) = txn.tables().filter(|tables| tables.has_deciders() && command.run.writes()) {
+                check_decider(tables, &used, &named)?;
+            }
+            match command.run {
+                Run::Session(_) if command.name == "time" => Ok(time::reply(txn.now_ms())),
+                // It is published once the script's writes are kept, so nobody can be counted yet.
+                Run::Session(_) if command.name == "publish" || command.name == "spublish" => {
+                    txn.publish(publish::message(command.name == "spublish", args, published_in));
+                    Ok(Reply::Int(0))
+                }
+                Run::Write(_) if command.group == Group::Scripts => Err(not_from_script(command.name)),
+                Run::Read(_) | Run::Write(_) | Run::Session(_) => match run_one(txn, command, args, &mut lookups) {
+                    Ok(reply) => reply.ok_or_else(|| not_from_script(command.name)),
+                    Err(error) => {
+                        fatal = Some(error.clone());
+                        Err(error)
+                    }
+                },
+                Run::Transaction(_) => Err(not_from_script(command.name)),
+            }
+        });
+        written.take(txn.bytes_since(before)).inspect_err(|error| fatal = Some(error.clone()))?;
+        reply
+    });
+    txn.add_lookups(lookups);
+    fatal.map_or(outcome, Err)
+}
+
+fn read(view: &View<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error> {
+    read_in(view, args, text, 0)
+}
+
+pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, database: u8) -> Result<Reply, Error> {
+    let ((keys, arguments), text) = (split(args)?, text()?);
+    let (named, mut selected) = (named_keys(keys, database), database);
+    // A script that catches a temporary failure would answer as if the record were something else.
+    let mut fatal = None;
+    let outcome = run(&text, &shown_keys(keys, database), arguments, &mut |words| {
+        let reply = call_in(words, &mut selected, &mut |command, args| {
+            check_unnamed(view, &commands::keys_of(command, args), &named)?;
+            match command.run {
+                Run::Session(_) if command.name == "time" => Ok(time::reply(view.now_ms())),
+                Run::Read(_) if command.group != Group::Scripts => {
+                    read_command(&[&[command.name.as_bytes()], args].concat(), view)
+                }
+                Run::Write(_) => Err(Error::caller("Write commands are not allowed from read-only scripts.")),
+                _ => Err(not_from_script(command.name)),
+            }
+        });
+        if let Err(error) = &reply
+            && error.is_temporary()
+        {
+            fatal.get_or_insert_with(|| error.clone());
+        }
+        reply
+    });
+    fatal.map_or(outcome, Err)
+}
+
+/// The keys by whose tables' dials a script runs. A database is one table, so a script within one need not name any.
+pub(crate) fn named_keys<'a>(keys: &[&'a [u8]], database: u8) -> Vec<&'a [u8]> {
+    if keys.is_empty() && database > 0 { vec![databases::prefix(database)] } else { keys.to_vec() }
+}
+
+/// The database of a command that runs a script or a function within one.
+pub(crate) fn database_of(command: &Command, args: Args<'_>) -> Option<u8> {
+    let is_within = command.group == Group::Scripts && command.name.starts_with("db:");
+    database(args.first().filter(|_| is_within)?).ok()
+}
+
+/// The keys as the script knows them: without the prefix of its database.
+fn shown_keys<'a>(keys: Args<'a>, database: u8) -> Vec<&'a [u8]> {
+    let prefix = databases::prefix(database);
+    keys.iter().map(|key| key.strip_prefix(prefix).unwrap_or(key)).collect()
+}
+
+/// Runs the command that a script calls, on the keys of its database.
+fn call_in(
+    words: &[&[u8]],
+    selected: &mut u8,
+    run: &mut dyn FnMut(&'static Command, Args<'_>) -> Result<Reply, Error>,
+) -> Result<Reply, Error> {
+    let (command, args) = callable(words)?;
+    match (command.name, args) {
+        ("ping", []) => return Ok(Reply::Word("PONG")),
+        ("ping" | "echo", [message]) => return Ok(Reply::bulk(message)),
+        ("select", [number]) => {
+            *selected = database(number)?;
+            return Ok(Reply::OK);
+        }
+        _ => {}
+    }
+    let database = *selected;
+    if database == 0 && !databases::names_another(command) {
+        return run(command, args);
+    }
+    let Named { command, args } = databases::named(command, args, database)?;
+    let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
+    run(command, &args).map(|reply| databases::unnamed(command, reply, database))
+}
+
+/// The command that a script calls.
+fn callable<'a, 'b>(words: &'a [&'b [u8]]) -> Result<(&'static Command, Args<'a>), Error>
+where
+    'b: 'a,
+{
+    let (name, args) = words.split_first().ok_or(Error::Syntax)?;
+    let command = commands::offered(name, args)?;
+    if !command.arity.allows(args.len()) {
+        return Err(Error::caller("Wrong number of args calling Redis command from script"));
+    }
+    Ok((command, args))
+}
+
+/// Refuses a key that a script uses and has not named, if the key's table has dials that nobody has looked at for it.
+fn check_unnamed(view: &View<'_>, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
+    let unnamed = keys.iter().find_map(|key| Some((key, view.table_beyond(&[key], named)?)));
+    unnamed.map_or(Ok(()), |(key, table)| {
+        Err(Error::caller(format!(
+            "the script uses {}, and table {table} has dials of its own: name one of its keys among KEYS",
+            shown(key)
+        )))
+    })
+}
+
+/// Refuses a write of a key that has another home than the keys which the script has named: no node could ever decide that script.
+fn check_decider(tables: &Tables, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
+    let Some(named) = named.first() else { return Ok(()) };
+    let mut with_home = keys.iter().filter(|key| tables.decider(key) != Ok(Decider::Anybody));
+    with_home.try_for_each(|key| decider_of(tables, &[named, key]).map(drop))
+}
+
+fn not_from_script(name: &str) -> Error {
+    Error::caller(format!("This Redis command is not allowed from script: {name}"))
+}
+
+/// Runs one command for a script.
+type Call<'a> = dyn FnMut(&[&[u8]]) -> Result<Reply, Error> + 'a;
+
+fn run(text: &[u8], keys: Args<'_>, arguments: Args<'_>, call: &mut Call<'_>) -> Result<Reply, Error> {
+    let limits = Limits::default();
+    let outcome = lc_script::run(&Script { text, keys, arguments }, limits, &mut |words| value_of(call(words).into()));
+    if !matches!(outcome, Err(Failure::Compile(_))) {
+        library::remember(text);
+    }
+    outcome.map(reply_of).map_err(|failure| refusal(failure, limits))
+}
+
+/// The error for a script that returned nothing.
+pub(crate) fn refusal(failure: Failure, limits: Limits) -> Error {
+    match failure {
+        Failure::Compile(why) => Error::caller(format!("Error compiling script (new function): {why}")),
+        Failure::Raised(text) => Error::Raised(String::from_utf8_lossy(&text).into_owned()),
+        Failure::TimeUp => Error::caller(format!(
+            "script stopped after {} ms of processor time, in which nobody else is served; nothing of it was done",
+            limits.time.as_millis()
+        )),
+        Failure::MemoryFull => Error::caller(format!(
+            "script stopped: it needs more than {} MiB of memory; nothing of it was done",
+            limits.memory_bytes >> 20
+        )),
+    }
+}
+
+/// A reply as a script gets it: in Redis' older protocol.
+fn value_of(reply: Reply) -> Value {
+    let flat = |pairs: Vec<(Reply, Reply)>| {
+        Value::Array(pairs.into_iter().flat_map(|(one, other)| [value_of(one), value_of(other)]).collect())
+    };
+    match reply {
+        Reply::Word(word) => Value::Status(word.into()),
+        Reply::Int(number) => Value::Int(number),
+        Reply::Bulk(bytes) => Value::Bulk(bytes.to_vec()),
+        Reply::Nil | Reply::NilArray => Value::Nil,
+        Reply::Bool(yes) => Value::Int(i64::from(yes)),
+        Reply::Double(number) => Value::Bulk(float::format(number).into_bytes()),
+        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => {
+            Value::Array(items.into_iter().map(value_of).collect())
+        }
+        Reply::Map(pairs) | Reply::Pairs(pairs) => flat(pairs),
+        Reply::Named(pairs) => Value::Array(
+            pairs.into_iter().map(|(one, other)| Value::Array(vec![value_of(one), value_of(other)])).collect(),
+        ),
+        Reply::Text(text) => Value::Bulk(text.into_bytes()),
+        Reply::Error(error) => Value::Error(error.line().into_bytes()),
+    }
+}
+
+fn reply_of(value: Value) -> Reply {
+    match value {
+        Value::Nil => Reply::Nil,
+        Value::Int(number) => Reply::Int(number),
+        Value::Bulk(bytes) => Reply::Bulk(bytes.into()),
+        Value::Status(word) => reply_wire::word(word.into()),
+        Value::Error(text) => Reply::Error(Error::Raised(String::from_utf8_lossy(&text).into_owned())),
+        Value::Array(items) => Reply::Array(items.into_iter().map(reply_of).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

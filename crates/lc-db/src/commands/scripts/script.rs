@@ -1,0 +1,82 @@
+//! `SCRIPT`: the scripts that this node knows by name.
+
+use lc_script::{Limits, library};
+
+use super::eval;
+use crate::arguments::{Args, is};
+use crate::commands::subcommand::{Subcommands, help};
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run};
+
+pub(crate) static COMMAND: Command = Command {
+    name: "script",
+    arity: Arity::AtLeast(1),
+    group: Group::Scripts,
+    keys: KeySpec::NONE,
+    syntax: "LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | HELP",
+    summary: "The scripts that this node knows by the SHA-1 of their text, until it is restarted.",
+    concurrent: "",
+    run: Run::Session(|_, _, args| run(args)),
+};
+
+pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
+    of: "SCRIPT",
+    offered: &[
+        ("load", Arity::Exactly(1)),
+        ("exists", Arity::AtLeast(1)),
+        ("flush", Arity::AtLeast(0)),
+        ("kill", Arity::Exactly(0)),
+        ("help", Arity::Exactly(0)),
+    ],
+    left_out: &[(&["debug"], "there is no debugger")],
+};
+
+fn run(args: Args<'_>) -> Result<Reply, Error> {
+    let sub = SUBCOMMANDS.find(args)?;
+    match sub.lower().as_str() {
+        "load" => {
+            lc_script::check(sub.args[0]).map_err(|failure| eval::refusal(failure, Limits::default()))?;
+            Ok(Reply::Bulk(library::remember(sub.args[0])))
+        }
+        "exists" => Ok(Reply::Array(sub.args.iter().map(|name| Reply::flag(library::find(name).is_some())).collect())),
+        "flush" if sub.args.len() <= 1 && sub.args.iter().all(|word| is(word, "async") || is(word, "sync")) => {
+            library::forget_all();
+            Ok(Reply::OK)
+        }
+        "flush" => Err(Error::caller("SCRIPT FLUSH only support SYNC|ASYNC option")),
+        // A script ends by itself, and nobody else is served until then.
+        "kill" => Err(Error::Raised("NOTBUSY No scripts in execution right now.".to_owned())),
+        "help" => Ok(help(HELP)),
+        _ => Err(sub.unknown()),
+    }
+}
+
+const HELP: &[&str] = &[
+    "SCRIPT subcommand ...:",
+    "LOAD script -- remembers a script; answers its SHA-1 for EVALSHA",
+    "EXISTS sha1 [sha1 ...] -- whether this node knows them",
+    "FLUSH [ASYNC|SYNC] -- forgets all",
+    "KILL -- ends no script: each one ends by itself within 500 ms",
+    "HELP -- this text",
+];
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Replica;
+
+    #[test]
+    fn scripts_are_known_by_the_hash_of_their_text() {
+        let mut paris = Replica::new(1);
+        let sha1 = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+        assert_eq!(paris.run(&format!("EVALSHA {sha1} 0")), "NOSCRIPT No matching script. Please use EVAL.");
+        assert_eq!(paris.run("SCRIPT LOAD \"return 1\""), sha1);
+        assert_eq!(paris.run(&format!("SCRIPT EXISTS {sha1} x")), "[1 0]");
+        assert_eq!(paris.run(&format!("EVALSHA {} 0", sha1.to_uppercase())), "1");
+        assert!(paris.run("SCRIPT LOAD \"return (\"").starts_with("ERR Error compiling script"));
+        assert_eq!(paris.run("SCRIPT FLUSH ASYNC"), "OK");
+        assert_eq!(paris.run(&format!("SCRIPT EXISTS {sha1}")), "[0]");
+        assert_eq!(paris.run("SCRIPT FLUSH ASYNC ASYNC"), "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        assert_eq!(paris.run("SCRIPT FLUSH now"), "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        assert_eq!(paris.run("SCRIPT KILL"), "NOTBUSY No scripts in execution right now.");
+        assert!(paris.run("SCRIPT DEBUG YES").contains("there is no debugger"));
+    }
+}

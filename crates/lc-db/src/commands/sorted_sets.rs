@@ -1,0 +1,30 @@
+//! Commands on sorted sets.
+
+pub(crate) mod score_algebra;
+pub(crate) mod score_bounds;
+pub(crate) mod score_range;
+pub(crate) mod zadd;
+pub(crate) mod zcard;
+pub(crate) mod zcount;
+pub(crate) mod zdiff;
+pub(crate) mod zincrby;
+pub(crate) mod zinter;
+pub(crate) mod zintercard;
+pub(crate) mod zlexcount;
+pub(crate) mod zmpop;
+pub(crate) mod zmscore;
+pub(crate) mod zpopmin;
+pub(crate) mod zrandmember;
+pub(crate) mod zrange;
+pub(crate) mod zrangebylex;
+pub(crate) mod zrangebyscore;
+pub(crate) mod zrangestore;
+pub(crate) mod zrank;
+pub(crate) mod zrem;
+pub(crate) mod zremrangebylex;
+pub(crate) mod zremrangebyrank;
+pub(crate) mod zremrangebyscore;
+pub(crate) mod zrevrange;
+pub(crate) mod zscan;
+pub(crate) mod zscore;
+pub(crate) mod zunion;

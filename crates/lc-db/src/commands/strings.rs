@@ -1,0 +1,16 @@
+//! Commands on strings.
+
+pub(crate) mod append;
+pub(crate) mod get;
+pub(crate) mod getdel;
+pub(crate) mod getex;
+pub(crate) mod getrange;
+pub(crate) mod getset;
+pub(crate) mod lcs;
+pub(crate) mod mget;
+pub(crate) mod mset;
+pub(crate) mod set;
+pub(crate) mod setex;
+pub(crate) mod setnx;
+pub(crate) mod setrange;
+pub(crate) mod strlen;

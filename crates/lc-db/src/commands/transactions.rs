@@ -1,0 +1,3 @@
+//! Commands that group other commands into one write.
+
+pub(crate) mod multi;

@@ -1,0 +1,322 @@
+//! Writes that another node decides: where they go, and how they run there.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_core::wire::Reader;
+use lc_core::{NodeId, VersionVector};
+use lc_crdt::Rows;
+use lc_policy::{Ack, Decider, NoHome, Tables, mark_of};
+
+use crate::command_spec::{Group, Run};
+use crate::consistency::{Dials, Promise, Wish, keys_of};
+use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
+use crate::session::{FORWARDED, Queued, WAIT_ELSEWHERE_MS, run_queue};
+use crate::{Error, Expiry, Lookups, Reply, Room, Txn, commands, key_state};
+
+/// One write, as it goes to the node that decides it.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct PassedOn {
+    /// Its commands: name and arguments.
+    pub commands: Vec<Vec<Bytes>>,
+    /// Whether the commands are a transaction, so that the reply is a list.
+    pub is_transaction: bool,
+    /// Keys that must be as they were when they were watched, with their [`key_state`] at that time.
+    pub watched: Vec<(Bytes, u128)>,
+    /// The vector that the client's node had applied when it began to watch; empty without watched keys.
+    pub seen: VersionVector,
+    /// The `ack` setting that the request chose instead of the table's.
+    pub ack: Option<Ack>,
+    /// The id by which the client tells the request from others, should it send it again.
+    pub id: Option<Bytes>,
+    /// Whether it is a blocking command that has waited at the primary before.
+    pub has_waited: bool,
+}
+
+impl PassedOn {
+    /// All keys that the write touches or has watched.
+    pub fn keys(&self) -> Vec<&[u8]> {
+        let watched = self.watched.iter().map(|(key, _)| key.as_ref());
+        self.commands.iter().flat_map(|words| keys_of(words)).chain(watched).collect()
+    }
+
+    /// Whether no watched key has changed, as far as these records say.
+    pub fn is_unchanged(&self, rows: &dyn Rows, now_ms: u64) -> Result<bool, Error> {
+        for (key, state) in &self.watched {
+            if key_state(rows, key, now_ms)? != *state {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether it only reads.
+    pub fn is_read(&self) -> bool {
+        let reads = |words: &Vec<Bytes>| {
+            let command = words.first().and_then(|name| commands::find(name));
+            command.is_some_and(|command| matches!(command.run, Run::Read(_)))
+        };
+        self.commands.iter().all(reads)
+    }
+
+    /// How long it waits where it is decided, if it is a command that waits and this reply says that there was nothing.
+    pub fn waits(&self, reply: &Reply) -> Option<Duration> {
+        let ([words], Reply::Nil | Reply::NilArray) = (self.commands.as_slice(), reply) else { return None };
+        let command = commands::find(words.first()?)?;
+        let args: Vec<&[u8]> = words[1..].iter().map(AsRef::as_ref).collect();
+        let wait_ms = commands::patience(command, &args).ok()??.ms.unwrap_or(WAIT_ELSEWHERE_MS);
+        (!self.is_transaction).then(|| Duration::from_millis(wait_ms.min(WAIT_ELSEWHERE_MS)))
+    }
+
+    /// Whether a command that waits takes away what it waits for, so that it has to wait for its turn.
+    pub fn takes(&self) -> bool {
+        let command = self.commands.first().and_then(|words| commands::find(words.first()?));
+        command.is_some_and(|command| command.group == Group::Blocking)
+    }
+
+    /// Whether another node may be asked for it without doing it twice.
+    pub fn is_repeatable(&self) -> bool {
+        self.id.is_some() || self.is_read()
+    }
+
+    /// Runs the write where it is decided, and notes the reply for whoever decides next. `mark` is the key of that note; `None`: not every node can read it.
+    pub fn answer(&self, txn: &mut Txn<'_>, mark: Option<&[u8]>, again: Option<&Again>) -> Result<Reply, Error> {
+        let before = txn.op_count();
+        let reply = again_for(txn, again, |txn| self.run(txn))?;
+        if let Some(mark) = mark
+            && txn.op_count() > before
+            && txn.next_part().is_none()
+        {
+            txn.note_answer(mark, &reply)?;
+        }
+        Ok(reply)
+    }
+
+    /// Runs the write.
+    pub(crate) fn run(&self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
+        let queue = self.commands.iter().map(|words| queued(words)).collect::<Result<Vec<_>, Error>>()?;
+        if let Some(tables) = txn.tables().filter(|tables| !tables.restricted().is_empty()) {
+            // Watched keys do not count: the client's region need not hold them.
+            let used: Vec<&[u8]> = self.commands.iter().flat_map(|words| keys_of(words)).collect();
+            txn.reply_scope.unlisted = unlisted(tables, &used);
+            txn.reply_scope.is_unstorable = reply_key(tables, &self.keys()).is_none();
+        }
+        if !self.is_transaction {
+            let [Queued { command, args, .. }] = queue.as_slice() else { return Err(Error::Syntax) };
+            let Run::Write(run) = command.run else { return Err(Error::Syntax) };
+            txn.run_alone();
+            let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
+            let keys = commands::keys_of(command, &args);
+            return run_once(txn, self.id.as_deref(), &keys, |txn| run(txn, &args));
+        }
+        let replies = run_queue(txn, &queue, &Room::for_reply(FORWARDED), &mut Lookups::default())?;
+        Ok(Reply::Array(replies.into_iter().map(|reply| reply.unwrap_or(Reply::Nil)).collect()))
+    }
+
+    /// The acknowledgements that the reply waits for, counted from the region `here` with its zones.
+    pub fn promise(&self, tables: &Tables, regions: usize, here: &str, zones: usize) -> Result<Option<Promise>, Error> {
+        let promise =
+            Dials::of(tables, &self.keys(), Wish { ack: self.ack, read: None }, regions).promise(here, zones)?;
+        Ok(promise.map(|promise| Promise { has_id: self.id.is_some(), ..promise }))
+    }
+}
+
+/// A write that was passed on to a node which is lost, and comes again.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Again {
+    /// The key of the note that it was carried out by whoever took the place of the lost node.
+    pub mark: Bytes,
+    /// The reply that the lost node gave, as [`lc_crdt::Op::Answered`] has it; `None`: it has not carried the write out.
+    pub reply: Option<Bytes>,
+}
+
+/// Runs a write, or gives the reply that a lost node has given. Either is noted under the name of the question, so that the write does not count twice
+/// should the lost node return with it.
+pub(crate) fn again_for(
+    txn: &mut Txn<'_>,
+    again: Option<&Again>,
+    run: impl FnOnce(&mut Txn<'_>) -> Result<Reply, Error>,
+) -> Result<Reply, Error> {
+    let Some(Again { mark, reply }) = again else { return run(txn) };
+    let known = match txn.view().string(mark)? {
+        None => reply.clone(),
+        known => known,
+    };
+    let ends = Expiry::At(txn.now_ms() + REPEATED_MS);
+    if let Some(told) = known {
+        if told.is_empty() {
+            return Err(Error::Unknown(
+                "the write was applied, but its reply was not stored: it is too long, or placement forbids it"
+                    .to_owned(),
+            ));
+        }
+        // As for a request with an id.
+        if !txn.has_written(mark)? {
+            txn.set_string(mark, &told, ends)?;
+        }
+        return Reply::decode(&mut Reader::new(told)).map_err(|malformed| Error::Rows(malformed.into()));
+    }
+    let before = txn.op_count();
+    txn.reply_scope.is_retry = true;
+    let reply = run(txn)?;
+    if txn.op_count() > before && txn.next_part().is_none() {
+        txn.set_string(mark, &kept(txn, &reply), ends)?;
+    }
+    Ok(reply)
+}
+
+/// A reply as it is kept for a repeated question; empty: it is too long, or placement forbids storing it.
+pub(crate) fn kept(txn: &Txn<'_>, reply: &Reply) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    if reply.bytes() <= KEPT_BYTES_MAX && !txn.reply_scope.is_unstorable {
+        reply.encode(&mut bytes);
+    }
+    bytes
+}
+
+/// Runs a write unless one with the same id was applied to its keys; returns the stored reply in that case. The reply is
+/// stored as an ordinary record beside the most restricted key, so it replicates together with the write.
+pub(crate) fn run_once(
+    txn: &mut Txn<'_>,
+    id: Option<&[u8]>,
+    keys: &[&[u8]],
+    run: impl FnOnce(&mut Txn<'_>) -> Result<Reply, Error>,
+) -> Result<Reply, Error> {
+    let is_stored = id.is_some() || txn.reply_scope.is_retry;
+    let Some(&(mut key)) = keys.first().filter(|_| is_stored) else { return run(txn) };
+    if let Some(tables) = txn.tables() {
+        let narrowest = reply_key(tables, keys);
+        key = narrowest.unwrap_or(key);
+        txn.reply_scope.is_unstorable = narrowest.is_none();
+        txn.reply_scope.unlisted = unlisted(tables, keys);
+    }
+    let Some(id) = id else { return run(txn) };
+    if let Some(reply) = stored_reply(txn, id, keys)? {
+        return Ok(reply);
+    }
+    let before = txn.op_count();
+    let reply = run(txn)?;
+    if txn.next_part().is_some() {
+        return Err(Error::caller("a value that needs several entries cannot be written with an ID"));
+    }
+    if txn.op_count() > before {
+        if txn.reply_scope.is_unstorable && reply != Reply::OK {
+            return Err(Error::caller(NO_PLACE_FOR_REPLY));
+        }
+        let mut told = Vec::new();
+        reply.encode(&mut told);
+        txn.set_string(&mark_of(key, id), &told, Expiry::At(txn.now_ms() + REMEMBERED_MS))?;
+    }
+    Ok(reply)
+}
+
+/// The reply that an earlier attempt with this id stored.
+fn stored_reply(txn: &mut Txn<'_>, id: &[u8], keys: &[&[u8]]) -> Result<Option<Reply>, Error> {
+    // Placements may have changed since that attempt, and with them the most restricted key.
+    for key in possible_reply_keys(if txn.has_placements { keys } else { &keys[..1] }) {
+        let mark = mark_of(key, id);
+        let Some(told) = txn.view().string(&mark)? else { continue };
+        // The reply waits for this node's last write, which others have only together with all that it saw. A note of another node may be here alone.
+        if !txn.has_written(&mark)? {
+            txn.set_string(&mark, &told, Expiry::Keep)?;
+        }
+        return Reply::decode(&mut Reader::new(told)).map(Some).map_err(|malformed| Error::Rows(malformed.into()));
+    }
+    Ok(None)
+}
+
+const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID is stored, and the placement of these keys allows no place for it; \
+    the write was not applied: begin with a key whose regions hold all the other keys, or write one table at a time";
+/// How long a request with an id is remembered.
+const REMEMBERED_MS: u64 = 3_600_000;
+/// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.
+const REPEATED_MS: u64 = 7 * 24 * 3_600_000;
+/// The longest reply that is kept beside each write. A popped job is in its reply alone, so this has to hold the usual ones.
+const KEPT_BYTES_MAX: usize = 64 << 10;
+
+fn queued(words: &[Bytes]) -> Result<Queued, Error> {
+    let (name, args) = words.split_first().ok_or(Error::Syntax)?;
+    let refs: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
+    let command = commands::offered(name, &refs)?;
+    match command.arity.allows(args.len()) {
+        true => Ok(Queued { command, args: args.to_vec(), database: 0 }),
+        false => Err(Error::Arity(command.name.into())),
+    }
+}
+
+/// The node that decides a write of these keys.
+///
+/// # Errors
+/// The keys have no home, or several.
+pub fn decider_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Decider<'a>, Error> {
+    if !tables.has_deciders() {
+        return Ok(Decider::Anybody);
+    }
+    let mut first: Option<(&[u8], Decider<'a>)> = None;
+    for key in keys {
+        let decider = tables.decider(key).map_err(|why| no_home(key, &why))?;
+        match &first {
+            None => first = Some((key, decider)),
+            Some((_, same)) if *same == decider => {}
+            // The keys may have one primary again once the change is over.
+            Some((_, other)) if *other == Decider::Changing || decider == Decider::Changing => {
+                first = Some((key, Decider::Changing));
+            }
+            Some((other, another)) => {
+                let [one, two] = [(*other, another), (*key, &decider)]
+                    .map(|(key, decider)| format!("{} is decided {}", shown(key), by(decider)));
+                return Err(Error::CrossHome(format!(
+                    "one write has one decider: {one}, {two}; write them one after the other"
+                )));
+            }
+        }
+    }
+    Ok(first.map_or(Decider::Anybody, |(_, decider)| decider))
+}
+
+/// Whether writes of these keys go to another node than `me`, or wait until it is clear which one decides.
+pub(crate) fn goes_elsewhere(tables: &Tables, me: NodeId, keys: &[&[u8]]) -> Result<bool, Error> {
+    Ok(match decider_of(tables, keys)? {
+        Decider::Anybody => false,
+        Decider::Node(node, _) => node != me,
+        Decider::Changing => true,
+    })
+}
+
+/// Refuses a command that writes to every key where tables have homes.
+pub fn check_clears(tables: &Tables) -> Result<(), Error> {
+    match tables.has_deciders() {
+        false => Ok(()),
+        true => Err(Error::CrossHome(
+            "the cluster has tables with a home, and one write cannot remove the keys of several deciders: remove them by SCAN and UNLINK".to_owned(),
+        )),
+    }
+}
+
+fn by(decider: &Decider<'_>) -> String {
+    match decider {
+        Decider::Anybody => "where it is asked for".to_owned(),
+        Decider::Node(_, region) => format!("in {region}"),
+        Decider::Changing => "by nobody for a moment".to_owned(),
+    }
+}
+
+fn no_home(key: &[u8], why: &NoHome) -> Error {
+    let NoHome { table, named, right } = why;
+    let right = right.join(", ");
+    Error::caller(match named {
+        Some(named) => format!("{} has no home: '{named}' is no region of table {table}; regions: {right}", shown(key)),
+        None => format!(
+            "{} has no home: it lacks the part that names one of the regions of table {table}: {right}",
+            shown(key)
+        ),
+    })
+}
+
+fn shown(key: &[u8]) -> String {
+    let text = String::from_utf8_lossy(key);
+    let short: String = text.chars().take(SHOWN_CHARS).collect();
+    if short.len() < text.len() { format!("{short}...") } else { short }
+}
+
+const SHOWN_CHARS: usize = 60;

@@ -1,0 +1,233 @@
+//! Writes that another node decides: a session passes them on instead of running them.
+
+use bytes::Bytes;
+use lc_core::VersionVector;
+use lc_policy::{Ack, Decider};
+
+use super::{Session, refs};
+use crate::arguments::Args;
+use crate::command_spec::{Command, Group, Run};
+use crate::commands::scripts::eval::no_script;
+use crate::commands::{find, keys_of};
+use crate::consistency::Dials;
+use crate::databases::{named, names_another, unnamed};
+use crate::forwarded_write::{decider_of, goes_elsewhere};
+use crate::routing::Forwardable;
+use crate::session::engine::Engine;
+use crate::session::transaction::Queued;
+use crate::{Error, PassedOn, Reply, View};
+
+impl Session {
+    /// Runs a read where its keys' writes are decided, so that it shows the latest of them.
+    pub(super) fn read_latest(
+        &mut self,
+        engine: &mut dyn Engine,
+        (command, args): (&'static Command, Args<'_>),
+        keys: &[&[u8]],
+        dials: &Dials,
+        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
+    ) -> Result<Reply, Error> {
+        let tables = engine.tables();
+        if keys.is_empty() || decider_of(&tables, keys)? == Decider::Anybody {
+            return Err(Error::caller(NO_LATEST));
+        }
+        let asked = || PassedOn { is_transaction: true, ..passed_on(command, args) };
+        let only = |reply: Reply| match reply {
+            Reply::Array(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
+            reply => reply,
+        };
+        if (goes_elsewhere(&tables, engine.node(), keys)? || self.routing.is_resumed())
+            && let Some(reply) = self.pass_on(engine, asked(), dials.ack_timeout_ms)?
+        {
+            return Ok(only(reply));
+        }
+        let promise = dials.promise(engine.region(), engine.zone_count())?;
+        match engine.read_latest(keys, promise, run) {
+            // This node decides, but cannot be sure of it now, or the tables have changed this moment.
+            Err(Error::NoHome(why)) => {
+                self.pass_on(engine, asked(), dials.ack_timeout_ms)?.map(only).ok_or(Error::NoHome(why))
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Asks the node that decides a write for its reply; `None`: that is this node.
+    pub(super) fn pass_on(
+        &mut self,
+        engine: &mut dyn Engine,
+        write: PassedOn,
+        wait_ms: u64,
+    ) -> Result<Option<Reply>, Error> {
+        self.usual = false;
+        let write = forwardable(PassedOn { ack: self.chosen_ack(), id: self.request_id.clone(), ..write }, wait_ms)?;
+        self.routing.forward(engine, write, &mut self.required)
+    }
+
+    /// Whether the last command waits for another node's decision, so that the ones behind it in a pipeline can be sent after it with
+    /// [`Session::pass_ahead`].
+    pub fn passes_on(&self) -> bool {
+        self.routing.can_forward_ahead() && self.waiting.is_none()
+    }
+
+    /// Passes the next command of a pipeline on, too, if another node decides it as well. Its reply comes when it is executed. False: it was not passed on,
+    /// and no command behind it may be.
+    pub fn pass_ahead(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> bool {
+        let Some((name, args)) = words.split_first() else { return false };
+        let command = find(name).filter(|command| command.arity.allows(args.len()));
+        let Some(command) = command.filter(|command| command.run.writes() && self.queue.is_none()) else {
+            return false;
+        };
+        // A command that waits is passed on again and again, and the commands behind it have to wait for its end.
+        if command.group == Group::Blocking || command.reads_streams() {
+            return false;
+        }
+        if self.names_in == 0 && !names_another(command) {
+            return self.pass_write_ahead(command, args, engine);
+        }
+        // The replies of these name a key, and a reply that was asked for ahead reaches the client as it is.
+        !matches!(command.name, "lmpop" | "zmpop")
+            && named(command, args, self.names_in)
+                .is_ok_and(|named| self.pass_write_ahead(named.command, &refs(&named.args), engine))
+    }
+
+    fn pass_write_ahead(&mut self, command: &Command, args: Args<'_>, engine: &mut dyn Engine) -> bool {
+        let (tables, keys) = (engine.tables(), keys_of(command, args));
+        if keys.is_empty() || !matches!(decider_of(&tables, &keys), Ok(Decider::Node(node, _)) if node != engine.node())
+        {
+            return false;
+        }
+        let Ok(dials) = self.dials(engine, &keys) else { return false };
+        let write = PassedOn { ack: self.chosen_ack(), ..passed_on(command, args) };
+        forwardable(write, dials.ack_timeout_ms).is_ok_and(|write| self.routing.forward_ahead(engine, write))
+    }
+
+    fn chosen_ack(&self) -> Option<Ack> {
+        self.once.or(self.wish).ack
+    }
+
+    /// `WATCH` of a key that one node decides, be it this one: the state that this region shows is what the client goes by, wherever its transaction is
+    /// decided then.
+    pub(super) fn watch_state(&mut self, engine: &mut dyn Engine, key: &[u8]) -> Result<(), Error> {
+        if engine.all_plain() || decider_of(&engine.tables(), &[key])? == Decider::Anybody {
+            return Ok(());
+        }
+        if self.watched_states.is_empty() {
+            self.watched_since = engine.applied();
+        }
+        let state = engine.key_state(key)?;
+        self.watched_states.push((Bytes::copy_from_slice(key), state));
+        Ok(())
+    }
+
+    /// The queued transaction, if another node decides it. Commands about the connection stay here. `keys` are those of the queued commands.
+    ///
+    /// # Errors
+    /// A watched key has another decider than the transaction, so nobody could tell whether it has changed.
+    pub(super) fn transaction_elsewhere(
+        &self,
+        engine: &mut dyn Engine,
+        keys: &[&[u8]],
+    ) -> Result<Option<Elsewhere>, Error> {
+        let (tables, queue) = (engine.tables(), self.queue.as_deref().unwrap_or_default());
+        if !(tables.has_deciders() || self.routing.may_have_run())
+            || !queue.iter().any(|queued| queued.command.run.writes())
+        {
+            return Ok(None);
+        }
+        let watched = self.watched.iter().map(|(key, _)| key.as_ref());
+        let decided: Vec<&[u8]> = watched.filter(|key| tables.decider(key) != Ok(Decider::Anybody)).collect();
+        decider_of(&tables, &[keys, &decided].concat())?;
+        // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
+        let waits = self.routing.may_have_run() || matches!(engine.check_decides(keys), Err(Error::NoHome(_)));
+        if !goes_elsewhere(&tables, engine.node(), keys)? && !waits {
+            return Ok(None);
+        }
+        // Keys that every region decides are watched here; the deciding node may not have heard of their changes yet.
+        if !self.routing.may_have_run() && !engine.is_unchanged(&self.watched) {
+            return Ok(Some(Elsewhere::Changed));
+        }
+        let state = |key: &&[u8]| self.watched_states.iter().find(|(watched, _)| watched == key).cloned();
+        // A key without a state got its home after it was watched.
+        let Some(watched) = decided.iter().map(state).collect::<Option<Vec<_>>>() else {
+            return Ok(Some(Elsewhere::Changed));
+        };
+        let seen = if watched.is_empty() { VersionVector::new() } else { self.watched_since.clone() };
+        let queue = queue.iter().filter(|queued| is_of_records(queued));
+        let commands = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
+        Ok(Some(Elsewhere::Write(PassedOn { commands, is_transaction: true, seen, watched, ..PassedOn::default() })))
+    }
+
+    /// The reply of `EXEC` from the replies of the commands that another node ran.
+    pub(super) fn joined(&mut self, engine: &dyn Engine, queue: &[Queued], replies: Reply) -> Reply {
+        let Reply::Array(replies) = replies else { return replies };
+        let mut replies = replies.into_iter();
+        let all = queue.iter().map(|queued| match queued.command.run {
+            _ if is_of_records(queued) => {
+                unnamed(queued.command, replies.next().unwrap_or(Reply::Nil), queued.database)
+            }
+            Run::Session(run) => run(self, engine.host(), &refs(&queued.args)).into(),
+            _ => Reply::OK,
+        });
+        Reply::Array(all.collect())
+    }
+}
+
+/// A transaction that another node decides.
+pub(super) enum Elsewhere {
+    Write(PassedOn),
+    /// A watched key has changed already.
+    Changed,
+}
+
+/// Refuses a write that names a script which this node does not know.
+pub(super) fn forwardable(write: PassedOn, wait_ms: u64) -> Result<Forwardable, Error> {
+    if lacks_script(&write) { Err(no_script()) } else { Ok(Forwardable { write, wait_ms }) }
+}
+
+fn is_of_records(queued: &Queued) -> bool {
+    matches!(queued.command.run, Run::Read(_) | Run::Write(_)) || queued.command.name == "dbsize"
+}
+
+/// One command as it goes to the node that decides it.
+pub(super) fn passed_on(command: &Command, args: Args<'_>) -> PassedOn {
+    PassedOn { commands: vec![words(command, args)], ..PassedOn::default() }
+}
+
+fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {
+    if let Some((name, text)) = script_of(command, args) {
+        // The other node may not know the script, nor may whoever takes its place.
+        return [Bytes::from_static(name.as_bytes()), text]
+            .into_iter()
+            .chain(args[1..].iter().map(|arg| Bytes::copy_from_slice(arg)))
+            .collect();
+    }
+    let name = Bytes::from_static(command.name.as_bytes());
+    std::iter::once(name).chain(args.iter().map(|arg| Bytes::copy_from_slice(arg))).collect()
+}
+
+/// The text of a command's script, if this node knows it, and the name of the command that takes it. This node knows it from then on, as if it ran here.
+fn script_of(command: &Command, args: Args<'_>) -> Option<(&'static str, Bytes)> {
+    let script = args.first()?;
+    match command.name {
+        "evalsha" => lc_script::library::find(script).map(|text| ("eval", text)),
+        "evalsha_ro" => lc_script::library::find(script).map(|text| ("eval_ro", text)),
+        "eval" | "eval_ro" => {
+            lc_script::library::remember(script);
+            None
+        }
+        "db:eval" | "db:eval_ro" => {
+            lc_script::library::remember(args.get(1)?);
+            None
+        }
+        _ => None,
+    }
+}
+
+/// Whether a write names a script that this node has never seen. If it were passed on all the same, its client would take the script for known here, and
+/// name it in transactions, which cannot ask for the text.
+fn lacks_script(write: &PassedOn) -> bool {
+    let names_one = |words: &Vec<Bytes>| words.first().is_some_and(|name| name.starts_with(b"evalsha"));
+    !write.is_transaction && write.commands.iter().any(names_one)
+}
+
+const NO_LATEST: &str = "read=strong shows the latest write of keys whose table has a home, which decides all of them; other tables have quorum(n)";

@@ -1,47 +1,30 @@
 //! The command line.
 
-mod backup;
-mod certificate;
-mod cluster;
-mod conflicts;
-mod door;
-mod drill;
-mod home;
-mod join;
-mod new_node;
-mod plan;
-mod region;
-mod repair;
-mod rpo;
-mod session;
-mod stamps;
-mod stranded;
-mod table;
-mod watch;
-
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-pub use backup::{BackupOptions, RestoreOptions, RestoreTablesOptions};
-pub use certificate::{CertificateAction, CertificateOptions};
-pub use cluster::{ClusterAction, ClusterOptions, InitOptions};
-pub use conflicts::{ConflictsAction, ConflictsOptions};
-pub use door::{DEFAULT_AT, DoorOptions};
-pub use drill::{DrillAction, DrillOptions};
-pub use home::{HomeAction, HomeOptions};
-pub use join::JoinOptions;
-pub use new_node::NewNodeOptions;
-pub use plan::PlanOptions;
-pub use region::{RegionAction, RegionOptions};
-pub use repair::RepairOptions;
-pub use rpo::RpoOptions;
-pub use session::{SessionAction, SessionOptions};
-pub use stamps::{StampsAction, StampsOptions};
-pub use stranded::{StrandedAction, StrandedOptions};
-pub use table::{DialOptions, TableAction, TableOptions};
-pub use watch::{AlarmsAction, AlarmsOptions, CostOptions, DashboardsOptions, TopOptions};
+pub use crate::client::options::{DEFAULT_AT, DoorOptions};
+pub use crate::commands::backup::options::{BackupOptions, RestoreOptions, RestoreTablesOptions};
+pub use crate::commands::certificate::options::{CertificateAction, CertificateOptions};
+pub use crate::commands::cluster::options::{ClusterAction, ClusterOptions, InitOptions};
+pub use crate::commands::conflicts::options::{ConflictsAction, ConflictsOptions};
+pub use crate::commands::drill::options::{DrillAction, DrillOptions};
+pub use crate::commands::home::options::{HomeAction, HomeOptions};
+pub use crate::commands::join::options::JoinOptions;
+pub use crate::commands::monitoring_options::{
+    AlarmsAction, AlarmsOptions, CostOptions, DashboardsOptions, TopOptions,
+};
+pub use crate::commands::new_node::options::NewNodeOptions;
+pub use crate::commands::plan::options::PlanOptions;
+pub use crate::commands::region::options::{RegionAction, RegionOptions};
+pub use crate::commands::repair::options::RepairOptions;
+pub use crate::commands::rpo::options::RpoOptions;
+pub use crate::commands::session::options::{SessionAction, SessionOptions};
+pub use crate::commands::stamps::options::{StampsAction, StampsOptions};
+pub use crate::commands::stranded::options::{StrandedAction, StrandedOptions};
+pub use crate::commands::table::options::{DialOptions, TableAction, TableOptions};
 
 /// Lightcone: one database in every region of the world.
 #[derive(Parser, Debug)]

@@ -1,6 +1,7 @@
 //! `lightcone dev`: a cluster on one machine for development. Each node is a process of its own, so that it can really be killed.
 
 mod control;
+pub(crate) mod fault;
 mod faults;
 mod orders;
 mod plan;
@@ -18,8 +19,10 @@ use tokio::sync::Mutex;
 pub use self::orders::{Done, LinkView, Order, WorldView};
 use self::plan::Plan;
 use self::world::World;
+use crate::Error;
 use crate::cli::DevOptions;
-use crate::{Error, stop_signal, terminal};
+use crate::output::terminal;
+use crate::server::stop_signal;
 
 /// Runs a world until it is told to stop, then stops all its nodes. If this process is killed, the nodes notice that the pipe to them has closed, and stop by
 /// themselves.

@@ -9,7 +9,7 @@ use lc_core::Fault;
 pub enum Error {
     /// The configuration cannot be used.
     #[error(transparent)]
-    Config(#[from] crate::config::Error),
+    Config(#[from] crate::server::config::Error),
     /// A plan cannot be read, or names a region that nobody knows.
     #[error(transparent)]
     Plan(#[from] lc_plan::Error),

@@ -10,51 +10,13 @@
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-mod alarms;
-mod backup;
-mod certificate;
 mod cli;
-mod cluster;
-mod config;
-mod conflicts;
-mod cost;
-mod dashboards;
+mod client;
+mod commands;
 mod dev;
-mod doors;
-mod drill;
 mod error;
-mod fault;
-mod home;
-mod http_client;
-mod join;
-mod logging;
-mod names;
-mod new_node;
-mod node_door;
-mod open_files;
-mod plan;
-mod readiness;
-mod region;
-mod reload;
-mod repair;
-mod restore;
-mod rpo;
+mod output;
 mod server;
-mod session;
-mod shown;
-mod stamps;
-mod status;
-mod stop_signal;
-mod stranded;
-mod table;
-mod terminal;
-#[cfg(test)]
-mod test_door;
-mod text_table;
-mod top;
-mod traces;
-mod utc;
-mod watch;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -64,6 +26,12 @@ use tokio::runtime::Builder;
 
 use crate::cli::{Cli, Command, ConfigAction};
 pub use crate::error::Error;
+use commands::{
+    alarms, backup, certificate, cluster, conflicts, cost, dashboards, drill, home, join, plan, region, repair,
+    restore, rpo, session, stamps, status, stranded, table, top,
+};
+use dev::fault;
+use server::config;
 
 fn main() -> ExitCode {
     let command = Cli::read().command;

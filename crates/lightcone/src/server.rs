@@ -1,5 +1,15 @@
 //! `lightcone server`: runs one node with its two doors until it is told to stop.
 
+pub(crate) mod alarms;
+pub(crate) mod config;
+pub(crate) mod listeners;
+pub(crate) mod logging;
+pub(crate) mod open_files;
+pub(crate) mod readiness;
+pub(crate) mod reload;
+pub(crate) mod stop_signal;
+pub(crate) mod traces;
+
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +22,12 @@ use tokio::sync::watch;
 
 use crate::Error;
 use crate::cli::ServerOptions;
-use crate::config::{self, Config, HttpConfig, RespConfig, TlsFiles};
-use crate::doors::{Clients, Operated, OverTls};
-use crate::http_client::Target;
-use crate::reload::{DoorCertificate, LinkCertificate, Reloads, Secret, Source};
-use crate::traces::Exporter;
-use crate::watch::{Watcher, Webhook};
-use crate::{logging, open_files, readiness, stop_signal};
+use crate::client::http::Target;
+use alarms::{Watcher, Webhook};
+use config::{Config, HttpConfig, RespConfig, TlsFiles};
+use listeners::{Clients, Operated, OverTls};
+use reload::{DoorCertificate, LinkCertificate, Reloads, Secret, Source};
+use traces::Exporter;
 
 /// Runs a node. Dropping the future half-way is like killing the process: no acknowledged write is lost.
 pub async fn run(options: &ServerOptions) -> Result<(), Error> {

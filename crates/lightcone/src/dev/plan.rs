@@ -11,7 +11,7 @@ use super::faults::{Faults, Weather};
 use super::orders::node_name;
 use crate::Error;
 use crate::cli::DevOptions;
-use crate::text_table::TextTable;
+use crate::output::text_table::TextTable;
 
 /// Regions, ports and directories of a dev world.
 #[derive(Debug)]
@@ -306,7 +306,7 @@ mod tests {
 
     use super::Plan;
     use crate::cli::{Cli, Command, DevOptions};
-    use crate::config;
+    use crate::server::config;
 
     fn options(more: &[&str]) -> DevOptions {
         match Cli::parse_from(["lightcone", "dev"].iter().chain(more)).command {

@@ -14,8 +14,8 @@ use super::faults::Faults;
 use super::orders::{LinkView, Order, RegionView, WorldView};
 use super::plan::{Member, Plan};
 use crate::Error;
-use crate::http_client::Target;
-use crate::names::suggestion;
+use crate::client::http::Target;
+use crate::output::names::suggestion;
 
 /// A world whose processes end when it is dropped.
 pub struct World {

@@ -1,0 +1,7 @@
+//! How commands call a node's HTTP API.
+
+pub(crate) mod endpoint;
+pub(crate) mod http;
+pub(crate) mod options;
+#[cfg(test)]
+pub(crate) mod test_endpoint;

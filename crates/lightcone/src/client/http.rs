@@ -1,0 +1,355 @@
+//! A minimal HTTP/1.1 client for requests to a node or the dev world: one request per connection.
+
+use std::path::Path;
+use std::time::Duration;
+
+use lc_net::VisitorTls;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::Error;
+use crate::cli::DEFAULT_AT;
+
+/// The address of a door, with the credentials for it.
+#[derive(Clone)]
+pub struct Target {
+    host: String,
+    port: u16,
+    tls: Option<VisitorTls>,
+    token: Option<String>,
+}
+
+/// The certificates that are accepted from a node's door over https.
+#[derive(Clone, Copy)]
+pub enum Trust<'a> {
+    /// No certificate is trusted.
+    Nobody,
+    /// Certificates of the authority in this file, PEM.
+    Signer(&'a Path),
+    /// Certificates of the cluster's authority, whose fingerprint begins with these bytes. An invitation contains them.
+    Invitation([u8; 16]),
+}
+
+/// The answer to a request.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Answer {
+    /// HTTP status.
+    pub status: u16,
+    /// The body.
+    pub body: String,
+}
+
+impl Target {
+    /// A port of this machine, without TLS.
+    pub fn local(port: u16) -> Target {
+        Target { host: "127.0.0.1".to_owned(), port, tls: None, token: None }
+    }
+
+    /// Parses `http://HOST:PORT` or `https://HOST:PORT`; the latter needs a trusted authority. `option` names the URL in messages.
+    pub fn parse(option: &str, url: &str, trust: Trust<'_>, token: Option<String>) -> Result<Target, Error> {
+        let wrong = |why: &str| {
+            let likely = likely(url);
+            let needs = matches!(trust, Trust::Nobody) && likely.starts_with("https");
+            let authority = if needs { format!(", with {NAME_AUTHORITY}") } else { String::new() };
+            Error::Usage(format!("{option} {url}: {why}; right would be {likely}{authority}"))
+        };
+        let (scheme, rest) = url.split_once("://").ok_or_else(|| wrong("no http:// or https:// in front"))?;
+        let (tls, port) = match (scheme, trust) {
+            ("http", _) => (None, 80),
+            ("https", Trust::Signer(authority)) => (Some(VisitorTls::load(authority)?), 443),
+            ("https", Trust::Invitation(authority)) => (Some(VisitorTls::invited(authority)?), 443),
+            ("https", Trust::Nobody) => {
+                return Err(Error::Usage(format!("{option} {url}: https needs {NAME_AUTHORITY}")));
+            }
+            _ => return Err(wrong("neither http nor https")),
+        };
+        let rest = rest.trim_end_matches('/');
+        if rest.is_empty() || rest.contains(['/', '?', '#', '@', ' ']) {
+            return Err(wrong("only a host and a port may follow"));
+        }
+        let (host, port) = split_port(rest, port).ok_or_else(|| wrong("the port is no number from 1 to 65535"))?;
+        Ok(Target { host: host.to_owned(), port, tls, token })
+    }
+
+    /// Sends a request, with a JSON body if there is one, and reads the answer, all within `limit`.
+    pub async fn ask(&self, method: &str, path: &str, body: Option<&str>, limit: Duration) -> Result<Answer, Error> {
+        let asking = self.ask_without_limit(method, path, body);
+        match tokio::time::timeout(limit, asking).await {
+            Ok(answer) => answer.map_err(|why| Error::Asked(format!("{method} {}{path}: {why}", self.shown()))),
+            Err(_) => Err(Error::Asked(format!(
+                "{method} {}{path}: no answer within {} s",
+                self.shown(),
+                limit.as_secs_f64()
+            ))),
+        }
+    }
+
+    /// Downloads the bytes at a path; returns the status and the unchanged body.
+    pub async fn fetch(&self, path: &str, limit: Duration) -> Result<(u16, Vec<u8>), Error> {
+        let said = |why: String| Error::Asked(format!("GET {}{path}: {why}", self.shown()));
+        match tokio::time::timeout(limit, self.raw("GET", path, None, FETCHED_BYTES_MAX)).await {
+            Ok(answer) => answer.and_then(|bytes| parse_bytes(&bytes)).map_err(said),
+            Err(_) => Err(said(format!("no answer within {} s", limit.as_secs_f64()))),
+        }
+    }
+
+    /// The URL for messages.
+    pub fn shown(&self) -> String {
+        format!("{}://{}:{}", if self.tls.is_some() { "https" } else { "http" }, self.host, self.port)
+    }
+
+    async fn ask_without_limit(&self, method: &str, path: &str, body: Option<&str>) -> Result<Answer, String> {
+        parse(&self.raw(method, path, body, ANSWER_BYTES_MAX).await?)
+    }
+
+    async fn raw(&self, method: &str, path: &str, body: Option<&str>, bytes_max: u64) -> Result<Vec<u8>, String> {
+        let text = |error: std::io::Error| error.to_string();
+        let bare = self.host.trim_start_matches('[').trim_end_matches(']');
+        let stream = TcpStream::connect((bare, self.port)).await.map_err(text)?;
+        let request = self.request(method, path, body);
+        match &self.tls {
+            None => {
+                let answer = exchange(stream, &request, bytes_max).await?;
+                let speaks_tls = answer.starts_with(&TLS_ALERT);
+                if speaks_tls { Err(self.other_scheme("https", "http", ", with --authority FILE")) } else { Ok(answer) }
+            }
+            Some(tls) => {
+                let secured = tls.connect(bare, stream).await.map_err(|error| match error.to_string() {
+                    text if text.contains("InvalidContentType") => self.other_scheme("http", "https", ""),
+                    text => untrusted(text),
+                });
+                exchange(secured?, &request, bytes_max).await
+            }
+        }
+    }
+
+    fn other_scheme(&self, right: &str, wrong: &str, with: &str) -> String {
+        let place = format!("{}:{}", self.host, self.port);
+        format!("this door speaks {right}, not {wrong}\nname it as {right}://{place}{with}")
+    }
+
+    fn request(&self, method: &str, path: &str, body: Option<&str>) -> String {
+        let mut head =
+            format!("{method} {path} HTTP/1.1\r\nHost: {}:{}\r\nConnection: close\r\n", self.host, self.port);
+        if let Some(token) = &self.token {
+            head.push_str(&format!("Authorization: Bearer {token}\r\n"));
+        }
+        if let Some(body) = body {
+            head.push_str(&format!("Content-Type: application/json\r\nContent-Length: {}\r\n", body.len()));
+        }
+        format!("{head}\r\n{}", body.unwrap_or_default())
+    }
+}
+
+impl Answer {
+    /// The body of a successful answer, or the problem document's text as an error.
+    pub fn ok(self) -> Result<String, Error> {
+        if (200..300).contains(&self.status) {
+            return Ok(self.body);
+        }
+        let problem: Option<serde_json::Value> = serde_json::from_str(&self.body).ok();
+        let detail = problem.as_ref().and_then(|problem| problem["detail"].as_str());
+        Err(Error::Asked(detail.map_or_else(|| format!("HTTP status {}", self.status), str::to_owned)))
+    }
+}
+
+/// Encodes a name as a path segment or as a value in a query.
+pub fn segment(name: &str) -> String {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    name.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
+}
+
+/// The URL that was probably meant: the same host, with the parts that are right.
+fn likely(url: &str) -> String {
+    let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
+    let place = rest.split(['/', '?', '#', ' ']).next().unwrap_or_default();
+    let place = place.rsplit('@').next().unwrap_or_default();
+    let host = place[place.rfind(']').map_or(0, |at| at + 1)..].rsplit_once(':');
+    let host = host.map_or(place, |(_, port)| &place[..place.len() - port.len() - 1]);
+    if host.is_empty() {
+        return DEFAULT_AT.to_owned();
+    }
+    let is_here = host == "localhost" || host.starts_with("127.") || host == "[::1]";
+    let scheme = match scheme {
+        "http" | "https" => scheme,
+        _ if is_here => "http",
+        _ => "https",
+    };
+    let usual = if is_here { 8001 } else { 8379 };
+    let port = split_port(place, usual).map_or(usual, |(_, port)| port);
+    format!("{scheme}://{host}:{port}")
+}
+
+fn split_port(rest: &str, default: u16) -> Option<(&str, u16)> {
+    let after_address = rest.rfind(']').map_or(0, |at| at + 1);
+    match rest[after_address..].rsplit_once(':') {
+        None => Some((rest, default)),
+        Some((_, port)) => {
+            let host = &rest[..rest.len() - port.len() - 1];
+            port.parse().ok().filter(|port| *port > 0 && !host.is_empty()).map(|port| (host, port))
+        }
+    }
+}
+
+/// Adds the helpful option to the TLS library's message about an untrusted certificate.
+fn untrusted(text: String) -> String {
+    if !text.contains("UnknownIssuer") {
+        return text;
+    }
+    format!(
+        "{text}: its certificate is of another authority than the one that is trusted here; --authority FILE names that of the node's"
+    )
+}
+
+async fn exchange(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: &str,
+    bytes_max: u64,
+) -> Result<Vec<u8>, String> {
+    stream.write_all(request.as_bytes()).await.map_err(|error| error.to_string())?;
+    stream.flush().await.map_err(|error| error.to_string())?;
+    let mut bytes = Vec::new();
+    let mut bounded = stream.take(bytes_max);
+    bounded.read_to_end(&mut bytes).await.map_err(|error| error.to_string())?;
+    Ok(bytes)
+}
+
+fn parse(bytes: &[u8]) -> Result<Answer, String> {
+    let (status, body) = parse_bytes(bytes)?;
+    Ok(Answer { status, body: String::from_utf8(body).map_err(|_| "the answer is not text")? })
+}
+
+fn parse_bytes(bytes: &[u8]) -> Result<(u16, Vec<u8>), String> {
+    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n").ok_or("the answer is not HTTP")?;
+    let (head, body) = (&bytes[..end], &bytes[end + 4..]);
+    let head = std::str::from_utf8(head).map_err(|_| "the answer is not HTTP")?;
+    let status = head.strip_prefix("HTTP/1.").and_then(|rest| rest.get(2..5)).and_then(|code| code.parse().ok());
+    let status = status.ok_or("the answer is not HTTP")?;
+    let length = head
+        .lines()
+        .filter_map(|line| line.split_once(':'))
+        .find(|(name, _)| name.eq_ignore_ascii_case("content-length"));
+    match length.map(|(_, length)| length.trim().parse::<usize>()) {
+        Some(Ok(length)) if length != body.len() => {
+            Err(format!("the answer ended after {} of {length} bytes", body.len()))
+        }
+        Some(Err(_)) => Err("the answer's length is no number".to_owned()),
+        Some(Ok(_)) | None => Ok((status, body.to_vec())),
+    }
+}
+
+/// Names the ways to say whom to trust.
+const NAME_AUTHORITY: &str = "--authority FILE or LIGHTCONE_AUTHORITY, the certificate that signed the node's; in a shell that has read `operator.sh` from \
+     the node's directory, where `lightcone cluster init` wrote it, all of this is set";
+/// The first bytes of a TLS server's answer to something else than TLS: an alert.
+const TLS_ALERT: [u8; 2] = [21, 3];
+/// Enough for a status with 63 peers, which takes a hundredth of this.
+const ANSWER_BYTES_MAX: u64 = 16 * 1024 * 1024;
+/// A piece of a backup has about 4 MiB, or more if it contains a larger record.
+const FETCHED_BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use lc_net::Authority;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::{Answer, Target, Trust, likely, parse, segment};
+    use crate::client::test_endpoint::TestDoor;
+
+    fn target(url: &str) -> Result<String, String> {
+        Target::parse("--at", url, Trust::Nobody, None).map(|target| target.shown()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_url_names_a_host_and_a_port() {
+        assert_eq!(target("http://127.0.0.1:8001").as_deref(), Ok("http://127.0.0.1:8001"));
+        assert_eq!(target("http://node.example/").as_deref(), Ok("http://node.example:80"));
+        assert_eq!(target("http://[::1]:8001").as_deref(), Ok("http://[::1]:8001"));
+        for (url, why) in [
+            ("localhost:8001", "in front"),
+            ("ftp://a", "neither"),
+            ("http://a:b", "port"),
+            ("http://a/b", "only a host"),
+            ("https://a", "--authority"),
+        ] {
+            let error = target(url).expect_err(url);
+            assert!(error.contains(why), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_url_is_answered_with_the_right_one_for_the_same_host() {
+        for (url, right) in [
+            ("db1.example.org:8379", "https://db1.example.org:8379"),
+            ("db1.example.org", "https://db1.example.org:8379"),
+            ("localhost:8002", "http://localhost:8002"),
+            ("ftp://[::1]:8001", "http://[::1]:8001"),
+            ("http://db1.example.org:door", "http://db1.example.org:8379"),
+            ("https://me@db1.example.org:8379/status", "https://db1.example.org:8379"),
+            ("", "http://127.0.0.1:8001"),
+        ] {
+            assert_eq!(likely(url), right, "{url}");
+        }
+        for url in ["https://db1.example.org:8379", "db1.example.org:8379"] {
+            let error = target(url).expect_err(url);
+            assert!(error.contains("LIGHTCONE_AUTHORITY") && error.contains("`operator.sh`"), "{error}");
+            assert!(!error.contains("127.0.0.1"), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_door_of_the_other_scheme_is_named_by_its_own() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (authority, key) = (dir.path().join("authority.pem"), dir.path().join("authority.key"));
+        Authority::generate("shop").expect("made").write(&authority, &key).expect("written");
+        let plain = TestDoor::open(|_, _| (200, serde_json::Value::Null)).await;
+        let url = plain.url().replace("http://", "https://");
+        let target = Target::parse("--at", &url, Trust::Signer(&authority), None).expect("a right URL");
+        let error = target.ask("GET", "/status", None, Duration::from_secs(5)).await.expect_err("no TLS there");
+        let said = format!("this door speaks http, not https\nname it as {}", plain.url());
+        assert!(error.to_string().ends_with(&said), "{error}");
+
+        let secured = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}", secured.local_addr().expect("it listens"));
+        let alert = async {
+            let (mut stream, _) = secured.accept().await.expect("a client");
+            stream.write_all(&[21, 3, 3, 0, 2, 2, 50]).await.expect("sent");
+            assert!(stream.read(&mut [0; 1024]).await.expect("the request") > 0);
+        };
+        let target = Target::parse("--at", &url, Trust::Nobody, None).expect("a right URL");
+        let (answer, ()) = tokio::join!(target.ask("GET", "/status", None, Duration::from_secs(5)), alert);
+        let error = answer.expect_err("TLS there").to_string();
+        assert!(error.contains("this door speaks https, not http\nname it as https://127.0.0.1:"), "{error}");
+    }
+
+    #[test]
+    fn an_answer_is_a_status_and_a_whole_body() {
+        let answer = |text: &str| parse(text.as_bytes());
+        let ok = Answer { status: 200, body: "{}".to_owned() };
+        assert_eq!(answer("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"), Ok(ok));
+        assert_eq!(
+            answer("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{}"),
+            Err("the answer ended after 2 of 9 bytes".to_owned())
+        );
+        for text in ["", "+PONG\r\n\r\n", "HTTP/1.1\r\n\r\n", "HTTP/1.1 é\r\n\r\n"] {
+            assert_eq!(answer(text), Err("the answer is not HTTP".to_owned()), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_name_with_any_character_is_one_segment() {
+        assert_eq!(segment("carts-2.x_y~"), "carts-2.x_y~");
+        assert_eq!(segment("a/b?c=d e&é"), "a%2Fb%3Fc%3Dd%20e%26%C3%A9");
+    }
+
+    #[test]
+    fn a_problem_document_tells_its_detail() {
+        let answer = Answer { status: 404, body: r#"{"detail":"no region 'mars'"}"#.to_owned() };
+        assert_eq!(answer.ok().expect_err("a problem").to_string(), "no region 'mars'");
+        let answer = Answer { status: 500, body: "oops".to_owned() };
+        assert_eq!(answer.ok().expect_err("a problem").to_string(), "HTTP status 500");
+    }
+}

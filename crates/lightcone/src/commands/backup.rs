@@ -1,0 +1,298 @@
+//! `lightcone backup`: one region's records at one moment, in files that can be checked.
+
+pub mod data_files;
+#[cfg(test)]
+mod golden;
+pub mod manifest;
+pub(crate) mod options;
+mod progress;
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use lc_env::{Clock, RealClock};
+use lc_node::backup::{Item, dot_of, items};
+use serde_json::{Value, json};
+
+use self::data_files::Writer;
+use self::manifest::{Backup, MANIFEST, Manifest, Parent, format_of, hex, names, newest, number};
+use self::progress::Progress;
+use crate::Error;
+use crate::cli::BackupOptions;
+use crate::client::endpoint::{NextSteps, NodeDoor};
+use crate::client::http::segment;
+use crate::output::terminal;
+
+/// Takes a backup. If the future is dropped half-way, a draft is left, which the next backup removes.
+pub async fn run(options: BackupOptions) -> Result<(), Error> {
+    let door = NodeDoor::open(&options.door)?;
+    let parent = if options.incremental { newest(&options.to)? } else { None };
+    let done = match one(&door, &options, parent.as_ref(), None).await? {
+        None if parent.is_some() => one(&door, &options, None, Some(NOT_IN_THE_JOURNAL)).await?,
+        done => done,
+    };
+    terminal::print(&done.ok_or_else(|| {
+        Error::Asked("the node's journal does not lead to where the node is; begin again in a moment".to_owned())
+    })?)
+}
+
+/// Takes a backup: an increment if there is a parent and the node has everything that is needed for it. Returns the message for the operator, or
+/// `None` if the entries do not lead to the node's present records. `why_full` is the reason if an increment was tried before and could not be had.
+async fn one(
+    door: &NodeDoor,
+    options: &BackupOptions,
+    parent: Option<&Backup>,
+    why_full: Option<&str>,
+) -> Result<Option<String>, Error> {
+    let name = next_name(&options.to)?;
+    clear_interrupted(door, &options.to).await?;
+    let (begun, parent) = begin(door, options, parent).await?;
+    let why_full = why_full.or(begun.told["why_full"].as_str());
+    let draft = Draft::make(&options.to, &name, &begun.id)?;
+    let taken = take(door, options, &begun, parent, &draft).await;
+    // Whatever the outcome, the node can release the backup's snapshot. If this request does not arrive, the node releases it by itself.
+    let _ = door.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
+    let Some((manifest, told)) = taken? else { return Ok(None) };
+    let dir = draft.finish(&manifest)?;
+    let elsewhere = lc_node::placed_elsewhere(&manifest.tables, &manifest.region)?;
+    Ok(Some(match options.door.json {
+        true => told_json(&dir, &manifest, why_full, &elsewhere),
+        false => told_text(&dir, &manifest, why_full, &told, &elsewhere),
+    }))
+}
+
+/// Removes the drafts of interrupted backups, and tells the node that their remaining pieces will not be requested.
+async fn clear_interrupted(door: &NodeDoor, to: &Path) -> Result<(), Error> {
+    let is_draft = |left: &&String| left.strip_suffix(DRAFT).is_some_and(|name| number(name).is_some());
+    for left in names(to)?.iter().filter(is_draft) {
+        if let Ok(id) = fs::read_to_string(to.join(left).join(ID_FILE)) {
+            // Errors are ignored: the draft may come from another node, or from long ago.
+            let _ = door.ask("DELETE", &format!("/v1/backups/{}", segment(&id)), None, NEXT_STEPS).await;
+        }
+        fs::remove_dir_all(to.join(left)).map_err(Error::system(format!("remove {left}, which was interrupted")))?;
+    }
+    Ok(())
+}
+
+/// The node's answer when it has begun a backup.
+struct Begun {
+    id: String,
+    told: Value,
+}
+
+impl Begun {
+    fn is_full(&self) -> bool {
+        self.told["kind"] == "full"
+    }
+}
+
+/// Asks the node to begin a backup. Returns the parent as well if the backup is an increment.
+async fn begin(
+    door: &NodeDoor,
+    options: &BackupOptions,
+    parent: Option<&Backup>,
+) -> Result<(Begun, Option<Parent>), Error> {
+    let of_region = parent.filter(|parent| parent.manifest.region == options.region);
+    if parent.is_some() && of_region.is_none() {
+        return Err(Error::Usage(format!("{} holds backups of another region", options.to.display())));
+    }
+    let body = match of_region {
+        Some(parent) => json!({
+            "after": parent.manifest.end["vector"],
+            "placement_version": parent.manifest.placement_version,
+        }),
+        None => json!({}),
+    };
+    let told = door.ask("POST", "/v1/backups", Some(&body), NEXT_STEPS).await?.json()?;
+    let id = told["id"].as_str().unwrap_or_default().to_owned();
+    let begun = Begun { id, told };
+    if begun.told["region"] != options.region.as_str() {
+        let _ = door.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
+        return Err(Error::Usage(format!(
+            "{} is a node of {}, not of {}; --at names another node",
+            door.shown(),
+            begun.told["region"].as_str().unwrap_or("another region"),
+            options.region
+        )));
+    }
+    let parent = of_region.filter(|_| !begun.is_full());
+    Ok((begun, parent.map(|parent| Parent { name: parent.name(), manifest_sha256: parent.sha256.clone() })))
+}
+
+/// Downloads all files into the draft. Returns the manifest and a summary in words, or `None` if the entries do not lead to the backup's end.
+async fn take(
+    door: &NodeDoor,
+    options: &BackupOptions,
+    begun: &Begun,
+    parent: Option<Parent>,
+    draft: &Draft,
+) -> Result<Option<(Manifest, String)>, Error> {
+    let told = &begun.told;
+    let expected = if begun.is_full() { told["store_bytes"].as_u64().unwrap_or(0) } else { 0 };
+    let mut progress = Progress::new(expected, options.limit_mb_per_s, options.door.json);
+    let mut writer = Writer::new(&draft.dir);
+    let rows = if begun.is_full() { rows(door, begun, &mut writer, &mut progress).await? } else { 0 };
+    let path = format!("/v1/backups/{}/end", begun.id);
+    let end = door.ask("POST", &path, None, NEXT_STEPS).await?.json()?["end"].take();
+    let (entries, reached) = entries(door, begun, &mut writer, &mut progress).await?;
+    if reached != end["vector"] {
+        return Ok(None);
+    }
+    let manifest = Manifest {
+        format: format_of(&end),
+        lightcone: env!("CARGO_PKG_VERSION").to_owned(),
+        kind: if begun.is_full() { "full" } else { "increment" }.to_owned(),
+        parent,
+        cluster: told["cluster"].as_str().unwrap_or_default().to_owned(),
+        region: options.region.clone(),
+        node: told["node"].as_u64().and_then(|node| node.try_into().ok()).unwrap_or(0),
+        made_ms: RealClock::default().wall_ms(),
+        begin: told["begin"].clone(),
+        end,
+        placement_version: told["placement_version"].as_u64().unwrap_or(0),
+        tables: told["tables"].clone(),
+        rows,
+        entries,
+        files: writer.finish()?,
+    };
+    let seconds = progress.elapsed().as_secs_f64();
+    let megabytes = progress.bytes() as f64 / 1e6;
+    Ok(Some((manifest, format!("{megabytes:.1} MB in {seconds:.1} s, {:.1} MB/s", megabytes / seconds.max(0.001)))))
+}
+
+async fn rows(door: &NodeDoor, begun: &Begun, writer: &mut Writer, progress: &mut Progress) -> Result<u64, Error> {
+    let (mut rows, mut after) = (0, String::new());
+    loop {
+        let path = format!("/v1/backups/{}/rows?after={after}", begun.id);
+        let bytes = Bytes::from(door.fetch(&path, NEXT_STEPS).await?);
+        if bytes.is_empty() {
+            return Ok(rows);
+        }
+        for item in items(&bytes, 0) {
+            match item.map_err(|error| broken(&error.to_string()))? {
+                Item::Row(key, _) => after = hex(&key),
+                Item::Entry(..) => return Err(broken("an entry among the rows")),
+            }
+            rows += 1;
+        }
+        writer.write(&bytes)?;
+        progress.came(bytes.len()).await;
+    }
+}
+
+/// Downloads the entries. Returns their number, and the vector to which they lead.
+async fn entries(
+    door: &NodeDoor,
+    begun: &Begun,
+    writer: &mut Writer,
+    progress: &mut Progress,
+) -> Result<(u64, Value), Error> {
+    let (mut entries, mut after) = (0, 0);
+    let mut vector = begun.told["begin"]["vector"].clone();
+    loop {
+        let path = format!("/v1/backups/{}/entries?after={after}", begun.id);
+        let bytes = Bytes::from(door.fetch(&path, NEXT_STEPS).await?);
+        if bytes.is_empty() {
+            return Ok((entries, vector));
+        }
+        for item in items(&bytes, 0) {
+            let Item::Entry(next, entry) = item.map_err(|error| broken(&error.to_string()))? else {
+                return Err(broken("a row among the entries"));
+            };
+            let (replica, seq) = dot_of(&entry).map_err(|error| broken(&error.to_string()))?;
+            let known = vector[replica.0.to_string()].as_u64().unwrap_or(0);
+            vector[replica.0.to_string()] = json!(known.max(seq));
+            (entries, after) = (entries + 1, next);
+        }
+        writer.write(&bytes)?;
+        progress.came(bytes.len()).await;
+    }
+}
+
+fn broken(why: &str) -> Error {
+    Error::Asked(format!("what the node sent is not what a backup is made of: {why}"))
+}
+
+/// The directory of an incomplete backup.
+struct Draft {
+    dir: PathBuf,
+    to: PathBuf,
+}
+
+impl Draft {
+    /// Creates the directory.
+    fn make(to: &Path, name: &str, id: &str) -> Result<Draft, Error> {
+        let failed = |dir: &Path| Error::system(format!("make {}", dir.display()));
+        let dir = to.join(format!("{name}{DRAFT}"));
+        for left in names(to)?.iter().filter(|left| left.strip_suffix(DRAFT).is_some_and(|name| number(name).is_some()))
+        {
+            fs::remove_dir_all(to.join(left))
+                .map_err(Error::system(format!("remove {left}, which was interrupted")))?;
+        }
+        let mut builder = fs::DirBuilder::new();
+        builder.recursive(true).mode(0o700).create(&dir).map_err(failed(&dir))?;
+        fs::write(dir.join(ID_FILE), id).map_err(failed(&dir))?;
+        Ok(Draft { dir, to: to.join(name) })
+    }
+
+    /// Writes the manifest and durably renames the directory to its final path, which is returned.
+    fn finish(self, manifest: &Manifest) -> Result<PathBuf, Error> {
+        let text = serde_json::to_string_pretty(manifest).map_err(|error| Error::Usage(error.to_string()))?;
+        let put = || -> std::io::Result<()> {
+            let mut file = File::create_new(self.dir.join(MANIFEST))?;
+            file.write_all(text.as_bytes())?;
+            file.sync_all()?;
+            fs::remove_file(self.dir.join(ID_FILE))?;
+            File::open(&self.dir)?.sync_all()?;
+            fs::rename(&self.dir, &self.to)?;
+            File::open(self.to.parent().unwrap_or(Path::new(".")))?.sync_all()
+        };
+        put().map_err(Error::system(format!("finish {}", self.to.display())))?;
+        Ok(self.to)
+    }
+}
+
+fn next_name(to: &Path) -> Result<String, Error> {
+    let last = names(to)?.iter().filter_map(|name| number(name)).max().unwrap_or(0);
+    Ok(format!("{:04}", last + 1))
+}
+
+fn told_json(dir: &Path, manifest: &Manifest, why_full: Option<&str>, elsewhere: &[String]) -> String {
+    let mut told = serde_json::to_value(manifest).unwrap_or_default();
+    told["why_full"] = json!(why_full);
+    told["dir"] = json!(dir.display().to_string());
+    told["placed_elsewhere"] = json!(elsewhere);
+    format!("{told}\n")
+}
+
+fn told_text(dir: &Path, manifest: &Manifest, why_full: Option<&str>, measured: &str, elsewhere: &[String]) -> String {
+    let why = why_full.map(|why| format!("a full backup, because {why}\n")).unwrap_or_default();
+    let Manifest { kind, region, rows, entries, end, .. } = manifest;
+    let without = match elsewhere {
+        [] => String::new(),
+        names => format!(
+            "not in it, because {region} does not hold them: {}; back up a region that does\n",
+            names.join(", ")
+        ),
+    };
+    format!(
+        "{why}{} is a whole backup ({kind}) of {region}: {} keys at {}\n{rows} rows, {entries} entries, {measured}\n{without}",
+        dir.display(),
+        end["keys"],
+        end["vector"],
+    )
+}
+
+/// The reason for a full backup if the entries since the last one do not lead to the region's records.
+const NOT_IN_THE_JOURNAL: &str = "records have come to the region by other ways than its journal";
+const NEXT_STEPS: NextSteps<'static> = &[
+    ("conflict", "nothing was written that counts as a backup; try again in a moment"),
+    ("not_found", "nothing was written that counts as a backup; begin again"),
+];
+/// The file with the node's id for the running backup.
+const ID_FILE: &str = "under-way";
+/// Suffix of the name of an incomplete backup.
+const DRAFT: &str = ".draft";

@@ -1,0 +1,92 @@
+//! `lightcone cost`: what a node sends to other regions, by table, and what that costs.
+
+use serde_json::Value;
+
+use super::status::bytes;
+use crate::Error;
+use crate::cli::CostOptions;
+use crate::client::endpoint::NodeDoor;
+use crate::output::shown::shown;
+use crate::output::terminal;
+use crate::output::text_table::TextTable;
+
+/// Asks and prints.
+pub async fn run(options: CostOptions) -> Result<(), Error> {
+    if !(0.0..=1000.0).contains(&options.price_per_gb) {
+        return Err(Error::Usage(format!("--price-per-gb {}: must be from 0 to 1000", options.price_per_gb)));
+    }
+    let door = NodeDoor::open(&options.door)?;
+    let answer = door.ask("GET", "/v1/cost", None, &[]).await?;
+    let text = match options.door.json {
+        true => format!("{}\n", answer.text),
+        false => text(&answer.json()?, options.price_per_gb, terminal::bold()),
+    };
+    terminal::print(&text)
+}
+
+fn text(cost: &Value, price: f64, bold: bool) -> String {
+    let money = |bytes: f64| format!("{:.2}", bytes / 1e9 * price);
+    let mut tables =
+        TextTable::new(["table", "writes", "sent", "per write", "money", "per million writes", "budget used"]);
+    let mut rows: Vec<&Value> = cost["tables"].as_array().into_iter().flatten().collect();
+    rows.sort_by_key(|table| std::cmp::Reverse(table["bytes"].as_u64()));
+    for table in rows {
+        let (writes, sent) = (table["writes"].as_f64().unwrap_or(0.0), table["bytes"].as_f64().unwrap_or(0.0));
+        let each = sent / writes.max(1.0);
+        let budget = table["budget_bytes_per_month"].as_f64();
+        tables.row([
+            shown(&table["table"]),
+            shown(&table["writes"]),
+            bytes(&table["bytes"]),
+            format!("{each:.0} B"),
+            money(sent),
+            money(each * 1e6),
+            budget.map_or_else(|| "-".to_owned(), |budget| format!("{:.0} %", 100.0 * sent / budget.max(1.0))),
+        ]);
+    }
+    let mut links = TextTable::new(["to", "node", "sent since its start"]);
+    for link in cost["links"].as_array().into_iter().flatten() {
+        links.row([shown(&link["to"]), shown(&link["node"]), bytes(&link["bytes"])]);
+    }
+    format!(
+        "{} (node {}) in {}, at {price} a GB. Bytes of tables are estimates before compression.\n\n{}\nOn the wire, after compression:\n{}",
+        shown(&cost["region"]),
+        shown(&cost["node"]),
+        shown(&cost["month"]),
+        tables.text(bold),
+        links.text(bold)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::text;
+
+    #[test]
+    fn what_costs_most_comes_first() {
+        let cost = json!({
+            "region": "oslo", "node": 1, "month": "2026-12",
+            "tables": [
+                { "table": "users", "writes": 10, "bytes": 1000, "budget_bytes_per_month": null },
+                { "table": "orders", "writes": 1_000_000, "bytes": 2_000_000_000_u64, "budget_bytes_per_month": 4_000_000_000_u64 },
+            ],
+            "links": [{ "to": "rome", "node": 2, "bytes": 1_500_000 }],
+        });
+        let right = "\
+oslo (node 1) in 2026-12, at 0.05 a GB. Bytes of tables are estimates before compression.
+
+table    writes  sent     per write  money  per million writes  budget used
+orders  1000000  2.0 GB      2000 B   0.10                0.10  50 %
+users        10  1.0 kB       100 B   0.00                0.01  -
+
+On the wire, after compression:
+to    node  sent since its start
+rome     2  1.5 MB
+";
+        let page = text(&cost, 0.05, false);
+        let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(squeezed(&page), squeezed(right), "{page}");
+    }
+}

@@ -1,0 +1,120 @@
+//! `lightcone join`: makes this machine a node of a cluster that invited it. Either completely or not at all.
+
+mod answer;
+pub(crate) mod options;
+
+use lc_env::{Clock, RealClock};
+use lc_net::{CertificateFacts, SigningRequest};
+use lc_node::admin::Invitation;
+use serde_json::{Value, json};
+
+use self::answer::Admitted;
+use super::new_node;
+use super::new_node::{Credentials, NewDirectory, Settings};
+use crate::Error;
+use crate::cli::JoinOptions;
+use crate::client::endpoint::{NextSteps, NodeDoor, first_line};
+use crate::client::http::Trust;
+use crate::output::terminal;
+
+/// Joins and prints the next steps.
+pub async fn run(options: JoinOptions) -> Result<(), Error> {
+    terminal::print(&join(&options).await?)
+}
+
+/// Joins the cluster. The private key is generated here and never leaves the machine. The node's directory appears only when it is complete and
+/// checked. If the future is dropped half-way, the token may be used up, and nothing else is left.
+async fn join(options: &JoinOptions) -> Result<String, Error> {
+    let invitation = invitation(&options.token)?;
+    let door = door(options, &invitation)?;
+    let settings = Settings::of(&options.node)?;
+    let directory = NewDirectory::prepare(&options.node.data)?;
+    settings.can_link()?;
+    let request = SigningRequest::generate()?;
+    // All checks that this machine can make are done by now: the next request uses up the token.
+    let body = asked(options, &invitation, &request);
+    let answer = door.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await?.json()?;
+    let admitted = Admitted::read(&answer, &door.shown())
+        .and_then(|admitted| admitted.check(&invitation, &request, RealClock::default().wall_ms()).map(|()| admitted))
+        .map_err(after_admission)?;
+    let credentials = Credentials {
+        certificate: admitted.certificate.clone(),
+        key: request.key_pem(),
+        authority: admitted.authority.clone(),
+    };
+    let from = door.shown();
+    let path = new_node::fill(directory, &settings, &admitted.member(&from), &credentials, &[]);
+    let path = path.map_err(after_admission)?;
+    if let Some(warning) = unnamed(&settings, &admitted.certificate)? {
+        eprintln!("{warning}");
+    }
+    Ok(if options.json { admitted.json(&path) } else { admitted.text(&path) })
+}
+
+fn invitation(token: &str) -> Result<Invitation, Error> {
+    let invitation = match token.strip_prefix('@') {
+        Some(file) => Invitation::parse(&first_line(file.as_ref())?),
+        None => Invitation::parse(token),
+    };
+    invitation.map_err(|refusal| Error::Usage(refusal.text))
+}
+
+/// The door of the inviting node. Unless an authority file is given, the invitation determines which certificate to trust.
+fn door(options: &JoinOptions, invitation: &Invitation) -> Result<NodeDoor, Error> {
+    let trust = options.authority.as_deref().map_or(Trust::Invitation(invitation.authority_bytes()), Trust::Signer);
+    NodeDoor::at("--to", &options.to, trust, options.token_file.as_deref())
+}
+
+/// A hint for doors whose certificate is not valid for this machine's name.
+fn unnamed(settings: &Settings, certificate: &str) -> Result<Option<String>, Error> {
+    let host = settings.host();
+    let is_open = settings.http_is_open() || settings.resp_is_open();
+    let is_named = CertificateFacts::of_each(certificate)?.iter().any(|facts| facts.names.contains(&host));
+    Ok((is_open && !is_named).then(|| {
+        format!(
+            "warning: the certificate does not name {host}, so clients on other machines will not trust it: another node has the same host, \
+             or the node at --to is of an earlier release; in the latter case run `lightcone certificate renew` once it is not"
+        )
+    }))
+}
+
+fn asked(options: &JoinOptions, invitation: &Invitation, request: &SigningRequest) -> Value {
+    let mut body = json!({
+        "token": invitation.text(),
+        "csr": request.request_pem(),
+        "link_address": options.node.link_address.to_string(),
+        "instance": instance(request),
+    });
+    if let (Some(latitude), Some(longitude)) = (options.node.latitude, options.node.longitude) {
+        body["latitude"] = json!(latitude);
+        body["longitude"] = json!(longitude);
+    }
+    body
+}
+
+/// An id for this attempt. It is derived from the random key, so that the cluster can distinguish two machines with the same token.
+fn instance(request: &SigningRequest) -> String {
+    lc_net::sha256(request.request_pem().as_bytes())[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Extends an error after the admission: the cluster then has a node that does not exist.
+fn after_admission(error: Error) -> Error {
+    Error::Asked(format!(
+        "{error}\nthe cluster has admitted this node and the token is used up, but nothing was written here: \
+         `lightcone region list` shows its id; take it out with `lightcone region remove-node ID`, then invite it again"
+    ))
+}
+
+const NEXT_STEPS: NextSteps<'static> = &[
+    ("bad_token", "ask for a new token: `lightcone region invite REGION`, on a node of the cluster"),
+    ("invalid_request", "ask for a new token: `lightcone region invite REGION`, on a node of the cluster"),
+    ("not_found", "ask for a new token: `lightcone region invite REGION`, on a node of the cluster"),
+    ("conflict", "ask for a new token: `lightcone region invite REGION`, on a node of the cluster"),
+    ("already_exists", "`lightcone region list` shows who is there; the token was not used"),
+    ("too_many_tries", "somebody tries tokens there: wait a moment, or show the door's own token with --token-file"),
+    ("timeout", "the node may have been admitted: `lightcone region list` tells; the token is then used up"),
+    ("not_offered", "ask a node that has the authority's key ([link] authority_key_file)"),
+];
+
+#[cfg(test)]
+mod tests;

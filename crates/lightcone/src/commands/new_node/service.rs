@@ -1,0 +1,105 @@
+//! A systemd unit for a node.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::settings::Member;
+use crate::Error;
+
+/// The unit for a node whose directory will be at `path`. The service runs as the user who creates that directory.
+pub fn unit(path: &Path, member: &Member<'_>) -> Result<String, Error> {
+    let program = std::env::current_exe().map_err(Error::system("find out where this program lies"))?;
+    // This process writes the files, so they belong to its user.
+    let owner = fs::metadata("/proc/self").map_err(Error::system("find out who runs this program"))?.uid();
+    let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
+    Ok(text(path, &program, &user(owner, &users), member))
+}
+
+fn text(path: &Path, program: &Path, user: &str, member: &Member<'_>) -> String {
+    let (directory, config) = (word(&path.display().to_string()), word(&path.join("node.toml").display().to_string()));
+    // In a command, a dollar sign would start a variable.
+    let command = format!("{} server --config {config}", word(&program.display().to_string())).replace('$', "$$");
+    format!(
+        "[Unit]
+Description=Lightcone, node {} in {}
+Wants=network-online.target
+After=network-online.target time-sync.target
+
+[Service]
+Type=notify
+User={user}
+ExecStart={command}
+# Reads certificates and secrets again.
+ExecReload=/bin/kill -HUP $MAINPID
+Restart=on-failure
+RestartSec=5
+# The configuration is wrong, which trying again does not mend.
+RestartPreventExitStatus=2
+# After a crash a long journal is read first.
+TimeoutStartSec=infinity
+TimeoutStopSec=90
+# 10,000 Redis clients, 10,000 HTTP connections, and files.
+LimitNOFILE=65536
+NoNewPrivileges=yes
+ProtectSystem=strict
+# All that the node writes to; data_dir has to lie here.
+ReadWritePaths={directory}
+
+[Install]
+WantedBy=multi-user.target
+",
+        member.node_id, member.region
+    )
+}
+
+/// The user's name, or the number if the system has no name for it; systemd accepts both.
+fn user(id: u32, users: &str) -> String {
+    let number = id.to_string();
+    let named = users.lines().map(|line| line.split(':')).find_map(|mut fields| {
+        let name = fields.next()?;
+        (fields.nth(1)? == number).then(|| name.to_owned())
+    });
+    named.unwrap_or(number)
+}
+
+/// Quotes a text as one word for a unit file.
+fn word(text: &str) -> String {
+    let text = text.replace('%', "%%");
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-%".contains(c);
+    if text.chars().all(plain) { text } else { format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\"")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::{text, user, word};
+    use crate::commands::new_node::Member;
+
+    #[test]
+    fn the_unit_starts_the_node_and_lets_it_write_to_its_directory() {
+        let member = Member { node_id: 1, region: "oslo", cluster: "shop", joined: false, from: "", peers: Vec::new() };
+        let unit = text(Path::new("/srv/my node"), Path::new("/opt/lightcone"), "db", &member);
+        for line in [
+            "Description=Lightcone, node 1 in oslo",
+            "User=db",
+            "ExecStart=/opt/lightcone server --config \"/srv/my node/node.toml\"",
+            "ReadWritePaths=\"/srv/my node\"",
+        ] {
+            assert!(unit.lines().any(|found| found == line), "{line} is not in\n{unit}");
+        }
+    }
+
+    #[test]
+    fn a_user_is_named_if_the_system_names_it() {
+        let users = "root:x:0:0:root:/root:/bin/bash\nlightcone:x:998:997::/var/lib/lightcone:/usr/sbin/nologin\n";
+        assert_eq!((user(998, users).as_str(), user(7, users).as_str(), user(0, "").as_str()), ("lightcone", "7", "0"));
+    }
+
+    #[test]
+    fn a_word_keeps_what_systemd_would_replace() {
+        assert_eq!(word("/srv/100%"), "/srv/100%%");
+        assert_eq!(word("/a \"b\"\\c"), "\"/a \\\"b\\\"\\\\c\"");
+    }
+}

@@ -1,0 +1,95 @@
+//! `lightcone plan`: reads a plan, asks a cluster for its measurements if told to, and prints the forecast. lc-plan reckons.
+
+pub(crate) mod options;
+
+use std::path::Path;
+use std::time::Duration;
+
+use lc_env::{Clock, RealClock};
+use lc_plan::{Answers, Cluster, Plan, Section};
+
+use crate::Error;
+use crate::cli::PlanOptions;
+use crate::client::endpoint::NodeDoor;
+use crate::output::terminal;
+use crate::output::text_table::TextTable;
+
+/// Reckons and prints.
+pub async fn run(options: PlanOptions) -> Result<(), Error> {
+    terminal::print(&said(&options, terminal::bold()).await?)
+}
+
+async fn said(options: &PlanOptions, bold: bool) -> Result<String, Error> {
+    let cluster = if options.from_cluster { Some(measured(options).await?) } else { None };
+    let (text, source) = match (&options.file, &cluster) {
+        (Some(path), _) => (read(path)?, path.display().to_string()),
+        (None, Some(cluster)) => (cluster.plan_text()?, "the cluster's plan".to_owned()),
+        (None, None) if options.example => (lc_plan::EXAMPLE.to_owned(), String::new()),
+        (None, None) => return Err(Error::Usage(NO_PLAN.to_owned())),
+    };
+    if options.example {
+        return Ok(text);
+    }
+    let plan = Plan::parse(&text).map_err(|error| wrong(&source, &text, &error))?;
+    let forecast = lc_plan::forecast(&Plan { cluster, ..plan });
+    if options.door.json {
+        return Ok(format!("{}\n", serde_json::to_string(&forecast).expect("a forecast has no odd keys")));
+    }
+    Ok(forecast.page().iter().map(|section| shown(section, bold)).collect::<Vec<_>>().join("\n"))
+}
+
+/// Asks one node. Two looks at its status tell how much is written meanwhile.
+async fn measured(options: &PlanOptions) -> Result<Cluster, Error> {
+    let door = NodeDoor::open(&options.door)?;
+    let regions = door.ask("GET", "/v1/regions", None, &[]).await?.text;
+    let tables = door.ask("GET", "/v1/tables", None, &[]).await?.text;
+    let clock = RealClock::default();
+    let (began, before) = (clock.monotonic(), door.ask("GET", "/status", None, &[]).await?.text);
+    tokio::time::sleep(Duration::from_secs(options.sample_s)).await;
+    let after = door.ask("GET", "/status", None, &[]).await?.text;
+    let answers = Answers {
+        before: &before,
+        after: &after,
+        between_s: (clock.monotonic() - began).as_secs_f64(),
+        regions: &regions,
+        tables: &tables,
+    };
+    // The node is at fault here, not the command line.
+    Cluster::of(answers).map_err(|error| Error::Asked(error.to_string()))
+}
+
+/// A plan that cannot be read is bad input, whatever the cause.
+fn read(path: &Path) -> Result<String, Error> {
+    lc_env::read_text(path).map_err(|error| Error::Usage(format!("read {}: {error}", path.display())))
+}
+
+/// The error with the file's name, and any character of its line that looks right and is not.
+fn wrong(source: &str, text: &str, error: &lc_plan::Error) -> Error {
+    let lines_before = match error {
+        lc_plan::Error::Line { line, .. } => line - 1,
+        _ => return Error::Usage(format!("{source}: {error}")),
+    };
+    let start = text.split_inclusive('\n').take(lines_before).map(str::len).sum();
+    let cause = lc_env::look_alike(text, start).map_or(String::new(), |cause| format!("\n{cause}"));
+    Error::Usage(format!("{source}: {error}{cause}"))
+}
+
+fn shown(section: &Section, bold: bool) -> String {
+    let title = &section.title;
+    let mut text = if bold { format!("\x1b[1m{title}\x1b[0m\n") } else { format!("{title}\n") };
+    let indented = |line: &str| format!("  {line}\n");
+    text.extend(section.intro.iter().map(|line| indented(line)));
+    if !section.rows.is_empty() {
+        let mut table = TextTable::new(&section.headings);
+        section.rows.iter().for_each(|row| table.row(row));
+        text.extend(table.text(false).lines().map(indented));
+    }
+    text.extend(section.notes.iter().map(|line| indented(line)));
+    text
+}
+
+const NO_PLAN: &str = "name a plan: `lightcone plan --example > plan.toml` prints one to begin with, `lightcone plan plan.toml` reckons with it; \
+                       --from-cluster takes a running cluster instead";
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,276 @@
+//! `lightcone stranded`: lists, replays and drops writes that a failover discarded, and exports writes that only a
+//! removed region has.
+
+pub(crate) mod options;
+
+use serde_json::{Value, json};
+
+use crate::Error;
+use crate::cli::{StrandedAction, StrandedOptions};
+use crate::client::endpoint::NodeDoor;
+use crate::client::http::segment;
+use crate::output::shown::{printable, shortened, shown};
+use crate::output::terminal;
+use crate::output::text_table::TextTable;
+use crate::output::utc::utc;
+
+type Print<'a> = &'a mut dyn FnMut(&str) -> Result<(), Error>;
+
+/// Requests the stranded writes and prints them.
+pub async fn run(options: StrandedOptions) -> Result<(), Error> {
+    let door = NodeDoor::open(&options.door)?;
+    let mut print = |text: &str| terminal::print(text);
+    match &options.action {
+        StrandedAction::List { table } => return list(&door, table.as_deref(), options.door.json, &mut print).await,
+        StrandedAction::Replay { writes, table, .. } | StrandedAction::Drop { writes, table, .. } => {
+            return settle(&door, &options, (table.as_deref(), writes), &mut print).await;
+        }
+        StrandedAction::Export => {}
+    }
+    let summary = export(&door, &mut print).await?;
+    // Printed to standard error, because a program may read the lines on standard output.
+    eprintln!("{summary}");
+    Ok(())
+}
+
+/// Passes page after page to `print`; returns a summary in words.
+async fn export(door: &NodeDoor, print: Print<'_>) -> Result<String, Error> {
+    let (mut count, mut unsure, mut after) = (0, 0, String::new());
+    loop {
+        let body = door.ask("GET", &format!("/v1/stranded{after}"), None, &[]).await?;
+        let writes = body.list("writes")?;
+        let lines: String = writes.iter().map(|write| format!("{write}\n")).collect();
+        print(&lines)?;
+        count += writes.len();
+        unsure += writes.iter().filter(|write| write["elsewhere"] == "unknown").count();
+        let page = body.json()?;
+        match &page["next"] {
+            Value::String(next) => after = format!("?after={}", segment(next)),
+            _ => {
+                count += export_noted(door, print).await?;
+                return Ok(summary(count, unsure, page["complete"] != false));
+            }
+        }
+    }
+}
+
+/// Calls `visit` with each page of the writes that failovers discarded. Returns the tables that this region cannot list.
+async fn each_page(
+    door: &NodeDoor,
+    table: Option<&str>,
+    visit: &mut dyn FnMut(&[Value]) -> Result<(), Error>,
+) -> Result<Vec<Value>, Error> {
+    let of_table = table.map_or(String::new(), |table| format!("&table={}", segment(table)));
+    let mut path = format!("/v1/stranded-writes?limit={PAGE_WRITES}{of_table}");
+    // A node of an older release refuses `limit`, and answers with the whole list without it.
+    let unpaged = format!("/v1/stranded-writes{}", of_table.replacen('&', "?", 1));
+    let mut bytes = match door.fetch(&path, &[]).await {
+        Ok(bytes) => bytes,
+        Err(_) => door.ask("GET", &unpaged, None, &[]).await?.text.into_bytes(),
+    };
+    loop {
+        let page: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        let Some(writes) = page["writes"].as_array() else {
+            return Err(Error::Asked("the response is no list of stranded writes; is it a Lightcone node?".to_owned()));
+        };
+        visit(writes)?;
+        let Some(next) = page["next"].as_str() else {
+            return Ok(page["tables_elsewhere"].as_array().cloned().unwrap_or_default());
+        };
+        path = format!("/v1/stranded-writes?limit={PAGE_WRITES}{of_table}&after={}", segment(next));
+        bytes = door.fetch(&path, &[]).await?;
+    }
+}
+
+/// Prints the operations of writes that failovers discarded.
+async fn export_noted(door: &NodeDoor, print: Print<'_>) -> Result<usize, Error> {
+    let mut count = 0;
+    let mut print_page = |writes: &[Value]| {
+        let mut lines = String::new();
+        for write in writes {
+            for mut operation in write["operations"].as_array().cloned().unwrap_or_default() {
+                (operation["table"], operation["decided_ms"]) = (write["table"].clone(), write["decided_ms"].clone());
+                (operation["dot"], operation["elsewhere"]) = (write["id"].clone(), "no".into());
+                lines += &format!("{operation}\n");
+                count += 1;
+            }
+        }
+        print(&lines)
+    };
+    each_page(door, None, &mut print_page).await?;
+    Ok(count)
+}
+
+/// Prints the list page by page. As JSON it is one object, however many pages there are.
+async fn list(door: &NodeDoor, table: Option<&str>, is_json: bool, print: Print<'_>) -> Result<(), Error> {
+    let mut count = 0;
+    let mut print_page = |writes: &[Value]| {
+        let is_first = count == 0;
+        count += writes.len();
+        match (writes, is_json) {
+            ([], _) => Ok(()),
+            (_, false) => print(&format!("{}{}", if is_first { "" } else { "\n" }, rows(writes, terminal::bold()))),
+            (_, true) => {
+                let writes: Vec<String> = writes.iter().map(Value::to_string).collect();
+                print(&format!("{}{}", if is_first { JSON_START } else { "," }, writes.join(",")))
+            }
+        }
+    };
+    let elsewhere = each_page(door, table, &mut print_page).await?;
+    if is_json {
+        let start = if count == 0 { JSON_START } else { "" };
+        return print(&format!("{start}],\"tables_elsewhere\":{}}}\n", json!(elsewhere)));
+    }
+    print(&footer(count, &elsewhere))
+}
+
+/// Replays or drops the named writes, or all, oldest first.
+async fn settle(
+    door: &NodeDoor,
+    options: &StrandedOptions,
+    (table, wanted): (Option<&str>, &[String]),
+    print: Print<'_>,
+) -> Result<(), Error> {
+    let mut chosen: Vec<(String, String)> = Vec::new();
+    let mut choose = |writes: &[Value]| {
+        let names = writes.iter().map(|write| (shown(&write["table"]), shown(&write["id"])));
+        chosen.extend(names.filter(|(_, id)| wanted.is_empty() || wanted.contains(id)));
+        Ok(())
+    };
+    let elsewhere = each_page(door, table, &mut choose).await?;
+    if let Some(unknown) = wanted.iter().find(|id| chosen.iter().all(|(_, found)| found != *id)) {
+        return Err(Error::Usage(format!(
+            "no stranded write is called {unknown}: `lightcone stranded list` names them"
+        )));
+    }
+    for (table, id) in &chosen {
+        let path = format!("/v1/stranded-writes/{}/{}", segment(table), segment(id));
+        let done = match &options.action {
+            StrandedAction::Replay { over, .. } => {
+                door.ask("POST", &format!("{path}/replay"), Some(&json!({ "over": over })), &[]).await?
+            }
+            _ => door.ask("DELETE", &path, None, &[]).await?,
+        };
+        let line = if options.door.json { done.text } else { format!("{table} {id}: {}", outcome(&done.json()?)) };
+        print(&format!("{line}\n"))?;
+    }
+    if options.door.json || !wanted.is_empty() { Ok(()) } else { print(&footer(chosen.len(), &elsewhere)) }
+}
+
+fn outcome(done: &Value) -> &'static str {
+    let left_out = done["left_out"].as_array().map_or(&[][..], Vec::as_slice);
+    let is_positional = |operation: &Value| operation["type"] == "list" || operation["type"] == "stream";
+    match done["replayed"].as_u64() {
+        None => "dropped",
+        Some(_) if left_out.is_empty() => "replayed",
+        Some(_) if left_out.iter().any(is_positional) => {
+            "not replayed, as it changes existing elements of a list or stream: repeat it by hand, then `stranded drop` it"
+        }
+        Some(_) => "not replayed, as later values stand there: --over replaces them, `stranded drop` forgets the write",
+    }
+}
+
+/// Says that the list is empty, and which tables it leaves out.
+fn footer(count: usize, elsewhere: &[Value]) -> String {
+    let mut text = match (count, elsewhere) {
+        (0, []) => "no write is stranded\n".to_owned(),
+        (0, _) => "no write is stranded in the tables of this region\n".to_owned(),
+        _ => String::new(),
+    };
+    for table in elsewhere {
+        let regions: Vec<String> = table["regions"].as_array().into_iter().flatten().map(shown).collect();
+        let (table, regions) = (shown(&table["table"]), regions.join(", "));
+        text += &format!("table {table} is not placed in this region; list its stranded writes in {regions}\n");
+    }
+    text
+}
+
+fn rows(writes: &[Value], bold: bool) -> String {
+    let mut table = TextTable::new(["write", "table", "acknowledged", "commands"]);
+    for write in writes {
+        let commands: Vec<String> = match write["commands"].as_array() {
+            Some(commands) => commands.iter().map(|command| printable(&shown(command))).collect(),
+            // A node of an older release sends only the operations.
+            None => write["operations"].as_array().into_iter().flatten().map(operation).collect(),
+        };
+        table.row([
+            shown(&write["id"]),
+            shown(&write["table"]),
+            utc(write["decided_ms"].as_u64().unwrap_or(0)),
+            shortened(&commands.join("; "), COMMANDS_CHARS),
+        ]);
+    }
+    table.text(bold)
+}
+
+/// `increment orders:count by 1`.
+fn operation(operation: &Value) -> String {
+    let part = |name: &str, before: &str| match &operation[name] {
+        Value::Null => String::new(),
+        value => format!("{before}{}", printable(&shown(value))),
+    };
+    let to = if operation["operation"] == "set" { " to " } else { " " };
+    part("operation", "") + &part("key", " ") + &part("field", " ") + &part("by", " by ") + &part("value", to)
+}
+
+const COMMANDS_CHARS: usize = 100;
+const PAGE_WRITES: usize = 10_000;
+const JSON_START: &str = "{\"writes\":[";
+
+fn summary(count: usize, unsure: usize, complete: bool) -> String {
+    let mut text = format!("{count} operations that no other region is known to have");
+    if unsure > 0 {
+        text += &format!("; of {unsure} not every region has said that it lacks them");
+    }
+    if !complete {
+        text += "\nthe journal does not go back far enough to show all: `lightcone backup` takes the records as they are here";
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use serde_json::json;
+
+    use super::{NodeDoor, export, summary};
+    use crate::cli::{Cli, Command};
+    use crate::client::test_endpoint::TestDoor;
+
+    #[tokio::test]
+    async fn every_page_is_printed_one_operation_a_line() {
+        let door = TestDoor::open(|path, _| {
+            if path.contains("stranded-writes") {
+                let operation = json!({ "operation": "increment", "key": "orders:n", "by": "1" });
+                return (200, json!({ "writes": [{ "id": "2-9", "table": "orders", "decided_ms": 5, "operations": [operation] }] }));
+            }
+            let first = json!({ "writes": [{ "key": "a", "elsewhere": "no" }], "next": "77", "complete": true });
+            let last = json!({ "writes": [{ "key": "b", "elsewhere": "unknown" }], "next": null, "complete": true });
+            (200, if path.contains("after") { last } else { first })
+        })
+        .await;
+        let words = ["lightcone", "stranded", "export", "--at", &door.url()];
+        let Command::Stranded(options) = Cli::parse_from(words).command else { panic!("another command") };
+        let mut printed = String::new();
+        let mut print = |lines: &str| {
+            printed += lines;
+            Ok(())
+        };
+        let said = export(&NodeDoor::open(&options.door).expect("a door"), &mut print).await.expect("two pages");
+        let mut lines = printed.lines();
+        assert_eq!(lines.next(), Some("{\"elsewhere\":\"no\",\"key\":\"a\"}"));
+        assert_eq!(lines.next(), Some("{\"elsewhere\":\"unknown\",\"key\":\"b\"}"));
+        assert!(lines.next().is_some_and(|line| line.contains("\"dot\":\"2-9\"") && line.contains("orders:n")));
+        assert_eq!(
+            said,
+            "3 operations that no other region is known to have; of 1 not every region has said that it lacks them"
+        );
+        let asked: Vec<String> = door.asked().into_iter().map(|(asked, _)| asked).collect();
+        assert_eq!(asked, ["GET /v1/stranded", "GET /v1/stranded?after=77", "GET /v1/stranded-writes?limit=10000"]);
+    }
+
+    #[test]
+    fn a_journal_that_begins_too_late_is_said() {
+        assert!(summary(0, 0, false).contains("does not go back far enough"));
+    }
+}

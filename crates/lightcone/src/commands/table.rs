@@ -1,0 +1,203 @@
+//! `lightcone table`: shows and changes tables and their dials.
+
+mod dials;
+mod explanation;
+mod history;
+mod listing;
+pub(crate) mod options;
+mod preset;
+mod summary;
+mod temporary;
+
+use std::fmt::Write;
+
+use serde_json::{Value, json};
+
+use self::dials::Policy;
+use crate::Error;
+use crate::cli::{DialOptions, TableAction, TableOptions};
+use crate::client::endpoint::{Body, NextSteps, NodeDoor};
+use crate::client::http::segment;
+use crate::output::shown::shown;
+use crate::output::terminal;
+
+/// Sends the request and prints the answer.
+pub async fn run(options: TableOptions) -> Result<(), Error> {
+    terminal::print(&said(options, terminal::bold()).await?)
+}
+
+async fn said(options: TableOptions, bold: bool) -> Result<String, Error> {
+    let door = NodeDoor::open(&options.door)?;
+    let (body, text) = match options.action {
+        TableAction::List => {
+            let body = door.ask("GET", "/v1/tables", None, &[]).await?;
+            let text = listing::tables(&body.list("tables")?, bold);
+            (body, text)
+        }
+        TableAction::Show { name } => {
+            let body = door.ask("GET", &path(&name), None, &[]).await?;
+            let text = explanation::text(&body.json()?, bold);
+            (body, text)
+        }
+        TableAction::Create { name, dials, dry_run, collapse } => {
+            let mut wish = Policy::of(&dials)?.json();
+            wish["name"] = json!(name);
+            if collapse {
+                wish["collapse"] = json!(true);
+            }
+            create(&door, &name, &wish, dry_run, bold).await?
+        }
+        TableAction::Alter { name, dials, dry_run, expect_version, collapse } => {
+            let change = Change { name, dials: *dials, expect_version, collapse };
+            if dry_run { change.preview(&door, bold).await? } else { change.make(&door).await? }
+        }
+        TableAction::Drop { name } => {
+            let body = door.ask("DELETE", &path(&name), None, &[]).await?;
+            (body, format!("table {name} is no longer declared; its keys stay and belong to 'default' now\n"))
+        }
+        TableAction::History { name } => {
+            let body = door.ask("GET", &format!("{}/history", path(&name)), None, &[]).await?;
+            let text = history::text(&body.list("history")?, bold);
+            (body, text)
+        }
+        TableAction::Presets { name } => {
+            let body = door.ask("GET", "/v1/presets", None, &[]).await?;
+            let presets = body.list("presets")?;
+            let text = match name {
+                None => listing::presets(&presets, bold),
+                Some(name) => preset::toml(&presets, &name)?,
+            };
+            (body, text)
+        }
+    };
+    Ok(if options.door.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
+}
+
+async fn create(door: &NodeDoor, name: &str, wish: &Value, dry_run: bool, bold: bool) -> Result<(Body, String), Error> {
+    let path = if dry_run { "/v1/tables?dry_run=true" } else { "/v1/tables" };
+    let body = door.ask("POST", path, Some(wish), CREATE_NEXT_STEPS).await?;
+    let answer = body.json()?;
+    let moved = moved_lines(name, &answer, dry_run);
+    let text = match dry_run {
+        true => {
+            let page = explanation::text(&answer, bold);
+            format!("table {name} would be declared; nothing was changed\n\n{page}{moved}")
+        }
+        false => {
+            format!("table {name} is declared; `lightcone table show {name}` tells what it promises and costs\n{moved}")
+        }
+    };
+    Ok((body, text))
+}
+
+/// A change of a table's dials.
+struct Change {
+    name: String,
+    dials: DialOptions,
+    expect_version: Option<u64>,
+    collapse: bool,
+}
+
+impl Change {
+    /// Describes the result of the change, and the values that it would collapse, without making it.
+    async fn preview(&self, door: &NodeDoor, bold: bool) -> Result<(Body, String), Error> {
+        let body = self.dry_run(door).await?;
+        let answer = body.json()?;
+        let collapse = match dials::collapsed(&answer) {
+            None => "it would collapse nothing".to_owned(),
+            Some(counts) => {
+                format!("it would collapse {counts}: to agree to that, add --collapse")
+            }
+        };
+        let page = explanation::text(&answer, bold);
+        let moved = moved_lines(&self.name, &answer, true);
+        let would = if answer["would_change"] == false { "has these dials already" } else { "would be changed" };
+        let text = format!("table {} {would}; nothing was changed\n\n{page}{moved}\n{collapse}\n", self.name);
+        Ok((body, text))
+    }
+
+    /// Makes the change. If it would collapse values, the operator has to agree first.
+    async fn make(&self, door: &NodeDoor) -> Result<(Body, String), Error> {
+        if !self.collapse
+            && let Some(counts) = dials::collapsed(&self.dry_run(door).await?.json()?)
+        {
+            return Err(Error::Usage(format!(
+                "this change would collapse {counts}: of concurrent values one stays, the others go to the conflict ledger\n\
+                 nothing was changed; to agree to that, add --collapse"
+            )));
+        }
+        let body = door.ask("PATCH", &path(&self.name), Some(&self.wish()?), ALTER_NEXT_STEPS).await?;
+        let answer = body.json()?;
+        let version = answer.get("version").map(|version| format!(", version {}", shown(version))).unwrap_or_default();
+        // Nodes of earlier releases do not tell this.
+        if answer["changed"] == false {
+            return Ok((body, format!("table {} has these dials already{version}; nothing was changed\n", self.name)));
+        }
+        let collapsed = dials::collapsed(&answer).map(|counts| format!("; it collapses {counts}")).unwrap_or_default();
+        let (name, summary) = (&self.name, explanation::summary(&answer));
+        let moved = moved_lines(name, &answer, false);
+        let more = format!("`lightcone table show {name}` has its dials, and all that they promise and cost");
+        let ended = temporary::ended(&answer);
+        let text = format!("table {name} is changed{version}{collapsed}\n{ended}{summary}{more}\n{moved}");
+        Ok((body, text))
+    }
+
+    async fn dry_run(&self, door: &NodeDoor) -> Result<Body, Error> {
+        let path = format!("{}?dry_run=true", path(&self.name));
+        door.ask("PATCH", &path, Some(&self.wish()?), ALTER_NEXT_STEPS).await
+    }
+
+    fn wish(&self) -> Result<Value, Error> {
+        let policy = Policy::of(&self.dials)?;
+        if policy.is_empty() {
+            return Err(Error::Usage(format!(
+                "nothing to change: name at least one dial, such as --ack majority; `lightcone table show {}` tells how they stand",
+                self.name
+            )));
+        }
+        let mut wish = policy.json();
+        if let Some(version) = self.expect_version {
+            wish["expect_version"] = json!(version);
+        }
+        if self.collapse {
+            wish["collapse"] = json!(true);
+        }
+        Ok(wish)
+    }
+}
+
+/// The regions that remove their copies and those that receive some, to follow the page; empty if there are none.
+fn moved_lines(name: &str, answer: &Value, dry_run: bool) -> String {
+    let mut lines = dials::removed(answer).map(|removed| format!("\n{removed}\n")).unwrap_or_default();
+    if let Some(arriving) = dials::named(answer, "arriving") {
+        // Writing to a String cannot fail.
+        let _ = match dry_run {
+            true => writeln!(lines, "\nits records would be copied to {arriving}"),
+            false => writeln!(
+                lines,
+                "\nits records are being copied to {arriving}: `lightcone table show {name}` tells when they are there"
+            ),
+        };
+    }
+    lines
+}
+
+fn path(table: &str) -> String {
+    format!("/v1/tables/{}", segment(table))
+}
+
+const CREATE_NEXT_STEPS: NextSteps<'static> = &[
+    ("already_exists", "change its dials with `lightcone table alter`; `lightcone table show` tells how they stand"),
+    ("refused", "nothing was changed; `lightcone table presets` shows settings that go together"),
+    ("not_offered", "nothing was changed; name a node of that region with --at"),
+];
+const ALTER_NEXT_STEPS: NextSteps<'static> = &[
+    (
+        "conflict",
+        "nothing was changed; `lightcone table show` tells how it is now, `lightcone table history` who was first",
+    ),
+    ("not_offered", "nothing was changed; name a node of that region with --at"),
+];
+
+#[cfg(test)]
+mod tests;

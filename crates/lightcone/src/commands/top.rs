@@ -1,0 +1,171 @@
+//! `lightcone top`: the cluster at a glance, in a terminal, drawn anew each second.
+
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::alarms::headline;
+use super::status::bytes;
+use crate::Error;
+use crate::cli::TopOptions;
+use crate::client::endpoint::NodeDoor;
+use crate::output::shown::shown;
+use crate::output::terminal;
+use crate::output::text_table::TextTable;
+
+/// Draws until it is interrupted; once if nobody watches a terminal.
+pub async fn run(options: TopOptions) -> Result<(), Error> {
+    let door = NodeDoor::open(&options.door)?;
+    let once = options.once || options.door.json || !io::stdout().is_terminal();
+    // The first look makes the node ask the others, and begins to measure rates.
+    let (mut before, _) = look(&door).await?;
+    loop {
+        tokio::time::sleep(EVERY).await;
+        let (tables, overview) = look(&door).await?;
+        if options.door.json {
+            return terminal::print(&format!("{overview}\n"));
+        }
+        let page = page(&overview, &busiest(&before, &tables), terminal::bold());
+        if once {
+            return terminal::print(&page);
+        }
+        terminal::print(&format!("{CLEAR}{page}\nCtrl-C ends.\n"))?;
+        before = tables;
+    }
+}
+
+type Writes = BTreeMap<String, u64>;
+
+async fn look(door: &NodeDoor) -> Result<(Writes, Value), Error> {
+    let overview = door.ask("GET", "/v1/overview", None, &[]).await?.json()?;
+    let tables = door.ask("GET", "/v1/cost", None, &[]).await?.list("tables")?;
+    let writes = tables.iter().map(|table| (shown(&table["table"]), table["writes"].as_u64().unwrap_or_default()));
+    Ok((writes.collect(), overview))
+}
+
+/// The tables with the most writes between two looks, a second apart.
+fn busiest(before: &Writes, now: &Writes) -> Vec<(String, u64)> {
+    let since = |(name, writes): (&String, &u64)| {
+        (name.clone(), writes.saturating_sub(before.get(name).copied().unwrap_or_default()))
+    };
+    let mut rates: Vec<(String, u64)> = now.iter().map(since).filter(|(_, writes)| *writes > 0).collect();
+    rates.sort_by_key(|(_, writes)| std::cmp::Reverse(*writes));
+    rates.truncate(TABLES_SHOWN);
+    rates
+}
+
+fn page(overview: &Value, busiest: &[(String, u64)], bold: bool) -> String {
+    let rate =
+        |name: &str| overview["rates"][name].as_f64().map_or_else(|| "-".to_owned(), |rate| format!("{rate:.0}"));
+    let now_ms = overview["now_ms"].as_u64().unwrap_or_default();
+    let mut text = format!(
+        "{} seen from {} (node {}): {}\n\
+         {} commands/s, {} writes/s, {} conflicts/s, {}/s to other regions; {} clients, {} keys\n\n",
+        shown(&overview["cluster"]),
+        shown(&overview["region"]),
+        shown(&overview["node"]),
+        headline(&overview["alarms"], now_ms),
+        rate("commands_per_s"),
+        rate("writes_per_s"),
+        rate("conflicts_per_s"),
+        bytes(&overview["rates"]["wan_bytes_per_s"]),
+        shown(&overview["clients"]),
+        shown(&overview["keys"]),
+    );
+    text += &regions(overview).text(bold);
+    text.push('\n');
+    text += &links(overview).text(bold);
+    if !busiest.is_empty() {
+        let mut tables = TextTable::new(["table", "writes/s here"]);
+        busiest.iter().for_each(|(name, writes)| tables.row([name.clone(), writes.to_string()]));
+        text += &format!("\n{}", tables.text(bold));
+    }
+    text
+}
+
+fn regions(overview: &Value) -> TextTable {
+    let mut table = TextTable::new(["region", "node", "zone", "state"]);
+    for region in overview["regions"].as_array().into_iter().flatten() {
+        for node in region["nodes"].as_array().into_iter().flatten() {
+            let state = match (node["reachable"] == true, node["takes_writes"].as_bool()) {
+                (false, _) => "cannot be reached".to_owned(),
+                (true, Some(true)) => "takes writes".to_owned(),
+                (true, Some(false)) => format!("takes no writes: {}", shown(&node["trouble"])),
+                (true, None) => "in reach".to_owned(),
+            };
+            table.row([shown(&region["name"]), shown(&node["node"]), shown(&node["zone"]), state]);
+        }
+    }
+    table
+}
+
+fn links(overview: &Value) -> TextTable {
+    let mut table = TextTable::new(["from", "to", "round trip", "light needs", "late by", "not confirmed"]);
+    let ms = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0} ms"));
+    for link in overview["links"].as_array().into_iter().flatten().filter(|link| link["from"] != link["to"]) {
+        let round_trip = if link["up"] == true { ms(&link["rtt_ms"]) } else { "down".to_owned() };
+        table.row([
+            shown(&link["from"]),
+            shown(&link["to"]),
+            round_trip,
+            ms(&link["floor_ms"]),
+            ms(&link["lag_ms"]),
+            shown(&link["unconfirmed"]),
+        ]);
+    }
+    table
+}
+
+/// Moves the cursor to the first place and clears everything behind it, which flickers less than clearing first.
+const CLEAR: &str = "\x1b[H\x1b[J";
+const EVERY: Duration = Duration::from_secs(1);
+const TABLES_SHOWN: usize = 8;
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use serde_json::json;
+
+    use super::{busiest, page};
+
+    #[test]
+    fn a_page_begins_with_what_needs_a_person() {
+        let overview = json!({
+            "cluster": "shop", "region": "oslo", "node": 1, "now_ms": 60_000, "keys": 7, "clients": 2,
+            "rates": { "commands_per_s": 120, "writes_per_s": 3, "conflicts_per_s": null, "wan_bytes_per_s": 5120 },
+            "alarms": [{ "severity": "critical", "text": "rome cannot be reached from here", "since_ms": 50_000, "silenced_until_ms": null }],
+            "regions": [
+                { "name": "oslo", "nodes": [{ "node": 1, "zone": "a", "reachable": true, "takes_writes": true }] },
+                { "name": "rome", "nodes": [{ "node": 2, "zone": "node-2", "reachable": false, "takes_writes": null }] },
+            ],
+            "links": [{ "from": "oslo", "to": "rome", "up": false, "rtt_ms": null, "floor_ms": 20.1, "lag_ms": 10_000, "unconfirmed": 4 }],
+        });
+        let right = "\
+shop seen from oslo (node 1): CRITICAL for 10 s: rome cannot be reached from here
+120 commands/s, 3 writes/s, - conflicts/s, 5.1 kB/s to other regions; 2 clients, 7 keys
+
+region  node  zone    state
+oslo       1  a       takes writes
+rome       2  node-2  cannot be reached
+
+from  to    round trip  light needs   late by  not confirmed
+oslo  rome  down              20 ms  10000 ms              4
+
+table   writes/s here
+orders              3
+";
+        assert_eq!(page(&overview, &[("orders".to_owned(), 3)], false), right);
+    }
+
+    #[test]
+    fn the_busiest_tables_are_those_with_the_most_new_writes() {
+        let of = |pairs: &[(&str, u64)]| {
+            pairs.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect::<BTreeMap<_, _>>()
+        };
+        let (before, now) = (of(&[("a", 100), ("b", 5)]), of(&[("a", 101), ("b", 50), ("c", 0)]));
+        assert_eq!(busiest(&before, &now), [("b".to_owned(), 45), ("a".to_owned(), 1)]);
+    }
+}

@@ -1,0 +1,212 @@
+//! Watches the node while it runs: alarms, the last day of each figure, and what each table has sent this month.
+
+mod answers;
+mod month;
+mod reading;
+mod webhook;
+
+use std::fs;
+use std::io::{self, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_http::Problem;
+use lc_node::Node;
+use lc_watch::{FIGURES, FILE_BYTES, Figures, News, ROW_BYTES, Reading, Watch};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+pub use self::answers::answer;
+use self::month::Month;
+pub use self::webhook::Webhook;
+use super::config::Budget;
+use super::reload::Reloads;
+
+/// A node under watch.
+pub struct Watcher {
+    node: Arc<Node>,
+    reloads: Reloads,
+    budgets: Vec<Budget>,
+    webhook: Option<Arc<Webhook>>,
+    state: Mutex<State>,
+}
+
+struct State {
+    watch: Watch,
+    figures: Figures,
+    month: Month,
+    /// The reading with which the present minute began.
+    minute: Option<Reading>,
+    /// The row of figures that the disk does not have yet, with its place.
+    row: Option<(u64, [u8; ROW_BYTES])>,
+}
+
+impl Watcher {
+    /// Takes up what an earlier process has left in the data directory. Missing or damaged files are no obstacle: then there is nothing to take up.
+    pub fn new(node: Arc<Node>, reloads: Reloads, budgets: Vec<Budget>, webhook: Option<Webhook>) -> Arc<Watcher> {
+        let directory = &node.config().data_dir;
+        let figures = Figures::read(&fs::read(directory.join(FIGURES_FILE)).unwrap_or_default());
+        let kept = fs::read(directory.join(STATE_FILE)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let kept: Value = kept.unwrap_or_default();
+        let mut watch = Watch::default();
+        for (id, until_ms) in kept["silenced"].as_object().into_iter().flatten() {
+            watch.silence(id, until_ms.as_u64().unwrap_or_default());
+        }
+        watch.resume(serde_json::from_value(kept["alarms"].clone()).unwrap_or_default(), node.right_ms());
+        let month = serde_json::from_value(kept["month"].clone()).unwrap_or_default();
+        let state = Mutex::new(State { watch, figures, month, minute: None, row: None });
+        Arc::new(Watcher { node, reloads, budgets, webhook: webhook.map(Arc::new), state })
+    }
+
+    /// Watches for as long as the process lives.
+    pub async fn run(self: Arc<Watcher>) {
+        if let Some(webhook) = &self.webhook {
+            tokio::spawn(webhook.clone().run());
+        }
+        let mut every = tokio::time::interval(EVERY);
+        every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            every.tick().await;
+            if self.look() {
+                self.keep().await;
+            }
+        }
+    }
+
+    /// Takes a reading and tells what is new; returns whether something has to be written to the disk.
+    fn look(&self) -> bool {
+        let mut state = self.state.lock();
+        state.month.note(self.node.right_ms(), &self.node.traffic());
+        let reading = reading::of(&self.node, &self.reloads, &self.budgets, &state.month);
+        for news in state.watch.step(&reading) {
+            self.tell(news);
+        }
+        let is_over = state.minute.as_ref().is_none_or(|began| began.now_ms / MINUTE_MS != reading.now_ms / MINUTE_MS);
+        if !is_over {
+            return false;
+        }
+        let began = state.minute.replace(reading.clone());
+        state.row = began.map(|began| state.figures.put(&began, &reading));
+        true
+    }
+
+    fn tell(&self, news: News) {
+        match &news {
+            // Errors in the log are the node's own; an alarm may be about another region.
+            News::Begins(alarm) => {
+                tracing::warn!(id = alarm.id, severity = ?alarm.severity, text = alarm.text, "alarm")
+            }
+            News::Ends(alarm) => tracing::info!(id = alarm.id, text = alarm.text, "the alarm is over"),
+        }
+        if let Some(webhook) = &self.webhook {
+            webhook.tell(&self.node, &news);
+        }
+    }
+
+    /// Writes the last minute, the silences and the month's bytes. A full disk costs these, and nothing else.
+    async fn keep(&self) {
+        let directory = self.node.config().data_dir.clone();
+        let (row, kept) = {
+            let mut state = self.state.lock();
+            (state.row.take(), state.kept())
+        };
+        let written = tokio::task::spawn_blocking(move || write(&directory, row, &kept)).await;
+        if let Ok(Err(error)) = written {
+            tracing::debug!(%error, "figures are not kept");
+        }
+    }
+
+    /// `{"alarms": [...]}`, the gravest first.
+    pub fn alarms(&self) -> Value {
+        json!({ "alarms": self.state.lock().watch.alarms() })
+    }
+
+    /// Tells nobody of an alarm for some time.
+    pub async fn silence(&self, id: &str, for_ms: u64) -> Value {
+        let until_ms = self.node.right_ms().saturating_add(for_ms.min(SILENCE_MS_MAX));
+        self.state.lock().watch.silence(id, until_ms);
+        self.keep().await;
+        json!({ "id": id, "silenced_until_ms": until_ms })
+    }
+
+    /// Tells of an alarm again.
+    pub async fn unsilence(&self, id: &str) -> Result<Value, Problem> {
+        if !self.state.lock().watch.unsilence(id) {
+            return Err(Problem::not_found(format!("no alarm {id} is silenced here")));
+        }
+        self.keep().await;
+        Ok(json!({ "id": id, "silenced_until_ms": null }))
+    }
+
+    /// The last 24 hours of each figure, a value for each minute.
+    pub fn figures(&self) -> Value {
+        let (now_ms, status) = (self.node.right_ms(), self.node.status());
+        let state = self.state.lock();
+        let own = FIGURES.iter().enumerate().map(|(at, figure)| {
+            json!({ "name": figure.name, "unit": figure.unit, "labels": {}, "values": state.figures.values(at, now_ms) })
+        });
+        let lags = status.peers.iter().map(|peer| {
+            let labels = json!({ "region": peer.region, "node": peer.node_id });
+            json!({ "name": "lag_seconds", "unit": "s", "labels": labels, "values": state.figures.lag_s(peer.node_id, now_ms) })
+        });
+        json!({ "step_ms": MINUTE_MS, "end_ms": now_ms / MINUTE_MS * MINUTE_MS, "figures": own.chain(lags).collect::<Vec<_>>() })
+    }
+
+    /// Bytes that went to other regions: by link since the start, by table in this month.
+    pub fn cost(&self) -> Value {
+        let (now_ms, status) = (self.node.right_ms(), self.node.status());
+        let other = status.peers.iter().filter(|peer| peer.region != status.region);
+        let links = other.map(|peer| json!({ "to": peer.region, "node": peer.node_id, "bytes": peer.wire_sent_bytes }));
+        let state = self.state.lock();
+        let tables = state.month.tables().map(|(table, sent)| {
+            let budget = self.budgets.iter().find(|budget| budget.table == table);
+            json!({
+                "table": table,
+                "writes": sent.writes,
+                "bytes": sent.bytes,
+                "budget_bytes_per_month": budget.map(|budget| budget.bytes_per_month),
+            })
+        });
+        json!({
+            "region": status.region,
+            "node": status.node_id,
+            "now_ms": now_ms,
+            "links_since_ms": now_ms.saturating_sub(status.uptime_s * 1000),
+            "links": links.collect::<Vec<_>>(),
+            "month": state.month.name(),
+            "tables": tables.collect::<Vec<_>>(),
+        })
+    }
+}
+
+impl State {
+    fn kept(&self) -> String {
+        let silenced: serde_json::Map<String, Value> =
+            self.watch.silences().map(|(id, until_ms)| (id.to_owned(), until_ms.into())).collect();
+        json!({ "silenced": silenced, "alarms": self.watch.alarms(), "month": self.month }).to_string()
+    }
+}
+
+fn write(directory: &Path, row: Option<(u64, [u8; ROW_BYTES])>, kept: &str) -> io::Result<()> {
+    // Replaced whole, so that a crash leaves the old file or the new one.
+    let (new, file): (PathBuf, PathBuf) = (directory.join(NEW_STATE_FILE), directory.join(STATE_FILE));
+    fs::write(&new, kept)?;
+    fs::rename(&new, &file)?;
+    let Some((at, row)) = row else { return Ok(()) };
+    let mut figures =
+        fs::OpenOptions::new().write(true).create(true).truncate(false).open(directory.join(FIGURES_FILE))?;
+    if figures.metadata()?.len() != FILE_BYTES as u64 {
+        figures.set_len(FILE_BYTES as u64)?;
+    }
+    figures.seek(SeekFrom::Start(at))?;
+    figures.write_all(&row)
+}
+
+const FIGURES_FILE: &str = "figures";
+const STATE_FILE: &str = "watch.json";
+const NEW_STATE_FILE: &str = "watch.json.new";
+const EVERY: Duration = Duration::from_secs(1);
+const MINUTE_MS: u64 = 60_000;
+/// A month. Whoever wants to hear nothing for longer should mend the cause.
+const SILENCE_MS_MAX: u64 = 31 * 24 * 60 * 60 * 1000;

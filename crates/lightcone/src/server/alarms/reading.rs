@@ -1,0 +1,95 @@
+//! One reading of the node for the alarms.
+
+use lc_node::{Node, Status};
+use lc_watch::{BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, Shortfall, TemporaryPrimary};
+
+use super::month::Month;
+use crate::server::config;
+use crate::server::reload::{FileStatus, Reloads};
+
+pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Month) -> Reading {
+    let (status, commands) = (node.status(), node.commands());
+    let shortfalls = node.shortfalls(&status).into_iter().map(|(table, text)| Shortfall { table, text });
+    let budgets = budgets.iter().map(|budget| Budget {
+        table: budget.table.clone(),
+        sent_bytes: month.of(&budget.table).bytes,
+        budget_bytes: budget.bytes_per_month,
+    });
+    let popped = node.popped_twice().into_iter();
+    let files = reloads.status();
+    let to_others = status.peers.iter().filter(|peer| peer.region != status.region);
+    Reading {
+        now_ms: node.right_ms(),
+        uptime_s: status.uptime_s,
+        peers: peers(&status),
+        commands: commands.all,
+        writes: status.counters.entries_decided,
+        writes_failed: commands.writes_failed,
+        conflicts: status.counters.conflicts,
+        wan_sent_bytes: to_others.map(|peer| peer.wire_sent_bytes).sum(),
+        keys: status.keys,
+        clients: status.clients as u64,
+        resident_bytes: status.memory.resident_bytes,
+        disk_free_bytes: status.disk.free_bytes,
+        disk_reserve_bytes: status.disk.reserve_bytes,
+        disk_refuses: status.disk.refuses.clone(),
+        clock_trouble: status.clock.trouble.clone(),
+        invariants_broken: status.counters.alarms,
+        damage: status.disk.mending.as_ref().and_then(|mending| mending.trouble.clone()),
+        differing: status.diverged.iter().map(|other| other.region.clone()).collect(),
+        certificates: files.iter().filter_map(certificate).collect(),
+        files_not_taken: files.iter().filter_map(not_taken).collect(),
+        shortfalls: shortfalls.collect(),
+        budgets: budgets.collect(),
+        popped_twice: popped
+            .map(|(table, of)| PoppedTwice { table, elements: of.elements, last_ms: of.last_ms })
+            .collect(),
+        has_leader: status.control_plane.leader.is_some(),
+        data_dir: node.config().data_dir.display().to_string(),
+        disk_failure: status.disk.failure.clone(),
+        refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
+        broken_disks: broken_disks(&status),
+        temporary_primaries: temporary_primaries(&status),
+        stranded_writes: node.stranded_counts(),
+    }
+}
+
+fn broken_disks(status: &Status) -> Vec<BrokenDisk> {
+    let broken = status.peers.iter().filter_map(|peer| {
+        Some(BrokenDisk { node: peer.node_id, region: peer.region.clone(), fault: peer.disk_fault?.to_owned() })
+    });
+    broken.collect()
+}
+
+fn temporary_primaries(status: &Status) -> Vec<TemporaryPrimary> {
+    let all = status.homes.iter().flat_map(|homes| &homes.temporary_primaries).cloned();
+    let all = all.map(|it| TemporaryPrimary {
+        table: it.table,
+        home: it.home,
+        home_node: it.home_node,
+        region: it.region,
+        node: it.node,
+        returns: it.returns,
+        move_to: it.move_to,
+    });
+    all.collect()
+}
+
+fn certificate(file: &FileStatus) -> Option<Certificate> {
+    Some(Certificate { name: file.name.to_owned(), days_left: file.days_left? })
+}
+
+fn not_taken(file: &FileStatus) -> Option<(String, String)> {
+    Some((file.name.to_owned(), file.not_taken.clone()?))
+}
+
+fn peers(status: &Status) -> Vec<Peer> {
+    let peers = status.peers.iter().map(|peer| Peer {
+        node: peer.node_id,
+        region: peer.region.clone(),
+        is_neighbour: peer.region == status.region,
+        is_up: peer.up,
+        lag_ms: peer.staleness_ms,
+    });
+    peers.collect()
+}

@@ -8,7 +8,7 @@ use lc_policy::{Ack, Copies, Placement, Policy, Read, Tables};
 
 use crate::arguments::Args;
 use crate::reply_scope::unlisted;
-use crate::{Command, Error, PassedOn, Reply, View, commands, read_command};
+use crate::{Command, Error, ForwardedWrite, Reply, View, commands, read_command};
 
 /// Consistency levels that a request or a connection chooses instead of those of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -51,7 +51,7 @@ pub enum Work {
     /// A command that reads: name and arguments.
     Command(Vec<Bytes>),
     /// A write, for the node that decides it.
-    Write(Box<PassedOn>),
+    Write(Box<ForwardedWrite>),
 }
 
 impl Work {

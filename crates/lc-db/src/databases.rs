@@ -5,7 +5,7 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use lc_policy::Decider;
+use lc_policy::Primary;
 
 use crate::arguments::{Args, database, is};
 use crate::command_spec::{Command, Group, Run};
@@ -268,7 +268,7 @@ fn has_other_databases(txn: &Txn<'_>) -> Result<bool, Error> {
     if let Some(tables) = txn.tables() {
         for key in tables.iter().map(|table| [table.name.as_bytes(), b":"].concat()) {
             has_others |= number_of(&key) > 0;
-            if number_of(&key) == 0 && tables.decider(&key) != Ok(Decider::Anybody) {
+            if number_of(&key) == 0 && tables.primary(&key) != Ok(Primary::Anybody) {
                 check_clears(tables)?;
             }
         }

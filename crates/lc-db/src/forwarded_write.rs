@@ -6,7 +6,7 @@ use bytes::Bytes;
 use lc_core::wire::Reader;
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::Rows;
-use lc_policy::{Ack, Decider, NoHome, Tables, mark_of};
+use lc_policy::{Ack, NoHome, Primary, Tables, mark_of};
 
 use crate::command_spec::{Group, Run};
 use crate::consistency::{Dials, Promise, Wish, keys_of};
@@ -16,7 +16,7 @@ use crate::{Error, Expiry, Lookups, Reply, Room, Txn, commands, key_state};
 
 /// One write, as it goes to the node that decides it.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct PassedOn {
+pub struct ForwardedWrite {
     /// Its commands: name and arguments.
     pub commands: Vec<Vec<Bytes>>,
     /// Whether the commands are a transaction, so that the reply is a list.
@@ -33,7 +33,7 @@ pub struct PassedOn {
     pub has_waited: bool,
 }
 
-impl PassedOn {
+impl ForwardedWrite {
     /// All keys that the write touches or has watched.
     pub fn keys(&self) -> Vec<&[u8]> {
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
@@ -248,19 +248,19 @@ fn queued(words: &[Bytes]) -> Result<Queued, Error> {
 ///
 /// # Errors
 /// The keys have no home, or several.
-pub fn decider_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Decider<'a>, Error> {
-    if !tables.has_deciders() {
-        return Ok(Decider::Anybody);
+pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>, Error> {
+    if !tables.has_primaries() {
+        return Ok(Primary::Anybody);
     }
-    let mut first: Option<(&[u8], Decider<'a>)> = None;
+    let mut first: Option<(&[u8], Primary<'a>)> = None;
     for key in keys {
-        let decider = tables.decider(key).map_err(|why| no_home(key, &why))?;
+        let decider = tables.primary(key).map_err(|why| no_home(key, &why))?;
         match &first {
             None => first = Some((key, decider)),
             Some((_, same)) if *same == decider => {}
             // The keys may have one primary again once the change is over.
-            Some((_, other)) if *other == Decider::Changing || decider == Decider::Changing => {
-                first = Some((key, Decider::Changing));
+            Some((_, other)) if *other == Primary::Changing || decider == Primary::Changing => {
+                first = Some((key, Primary::Changing));
             }
             Some((other, another)) => {
                 let [one, two] = [(*other, another), (*key, &decider)]
@@ -271,21 +271,21 @@ pub fn decider_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Decider<'a>,
             }
         }
     }
-    Ok(first.map_or(Decider::Anybody, |(_, decider)| decider))
+    Ok(first.map_or(Primary::Anybody, |(_, decider)| decider))
 }
 
 /// Whether writes of these keys go to another node than `me`, or wait until it is clear which one decides.
 pub(crate) fn goes_elsewhere(tables: &Tables, me: NodeId, keys: &[&[u8]]) -> Result<bool, Error> {
-    Ok(match decider_of(tables, keys)? {
-        Decider::Anybody => false,
-        Decider::Node(node, _) => node != me,
-        Decider::Changing => true,
+    Ok(match primary_of(tables, keys)? {
+        Primary::Anybody => false,
+        Primary::Node(node, _) => node != me,
+        Primary::Changing => true,
     })
 }
 
 /// Refuses a command that writes to every key where tables have homes.
 pub fn check_clears(tables: &Tables) -> Result<(), Error> {
-    match tables.has_deciders() {
+    match tables.has_primaries() {
         false => Ok(()),
         true => Err(Error::CrossHome(
             "the cluster has tables with a home, and one write cannot remove the keys of several deciders: remove them by SCAN and UNLINK".to_owned(),
@@ -293,11 +293,11 @@ pub fn check_clears(tables: &Tables) -> Result<(), Error> {
     }
 }
 
-fn by(decider: &Decider<'_>) -> String {
+fn by(decider: &Primary<'_>) -> String {
     match decider {
-        Decider::Anybody => "where it is asked for".to_owned(),
-        Decider::Node(_, region) => format!("in {region}"),
-        Decider::Changing => "by nobody for a moment".to_owned(),
+        Primary::Anybody => "where it is asked for".to_owned(),
+        Primary::Node(_, region) => format!("in {region}"),
+        Primary::Changing => "by nobody for a moment".to_owned(),
     }
 }
 

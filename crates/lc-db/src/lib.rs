@@ -46,7 +46,7 @@ pub use consistency::{Among, Demand, Promise, Wish, Work, held_here, is_among};
 pub use context::Context;
 pub use credential::Credential;
 pub use error::Error;
-pub use forwarded_write::{Again, PassedOn, check_clears, decider_of};
+pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of};
 pub use lists::{End, pushed_at};
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use notices::{Keys, Notices};

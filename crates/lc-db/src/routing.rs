@@ -7,7 +7,7 @@ use lc_core::VersionVector;
 
 use crate::consistency::{Demand, Promise, Work};
 use crate::forwarded_write::{again_for, goes_elsewhere};
-use crate::{Again, Engine, Error, PassedOn, Reply, Txn};
+use crate::{Again, Engine, Error, ForwardedWrite, Reply, Txn};
 
 /// The forwarding state of one connection.
 #[derive(Default)]
@@ -34,7 +34,7 @@ enum Phase {
 
 /// A write in the form for its primary, and how long it may wait there.
 pub(crate) struct Forwardable {
-    pub write: PassedOn,
+    pub write: ForwardedWrite,
     pub wait_ms: u64,
 }
 
@@ -116,7 +116,7 @@ impl Routing {
         {
             return Ok(reply);
         }
-        let is_primary = if tables.has_deciders() { engine.check_decides(keys) } else { Ok(()) };
+        let is_primary = if tables.has_primaries() { engine.check_primary(keys) } else { Ok(()) };
         let outcome = is_primary.and_then(|()| {
             let earlier = self.earlier();
             let promise = promise.map(|promise| Promise { has_id: promise.has_id || earlier.is_some(), ..promise });
@@ -148,7 +148,7 @@ impl Routing {
 
     /// Forwards the next write of a pipeline before its turn. False: neither it nor any write behind it may be sent yet.
     pub(crate) fn forward_ahead(&mut self, engine: &mut dyn Engine, write: Forwardable) -> bool {
-        let is_sent = engine.pass_ahead(write.demand());
+        let is_sent = engine.forward_ahead(write.demand());
         self.ahead += usize::from(is_sent);
         is_sent
     }

@@ -20,8 +20,8 @@ use crate::databases::{self, Named};
 use crate::routing::Routing;
 use crate::{Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
 
-use crate::forwarded_write::{PassedOn, check_clears, run_once};
-use forwarding::{forwardable, passed_on};
+use crate::forwarded_write::{ForwardedWrite, check_clears, run_once};
+use forwarding::{forwardable, forwarded};
 
 pub use engine::{Engine, Host, Turn, WatchStamp};
 pub use tally::{Outcome, Tally};
@@ -356,12 +356,14 @@ impl Session {
                 let wait_ms = dials.ack_timeout_ms + if waits.is_some() { WAIT_ELSEWHERE_MS } else { 0 };
                 let has_waited = self.waiting.as_ref().is_some_and(|waiting| waiting.has_waited);
                 let ack = self.once.or(self.wish).ack;
-                let passed_on = || match &waits {
-                    Some(words) => PassedOn { commands: vec![words.clone()], has_waited, ..PassedOn::default() },
-                    None => passed_on(command, args),
+                let commands = || match &waits {
+                    Some(words) => {
+                        ForwardedWrite { commands: vec![words.clone()], has_waited, ..ForwardedWrite::default() }
+                    }
+                    None => forwarded(command, args),
                 };
-                let forwarded = || forwardable(PassedOn { ack, id: id.clone(), ..passed_on() }, wait_ms);
-                let outcome = self.routing.write(engine, (&keys, promise), write, &forwarded, &mut self.required);
+                let for_primary = || forwardable(ForwardedWrite { ack, id: id.clone(), ..commands() }, wait_ms);
+                let outcome = self.routing.write(engine, (&keys, promise), write, &for_primary, &mut self.required);
                 self.keep(beside, engine.host(), outcome.is_ok());
                 outcome
             }

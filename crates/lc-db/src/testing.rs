@@ -292,7 +292,7 @@ macro_rules! single_node_engine {
         fn node(&self) -> ::lc_core::NodeId {
             ::lc_core::NodeId(0)
         }
-        fn check_decides(&mut self, _keys: &[&[u8]]) -> Result<(), $crate::Error> {
+        fn check_primary(&mut self, _keys: &[&[u8]]) -> Result<(), $crate::Error> {
             Ok(())
         }
         fn is_unchanged(&mut self, _watched: &[(::bytes::Bytes, $crate::WatchStamp)]) -> bool {
@@ -307,7 +307,7 @@ macro_rules! single_node_engine {
         fn again(&self) -> Option<$crate::Again> {
             None
         }
-        fn pass_ahead(&mut self, _demand: $crate::Demand) -> bool {
+        fn forward_ahead(&mut self, _demand: $crate::Demand) -> bool {
             false
         }
         fn next_ahead(&mut self) -> Result<Option<$crate::Reply>, $crate::Error> {

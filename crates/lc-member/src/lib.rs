@@ -33,7 +33,7 @@ pub use member::failover::readiness::Readiness;
 pub use member::storage::salvage::open_records;
 pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,
-    DiskRepairView, Divergence, Elsewhere, Health, JournalView, Kept, Member, PeerClock, PlaceStep, PoppedTwice,
+    DiskRepairView, Divergence, Elsewhere, FailoverStep, Health, JournalView, Kept, Member, PeerClock, PoppedTwice,
     Repair, RepairRefused, RepairState, Restoring, Room, Settled, Snapshot, StateTransferView, Ticket, Traced, Traffic,
     Unheld, UnheldTable, frozen_rows,
 };

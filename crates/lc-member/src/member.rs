@@ -53,7 +53,7 @@ pub use backup::{BackupMoment, frozen_rows};
 pub use blocking::popped_twice::PoppedTwice;
 pub use clock_watch::PeerClock;
 pub use conflicts::{Collapse, Conflicts};
-pub use failover::promotion::PlaceStep;
+pub use failover::promotion::FailoverStep;
 pub use failover::rpo::{Unheld, UnheldTable};
 pub use reads::requests::{Delivered, Settled, Ticket};
 pub use restoring::{Elsewhere, Restoring};
@@ -469,7 +469,7 @@ impl Member {
         self.note_standing(now);
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
         self.look_at_write_health(now);
-        self.look_at_places(now, out);
+        self.tick_failover(now, out);
         self.give_back_void();
         let right_ms = self.judge_clock(now, wall_ms);
         self.expire_holds(now);
@@ -554,7 +554,7 @@ impl Member {
         // Replication counts it as applied from here on, so a failure must stop this member for good.
         let applied = disk_repair::apply_readable(&mut self.records, &self.state_transfer.ranges, entry)
             .map_err(|error| error.to_string());
-        if self.tables.has_deciders() {
+        if self.tables.has_primaries() {
             let keys = entry.ops.iter().filter_map(lc_crdt::Op::key);
             keys.for_each(|key| self.exchange.recently.changed(key_hash(key), entry.dot));
             let now = self.last_time();

@@ -241,8 +241,8 @@ impl Request {
         Ok(None)
     }
 
-    /// Answers [`lc_db::Engine::pass_ahead`]: forwards the next write of the pipeline, to be executed after the last one that was forwarded.
-    pub fn pass_ahead(
+    /// Answers [`lc_db::Engine::forward_ahead`]: forwards the next write of the pipeline, to be executed after the last one that was forwarded.
+    pub fn forward_ahead(
         &mut self,
         member: &mut Member,
         now: Time,

@@ -18,7 +18,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use lc_core::wire::{Malformed, Reader};
 use lc_core::{Hlc, ReplicaId, VersionVector, limits};
 use lc_crdt::KeyRows;
-use lc_db::{PassedOn, Reply, Work};
+use lc_db::{ForwardedWrite, Reply, Work};
 use lc_repl::ranges::RangeMessage;
 use lc_repl::{JournalState, Known, Message, Pulse, Shared, Standing, Watermark};
 use prost::Message as _;
@@ -103,7 +103,7 @@ pub enum Ask {
         placement: u64,
     },
     /// Asks the node that decides a write to do so. Only nodes from [`lc_core::Level::HOMES`] on know this question.
-    Decide(Box<Decide>),
+    Write(Box<WriteRequest>),
     /// Asks a node which of its writes no other region holds. Only nodes from [`lc_core::Level::TAKEOVERS`] on know this question.
     Unheld {
         /// How many keys it may name for each table.
@@ -117,7 +117,7 @@ impl Ask {
         match self {
             Ask::Rows { keys } => Label::of_keys(keys),
             Ask::Read { work, .. } => Label::of_command(&work.keys()),
-            Ask::Decide(decide) => Label::of_command(&decide.write.keys()),
+            Ask::Write(decide) => Label::of_command(&decide.write.keys()),
             Ask::Unheld { .. } => Label::Metadata,
         }
     }
@@ -125,9 +125,9 @@ impl Ask {
 
 /// A write for the node that decides it, with what that node needs to decide it once, however often the question comes.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Decide {
+pub struct WriteRequest {
     /// The write.
-    pub write: PassedOn,
+    pub write: ForwardedWrite,
     /// A random number of the asking process: a new process numbers its questions anew.
     pub asker: u64,
     /// Every question of this process with a lower number is settled, and never repeated.
@@ -277,7 +277,7 @@ pub fn encode_ask(id: u64, ask: &Ask) -> Bytes {
             id,
             words: match work {
                 Work::Command(words) => words.clone(),
-                // A write is asked about by `Ask::Decide`, so no other node ever sees this.
+                // A write is asked about by `Ask::Write`, so no other node ever sees this.
                 Work::Write(_) => Vec::new(),
             },
             covers: pairs(covers),
@@ -285,7 +285,7 @@ pub fn encode_ask(id: u64, ask: &Ask) -> Bytes {
             placement: *placement,
             ..AskMessage::default()
         },
-        Ask::Decide(decide) => {
+        Ask::Write(decide) => {
             AskMessage { id, kind: DECIDE, decide: Some(decide_wire::of(decide)), ..AskMessage::default() }
         }
         Ask::Unheld { keys_max } => {
@@ -391,7 +391,7 @@ fn decode_control(bytes: Bytes) -> Result<Frame, FrameError> {
             BY_WORDS => Ok(Frame::Ask { id: ask.id, ask: ask.decoded()? }),
             DECIDE => {
                 let decide = ask.decide.ok_or(Malformed::Unknown("write that was passed on"))?;
-                Ok(Frame::Ask { id: ask.id, ask: Ask::Decide(Box::new(decide_wire::decoded(decide)?)) })
+                Ok(Frame::Ask { id: ask.id, ask: Ask::Write(Box::new(decide_wire::decoded(decide)?)) })
             }
             UNHELD => {
                 let keys_max = u32::try_from(ask.placement).unwrap_or(u32::MAX);
@@ -578,7 +578,7 @@ struct AskMessage {
     #[prost(uint32, tag = "7")]
     kind: u32,
     #[prost(message, optional, tag = "8")]
-    decide: Option<decide_wire::DecideMessage>,
+    decide: Option<decide_wire::WriteRequestMessage>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -596,7 +596,7 @@ struct AnswerMessage {
     #[prost(uint64, optional, tag = "6")]
     staleness_ms: Option<u64>,
     #[prost(message, optional, tag = "7")]
-    decided: Option<decide_wire::DecidedMessage>,
+    decided: Option<decide_wire::OutcomeMessage>,
     #[prost(message, optional, tag = "8")]
     unheld: Option<unheld_wire::UnheldsMessage>,
 }

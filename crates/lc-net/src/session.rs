@@ -149,13 +149,13 @@ async fn read_frames(node: &Node, peer: &Peer, mut input: RecvStream, in_pieces:
         };
         Counters::count(&peer.counters.received_compressed_bytes, chunk.len());
         decoder.feed(chunk);
-        if let Err(error) = pass_on(node, peer, &mut decoder).await {
+        if let Err(error) = forward(node, peer, &mut decoder).await {
             return error;
         }
     }
 }
 
-async fn pass_on(node: &Node, peer: &Peer, decoder: &mut FrameDecoder) -> Result<(), Error> {
+async fn forward(node: &Node, peer: &Peer, decoder: &mut FrameDecoder) -> Result<(), Error> {
     while let Some(frame) = decoder.next_frame()? {
         Counters::count(&peer.counters.received_frames, 1);
         Counters::count(&peer.counters.received_raw_bytes, frame.len());

@@ -270,7 +270,7 @@ impl Engine for Connection {
         outcome
     }
 
-    fn check_decides(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
+    fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
         let now = self.node.now();
         self.node.member.write().check_place(now, keys)
     }
@@ -362,13 +362,13 @@ impl Engine for Connection {
         self.request.again()
     }
 
-    fn pass_ahead(&mut self, demand: Demand) -> bool {
+    fn forward_ahead(&mut self, demand: Demand) -> bool {
         if self.ahead.len() >= AHEAD_MAX {
             return false;
         }
         let (node, mut frames) = (&self.node, Vec::new());
         let mut member = node.member.write();
-        let ticket = self.request.pass_ahead(&mut member, node.now(), demand, &mut frames);
+        let ticket = self.request.forward_ahead(&mut member, node.now(), demand, &mut frames);
         self.ahead.extend(ticket.map(|ticket| node.waiting.enter(node, ticket)));
         node.deliver_settled(&mut member);
         node.send(frames);

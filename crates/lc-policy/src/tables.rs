@@ -89,7 +89,7 @@ pub struct Tables {
 
 /// The node that decides a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Decider<'a> {
+pub enum Primary<'a> {
     /// The node that is asked, whichever it is.
     Anybody,
     /// This one.
@@ -119,7 +119,7 @@ pub struct Preparing {
     /// Whether its placement changes.
     pub placement_changes: bool,
     /// Whether the table gets another decider. Nobody decides its writes until the change.
-    pub decider_changes: bool,
+    pub primary_changes: bool,
 }
 
 impl Default for Tables {
@@ -157,7 +157,7 @@ impl Tables {
 
     /// The same tables, while regions prepare for a change of placement or of the decider.
     pub fn while_preparing(self, preparing: Option<Preparing>) -> Tables {
-        let plain = self.plain && !preparing.as_ref().is_some_and(|preparing| preparing.decider_changes);
+        let plain = self.plain && !preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
         Tables { preparing, plain, ..self }
     }
 
@@ -170,22 +170,22 @@ impl Tables {
     ///
     /// # Errors
     /// The key has no home.
-    pub fn decider(&self, key: &[u8]) -> Result<Decider<'_>, NoHome> {
+    pub fn primary(&self, key: &[u8]) -> Result<Primary<'_>, NoHome> {
         let (table, key) = (self.of_key(key), without_mark(key));
         if self.is_changing(key, &table.name) {
-            return Ok(Decider::Changing);
+            return Ok(Primary::Changing);
         }
-        let Writers::Home(home) = &table.policy.writers else { return Ok(Decider::Anybody) };
+        let Writers::Home(home) = &table.policy.writers else { return Ok(Primary::Anybody) };
         if is_stranded(key) {
-            return Ok(Decider::Anybody);
+            return Ok(Primary::Anybody);
         }
         let named = home.of_key(key).map(|name| String::from_utf8_lossy(name).into_owned());
         let heirs = self.homes.heirs.get(&table.name);
         let region = named.as_ref().map(|name| heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name));
         let decides = region.and_then(|region| self.homes.node_in(&table.name, region));
         match decides.filter(|(region, _)| table.is_held_in(region)) {
-            Some((_, node)) if self.homes.is_handing_over(node, &table.name) => Ok(Decider::Changing),
-            Some((region, node)) => Ok(Decider::Node(node, region)),
+            Some((_, node)) if self.homes.is_handing_over(node, &table.name) => Ok(Primary::Changing),
+            Some((region, node)) => Ok(Primary::Node(node, region)),
             None => {
                 let right = self.homes.nodes.keys().filter(|region| table.is_held_in(region)).cloned().collect();
                 Err(NoHome { table: table.name.clone(), named, right })
@@ -195,7 +195,7 @@ impl Tables {
 
     /// Whether the table of this key is getting another decider. The table may not be declared yet.
     fn is_changing(&self, key: &[u8], table: &str) -> bool {
-        let changing = self.preparing.as_ref().filter(|preparing| preparing.decider_changes);
+        let changing = self.preparing.as_ref().filter(|preparing| preparing.primary_changes);
         changing.is_some_and(|preparing| {
             let name = &preparing.table.name;
             let is_tagged = preparing.table.policy.hash_tags && tagged_table_of(key) == Some(name.as_bytes());
@@ -204,9 +204,9 @@ impl Tables {
     }
 
     /// Whether any table has homes, or is getting or losing them.
-    pub fn has_deciders(&self) -> bool {
+    pub fn has_primaries(&self) -> bool {
         let homed = |table: &&Arc<Table>| table.policy.writers != Writers::Any;
-        let changing = self.preparing.as_ref().is_some_and(|preparing| preparing.decider_changes);
+        let changing = self.preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
         !self.plain && (changing || self.declared.values().chain([&self.default]).any(|table| homed(&table)))
     }
 
@@ -424,7 +424,7 @@ mod tests {
 
     use lc_core::NodeId;
 
-    use super::{DEFAULT_TABLE, Decider, Preparing, Table, Tables};
+    use super::{DEFAULT_TABLE, Preparing, Primary, Table, Tables};
     use crate::{Homes, Placement, Policy};
 
     fn table(name: &str, placement: &str, target: Option<&str>, placement_version: u64) -> Table {
@@ -489,7 +489,7 @@ mod tests {
                 version: 4,
                 table: table("carts", placement, None, 4),
                 placement_changes: true,
-                decider_changes: false,
+                primary_changes: false,
             })
         };
         assert_eq!(stays(&tables(None).while_preparing(preparing("kyiv,rome"))), [false, false, false]);
@@ -509,7 +509,7 @@ mod tests {
             version: 4,
             table: table("carts", "kyiv", None, 4),
             placement_changes: true,
-            decider_changes: false,
+            primary_changes: false,
         }));
         assert!(!keeps(&moved, &tables("kyiv", None)), "what is being prepared does not count as done");
         let two = |users| Tables::new(3, vec![table("carts", "oslo", None, 3), table("users", users, None, 3)]);
@@ -528,26 +528,26 @@ mod tests {
         let homes = Homes { nodes, heirs, ..Homes::default() };
         let all = || vec![homed("orders", "home(oslo)"), homed("users", "home(segment(2))")];
         let tables = Tables::new(3, all()).decided_by(homes);
-        let by = |key: &str| tables.decider(key.as_bytes());
-        assert_eq!(by("orders:1"), Ok(Decider::Node(NodeId(2), "oslo")));
-        assert_eq!(by("users:kyiv:1"), Ok(Decider::Node(NodeId(1), "kyiv")));
+        let by = |key: &str| tables.primary(key.as_bytes());
+        assert_eq!(by("orders:1"), Ok(Primary::Node(NodeId(2), "oslo")));
+        assert_eq!(by("users:kyiv:1"), Ok(Primary::Node(NodeId(1), "kyiv")));
         assert_eq!(
             by("users:rome:1"),
-            Ok(Decider::Node(NodeId(1), "kyiv")),
+            Ok(Primary::Node(NodeId(1), "kyiv")),
             "another region stands in for one that is gone"
         );
-        assert_eq!(by("visits"), Ok(Decider::Anybody));
+        assert_eq!(by("visits"), Ok(Primary::Anybody));
         let wrong = by("users:mars:1").expect_err("no region");
         assert_eq!((wrong.named.as_deref(), wrong.right), (Some("mars"), vec!["kyiv".to_owned(), "oslo".to_owned()]));
         let preparing = Preparing {
             version: 4,
             table: homed("visits", "home(oslo)"),
             placement_changes: false,
-            decider_changes: true,
+            primary_changes: true,
         };
         let changing = tables.clone().while_preparing(Some(preparing));
-        assert_eq!(changing.decider(b"visits:1"), Ok(Decider::Changing));
-        assert_eq!(changing.decider(b"orders:1"), by("orders:1"));
+        assert_eq!(changing.primary(b"visits:1"), Ok(Primary::Changing));
+        assert_eq!(changing.primary(b"orders:1"), by("orders:1"));
         assert!(!Tables::default().while_preparing(changing.preparing().cloned()).all_plain());
     }
 

@@ -307,7 +307,7 @@ impl<P> Replicator<P> {
         for mark in watermarks.into_iter().filter(|mark| mark.origin != self.me) {
             match mark.origin == from {
                 true => self.watermarks.told(mark, durable, &self.applied),
-                false => self.watermarks.passed_on(mark, &self.applied),
+                false => self.watermarks.forwarded(mark, &self.applied),
             }
         }
     }
@@ -383,7 +383,7 @@ impl<P> Replicator<P> {
             (peer.heard_at, peer.entries_at) = (Some(now), Some(now));
         }
         if let Some(last) = arrivals.last() {
-            self.pass_on(now, from, last.dot.replica);
+            self.forward(now, from, last.dot.replica);
         }
         for arrival in arrivals.into_iter().filter(|arrival| arrival.dot.replica != self.me) {
             if let Err(forked) = self.inbox.offer(arrival, &self.applied) {

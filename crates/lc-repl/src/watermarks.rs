@@ -97,7 +97,7 @@ impl Watermarks {
     }
 
     /// Takes an origin's watermark from another replica.
-    pub(crate) fn passed_on(&mut self, mark: Watermark, applied: &VersionVector) {
+    pub(crate) fn forwarded(&mut self, mark: Watermark, applied: &VersionVector) {
         let marks = self.of(mark.origin);
         if mark.ended_ms > marks.newest.ended_ms {
             marks.take(mark, applied);
@@ -230,13 +230,13 @@ mod tests {
         let mut marks = Watermarks::default();
         marks.told(mark(1, 5000), &VersionVector::new(), &applied(1));
         marks.told(mark(4, 6000), &VersionVector::new(), &applied(1));
-        marks.passed_on(mark(1, 900), &applied(1));
+        marks.forwarded(mark(1, 900), &applied(1));
         assert_eq!(passed_ms(&marks), 5000);
         marks.told(mark(2, 1000), &VersionVector::new(), &applied(2));
         assert_eq!(passed_ms(&marks), 1000);
         marks.advance(&applied(9));
         assert_eq!(passed_ms(&marks), 1000);
-        marks.passed_on(mark(9, 1100), &applied(9));
+        marks.forwarded(mark(9, 1100), &applied(9));
         assert_eq!(passed_ms(&marks), 1100);
     }
 
@@ -269,7 +269,7 @@ mod tests {
         assert_eq!(settled(&marks), (100, 4), "its last write has not come");
         marks.advance(&applied(2));
         assert_eq!(settled(&marks), (200, 9));
-        marks.passed_on(mark(2, 300), &applied(2));
+        marks.forwarded(mark(2, 300), &applied(2));
         assert_eq!(settled(&marks), (300, 9), "it has no less than before");
     }
 

@@ -243,8 +243,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
                     break;
                 }
                 if next == Next::Settle {
-                    if self.session.passes_on() {
-                        self.pass_ahead();
+                    if self.session.can_forward_ahead() {
+                        self.forward_ahead();
                     }
                     if !self.settle().await? {
                         return Ok(());
@@ -488,14 +488,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     /// The first command of the input waits for the node that decides it. The writes behind it in the pipeline are sent after it at once, so that all of
     /// them together take one round trip.
-    fn pass_ahead(&mut self) {
+    fn forward_ahead(&mut self) {
         self.read_ahead();
         let (input, limits, mut parser) = (std::mem::take(&mut self.input), self.limits(), Parser::default());
         let mut rest = &input[..];
         let mut is_first = true;
         while let Ok(Some(length)) = parser.parse(rest, &limits) {
             let words = parser.words(&rest[..length]);
-            if !std::mem::take(&mut is_first) && !self.session.pass_ahead(&words, self.client.engine()) {
+            if !std::mem::take(&mut is_first) && !self.session.forward_ahead(&words, self.client.engine()) {
                 break;
             }
             rest = &rest[length..];

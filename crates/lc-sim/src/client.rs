@@ -89,7 +89,7 @@ impl Engine for Client<'_> {
         self.request.read_latest(self.member, self.now, moment, (keys, promise), run)
     }
 
-    fn check_decides(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
+    fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
         self.member.check_place(self.now, keys)
     }
 
@@ -165,8 +165,8 @@ impl Engine for Client<'_> {
         self.request.again()
     }
 
-    fn pass_ahead(&mut self, demand: Demand) -> bool {
-        let ticket = self.request.pass_ahead(self.member, self.now, demand, self.out);
+    fn forward_ahead(&mut self, demand: Demand) -> bool {
+        let ticket = self.request.forward_ahead(self.member, self.now, demand, self.out);
         self.waits.ahead.extend(ticket);
         ticket.is_some()
     }

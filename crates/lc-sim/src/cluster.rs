@@ -59,7 +59,7 @@ pub(crate) trait Cluster {
     fn executed(&mut self, _call: &mut Call<Self::About>) {}
 
     /// A command of a call waits for its primary, so the commands behind it may be forwarded too.
-    fn pass_ahead(&mut self, _region: usize, _call: &mut Call<Self::About>) {}
+    fn forward_ahead(&mut self, _region: usize, _call: &mut Call<Self::About>) {}
 
     /// All that a member has settled was taken up.
     fn served(&mut self, _region: usize) {}
@@ -106,8 +106,8 @@ pub(crate) trait Cluster {
             match self.execute(region, &mut call, &words) {
                 Reply::Error(Error::Later) if call.waits.settle_early(&mut call.request) => continue,
                 Reply::Error(Error::Later) => {
-                    if call.session.passes_on() {
-                        self.pass_ahead(region, &mut call);
+                    if call.session.can_forward_ahead() {
+                        self.forward_ahead(region, &mut call);
                     }
                     break;
                 }

@@ -319,7 +319,7 @@ impl HomeWorld {
         let now = place.time(self.now);
         let Some(member) = place.machine.member.as_mut().filter(|_| self.now >= place.proposes_from) else { return };
         let me = place.machine.settings.node;
-        let steps = member.place_steps(now).into_iter().map(|step| control::change_of(me, step));
+        let steps = member.failover_steps(now).into_iter().map(|step| control::change_of(me, step));
         let steps = steps.chain(member.primary_steps(now).into_iter().map(Change::Primary));
         let changes: Vec<Change> = steps.chain(self.control.readiness_of(me, member)).collect();
         if changes.is_empty() {

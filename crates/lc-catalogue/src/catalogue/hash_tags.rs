@@ -58,7 +58,7 @@ impl Catalogue {
 #[cfg(test)]
 mod tests {
     use lc_core::{Level, NodeId};
-    use lc_policy::Decider;
+    use lc_policy::Primary;
 
     use crate::catalogue::takeovers::tests::prepared;
     use crate::catalogue::testing::{alter, apply, create, three_regions};
@@ -81,13 +81,13 @@ mod tests {
         assert!(matches!(apply(&mut catalogue, 30, change.clone()), Err(Refused::NotPrepared { .. })));
         let mut preparing = catalogue.clone();
         apply(&mut preparing, 30, Change::Prepare { change: Box::new(change.clone()) }).expect("valid");
-        assert_eq!(preparing.tables().decider(b"{bull}:1"), Ok(Decider::Changing));
+        assert_eq!(preparing.tables().primary(b"{bull}:1"), Ok(Primary::Changing));
         assert!(preparing.tables().preparing().is_some_and(|preparing| preparing.placement_changes));
         prepared(&mut catalogue, 31, &change);
         let after = catalogue.tables();
         assert!(before.may_hold("kyiv", b"{bull}:1") && !after.may_hold("kyiv", b"{bull}:1"));
         assert!(after.placement_version() > before.placement_version());
-        assert_eq!(after.decider(b"{bull}:1"), Ok(Decider::Node(NodeId(2), "oslo")));
+        assert_eq!(after.primary(b"{bull}:1"), Ok(Primary::Node(NodeId(2), "oslo")));
         assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue));
     }
 

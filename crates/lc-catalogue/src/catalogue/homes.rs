@@ -222,7 +222,7 @@ pub(crate) fn without_home<'a>(
 #[cfg(test)]
 mod tests {
     use lc_core::{Level, NodeId, ReplicaId};
-    use lc_policy::Decider;
+    use lc_policy::Primary;
 
     use crate::catalogue::testing::{alter, apply, claim, create, three_regions};
     use crate::{Catalogue, Change, Outcome, Refused};
@@ -254,9 +254,9 @@ mod tests {
     }
 
     fn decider(catalogue: &Catalogue, key: &str) -> Option<(u16, String)> {
-        match catalogue.tables().decider(key.as_bytes()).expect("a home") {
-            Decider::Node(node, region) => Some((node.0, region.to_owned())),
-            Decider::Anybody | Decider::Changing => None,
+        match catalogue.tables().primary(key.as_bytes()).expect("a home") {
+            Primary::Node(node, region) => Some((node.0, region.to_owned())),
+            Primary::Anybody | Primary::Changing => None,
         }
     }
 

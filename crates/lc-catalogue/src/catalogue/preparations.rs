@@ -58,7 +58,7 @@ impl Preparation {
         Preparing {
             version: self.version,
             placement_changes: (&now.policy.placement, &now.target) != (&self.placement, &self.target),
-            decider_changes: self.writers.is_some(),
+            primary_changes: self.writers.is_some(),
             table: Table { name, version: 0, policy, placement_version: 0, target },
         }
     }

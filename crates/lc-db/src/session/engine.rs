@@ -150,7 +150,7 @@ pub trait Engine {
     fn node(&self) -> NodeId;
 
     /// Whether this node decides writes of these keys, and nobody can have taken its place. A write that changes nothing would not find out otherwise.
-    fn check_decides(&mut self, keys: &[&[u8]]) -> Result<(), Error>;
+    fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error>;
 
     /// Whether none of these watched keys has changed here.
     fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool;
@@ -169,7 +169,7 @@ pub trait Engine {
     fn again(&self) -> Option<Again>;
 
     /// Passes a write on although an earlier command of the connection still waits; false: it has to wait for its turn.
-    fn pass_ahead(&mut self, demand: Demand) -> bool;
+    fn forward_ahead(&mut self, demand: Demand) -> bool;
 
     /// The reply to the first write that was passed on ahead and has no reply yet, as [`Engine::demand`] gives it.
     fn next_ahead(&mut self) -> Result<Option<Reply>, Error>;

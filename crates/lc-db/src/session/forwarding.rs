@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::VersionVector;
-use lc_policy::{Ack, Decider};
+use lc_policy::{Ack, Primary};
 
 use super::{Session, refs};
 use crate::arguments::Args;
@@ -11,11 +11,11 @@ use crate::commands::scripts::eval::no_script;
 use crate::commands::{find, keys_of};
 use crate::consistency::Dials;
 use crate::databases::{named, names_another, unnamed};
-use crate::forwarded_write::{decider_of, goes_elsewhere};
+use crate::forwarded_write::{goes_elsewhere, primary_of};
 use crate::routing::Forwardable;
 use crate::session::engine::Engine;
 use crate::session::transaction::Queued;
-use crate::{Error, PassedOn, Reply, View};
+use crate::{Error, ForwardedWrite, Reply, View};
 
 impl Session {
     /// Runs a read where its keys' writes are decided, so that it shows the latest of them.
@@ -28,16 +28,16 @@ impl Session {
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
         let tables = engine.tables();
-        if keys.is_empty() || decider_of(&tables, keys)? == Decider::Anybody {
+        if keys.is_empty() || primary_of(&tables, keys)? == Primary::Anybody {
             return Err(Error::caller(NO_LATEST));
         }
-        let asked = || PassedOn { is_transaction: true, ..passed_on(command, args) };
+        let asked = || ForwardedWrite { is_transaction: true, ..forwarded(command, args) };
         let only = |reply: Reply| match reply {
             Reply::Array(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
             reply => reply,
         };
         if (goes_elsewhere(&tables, engine.node(), keys)? || self.routing.is_resumed())
-            && let Some(reply) = self.pass_on(engine, asked(), dials.ack_timeout_ms)?
+            && let Some(reply) = self.forward(engine, asked(), dials.ack_timeout_ms)?
         {
             return Ok(only(reply));
         }
@@ -45,33 +45,34 @@ impl Session {
         match engine.read_latest(keys, promise, run) {
             // This node decides, but cannot be sure of it now, or the tables have changed this moment.
             Err(Error::NoHome(why)) => {
-                self.pass_on(engine, asked(), dials.ack_timeout_ms)?.map(only).ok_or(Error::NoHome(why))
+                self.forward(engine, asked(), dials.ack_timeout_ms)?.map(only).ok_or(Error::NoHome(why))
             }
             outcome => outcome,
         }
     }
 
     /// Asks the node that decides a write for its reply; `None`: that is this node.
-    pub(super) fn pass_on(
+    pub(super) fn forward(
         &mut self,
         engine: &mut dyn Engine,
-        write: PassedOn,
+        write: ForwardedWrite,
         wait_ms: u64,
     ) -> Result<Option<Reply>, Error> {
         self.usual = false;
-        let write = forwardable(PassedOn { ack: self.chosen_ack(), id: self.request_id.clone(), ..write }, wait_ms)?;
+        let write =
+            forwardable(ForwardedWrite { ack: self.chosen_ack(), id: self.request_id.clone(), ..write }, wait_ms)?;
         self.routing.forward(engine, write, &mut self.required)
     }
 
     /// Whether the last command waits for another node's decision, so that the ones behind it in a pipeline can be sent after it with
-    /// [`Session::pass_ahead`].
-    pub fn passes_on(&self) -> bool {
+    /// [`Session::forward_ahead`].
+    pub fn can_forward_ahead(&self) -> bool {
         self.routing.can_forward_ahead() && self.waiting.is_none()
     }
 
     /// Passes the next command of a pipeline on, too, if another node decides it as well. Its reply comes when it is executed. False: it was not passed on,
     /// and no command behind it may be.
-    pub fn pass_ahead(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> bool {
+    pub fn forward_ahead(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> bool {
         let Some((name, args)) = words.split_first() else { return false };
         let command = find(name).filter(|command| command.arity.allows(args.len()));
         let Some(command) = command.filter(|command| command.run.writes() && self.queue.is_none()) else {
@@ -92,12 +93,12 @@ impl Session {
 
     fn pass_write_ahead(&mut self, command: &Command, args: Args<'_>, engine: &mut dyn Engine) -> bool {
         let (tables, keys) = (engine.tables(), keys_of(command, args));
-        if keys.is_empty() || !matches!(decider_of(&tables, &keys), Ok(Decider::Node(node, _)) if node != engine.node())
+        if keys.is_empty() || !matches!(primary_of(&tables, &keys), Ok(Primary::Node(node, _)) if node != engine.node())
         {
             return false;
         }
         let Ok(dials) = self.dials(engine, &keys) else { return false };
-        let write = PassedOn { ack: self.chosen_ack(), ..passed_on(command, args) };
+        let write = ForwardedWrite { ack: self.chosen_ack(), ..forwarded(command, args) };
         forwardable(write, dials.ack_timeout_ms).is_ok_and(|write| self.routing.forward_ahead(engine, write))
     }
 
@@ -108,7 +109,7 @@ impl Session {
     /// `WATCH` of a key that one node decides, be it this one: the state that this region shows is what the client goes by, wherever its transaction is
     /// decided then.
     pub(super) fn watch_state(&mut self, engine: &mut dyn Engine, key: &[u8]) -> Result<(), Error> {
-        if engine.all_plain() || decider_of(&engine.tables(), &[key])? == Decider::Anybody {
+        if engine.all_plain() || primary_of(&engine.tables(), &[key])? == Primary::Anybody {
             return Ok(());
         }
         if self.watched_states.is_empty() {
@@ -129,16 +130,16 @@ impl Session {
         keys: &[&[u8]],
     ) -> Result<Option<Elsewhere>, Error> {
         let (tables, queue) = (engine.tables(), self.queue.as_deref().unwrap_or_default());
-        if !(tables.has_deciders() || self.routing.may_have_run())
+        if !(tables.has_primaries() || self.routing.may_have_run())
             || !queue.iter().any(|queued| queued.command.run.writes())
         {
             return Ok(None);
         }
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
-        let decided: Vec<&[u8]> = watched.filter(|key| tables.decider(key) != Ok(Decider::Anybody)).collect();
-        decider_of(&tables, &[keys, &decided].concat())?;
+        let decided: Vec<&[u8]> = watched.filter(|key| tables.primary(key) != Ok(Primary::Anybody)).collect();
+        primary_of(&tables, &[keys, &decided].concat())?;
         // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
-        let waits = self.routing.may_have_run() || matches!(engine.check_decides(keys), Err(Error::NoHome(_)));
+        let waits = self.routing.may_have_run() || matches!(engine.check_primary(keys), Err(Error::NoHome(_)));
         if !goes_elsewhere(&tables, engine.node(), keys)? && !waits {
             return Ok(None);
         }
@@ -154,7 +155,13 @@ impl Session {
         let seen = if watched.is_empty() { VersionVector::new() } else { self.watched_since.clone() };
         let queue = queue.iter().filter(|queued| is_of_records(queued));
         let commands = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
-        Ok(Some(Elsewhere::Write(PassedOn { commands, is_transaction: true, seen, watched, ..PassedOn::default() })))
+        Ok(Some(Elsewhere::Write(ForwardedWrite {
+            commands,
+            is_transaction: true,
+            seen,
+            watched,
+            ..ForwardedWrite::default()
+        })))
     }
 
     /// The reply of `EXEC` from the replies of the commands that another node ran.
@@ -174,13 +181,13 @@ impl Session {
 
 /// A transaction that another node decides.
 pub(super) enum Elsewhere {
-    Write(PassedOn),
+    Write(ForwardedWrite),
     /// A watched key has changed already.
     Changed,
 }
 
 /// Refuses a write that names a script which this node does not know.
-pub(super) fn forwardable(write: PassedOn, wait_ms: u64) -> Result<Forwardable, Error> {
+pub(super) fn forwardable(write: ForwardedWrite, wait_ms: u64) -> Result<Forwardable, Error> {
     if lacks_script(&write) { Err(no_script()) } else { Ok(Forwardable { write, wait_ms }) }
 }
 
@@ -189,8 +196,8 @@ fn is_of_records(queued: &Queued) -> bool {
 }
 
 /// One command as it goes to the node that decides it.
-pub(super) fn passed_on(command: &Command, args: Args<'_>) -> PassedOn {
-    PassedOn { commands: vec![words(command, args)], ..PassedOn::default() }
+pub(super) fn forwarded(command: &Command, args: Args<'_>) -> ForwardedWrite {
+    ForwardedWrite { commands: vec![words(command, args)], ..ForwardedWrite::default() }
 }
 
 fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {
@@ -225,7 +232,7 @@ fn script_of(command: &Command, args: Args<'_>) -> Option<(&'static str, Bytes)>
 
 /// Whether a write names a script that this node has never seen. If it were passed on all the same, its client would take the script for known here, and
 /// name it in transactions, which cannot ask for the text.
-fn lacks_script(write: &PassedOn) -> bool {
+fn lacks_script(write: &ForwardedWrite) -> bool {
     let names_one = |words: &Vec<Bytes>| words.first().is_some_and(|name| name.starts_with(b"evalsha"));
     !write.is_transaction && write.commands.iter().any(names_one)
 }

@@ -11,7 +11,7 @@ use crate::command_spec::{Command, Group, Run};
 use crate::consistency::{Dials, Promise};
 use crate::databases::unnamed;
 use crate::forwarded_write::again_for;
-use crate::{Again, Error, Lookups, PassedOn, Reply, Room, Txn, View, commands};
+use crate::{Again, Error, ForwardedWrite, Lookups, Reply, Room, Txn, View, commands};
 
 /// A command that waits for `EXEC`.
 pub struct Queued {
@@ -237,7 +237,7 @@ impl Session {
             Some(Elsewhere::Changed) => Some(Reply::NilArray),
             Some(Elsewhere::Write(write)) => {
                 let reply = match self.routing.earlier() {
-                    None => self.pass_on(engine, write.clone(), dials.ack_timeout_ms)?,
+                    None => self.forward(engine, write.clone(), dials.ack_timeout_ms)?,
                     Some(_) => None,
                 };
                 match self.routing.earlier() {
@@ -261,7 +261,7 @@ impl Session {
     fn exec_again(
         &self,
         engine: &mut dyn Engine,
-        write: &PassedOn,
+        write: &ForwardedWrite,
         lost: &Again,
         dials: &Dials,
     ) -> Result<Reply, Error> {

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use lc_core::Level;
 use lc_crdt::Kind;
-use lc_policy::{Decider, Placement, Table, Tables, table_of};
+use lc_policy::{Placement, Primary, Table, Tables, table_of};
 
 use super::{GroupNames, Id};
 use crate::{Error, View};
@@ -49,7 +49,7 @@ impl Position {
             }
             true
         })?;
-        let has_home = tables.is_some_and(|tables| tables.decider(key) != Ok(Decider::Anybody));
+        let has_home = tables.is_some_and(|tables| tables.primary(key) != Ok(Primary::Anybody));
         let is_new_here = stored.keys().all(|(_, scope)| scope != region.as_bytes());
         let counts = |scope: &[u8]| match scope.strip_prefix(OUTSIDE) {
             _ if has_home || scope.is_empty() || scope == region.as_bytes() => true,
@@ -215,7 +215,7 @@ mod tests {
         assert_eq!(regions.add_and_read(PARIS, 1), "1");
         let policy = Policy { placement: "tokyo".parse().unwrap(), ..Policy::default() };
         let table = Table { name: "t".to_owned(), version: 2, policy, placement_version: 2, target: None };
-        let preparing = Preparing { version: 2, table, placement_changes: true, decider_changes: false };
+        let preparing = Preparing { version: 2, table, placement_changes: true, primary_changes: false };
         regions.adopt(Tables::new(2, Vec::new()).while_preparing(Some(preparing)));
         assert_eq!(regions.add_and_read(TOKYO, 2), "2");
         regions.alter("any", "paris");

@@ -174,6 +174,6 @@ impl<'a> Txn<'a> {
     }
 
     fn has_home(&self, key: &[u8]) -> bool {
-        self.tables.is_some_and(|tables| tables.decider(key) != Ok(lc_policy::Decider::Anybody))
+        self.tables.is_some_and(|tables| tables.primary(key) != Ok(lc_policy::Primary::Anybody))
     }
 }

@@ -76,7 +76,7 @@ impl Member {
     /// Notes the last own entry before a table gets another decider: from now on the member decides no write of that table.
     pub(super) fn fence(&mut self, next: &Tables) {
         let changing =
-            next.preparing().filter(|preparing| preparing.decider_changes).map(|preparing| preparing.version);
+            next.preparing().filter(|preparing| preparing.primary_changes).map(|preparing| preparing.version);
         if self.write_path.fence.map(|(version, _)| version) != changing {
             self.write_path.fence = changing.map(|version| (version, self.write_path.last_seq));
         }
@@ -160,7 +160,7 @@ impl Member {
                 deps = claim;
                 continue;
             }
-            let checked = self.check_residency(&ops).and_then(|()| self.check_decides(&ops));
+            let checked = self.check_residency(&ops).and_then(|()| self.check_primary(&ops));
             if let Err(error) = checked.and_then(|()| self.check_room_for(&ops)) {
                 self.records.undo();
                 return Err(error);
@@ -190,7 +190,7 @@ impl Member {
         self.write_path.unsynced.changed(end, changed);
         for key in changed.iter().flatten() {
             self.exchange.waiters.changed(*key);
-            if self.tables.has_deciders() {
+            if self.tables.has_primaries() {
                 self.exchange.recently.changed(*key, entry.dot);
             }
         }

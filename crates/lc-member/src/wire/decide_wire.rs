@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use lc_core::limits;
 use lc_core::wire::{Malformed, Reader};
-use lc_db::{PassedOn, Reply};
+use lc_db::{ForwardedWrite, Reply};
 
-use super::{Answer, Decide, Decided, FrameError, Intent, Target, encoded, pairs, vector};
+use super::{Answer, Decided, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
 
-pub(super) fn of(decide: &Decide) -> DecideMessage {
-    let Decide { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = decide;
-    DecideMessage {
+pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
+    let WriteRequest { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = decide;
+    WriteRequestMessage {
         commands: write.commands.iter().map(|words| CommandMessage { words: words.clone() }).collect(),
         is_transaction: write.is_transaction,
         watched: write.watched.iter().map(|(key, _)| key.clone()).collect(),
@@ -33,7 +33,7 @@ pub(super) fn of(decide: &Decide) -> DecideMessage {
     }
 }
 
-pub(super) fn decoded(message: DecideMessage) -> Result<Decide, FrameError> {
+pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, FrameError> {
     if message.watched.len() != message.states.len() {
         return Err(Malformed::OutOfBounds("watched keys").into());
     }
@@ -43,7 +43,7 @@ pub(super) fn decoded(message: DecideMessage) -> Result<Decide, FrameError> {
         Ok((key, state))
     });
     let ack = message.ack.map(|ack| ack.parse().map_err(|_| Malformed::Unknown("ack"))).transpose()?;
-    let write = PassedOn {
+    let write = ForwardedWrite {
         commands: message.commands.into_iter().map(|command| command.words).collect(),
         is_transaction: message.is_transaction,
         watched: watched.collect::<Result<_, Malformed>>()?,
@@ -52,9 +52,9 @@ pub(super) fn decoded(message: DecideMessage) -> Result<Decide, FrameError> {
         has_waited: message.has_waited,
         seen: vector(&message.seen)?,
     };
-    let DecideMessage { asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = message;
+    let WriteRequestMessage { asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = message;
     let intents = [Intent::Execute, Intent::Confirm, Intent::Cancel];
-    Ok(Decide {
+    Ok(WriteRequest {
         write,
         asker,
         settled_below,
@@ -70,23 +70,23 @@ pub(super) fn decoded(message: DecideMessage) -> Result<Decide, FrameError> {
     })
 }
 
-pub(super) fn of_outcome(by: u64, outcome: &Decided) -> DecidedMessage {
-    let message = DecidedMessage { by, ..DecidedMessage::default() };
+pub(super) fn of_outcome(by: u64, outcome: &Decided) -> OutcomeMessage {
+    let message = OutcomeMessage { by, ..OutcomeMessage::default() };
     match outcome {
-        Decided::Reply { reply, entry, held_by } => DecidedMessage {
+        Decided::Reply { reply, entry, held_by } => OutcomeMessage {
             reply: Some(encoded(|out| reply.encode(out))),
             entry: pairs(entry),
             held_by: (*held_by).into(),
             ..message
         },
         Decided::NotHere { why, attempt } => {
-            DecidedMessage { not_here: Some(why.clone()), attempt: *attempt, ..message }
+            OutcomeMessage { not_here: Some(why.clone()), attempt: *attempt, ..message }
         }
         Decided::Unknown => message,
     }
 }
 
-pub(super) fn decoded_outcome(message: DecidedMessage) -> Result<Answer, FrameError> {
+pub(super) fn decoded_outcome(message: OutcomeMessage) -> Result<Answer, FrameError> {
     let outcome = match (message.reply, message.not_here) {
         (Some(bytes), _) => {
             let mut reader = Reader::new(bytes);
@@ -102,7 +102,7 @@ pub(super) fn decoded_outcome(message: DecidedMessage) -> Result<Answer, FrameEr
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct DecideMessage {
+pub(super) struct WriteRequestMessage {
     #[prost(message, repeated, tag = "1")]
     commands: Vec<CommandMessage>,
     #[prost(bool, tag = "2")]
@@ -155,7 +155,7 @@ struct CommandMessage {
 
 /// Neither a reply nor a reason: the outcome is unknown.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct DecidedMessage {
+pub(super) struct OutcomeMessage {
     #[prost(fixed64, tag = "1")]
     by: u64,
     #[prost(bytes = "bytes", optional, tag = "2")]
@@ -174,15 +174,15 @@ pub(super) struct DecidedMessage {
 mod tests {
     use bytes::Bytes;
     use lc_core::{ReplicaId, VersionVector};
-    use lc_db::{PassedOn, Reply};
+    use lc_db::{ForwardedWrite, Reply};
     use lc_policy::Ack;
 
-    use super::super::{Answer, Ask, Decide, Decided, Frame, Intent, Target, decode, encode_answer, encode_ask};
+    use super::super::{Answer, Ask, Decided, Frame, Intent, Target, WriteRequest, decode, encode_answer, encode_ask};
 
     #[test]
     fn a_write_and_its_outcome_come_back() {
         let words = |text: &str| text.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-        let write = PassedOn {
+        let write = ForwardedWrite {
             seen: [(ReplicaId(1), 300)].into_iter().collect(),
             commands: vec![words("INCR orders:1"), words("SET orders:2 x")],
             is_transaction: true,
@@ -191,7 +191,7 @@ mod tests {
             id: Some(Bytes::from_static(b"order-7")),
             has_waited: true,
         };
-        let decide = Decide {
+        let decide = WriteRequest {
             write,
             asker: 7,
             settled_below: 40,
@@ -205,7 +205,7 @@ mod tests {
             after: Some(39),
             intent: Intent::Cancel,
         };
-        let ask = Ask::Decide(Box::new(decide));
+        let ask = Ask::Write(Box::new(decide));
         let Ok(Frame::Ask { id: 41, ask: read }) = decode(encode_ask(41, &ask)) else { panic!("an ask") };
         assert_eq!(read, ask);
         let entry: VersionVector = [(ReplicaId(2), 9)].into_iter().collect();

@@ -19,7 +19,7 @@ fn preparing(version: u64) -> Arc<Tables> {
         version,
         table,
         placement_changes: true,
-        decider_changes: false,
+        primary_changes: false,
     })))
 }
 

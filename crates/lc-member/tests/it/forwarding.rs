@@ -4,22 +4,22 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use lc_core::{Level, ReplicaId};
-use lc_db::{Demand, Error, PassedOn, Reply, Work};
+use lc_db::{Demand, Error, ForwardedWrite, Reply, Work};
 use lc_member::{Settled, Ticket};
 use lc_policy::{Homes, Placement, Policy, Table, Tables, Void};
 
 use crate::cluster::Cluster;
-use crate::homes::{AFAR, HOME, adopt, ask, passed_on, reply, table, tables, three_regions};
+use crate::homes::{AFAR, HOME, adopt, ask, forwarded, reply, table, tables, three_regions};
 
 const THIRD: usize = 2;
 
-fn words(words: &[&str]) -> PassedOn {
+fn words(words: &[&str]) -> ForwardedWrite {
     let words = words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    PassedOn { commands: vec![words], ..PassedOn::default() }
+    ForwardedWrite { commands: vec![words], ..ForwardedWrite::default() }
 }
 
 /// Runs a write on the primary itself.
-fn run_at(cluster: &mut Cluster, primary: usize, write: &PassedOn) -> Result<Reply, Error> {
+fn run_at(cluster: &mut Cluster, primary: usize, write: &ForwardedWrite) -> Result<Reply, Error> {
     let wall_ms = cluster.true_ms();
     cluster.members[primary].write(wall_ms, 1, &mut |txn| write.answer(txn, None, None)).0
 }
@@ -42,7 +42,7 @@ fn replies(cluster: &mut Cluster, index: usize) -> Vec<Reply> {
 }
 
 fn ask_after(cluster: &mut Cluster, previous: Ticket, line: &str) -> Option<Ticket> {
-    let demand = Demand { wait_ms: 2000, work: Some(Work::Write(Box::new(passed_on(line)))), ..Demand::default() };
+    let demand = Demand { wait_ms: 2000, work: Some(Work::Write(Box::new(forwarded(line)))), ..Demand::default() };
     let (now, mut out) = (cluster.now(AFAR), Vec::new());
     let ticket = cluster.members[AFAR].forward_after(now, demand, previous, &mut out);
     cluster.send(AFAR, out);
@@ -56,7 +56,7 @@ fn popped(element: &str) -> Reply {
 /// Holds up a write, lets the third region execute it after a failover, fails back, and then delivers the first attempt.
 fn delay_across_a_failback(cluster: &mut Cluster, line: &str, meanwhile: &str) -> Vec<Reply> {
     cluster.intercepted = Some(Vec::new());
-    ask(cluster, AFAR, passed_on(line));
+    ask(cluster, AFAR, forwarded(line));
     let delayed = cluster.intercepted.take().unwrap().remove(0);
     cluster.cut_off = Some(HOME);
     adopt(cluster, tables(3, "home(region-2)", &[]));
@@ -65,7 +65,7 @@ fn delay_across_a_failback(cluster: &mut Cluster, line: &str, meanwhile: &str) -
     cluster.cut_off = None;
     cluster.pass(3000);
     adopt(cluster, tables(4, "home(region-0)", &[]));
-    run_at(cluster, HOME, &passed_on(meanwhile)).unwrap();
+    run_at(cluster, HOME, &forwarded(meanwhile)).unwrap();
     cluster.deliver(delayed);
     cluster.pass(500);
     replies
@@ -89,7 +89,7 @@ fn a_delayed_write_that_changed_nothing_at_the_other_primary_is_not_executed_eit
 fn a_copy_of_a_write_that_reaches_the_next_process_is_not_executed() {
     let mut cluster = three_regions();
     cluster.intercepted = Some(Vec::new());
-    ask(&mut cluster, AFAR, passed_on("INCR orders:n"));
+    ask(&mut cluster, AFAR, forwarded("INCR orders:n"));
     let delayed = cluster.intercepted.take().unwrap().remove(0);
     cluster.pass(1000);
     assert_eq!(replies(&mut cluster, AFAR), [Reply::Int(1)], "the retry is executed");
@@ -107,7 +107,7 @@ fn a_sender_whose_catalogue_is_behind_can_still_write() {
     let altered = Table { version: 2, ..table("home(region-0)") };
     let homes = tables(2, "home(region-0)", &[]).homes().clone();
     cluster.members[HOME].set_tables(Tables::new(9, vec![altered]).at_level(Level::NEWEST).decided_by(homes).into());
-    assert_eq!(reply(&mut cluster, AFAR, passed_on("INCR orders:n"), 500), Ok((Reply::Int(1), 1)));
+    assert_eq!(reply(&mut cluster, AFAR, forwarded("INCR orders:n"), 500), Ok((Reply::Int(1), 1)));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn pipelined_writes_are_executed_in_order_whichever_are_lost() {
     for lost in 0..8 {
         let mut cluster = three_regions();
         cluster.intercepted = Some(Vec::new());
-        let mut previous = ask(&mut cluster, AFAR, passed_on("RPUSH orders:q 1")).unwrap();
+        let mut previous = ask(&mut cluster, AFAR, forwarded("RPUSH orders:q 1")).unwrap();
         for number in 2..=3 {
             previous = ask_after(&mut cluster, previous, &format!("RPUSH orders:q {number}")).unwrap();
         }
@@ -132,7 +132,7 @@ fn pipelined_writes_are_executed_in_order_whichever_are_lost() {
 fn a_write_for_another_primary_is_not_sent_ahead() {
     let mut cluster = three_regions();
     adopt(&mut cluster, tables(3, "home(segment(2))", &[]));
-    let first = ask(&mut cluster, AFAR, passed_on("SET orders:region-0:data x")).unwrap();
+    let first = ask(&mut cluster, AFAR, forwarded("SET orders:region-0:data x")).unwrap();
     assert!(ask_after(&mut cluster, first, "SET orders:region-2:flag x").is_none());
 }
 
@@ -140,10 +140,10 @@ fn a_write_for_another_primary_is_not_sent_ahead() {
 fn blocked_commands_get_their_elements_together() {
     let mut cluster = three_regions();
     for _ in 0..5 {
-        ask(&mut cluster, AFAR, passed_on("BLPOP orders:q 1"));
+        ask(&mut cluster, AFAR, forwarded("BLPOP orders:q 1"));
     }
     cluster.pass(100);
-    run_at(&mut cluster, HOME, &passed_on("RPUSH orders:q a b c d")).unwrap();
+    run_at(&mut cluster, HOME, &forwarded("RPUSH orders:q a b c d")).unwrap();
     cluster.pass(150);
     assert_eq!(replies(&mut cluster, AFAR), ["a", "b", "c", "d"].map(popped), "one confirmation each, side by side");
     cluster.pass(1000);
@@ -164,12 +164,12 @@ fn nothing_is_popped_for_a_client_that_is_gone() {
     for (way, go) in ways_to_go.into_iter().enumerate() {
         for line in ["BLPOP orders:q 1", "BLMOVE orders:q orders:taken LEFT LEFT 1"] {
             let mut cluster = three_regions();
-            let ticket = ask(&mut cluster, AFAR, passed_on(line)).unwrap();
+            let ticket = ask(&mut cluster, AFAR, forwarded(line)).unwrap();
             cluster.pass(100);
-            ask(&mut cluster, THIRD, passed_on("BLPOP orders:q 1"));
+            ask(&mut cluster, THIRD, forwarded("BLPOP orders:q 1"));
             cluster.pass(50);
             go(&mut cluster, ticket);
-            run_at(&mut cluster, HOME, &passed_on("RPUSH orders:q job")).unwrap();
+            run_at(&mut cluster, HOME, &forwarded("RPUSH orders:q job")).unwrap();
             cluster.pass(800);
             assert_eq!(replies(&mut cluster, THIRD), [popped("job")], "{line}, way {way}: the next client gets it");
         }
@@ -179,9 +179,9 @@ fn nothing_is_popped_for_a_client_that_is_gone() {
 #[test]
 fn a_wait_that_is_renewed_just_before_its_node_stops_pops_nothing() {
     let mut cluster = three_regions();
-    ask(&mut cluster, AFAR, PassedOn { has_waited: true, ..passed_on("BLPOP orders:q 1") });
+    ask(&mut cluster, AFAR, ForwardedWrite { has_waited: true, ..forwarded("BLPOP orders:q 1") });
     cluster.cut_off = Some(AFAR);
-    run_at(&mut cluster, HOME, &passed_on("RPUSH orders:q job")).unwrap();
+    run_at(&mut cluster, HOME, &forwarded("RPUSH orders:q job")).unwrap();
     cluster.pass(1500);
     assert_eq!(read(&cluster, HOME, "LLEN orders:q"), Reply::Int(1));
 }
@@ -211,7 +211,7 @@ fn a_write_whose_reply_cannot_be_sent_has_no_effect() {
 fn a_large_reply_that_is_lost_is_sent_again() {
     let mut cluster = three_regions();
     fill_with_megabytes(&mut cluster, 1);
-    ask(&mut cluster, AFAR, passed_on("LPOP orders:q"));
+    ask(&mut cluster, AFAR, forwarded("LPOP orders:q"));
     cluster.pass(10);
     cluster.cut_off = Some(AFAR);
     cluster.pass(200);
@@ -227,11 +227,11 @@ fn a_third_region_relays_around_a_partition() {
     cluster.partition = Some((HOME, AFAR));
     // The first one is sent before the partition is noticed.
     for count in 1..=3 {
-        assert_eq!(reply(&mut cluster, AFAR, passed_on("INCR orders:n"), 3000), Ok((Reply::Int(count), 1)));
+        assert_eq!(reply(&mut cluster, AFAR, forwarded("INCR orders:n"), 3000), Ok((Reply::Int(count), 1)));
     }
-    ask(&mut cluster, AFAR, passed_on("BLPOP orders:q 1"));
+    ask(&mut cluster, AFAR, forwarded("BLPOP orders:q 1"));
     cluster.pass(200);
-    run_at(&mut cluster, HOME, &passed_on("RPUSH orders:q job")).unwrap();
+    run_at(&mut cluster, HOME, &forwarded("RPUSH orders:q job")).unwrap();
     cluster.pass(2500);
     assert_eq!(replies(&mut cluster, AFAR), [popped("job")]);
 }
@@ -246,24 +246,24 @@ fn a_region_outside_the_placement_does_not_relay() {
     adopt(&mut cluster, Tables::new(3, vec![orders]).at_level(Level::NEWEST).decided_by(homes));
     cluster.partition = Some((HOME, AFAR));
     cluster.pass(1000);
-    assert!(matches!(reply(&mut cluster, AFAR, passed_on("INCR orders:n"), 3000), Err(Error::NoHome(_))));
+    assert!(matches!(reply(&mut cluster, AFAR, forwarded("INCR orders:n"), 3000), Err(Error::NoHome(_))));
 }
 
 #[test]
 fn a_primary_that_lacks_a_record_runs_no_part_of_a_transaction() {
     let mut cluster = three_regions();
-    run_at(&mut cluster, HOME, &passed_on("MSET orders:ann 10 orders:bob 0")).unwrap();
+    run_at(&mut cluster, HOME, &forwarded("MSET orders:ann 10 orders:bob 0")).unwrap();
     cluster.pass(200);
     // A write that only the primary has is discarded by a failover, and the table returns before the record does.
     cluster.cut_off = Some(HOME);
-    run_at(&mut cluster, HOME, &passed_on("SET orders:bob 500")).unwrap();
+    run_at(&mut cluster, HOME, &forwarded("SET orders:bob 500")).unwrap();
     cluster.pass(20);
     let back = tables(4, "home(region-0)", &[]);
     let voids = BTreeMap::from([("orders".to_owned(), vec![Void { replica: ReplicaId(1), after: 1, upto: 1000 }])]);
     let homes = Homes { voids, ..back.homes().clone() };
     adopt(&mut cluster, back.decided_by(homes));
-    let commands = [passed_on("DECR orders:ann").commands, passed_on("INCR orders:bob").commands].concat();
-    let transfer = PassedOn { commands, is_transaction: true, ..PassedOn::default() };
+    let commands = [forwarded("DECR orders:ann").commands, forwarded("INCR orders:bob").commands].concat();
+    let transfer = ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() };
     let script = "redis.call('DECR', KEYS[1]) return redis.pcall('INCR', 'orders:bob')";
     for write in [&transfer, &words(&["EVAL", script, "1", "orders:ann"])] {
         assert!(run_at(&mut cluster, HOME, write).is_err());

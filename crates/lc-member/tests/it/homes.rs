@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_db::{Demand, Error, PassedOn, Promise, Reply, Work};
+use lc_db::{Demand, Error, ForwardedWrite, Promise, Reply, Work};
 use lc_member::{Settled, Ticket};
 use lc_policy::{Ack, Copies, Homes, Policy, Preparing, Table, Tables, Void};
 
@@ -42,18 +42,18 @@ pub fn three_regions() -> Cluster {
     cluster
 }
 
-pub fn passed_on(line: &str) -> PassedOn {
+pub fn forwarded(line: &str) -> ForwardedWrite {
     let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    PassedOn { commands: vec![words], ..PassedOn::default() }
+    ForwardedWrite { commands: vec![words], ..ForwardedWrite::default() }
 }
 
-pub fn ask(cluster: &mut Cluster, from: usize, write: PassedOn) -> Option<Ticket> {
+pub fn ask(cluster: &mut Cluster, from: usize, write: ForwardedWrite) -> Option<Ticket> {
     let demand = Demand { wait_ms: 2000, work: Some(Work::Write(Box::new(write))), ..Demand::default() };
     cluster.demand(from, demand)
 }
 
 /// The reply to a write that another node decides, after at most this long.
-pub fn reply(cluster: &mut Cluster, from: usize, write: PassedOn, ms: u64) -> Result<(Reply, usize), Error> {
+pub fn reply(cluster: &mut Cluster, from: usize, write: ForwardedWrite, ms: u64) -> Result<(Reply, usize), Error> {
     let ticket = ask(cluster, from, write).expect("another node decides");
     for _ in 0..ms / 10 {
         cluster.pass(10);
@@ -74,14 +74,14 @@ fn one_node_decides_and_the_others_pass_writes_on() {
     let mut cluster = three_regions();
     let refused = cluster.set(AFAR, "orders:1", "x").expect_err("another node decides");
     assert!(refused.contains("region-0 decides this"), "{refused}");
-    assert!(ask(&mut cluster, HOME, passed_on("INCR orders:1")).is_some(), "it settles at once, to run here");
+    assert!(ask(&mut cluster, HOME, forwarded("INCR orders:1")).is_some(), "it settles at once, to run here");
     assert!(matches!(cluster.members[HOME].take_settled().as_slice(), [(_, Settled::Here(_))]));
     for count in 1..=3 {
-        assert_eq!(reply(&mut cluster, AFAR, passed_on("INCR orders:1"), 200), Ok((Reply::Int(count), 1)));
+        assert_eq!(reply(&mut cluster, AFAR, forwarded("INCR orders:1"), 200), Ok((Reply::Int(count), 1)));
     }
     cluster.pass(100);
     assert_eq!(cluster.get(AFAR, "orders:1").as_deref(), Some("3"));
-    let wrong = reply(&mut cluster, AFAR, passed_on("INCR orders:1 2"), 200).map(|(reply, _)| reply);
+    let wrong = reply(&mut cluster, AFAR, forwarded("INCR orders:1 2"), 200).map(|(reply, _)| reply);
     assert!(matches!(wrong, Ok(Reply::Error(Error::Arity(_)))), "{wrong:?}");
     // Other tables are written everywhere, as before.
     cluster.set(AFAR, "plain", "x").unwrap();
@@ -90,7 +90,7 @@ fn one_node_decides_and_the_others_pass_writes_on() {
 #[test]
 fn an_answer_waits_for_the_copies_that_were_asked_for() {
     let mut cluster = three_regions();
-    let write = PassedOn { ack: Some(Ack::Regions(2)), ..passed_on("SET orders:1 x") };
+    let write = ForwardedWrite { ack: Some(Ack::Regions(2)), ..forwarded("SET orders:1 x") };
     assert_eq!(reply(&mut cluster, AFAR, write, 400), Ok((Reply::OK, 2)));
 }
 
@@ -116,9 +116,9 @@ fn a_write_that_is_void_is_never_acknowledged_and_the_next_ones_come_behind_it()
 #[test]
 fn a_question_that_comes_twice_is_decided_once() {
     let mut cluster = three_regions();
-    assert_eq!(reply(&mut cluster, AFAR, passed_on("INCR orders:1"), 200), Ok((Reply::Int(1), 1)));
+    assert_eq!(reply(&mut cluster, AFAR, forwarded("INCR orders:1"), 200), Ok((Reply::Int(1), 1)));
     // The way back is cut after the write was decided, and comes back before the client gives up.
-    let ticket = ask(&mut cluster, AFAR, passed_on("INCR orders:1")).expect("passed on");
+    let ticket = ask(&mut cluster, AFAR, forwarded("INCR orders:1")).expect("passed on");
     cluster.pass(20);
     cluster.cut_off = Some(AFAR);
     cluster.pass(700);
@@ -131,7 +131,7 @@ fn a_question_that_comes_twice_is_decided_once() {
 
 /// A write that the home has carried out, and another region has, when the home is lost; the asking one has heard nothing.
 fn answer_lost_with_its_home(cluster: &mut Cluster) -> Ticket {
-    let ticket = ask(cluster, AFAR, passed_on("INCR orders:1")).expect("passed on");
+    let ticket = ask(cluster, AFAR, forwarded("INCR orders:1")).expect("passed on");
     cluster.pass(10);
     cluster.cut_off = Some(AFAR);
     cluster.pass(50);
@@ -150,13 +150,13 @@ fn the_next_home_gives_the_reply_that_was_lost() {
     let settled = cluster.members[AFAR].take_settled();
     assert!(matches!(settled.as_slice(), [(answered, Settled::Answered(Reply::Int(1), _))] if *answered == ticket));
     assert_eq!(cluster.get(AFAR, "orders:1").as_deref(), Some("1"));
-    assert_eq!(reply(&mut cluster, AFAR, passed_on("INCR orders:1"), 200), Ok((Reply::Int(2), 1)));
+    assert_eq!(reply(&mut cluster, AFAR, forwarded("INCR orders:1"), 200), Ok((Reply::Int(2), 1)));
 }
 
 #[test]
 fn the_next_home_carries_out_what_the_lost_one_has_not() {
     let mut cluster = three_regions();
-    let ticket = ask(&mut cluster, AFAR, passed_on("INCR orders:1")).expect("passed on");
+    let ticket = ask(&mut cluster, AFAR, forwarded("INCR orders:1")).expect("passed on");
     cluster.unlink(HOME);
     cluster.pass(500);
     adopt(&mut cluster, tables(3, "home(region-2)", &[]));
@@ -186,7 +186,7 @@ fn a_home_that_starts_anew_knows_what_it_has_answered() {
     // Its journal has to reach back beyond the question.
     cluster.set(HOME, "plain", "x").unwrap();
     cluster.pass(3000);
-    let ticket = ask(&mut cluster, AFAR, passed_on("INCR orders:1")).expect("passed on");
+    let ticket = ask(&mut cluster, AFAR, forwarded("INCR orders:1")).expect("passed on");
     cluster.pass(10);
     cluster.cut_off = Some(AFAR);
     cluster.pass(50);
@@ -230,11 +230,11 @@ fn a_sealed_node_s_entries_are_not_applied_even_if_they_came_before_the_seal() {
 fn a_home_that_cannot_be_reached_is_said_and_whether_anything_was_done() {
     let mut cluster = three_regions();
     cluster.unlink(HOME);
-    let nothing_done = reply(&mut cluster, AFAR, passed_on("INCR orders:1"), 3000).expect_err("no link");
+    let nothing_done = reply(&mut cluster, AFAR, forwarded("INCR orders:1"), 3000).expect_err("no link");
     assert!(matches!(&nothing_done, Error::NoHome(why) if why.contains("nothing was done")), "{nothing_done}");
     cluster.link(HOME);
     cluster.pass(300);
-    let ticket = ask(&mut cluster, AFAR, passed_on("INCR orders:1")).expect("passed on");
+    let ticket = ask(&mut cluster, AFAR, forwarded("INCR orders:1")).expect("passed on");
     cluster.unlink(HOME);
     cluster.pass(5000);
     let settled = cluster.members[AFAR].take_settled();
@@ -248,7 +248,7 @@ fn a_watched_key_that_has_changed_at_home_stops_the_transaction() {
     cluster.pass(100);
     let key = Bytes::from_static(b"orders:1");
     let seen = cluster.members[AFAR].key_state(cluster.true_ms(), &key).unwrap();
-    let write = PassedOn { is_transaction: true, watched: vec![(key, seen)], ..passed_on("INCR orders:1") };
+    let write = ForwardedWrite { is_transaction: true, watched: vec![(key, seen)], ..forwarded("INCR orders:1") };
     let counted = Reply::Array(vec![Reply::Int(6)]);
     assert_eq!(reply(&mut cluster, AFAR, write.clone(), 200), Ok((counted, 1)));
     assert_eq!(reply(&mut cluster, AFAR, write, 200), Ok((Reply::NilArray, 0)), "it has changed since");
@@ -261,7 +261,7 @@ fn the_next_home_begins_with_everything_that_was_decided_before() {
     cluster.cut_off = Some(AFAR);
     cluster.set(HOME, "orders:1", "5").unwrap();
     let preparing =
-        Preparing { version: 3, table: table("home(region-1)"), placement_changes: false, decider_changes: true };
+        Preparing { version: 3, table: table("home(region-1)"), placement_changes: false, primary_changes: true };
     adopt(&mut cluster, tables(3, "home(region-0)", &[]).while_preparing(Some(preparing)));
     assert!(cluster.set(HOME, "orders:1", "6").expect_err("it moves").contains("try again in a moment"));
     let last = cluster.members[HOME].decided_before(3).expect("durable");
@@ -287,6 +287,6 @@ fn a_reply_waits_until_the_asking_node_shows_the_write() {
     cluster.set(2, "plain", "x").unwrap();
     cluster.pass(100);
     (cluster.cut_off, cluster.lost) = (None, Some(2));
-    assert_eq!(reply(&mut cluster, AFAR, passed_on("SET orders:1 x"), 2000), Ok((Reply::OK, 1)));
+    assert_eq!(reply(&mut cluster, AFAR, forwarded("SET orders:1 x"), 2000), Ok((Reply::OK, 1)));
     assert_eq!(cluster.get(AFAR, "orders:1").as_deref(), Some("x"));
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lc_catalogue::{Change, Outcome, SealedAt, TakeOver};
 use lc_core::NodeId;
-use lc_member::PlaceStep;
+use lc_member::FailoverStep;
 
 use crate::Node;
 
@@ -21,7 +21,7 @@ pub(super) async fn follow(node: Arc<Node>) {
             let _ = tokio::time::timeout(REST, published.changed()).await;
             continue;
         }
-        let steps = node.member.write().place_steps(node.now());
+        let steps = node.member.write().failover_steps(node.now());
         for step in steps {
             // A lost leader would be asked in vain for a second.
             if !is_leader_lost(&node) {
@@ -60,10 +60,10 @@ fn is_leader_lost(node: &Node) -> bool {
     status.leader.filter(|leader| *leader != status.me).and_then(silence).is_some_and(|silence| silence >= LEADER_LOST)
 }
 
-async fn propose(node: &Node, step: PlaceStep) {
+async fn propose(node: &Node, step: FailoverStep) {
     let me = NodeId(node.config.node_id);
     let change = match step {
-        PlaceStep::Seal { of, round, replica, last, version } => {
+        FailoverStep::Seal { of, round, replica, last, version } => {
             tracing::warn!(
                 region = node.region_of(of.0),
                 node = of.0,
@@ -72,23 +72,23 @@ async fn propose(node: &Node, step: PlaceStep) {
             let has = SealedAt { last: (replica.0, last), version };
             Change::Seal { node: me, of, round, has }
         }
-        PlaceStep::TakeOver { of, round } => {
+        FailoverStep::TakeOver { of, round } => {
             Change::TakeOver(TakeOver { of, round, table: None, to: None, accept_loss: false })
         }
-        PlaceStep::Reopen { of, round } => Change::Reopen { of, round },
+        FailoverStep::Reopen { of, round } => Change::Reopen { of, round },
     };
     match node.control_plane.propose(node.right_ms(), node.actor(), change).await {
         Ok(answer) => {
             node.control_plane.wait_for(answer.version).await;
             match (step, answer.outcome) {
-                (PlaceStep::TakeOver { of, .. }, Outcome::TakenOver { tables }) if answer.changed => {
+                (FailoverStep::TakeOver { of, .. }, Outcome::TakenOver { tables }) if answer.changed => {
                     tracing::warn!(
                         lost = node.region_of(of.0),
                         tables = tables.join(", "),
                         "another node decides these tables now"
                     );
                 }
-                (PlaceStep::Reopen { of, .. }, _) if answer.changed => {
+                (FailoverStep::Reopen { of, .. }, _) if answer.changed => {
                     tracing::info!(region = node.region_of(of.0), node = of.0, "is there again and keeps its place");
                 }
                 _ => {}

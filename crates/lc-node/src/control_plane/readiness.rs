@@ -39,9 +39,9 @@ fn word(node: &Node, catalogue: &Catalogue, version: u64) -> Option<Change> {
     if !is_awaited || member.is_ready_for() != Some(version) {
         return None;
     }
-    let decider_changes = catalogue.tables().preparing().is_some_and(|preparing| preparing.decider_changes);
+    let primary_changes = catalogue.tables().preparing().is_some_and(|preparing| preparing.primary_changes);
     // The next decider must know the last entry that this node has decided.
-    let decided = decider_changes.then(|| member.decided_before(version));
+    let decided = primary_changes.then(|| member.decided_before(version));
     match decided {
         Some(None) => None,
         decided => {

@@ -187,8 +187,8 @@ async fn be_away(
                 drill.detected_ms.get_or_insert(ms(away));
             }
             for (table, planned) in drill.tables.iter_mut().zip(planned) {
-                let decides = tables.decider(planned.key.as_bytes());
-                if let Ok(lc_policy::Decider::Node(_, at)) = decides
+                let decides = tables.primary(planned.key.as_bytes());
+                if let Ok(lc_policy::Primary::Node(_, at)) = decides
                     && at != region
                 {
                     table.decided_by = Some(at.to_owned());

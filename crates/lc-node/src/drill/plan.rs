@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lc_core::Level;
-use lc_policy::{DEFAULT_TABLE, Decider, Home, Policy, REGIONS_TO_TAKE_OVER, Table, Tables, Topology, Writers};
+use lc_policy::{DEFAULT_TABLE, Home, Policy, Primary, REGIONS_TO_TAKE_OVER, Table, Tables, Topology, Writers};
 use serde_json::Value;
 
 use super::report::{Drill, OfTable, State};
@@ -129,7 +129,7 @@ fn key_decided_in(tables: &Tables, table: &Table, region: &str) -> Option<String
 
 /// Whether a node of this region decides writes of the key.
 pub(super) fn is_decided_in(tables: &Tables, key: &str, region: &str) -> bool {
-    matches!(tables.decider(key.as_bytes()), Ok(Decider::Node(_, at)) if at == region)
+    matches!(tables.primary(key.as_bytes()), Ok(Primary::Node(_, at)) if at == region)
 }
 
 const NAME: &str = "lightcone-drill";

@@ -80,7 +80,7 @@ impl<P> Replicator<P> {
     }
 
     /// Passes an origin's entries on to the neighbours for as long as more of them come from another region.
-    pub(super) fn pass_on(&mut self, now: Time, from: NodeId, origin: ReplicaId) {
+    pub(super) fn forward(&mut self, now: Time, from: NodeId, origin: ReplicaId) {
         if self.routes.is_neighbour(from) || origin == self.me {
             return;
         }

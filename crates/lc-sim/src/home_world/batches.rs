@@ -50,7 +50,7 @@ impl HomeWorld {
         for step in call.replies.len() + 1..call.steps.len() {
             let words = call.steps[step].clone();
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-            if self.with_client(index, call, |session, client| session.pass_ahead(&words, client)) != Some(true) {
+            if self.with_client(index, call, |session, client| session.forward_ahead(&words, client)) != Some(true) {
                 return;
             }
             self.report.pipelined += 1;

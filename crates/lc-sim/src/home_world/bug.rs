@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_db::Error;
-use lc_member::wire::{self, Ask, Decide};
+use lc_member::wire::{self, Ask, WriteRequest};
 use lc_member::{Frame, LeasePulse, Member, Readiness, Settled};
 use lc_policy::{Homes, Tables};
 
@@ -56,9 +56,9 @@ impl HomeBug {
     /// A frame, changed so that the member that gets it acts as if it had this bug; `None`: the frame stays as it is.
     pub(super) fn falsified(self, frame: &Bytes, member: &Member, tables: &Tables) -> Option<Bytes> {
         match wire::decode(frame.clone()).ok()? {
-            Frame::Ask { id, ask: Ask::Decide(mut request) } => {
+            Frame::Ask { id, ask: Ask::Write(mut request) } => {
                 self.falsify_request(&mut request, member, tables);
-                Some(wire::encode_ask(id, &Ask::Decide(request)))
+                Some(wire::encode_ask(id, &Ask::Write(request)))
             }
             Frame::Lease(pulse) if self == HomeBug::BrokenDiskKeepsLease && pulse.readiness.fault().is_some() => {
                 Some(wire::encode_lease(&LeasePulse { hears_most: true, readiness: Readiness::Ready, ..pulse }))
@@ -67,7 +67,7 @@ impl HomeBug {
         }
     }
 
-    fn falsify_request(self, request: &mut Decide, member: &Member, tables: &Tables) {
+    fn falsify_request(self, request: &mut WriteRequest, member: &Member, tables: &Tables) {
         match self {
             HomeBug::TermIgnored => request.target.iter_mut().for_each(|target| target.version = tables.version),
             HomeBug::MissingRecordsSkipped if request.write.is_transaction => {

@@ -110,7 +110,7 @@ impl Cluster for HomeWorld {
         }
     }
 
-    fn pass_ahead(&mut self, index: usize, call: &mut Call<About>) {
+    fn forward_ahead(&mut self, index: usize, call: &mut Call<About>) {
         self.forward_pipeline(index, call);
     }
 

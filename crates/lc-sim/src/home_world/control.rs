@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lc_catalogue::{Alteration, Catalogue, Change, ClusterId, Command, NodeClaim, Refused, SealedAt, Secret, TakeOver};
 use lc_core::{Level, NodeId};
-use lc_member::{Member, PlaceStep};
+use lc_member::{FailoverStep, Member};
 use lc_policy::{Policy, PolicyChange, Tables};
 
 use super::HomeBug;
@@ -102,8 +102,8 @@ impl Control {
         let (tables, regions) = (self.last(), self.catalogue.regions().len());
         let ready = |round: &lc_policy::Round| round.sealed.len() > regions / 2 && !round.is_enough;
         let (of, round) = tables.homes().rounds.iter().find(|(_, round)| ready(round))?;
-        let decides = tables.decider(key(FAR, "n", 0).as_bytes()).ok()?
-            == lc_policy::Decider::Node(*of, &self.catalogue.node(*of)?.region);
+        let decides = tables.primary(key(FAR, "n", 0).as_bytes()).ok()?
+            == lc_policy::Primary::Node(*of, &self.catalogue.node(*of)?.region);
         let order = TakeOver { of: *of, round: round.number, table: Some(FAR.to_owned()), to: None, accept_loss: true };
         (bug == Some(HomeBug::MajorityIsEnough) && decides).then_some(Change::TakeOver(order))
     }
@@ -113,22 +113,22 @@ impl Control {
         let tables = self.last();
         let homes = tables.homes();
         let decider =
-            |table: &str, number| tables.decider(key(table, "n", number).as_bytes()).map(|it| format!("{it:?}"));
+            |table: &str, number| tables.primary(key(table, "n", number).as_bytes()).map(|it| format!("{it:?}"));
         format!("near {:?} and {:?}, far {:?}, {:?}", decider(NEAR, 0), decider(NEAR, 1), decider(FAR, 0), homes.rounds)
     }
 }
 
 /// The change that records a step of a member, as a node proposes it.
-pub(super) fn change_of(me: NodeId, step: PlaceStep) -> Change {
+pub(super) fn change_of(me: NodeId, step: FailoverStep) -> Change {
     match step {
-        PlaceStep::Seal { of, round, replica, last, version } => {
+        FailoverStep::Seal { of, round, replica, last, version } => {
             let has = SealedAt { last: (replica.0, last), version };
             Change::Seal { node: me, of, round, has }
         }
-        PlaceStep::TakeOver { of, round } => {
+        FailoverStep::TakeOver { of, round } => {
             Change::TakeOver(TakeOver { of, round, table: None, to: None, accept_loss: false })
         }
-        PlaceStep::Reopen { of, round } => Change::Reopen { of, round },
+        FailoverStep::Reopen { of, round } => Change::Reopen { of, round },
     }
 }
 
@@ -157,8 +157,8 @@ pub(super) fn tagged_key(table: &str, group: usize, name: &str) -> String {
 
 /// The index of the primary for a table's queue and its first group of hashes; `None` during a planned move.
 pub(super) fn primary_in(tables: &Tables, table: &str) -> Option<usize> {
-    match tables.decider(tagged_key(table, 0, "").as_bytes()) {
-        Ok(lc_policy::Decider::Node(node, _)) => Some(usize::from(node.0) - 1),
+    match tables.primary(tagged_key(table, 0, "").as_bytes()) {
+        Ok(lc_policy::Primary::Node(node, _)) => Some(usize::from(node.0) - 1),
         _ => None,
     }
 }

@@ -157,7 +157,7 @@ impl HomeWorld {
 fn asks_to_pop(frame: Bytes, key: &str) -> bool {
     match wire::decode(frame) {
         Ok(Frame::Forwarding(Forwarding::Relay { frame, .. })) => asks_to_pop(frame, key),
-        Ok(Frame::Ask { ask: Ask::Decide(request), .. }) => {
+        Ok(Frame::Ask { ask: Ask::Write(request), .. }) => {
             request.intent != Intent::Cancel && request.write.keys().contains(&key.as_bytes())
         }
         _ => false,

@@ -141,7 +141,7 @@ impl PlacementBug {
     }
 
     /// Whether regions pass on all entries that they have when they are asked.
-    pub(super) fn passes_on(self) -> bool {
+    pub(super) fn can_forward_ahead(self) -> bool {
         matches!(self, PlacementBug::RelayPassesOn | PlacementBug::StrippedTakenForWhole)
     }
 }

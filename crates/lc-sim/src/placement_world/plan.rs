@@ -113,7 +113,7 @@ impl Plan {
             version: before.version + 1,
             table,
             placement_changes: true,
-            decider_changes: false,
+            primary_changes: false,
         }));
     }
 

@@ -119,8 +119,10 @@ impl PlacementWorld {
             Ok(Frame::Ask { id, ask: Ask::Rows { .. } | Ask::Read { .. } }) => {
                 self.asked.insert((from, to, id), frame);
             }
-            Ok(Frame::Control(Message::Want { origin, after })) if self.bug.is_some_and(|bug| bug.passes_on()) => {
-                self.pass_on(from, to, origin, after, out);
+            Ok(Frame::Control(Message::Want { origin, after }))
+                if self.bug.is_some_and(|bug| bug.can_forward_ahead()) =>
+            {
+                self.forward(from, to, origin, after, out);
             }
             Ok(Frame::Control(Message::Have { applied: Some(shared), .. })) => {
                 let Some(member) = &self.places[to].machine.member else { return };
@@ -136,7 +138,7 @@ impl PlacementWorld {
     }
 
     /// A seeded bug: a region that is asked for an origin's entries sends all that it has.
-    fn pass_on(&self, from: usize, to: usize, origin: lc_core::ReplicaId, after: u64, out: &mut Vec<Outgoing>) {
+    fn forward(&self, from: usize, to: usize, origin: lc_core::ReplicaId, after: u64, out: &mut Vec<Outgoing>) {
         let entries = self.places[to].machine.member.as_ref().and_then(|member| member.journal_entries().ok());
         let asked = |entry: &Entry| entry.dot.replica == origin && entry.dot.seq > after;
         let entries = entries.unwrap_or_default().into_iter().filter(asked).take(20).map(|entry| {

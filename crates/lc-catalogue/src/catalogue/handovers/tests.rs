@@ -1,5 +1,5 @@
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_policy::{Cause, Decider, Move, PrimaryStep, Report};
+use lc_policy::{Cause, Move, Primary, PrimaryStep, Report};
 
 use crate::catalogue::takeovers::tests::{cluster, decider, order, prepared, seal, taken};
 use crate::catalogue::testing::{alter, apply, claim, create};
@@ -187,7 +187,7 @@ fn a_handover_stops_writes_until_it_is_cancelled_or_a_failover_ends_it() {
     assert!(!begin(&mut catalogue, 1, 3, Cause::Stop), "node 1 is not the primary");
     assert!(begin(&mut catalogue, 2, 1, Cause::Stop));
     let version = catalogue.version();
-    assert_eq!(catalogue.tables().decider(b"t:1"), Ok(Decider::Changing));
+    assert_eq!(catalogue.tables().primary(b"t:1"), Ok(Primary::Changing));
     let finish = PrimaryStep::FinishHandover { from: 2, version, last: (2, 77) };
     let mut cancelled = catalogue.clone();
     assert!(step(&mut cancelled, PrimaryStep::CancelHandover { from: 2, version }));

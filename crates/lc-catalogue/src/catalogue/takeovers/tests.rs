@@ -1,5 +1,5 @@
 use lc_core::{Dot, Level, NodeId, ReplicaId};
-use lc_policy::Decider;
+use lc_policy::Primary;
 
 use super::VOID_SEQS;
 use crate::catalogue::testing::{alter, apply, claim, create, genesis};
@@ -49,8 +49,8 @@ pub(in crate::catalogue) fn taken(catalogue: &mut Catalogue, order: TakeOver) ->
 }
 
 pub(in crate::catalogue) fn decider(catalogue: &Catalogue, key: &str) -> (u16, String) {
-    match catalogue.tables().decider(key.as_bytes()).expect("a home") {
-        Decider::Node(node, region) => (node.0, region.to_owned()),
+    match catalogue.tables().primary(key.as_bytes()).expect("a home") {
+        Primary::Node(node, region) => (node.0, region.to_owned()),
         other => panic!("{other:?}"),
     }
 }

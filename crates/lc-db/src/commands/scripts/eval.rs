@@ -1,7 +1,7 @@
 //! `EVAL` and its kind: a script runs as one write or one read, and other regions get what it did, not its text.
 
 use bytes::Bytes;
-use lc_policy::{Decider, Tables};
+use lc_policy::{Primary, Tables};
 use lc_script::{Failure, Limits, Script, Value, library};
 
 use super::fcall::{FCALL_IN, FCALL_RO_IN};
@@ -12,7 +12,7 @@ use crate::databases::{self, Named};
 use crate::reply_wire;
 use crate::session::run_one;
 use crate::{
-    Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, decider_of, float,
+    Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, float, primary_of,
     read_command,
 };
 
@@ -131,7 +131,7 @@ pub(crate) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
         let reply = call_in(words, &mut selected, &mut |command, args| {
             let used = commands::keys_of(command, args);
             check_unnamed(&txn.view(), &used, &named)?;
-            if let Some(tables) = txn.tables().filter(|tables| tables.has_deciders() && command.run.writes()) {
+            if let Some(tables) = txn.tables().filter(|tables| tables.has_primaries() && command.run.writes()) {
                 check_decider(tables, &used, &named)?;
             }
             match command.run {
@@ -259,8 +259,8 @@ fn check_unnamed(view: &View<'_>, keys: &[&[u8]], named: &[&[u8]]) -> Result<(),
 /// Refuses a write of a key that has another home than the keys which the script has named: no node could ever decide that script.
 fn check_decider(tables: &Tables, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
     let Some(named) = named.first() else { return Ok(()) };
-    let mut with_home = keys.iter().filter(|key| tables.decider(key) != Ok(Decider::Anybody));
-    with_home.try_for_each(|key| decider_of(tables, &[named, key]).map(drop))
+    let mut with_home = keys.iter().filter(|key| tables.primary(key) != Ok(Primary::Anybody));
+    with_home.try_for_each(|key| primary_of(tables, &[named, key]).map(drop))
 }
 
 fn not_from_script(name: &str) -> Error {

@@ -1,7 +1,7 @@
 //! The lines of clients that wait for elements: see `waiters.rs`.
 
 use lc_crdt::{Entry, Kind, Op, StoredHead};
-use lc_policy::Decider;
+use lc_policy::Primary;
 use lc_repl::Time;
 
 use crate::member::Member;
@@ -28,7 +28,7 @@ impl Member {
         }
         for op in &entry.ops {
             let (Op::Put { at, .. } | Op::Remove { at, .. }) = op else { continue };
-            if !matches!(at.kind, Kind::List | Kind::Sorted) || self.tables.decider(&at.key) != Ok(Decider::Anybody) {
+            if !matches!(at.kind, Kind::List | Kind::Sorted) || self.tables.primary(&at.key) != Ok(Primary::Anybody) {
                 continue;
             }
             let (key, element) = (key_hash(&at.key), key_hash(&at.field));

@@ -5,7 +5,7 @@
 //!                                           └──── it is heard again ────────────────────────────────────────────────┘
 //! ```
 //!
-//! The catalogue records each of these steps ([`PlaceStep`]), and tells this node what others have done.
+//! The catalogue records each of these steps ([`FailoverStep`]), and tells this node what others have done.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ pub(crate) struct Places {
 
 /// A step that this node wants the catalogue to record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum PlaceStep {
+pub enum FailoverStep {
     /// This node takes no more entries of another one.
     Seal {
         /// The other node.
@@ -120,7 +120,7 @@ impl Member {
     }
 
     /// Sends pulses when they are due, and seals nodes that are lost. Call often.
-    pub(crate) fn look_at_places(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    pub(crate) fn tick_failover(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.note_time(now);
         let tables = self.tables.clone();
         let homes = tables.homes();
@@ -195,7 +195,7 @@ impl Member {
     }
 
     /// The steps that the catalogue should record now; asked for until it shows them.
-    pub fn place_steps(&mut self, now: Time) -> Vec<PlaceStep> {
+    pub fn failover_steps(&mut self, now: Time) -> Vec<FailoverStep> {
         self.note_time(now);
         let (rounds, mut steps) = (self.tables.homes().rounds.clone(), Vec::new());
         let peers: Vec<NodeId> = self.settings.peers.iter().map(|peer| peer.node).collect();
@@ -208,7 +208,7 @@ impl Member {
             if !round.sealed.contains(&self.settings.node) {
                 steps.extend(self.seal_step(of, &round));
             } else if round.is_enough && self.is_time_to_take(now, of, &round) {
-                steps.push(PlaceStep::TakeOver { of, round: round.number });
+                steps.push(FailoverStep::TakeOver { of, round: round.number });
             }
             // An operator's request lapses whatever the node asks for.
             let back = self.places.leases.hears(now, of) && (round.is_asked || !self.has_resigned(now, of));
@@ -216,7 +216,7 @@ impl Member {
             if !back {
                 self.places.back_since.remove(&of);
             } else if now.saturating_sub(since) >= if round.is_asked { ASKED_FOR } else { BACK_FOR } {
-                steps.push(PlaceStep::Reopen { of, round: round.number });
+                steps.push(FailoverStep::Reopen { of, round: round.number });
             }
         }
         steps
@@ -230,7 +230,7 @@ impl Member {
 
     /// The report of a seal, once everything is durable that it names. A node that lacks records gets them from the others first: a home that decides while no other
     /// region has a record would leave nobody who knows it without the writes that do not count once that home is lost.
-    fn seal_step(&self, of: NodeId, round: &Round) -> Option<PlaceStep> {
+    fn seal_step(&self, of: NodeId, round: &Round) -> Option<FailoverStep> {
         if !self.records.missing.is_empty() && !round.is_asked {
             return None;
         }
@@ -246,7 +246,7 @@ impl Member {
         let latest = applied.iter().map(|(replica, _)| replica).filter(|replica| replica.node() == of).max();
         let replica = latest.unwrap_or(ReplicaId::new(of, 0));
         let last = applied.get(replica);
-        (self.replicator.durable().get(replica) >= last).then_some(PlaceStep::Seal {
+        (self.replicator.durable().get(replica) >= last).then_some(FailoverStep::Seal {
             of,
             round: round.number,
             replica,

@@ -17,14 +17,14 @@ use lc_repl::Time;
 use super::primary::{Executed, Origin};
 use crate::Outgoing;
 use crate::member::{Member, Ticket};
-use crate::wire::{Decide, Forwarding, Intent};
+use crate::wire::{Forwarding, Intent, WriteRequest};
 
 #[derive(Default)]
 pub(super) struct Blocked(VecDeque<Command>);
 
 struct Command {
     origin: Origin,
-    request: Decide,
+    request: WriteRequest,
     /// Set if an earlier primary got the request first.
     again: Option<Again>,
     /// The command's place in the wait queue.
@@ -62,7 +62,13 @@ impl Blocked {
 
 impl Member {
     /// Puts a command that has found nothing into the wait queue, for `wait` at most.
-    pub(super) fn block(&mut self, now: Time, origin: Origin, (request, again): (&Decide, Option<Again>), wait: Time) {
+    pub(super) fn block(
+        &mut self,
+        now: Time,
+        origin: Origin,
+        (request, again): (&WriteRequest, Option<Again>),
+        wait: Time,
+    ) {
         let (ticket, _) = self.stand_in_line(now, None, &request.write.keys(), request.write.takes());
         // It looks once more, as an element may have arrived before it was in the queue.
         let command =
@@ -152,7 +158,7 @@ impl Member {
     }
 
     /// Whether the command would return an element or an error now. It is run and rolled back.
-    fn would_return(&mut self, wall_ms: u64, request: &Decide) -> bool {
+    fn would_return(&mut self, wall_ms: u64, request: &WriteRequest) -> bool {
         let mut finds_nothing = false;
         let _rolled_back = self.write(wall_ms, 0, &mut |txn| {
             finds_nothing = request.write.waits(&request.write.answer(txn, None, None)?).is_some();

@@ -18,7 +18,7 @@ use super::primary_lookup::Place;
 use super::routes::Route;
 use crate::member::{Member, Settled, Ticket};
 use crate::unsynced::key_hash;
-use crate::wire::{self, Answer, Decide, Decided, Forwarding, Intent, Target};
+use crate::wire::{self, Answer, Decided, Forwarding, Intent, Target, WriteRequest};
 use crate::{Label, MAX_FRAME_BYTES, Outgoing};
 
 /// The writes that this node executes for other nodes.
@@ -104,7 +104,7 @@ impl Primary {
     }
 
     /// The state of a request's sender, without the requests that it has settled.
-    fn sender(&mut self, now: Time, node: NodeId, request: &Decide) -> &SenderState {
+    fn sender(&mut self, now: Time, node: NodeId, request: &WriteRequest) -> &SenderState {
         if !self.senders.contains_key(&(node, request.asker)) {
             let of_node = || self.senders.range((node, 0)..=(node, u64::MAX));
             if of_node().count() >= PROCESSES_MAX
@@ -127,7 +127,7 @@ impl Primary {
 impl Member {
     /// Tells each reachable node this process's number, which its requests must name.
     pub(super) fn introduce(&mut self, out: &mut Vec<Outgoing>) {
-        if !self.tables.has_deciders() {
+        if !self.tables.has_primaries() {
             return;
         }
         let primary = &mut self.exchange.forwarding.primary;
@@ -149,7 +149,7 @@ impl Member {
         &mut self,
         moment: (Time, u64),
         (from, id): (NodeId, u64),
-        request: &Decide,
+        request: &WriteRequest,
         out: &mut Vec<Outgoing>,
     ) {
         self.on_request(moment, Route::direct(from), id, request, out);
@@ -160,7 +160,7 @@ impl Member {
         (now, wall_ms): (Time, u64),
         route: Route,
         id: u64,
-        request: &Decide,
+        request: &WriteRequest,
         out: &mut Vec<Outgoing>,
     ) {
         self.note_time(now);
@@ -205,7 +205,7 @@ impl Member {
         &mut self,
         (now, wall_ms): (Time, u64),
         origin: Origin,
-        (request, is_in_order): (&Decide, bool),
+        (request, is_in_order): (&WriteRequest, bool),
         out: &mut Vec<Outgoing>,
     ) {
         let keys = request.write.keys();
@@ -249,7 +249,7 @@ impl Member {
     }
 
     /// Tells the sender that its write was not executed, so that it may send it again, here or elsewhere.
-    pub(super) fn refuse(&mut self, origin: &Origin, request: &Decide, why: &str, out: &mut Vec<Outgoing>) {
+    pub(super) fn refuse(&mut self, origin: &Origin, request: &WriteRequest, why: &str, out: &mut Vec<Outgoing>) {
         let (primary, attempt) = (&mut self.exchange.forwarding.primary, request.attempt);
         primary.set_state(origin, State::Refused(attempt));
         // An earlier process may have executed it, so this one cannot say that. Without an answer the sender retries.
@@ -264,7 +264,7 @@ impl Member {
     fn earlier_outcome(
         &self,
         (now, wall_ms): (Time, u64),
-        request: &Decide,
+        request: &WriteRequest,
         mark: Bytes,
     ) -> Result<Option<Again>, UnknownOutcome> {
         if request.repeated_to.is_none_or(|process| process == self.exchange.forwarding.primary.process) {
@@ -287,7 +287,7 @@ impl Member {
         &mut self,
         (now, wall_ms): (Time, u64),
         origin: &Origin,
-        request: &Decide,
+        request: &WriteRequest,
         again: Option<&Again>,
     ) -> Result<Executed, Error> {
         let (write, keys) = (&request.write, request.write.keys());
@@ -324,7 +324,7 @@ impl Member {
     }
 
     /// The reply of a transaction that must not run because of its watched keys.
-    fn check_watched(&self, wall_ms: u64, request: &Decide) -> Option<Reply> {
+    fn check_watched(&self, wall_ms: u64, request: &WriteRequest) -> Option<Reply> {
         let write = &request.write;
         let was_written = |(key, _): &(Bytes, u128)| self.exchange.recently.is_changed(key_hash(key), &write.seen);
         match write.is_unchanged(&self.records, self.clocks.right(wall_ms)) {
@@ -341,7 +341,7 @@ impl Member {
         &mut self,
         (now, wall_ms): (Time, u64),
         origin: &Origin,
-        request: &Decide,
+        request: &WriteRequest,
         again: Option<&Again>,
     ) -> Result<(Reply, Option<Position>), Error> {
         let write = &request.write;

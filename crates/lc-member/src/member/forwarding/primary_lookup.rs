@@ -2,8 +2,8 @@
 
 use lc_core::NodeId;
 use lc_crdt::Op;
-use lc_db::{check_clears, decider_of};
-use lc_policy::Decider;
+use lc_db::{check_clears, primary_of};
+use lc_policy::Primary;
 use lc_repl::Time;
 
 use crate::member::Member;
@@ -18,8 +18,8 @@ pub(crate) enum Place {
 
 impl Member {
     /// Refuses ops on keys that another node decides.
-    pub(crate) fn check_decides(&self, ops: &[Op]) -> Result<(), lc_db::Error> {
-        if !self.tables.has_deciders() {
+    pub(crate) fn check_primary(&self, ops: &[Op]) -> Result<(), lc_db::Error> {
+        if !self.tables.has_primaries() {
             return Ok(());
         }
         if ops.iter().any(|op| matches!(op, Op::Clear { .. })) {
@@ -37,11 +37,11 @@ impl Member {
     }
 
     pub(crate) fn place_of(&self, keys: &[&[u8]]) -> Result<Place, lc_db::Error> {
-        Ok(match decider_of(&self.tables, keys)? {
-            Decider::Anybody => Place::Here,
-            Decider::Node(node, region) if node != self.settings.node => Place::There(node, region.to_owned()),
-            Decider::Node(..) if keys.iter().all(|key| self.is_ready(key) && self.may_decide(key)) => Place::Here,
-            Decider::Node(..) | Decider::Changing => Place::Nobody,
+        Ok(match primary_of(&self.tables, keys)? {
+            Primary::Anybody => Place::Here,
+            Primary::Node(node, region) if node != self.settings.node => Place::There(node, region.to_owned()),
+            Primary::Node(..) if keys.iter().all(|key| self.is_ready(key) && self.may_decide(key)) => Place::Here,
+            Primary::Node(..) | Primary::Changing => Place::Nobody,
         })
     }
 
@@ -95,7 +95,7 @@ impl Member {
 
     pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {
         let decides =
-            || matches!(decider_of(&self.tables, keys), Ok(Decider::Node(node, _)) if node == self.settings.node);
+            || matches!(primary_of(&self.tables, keys), Ok(Primary::Node(node, _)) if node == self.settings.node);
         lc_db::Error::NoHome(match self.place_of(keys) {
             Ok(_) if decides() && !self.holds_lease() && self.tables.needs_leases() => {
                 "this region decides this, but reaches no majority of regions, so another one may have taken its place; nothing was done".to_owned()

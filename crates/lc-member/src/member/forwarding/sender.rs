@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
-use lc_db::{Demand, Error, PassedOn, Reply, Work, decider_of};
+use lc_db::{Demand, Error, ForwardedWrite, Reply, Work, primary_of};
 use lc_repl::Time;
 
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
@@ -11,7 +11,7 @@ use super::large_replies::{delivery_timeout, transfer_time};
 use super::primary::{CACHED_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use super::primary_lookup::Place;
 use crate::member::{Delivered, Member, Settled, Ticket};
-use crate::wire::{self, Ask, Decide, Decided, Forwarding as Message, Intent};
+use crate::wire::{self, Ask, Decided, Forwarding as Message, Intent, WriteRequest};
 use crate::{Label, Outgoing};
 
 /// The writes of this node's clients that wait for a primary.
@@ -28,7 +28,7 @@ pub(super) struct Sender {
 }
 
 struct Write {
-    write: PassedOn,
+    write: ForwardedWrite,
     label: Label,
     since: Time,
     timeout: Time,
@@ -123,7 +123,7 @@ impl Member {
     pub(in crate::member) fn forward(
         &mut self,
         now: Time,
-        (write, wait_ms): (PassedOn, u64),
+        (write, wait_ms): (ForwardedWrite, u64),
         after: Option<Ticket>,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
@@ -171,7 +171,7 @@ impl Member {
         self.note_time(now);
         let Some(Work::Write(write)) = demand.work else { return None };
         let before = &self.exchange.forwarding.sender.writes.get(&previous)?.write;
-        let primary = |write: &PassedOn| decider_of(&self.tables, &write.keys()).ok();
+        let primary = |write: &ForwardedWrite| primary_of(&self.tables, &write.keys()).ok();
         (primary(before)? == primary(&write)?).then(|| self.forward(now, (*write, demand.wait_ms), Some(previous), out))
     }
 
@@ -323,7 +323,7 @@ impl Member {
             true => (write.first_sent, write.is_noted),
             false => (now, self.tables.level() >= Level::ANSWERS),
         };
-        let request = Decide {
+        let request = WriteRequest {
             write: write.write.clone(),
             asker: self.exchange.requests.begin(),
             settled_below: sender.writes.keys().next().unwrap_or(&ticket).0,
@@ -338,7 +338,7 @@ impl Member {
             after: write.after.map(|after| after.0),
             intent: if write.is_cancelled { Intent::Cancel } else { intent },
         };
-        let (frame, label) = (wire::encode_ask(ticket.0, &Ask::Decide(Box::new(request))), write.label.clone());
+        let (frame, label) = (wire::encode_ask(ticket.0, &Ask::Write(Box::new(request))), write.label.clone());
         let retry_at = now + rtt * 2 + RETRY_MARGIN + transfer_time(frame.len());
         let first = Sent { to, process: target.process, round: self.tables.homes().round_of(to), retry_at };
         if let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket) {
@@ -403,7 +403,7 @@ impl Member {
 }
 
 /// An upper bound for the size of a write in a frame.
-fn request_bytes(write: &PassedOn) -> usize {
+fn request_bytes(write: &ForwardedWrite) -> usize {
     let words = write.commands.iter().flatten().map(|word| word.len() + FRAMING_BYTES);
     let watched = write.watched.iter().map(|(key, state)| key.len() + size_of_val(state) + 2 * FRAMING_BYTES);
     words.chain(watched).sum::<usize>() + write.commands.len() * FRAMING_BYTES

@@ -33,7 +33,7 @@ impl Terms {
 /// behind, and a planned move needs this node to see its preparation.
 fn has_same_primaries(name: &str, before: &Tables, after: &Tables) -> bool {
     let is_moving = |tables: &Tables| {
-        tables.preparing().is_some_and(|preparing| preparing.decider_changes && preparing.table.name == name)
+        tables.preparing().is_some_and(|preparing| preparing.primary_changes && preparing.table.name == name)
     };
     let version = |tables: &Tables| tables.named(name).map(|table| table.version);
     let (old, new) = (before.homes(), after.homes());

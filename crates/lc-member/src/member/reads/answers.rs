@@ -62,7 +62,7 @@ impl Answers {
 
 impl Member {
     pub(crate) fn on_ask(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
-        if let Ask::Decide(decide) = ask {
+        if let Ask::Write(decide) = ask {
             return self.on_forwarded((now, wall_ms), (to, id), decide, out);
         }
         if !self.can_judge(ask) && self.exchange.answers.deferred.len() < DEFERRED_MAX {
@@ -129,7 +129,7 @@ impl Member {
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
             },
             Ask::Unheld { keys_max } => (Answer::Unheld { tables: self.unheld_for(to, *keys_max) }, None),
-            Ask::Decide(_) => (Answer::Refused { why: "a write is decided, not answered".to_owned() }, None),
+            Ask::Write(_) => (Answer::Refused { why: "a write is decided, not answered".to_owned() }, None),
             Ask::Read { fresh_ms: Some(_), placement, .. } if *placement > self.tables.placement_version() => {
                 (Answer::Refused { why: "it does not know yet where tables lie now".to_owned() }, None)
             }
@@ -181,7 +181,7 @@ impl Member {
     /// Whether this node has applied what the session has seen, and knows which regions hold the keys. If not, both may come at any moment.
     fn can_judge(&self, ask: &Ask) -> bool {
         match ask {
-            Ask::Rows { .. } | Ask::Decide(_) | Ask::Unheld { .. } => true,
+            Ask::Rows { .. } | Ask::Write(_) | Ask::Unheld { .. } => true,
             Ask::Read { work, covers, fresh_ms, placement } => {
                 let knows_holders = fresh_ms.is_none() || *placement <= self.tables.placement_version();
                 knows_holders && self.has_had(&work.keys(), covers)

@@ -4,7 +4,7 @@
 //! the stalest of those nodes is one bound. If the table has a home, the key's current primary alone is another.
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Decider, Home, Table, Writers};
+use lc_policy::{Home, Primary, Table, Writers};
 use lc_repl::Time;
 
 use crate::member::Member;
@@ -88,7 +88,7 @@ impl Member {
         }
         for key in keys.iter().map(AsRef::as_ref) {
             let table: &Table = self.tables.of_key(key);
-            let primary = if let Ok(Decider::Node(node, _)) = self.tables.decider(key) { Some(node) } else { None };
+            let primary = if let Ok(Primary::Node(node, _)) = self.tables.primary(key) { Some(node) } else { None };
             if !shards.iter().any(|shard| std::ptr::eq(shard.table, table) && shard.primary == primary) {
                 shards.push(Shard { table, primary });
             }
@@ -99,7 +99,7 @@ impl Member {
     /// The primaries of all keys of a table; `None` stands for keys without a known primary.
     fn primaries_of(&self, table: &Table) -> Vec<Option<NodeId>> {
         let homes = self.tables.homes();
-        let is_moving = self.tables.preparing().is_some_and(|preparing| preparing.decider_changes);
+        let is_moving = self.tables.preparing().is_some_and(|preparing| preparing.primary_changes);
         let regions: Vec<&String> = match &table.policy.writers {
             Writers::Home(Home::Segment(_)) if !is_moving => {
                 homes.nodes.keys().filter(|region| table.is_held_in(region)).collect()

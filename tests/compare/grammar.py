@@ -1,4 +1,4 @@
-"""The commands of docs/compatibility.md with their arguments, as something that can be drawn from."""
+"""The commands of docs/reference/commands.md with their arguments, as something that can be drawn from."""
 
 import random
 import re

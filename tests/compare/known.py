@@ -1,4 +1,4 @@
-"""What docs/compatibility.md says is not as in Redis: how each of these differences looks when it is met."""
+"""What docs/reference/commands.md says is not as in Redis: how each of these differences looks when it is met."""
 
 import re
 from collections.abc import Callable

@@ -20,7 +20,7 @@ class Difference:
     words: Words
     theirs: Reply
     ours: Reply
-    # The name that docs/compatibility.md has for it, if it has one.
+    # The name that docs/reference/commands.md has for it, if it has one.
     name: str | None
     # The servers may hold other data from here on.
     parts_data: bool

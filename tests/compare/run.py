@@ -1,6 +1,6 @@
 """Random commands with random arguments, sent to a Redis and to one region of Lightcone, which must answer alike.
 
-Commands and their options are those of docs/compatibility.md. What that page says is different may be; everything else is a fault, and is told
+Commands and their options are those of docs/reference/commands.md. What that page says is different may be; everything else is a fault, and is told
 with the fewest lines that show it. Starts both servers, and ends them."""
 
 import argparse
@@ -22,7 +22,7 @@ from known import DIFFERENCES
 from play import Difference, Stage, line_shown
 from servers import Line, Servers
 
-PAGE = TESTS.parent / "docs/compatibility.md"
+PAGE = TESTS.parent / "docs/reference/commands.md"
 # Both servers begin anew after so many lines, so that a difference is found again with little.
 LINES = 150
 
@@ -88,7 +88,7 @@ def main() -> int:
     arguments = parser.parse_args()
     checks = Checks()
     named, looked_for = set(grammar.differences(PAGE)), set(DIFFERENCES)
-    checks.hold(named == looked_for, f"docs/compatibility.md names the differences that are looked for {sorted(named ^ looked_for) or ''}")
+    checks.hold(named == looked_for, f"docs/reference/commands.md names the differences that are looked for {sorted(named ^ looked_for) or ''}")
     with Servers(arguments.binary, arguments.data) as servers:
         stage = Stage(servers)
         facts(servers, checks)

@@ -19,7 +19,7 @@ from checks import Checks
 from machine import NAMES, Machine, enter
 from patience import comes
 
-PAGE = TESTS.parent / "docs/operate/first-cluster.md"
+PAGE = TESTS.parent / "docs/start/first-cluster.md"
 BLOCK = re.compile(r"^```sh on ([a-z0-9 ]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 TOKEN = re.compile(r"--token ([0-9a-f]{98})")
 
@@ -40,7 +40,7 @@ def play(page: str, machines: dict[str, Machine], checks: Checks) -> None:
 
 
 def renewed(machines: dict[str, Machine], checks: Checks) -> None:
-    """Another authority takes over step by step, as docs/operate/certificates.md says, while every link stays up."""
+    """Another authority takes over step by step, as docs/operate/tls.md says, while every link stays up."""
     first, *others = machines.values()
     ask = f"--at https://{first.name}.example.org:8379 --token-file /tmp/token --authority /var/lib/lightcone/node/authority.pem"
     renew = "lightcone certificate renew --config /var/lib/lightcone/node/node.toml"

@@ -18,7 +18,7 @@ use plan::Plan;
 use redis_trio::RedisTrio;
 use table::{Row, Spread};
 
-/// Measures, prints the table, and with `--write` puts it into docs/benchmarks.md.
+/// Measures, prints the table, and with `--write` puts it into docs/reference/benchmarks.md.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let plan = Plan::parse(arguments)?;
     process::build_programs()?;

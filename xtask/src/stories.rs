@@ -142,7 +142,7 @@ pub const STORIES: &[Story] = &[
     },
     Story {
         name: "machines",
-        usage: "docs/operate/first-cluster.md done as it stands, on three machines that are shells of their own",
+        usage: "docs/start/first-cluster.md done as it stands, on three machines that are shells of their own",
         ..PLAIN
     },
     Story {

@@ -1,4 +1,4 @@
-// The JSON of the HTTP door, as docs/http-api.md describes it; only the members that the console reads.
+// The JSON of the HTTP door, as docs/reference/http-api.md describes it; only the members that the console reads.
 
 /** Bytes: text where they are UTF-8. */
 export type Value = string | { base64: string };

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use crate::command_spec::{Command, Group};
 use crate::commands::{COMMANDS, NOT_OFFERED};
 
-/// Renders `docs/compatibility.md` from the catalogue.
+/// Renders `docs/reference/commands.md` from the catalogue.
 pub fn compatibility_page() -> String {
     let mut page = INTRODUCTION.replace("COUNT", &COMMANDS.len().to_string());
     for group in Group::ALL {
@@ -81,7 +81,7 @@ These run unchanged, with programs in two regions at once; versions are in `test
 lightcone table create db1 --preset active-passive --home eu-west --ack 'regions(2)' --ack-timeout-ms 10000    # for redis://HOST:7001/1
 ```
 
-Without a home, workers of two regions [do most jobs twice](queues-and-streams.md#which-table-for-a-queue), a lock can have an owner in each region, and a limit lets too many pass.
+Without a home, workers of two regions [do most jobs twice](../guides/queues.md#which-table-for-a-queue), a lock can have an owner in each region, and a limit lets too many pass.
 
 | queue | table with a home | of 1,000 jobs: lost | done twice | more than 5 s late | the latest |
 | --- | --- | ---: | ---: | ---: | ---: |
@@ -113,7 +113,7 @@ home for 5 s, then from ap-northeast; the home is killed, us-east takes over (`-
 - **Results by message.** Celery, SAQ and Bee-Queue hear of a job's result by a message, which a cut may drop: wait some seconds, and look again.
 - **SAQ** may begin a job anew that a worker far away has just taken.
 - **Workers belong near the home.** RQ asks it some ten times for each job, and runs with 14 workers in each region here.
-- **Errors** come after [longer cuts](home-tables.md#errors). Programs in a region that is lost lose their connections.
+- **Errors** come after [longer cuts](../concepts/home-regions.md#errors). Programs in a region that is lost lose their connections.
 ";
 
 const CLUSTER_MODE: &str = "
@@ -181,12 +181,12 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     (
         "streams",
-        "Ids that the node makes have a long second part, `XTRIM` with `~` is exact, `XSETID` does not go back behind an entry that was there, and `XINFO` knows `lag` where Redis does not. See also [queues and streams](queues-and-streams.md).",
+        "Ids that the node makes have a long second part, `XTRIM` with `~` is exact, `XSETID` does not go back behind an entry that was there, and `XINFO` knows `lag` where Redis does not. See also [queues and streams](../guides/queues.md).",
     ),
     ("databases", "Database 0 shows the keys of the others, too, as those of tables `db1` to `db15`."),
     (
         "errors of scripts",
-        "They have the same code, and other words behind it: Redis names the line and the script's SHA-1. See also [scripts and messages](scripts-and-messages.md).",
+        "They have the same code, and other words behind it: Redis names the line and the script's SHA-1. See also [scripts and messages](../guides/scripts.md).",
     ),
 ];
 
@@ -203,12 +203,12 @@ mod tests {
 
     #[test]
     fn the_page_in_the_docs_is_the_one_that_the_catalogue_gives() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/compatibility.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/commands.md");
         let page = compatibility_page();
         if std::env::var_os("UPDATE").is_some() {
             std::fs::write(path, &page).expect("write the page");
         }
         let written = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(written == page, "docs/compatibility.md is not what the catalogue gives; UPDATE=1 writes it anew");
+        assert!(written == page, "docs/reference/commands.md is not what the catalogue gives; UPDATE=1 writes it anew");
     }
 }

@@ -9,7 +9,7 @@ use crate::parameter::{ParameterKind, places};
 use crate::route::{Body, Group, Route, Takes};
 use crate::{openapi, routes, schemas};
 
-/// Renders `docs/http-api.md`.
+/// Renders `docs/reference/http-api.md`.
 pub fn api_page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for group in Group::ALL {
@@ -200,12 +200,12 @@ mod tests {
 
     #[test]
     fn the_page_in_the_docs_is_the_one_that_the_routes_give() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/http-api.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/http-api.md");
         let page = api_page();
         if std::env::var_os("UPDATE").is_some() {
             std::fs::write(path, &page).expect("write the page");
         }
         let written = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(written == page, "docs/http-api.md is not what the routes give; UPDATE=1 writes it anew");
+        assert!(written == page, "docs/reference/http-api.md is not what the routes give; UPDATE=1 writes it anew");
     }
 }

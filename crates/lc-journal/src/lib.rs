@@ -8,7 +8,7 @@
 //! Start: [`Journal`] in journal.rs; the bytes are in docs/formats/journal.md.
 //!
 //! Plain segment files and not an existing log engine: they run in the simulator byte for byte, tell a torn tail from rot, and are read in the order in which
-//! things became durable. docs/design/storage.md has the comparison with raft-engine.
+//! things became durable. docs/internals/storage.md has the comparison with raft-engine.
 
 mod afresh;
 mod error;

@@ -8,7 +8,7 @@
 //! Start: [`Member`] in member.rs: `write`, then `frame`, then `finish_sync`.
 //!
 //! A synchronous machine, so that the simulator needs no async runtime and a crash can fall between any two steps. Why things are done as they are:
-//! docs/design/state-transfer.md, placement.md, consistency.md, storage.md.
+//! docs/internals/state-transfer.md, placement.md, consistency.md, storage.md.
 
 pub mod backup;
 mod error;

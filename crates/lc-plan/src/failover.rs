@@ -128,7 +128,7 @@ fn loss(plan: &Plan, table: &Table, policy: &Policy, explained: &Explanation, di
     Loss { seconds: Some(longest_s), writes: Some(writes), words }
 }
 
-/// Most regions agree after a second that a home is lost, and the next one begins 0.4 to 1.7 s later: docs/benchmarks.md has measured medians.
+/// Most regions agree after a second that a home is lost, and the next one begins 0.4 to 1.7 s later: docs/reference/benchmarks.md has measured medians.
 const HOME_NOTICED_S: (f64, f64) = (1.0, 1.0);
 const HOME_REPLACED_S: (f64, f64) = (0.4, 1.7);
 /// Reference figures of services behind DNS.

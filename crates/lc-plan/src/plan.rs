@@ -132,7 +132,7 @@ impl Default for Figures {
         Figures {
             growth_percent: 30.0,
             compression_percent: 50.0,
-            // A third of the durable writes that two cores took, see docs/benchmarks.md.
+            // A third of the durable writes that two cores took, see docs/reference/benchmarks.md.
             machine_requests_per_s: 10_000.0,
             requests_per_user_per_s: 0.1,
             away_percent: 10.0,

@@ -7,7 +7,7 @@
 //! Start: [`RowTable`] in row_table.rs, [`Store`] in store.rs.
 //!
 //! The journal is the only log. Rows are written back in batches, because the store's own write-ahead log would write everything twice:
-//! docs/design/storage.md.
+//! docs/internals/storage.md.
 
 mod error;
 mod fjall_store;

@@ -130,7 +130,7 @@ fn clock(reading: &Reading) -> Option<Finding> {
 }
 
 fn disk(reading: &Reading) -> Option<Finding> {
-    let action = "make room: docs/operate/limits.md";
+    let action = "make room: docs/reference/limits.md";
     if let Some(why) = &reading.disk_refuses {
         return Some(Finding::new(Kind::Disk, Severity::Critical, "", why.clone(), action));
     }
@@ -201,7 +201,7 @@ fn popped_twice(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     let is_recent = |popped: &&PoppedTwice| popped.elements > 0 && reading.now_ms < popped.last_ms + POPPED_TWICE_MS;
     reading.popped_twice.iter().filter(is_recent).map(|PoppedTwice { table, elements, .. }| {
         let text = format!("table {table}: {elements} elements of lists were given out twice, by different nodes");
-        let action = "a queue needs a table with a home, which gives each job out once: docs/queues-and-streams.md";
+        let action = "a queue needs a table with a home, which gives each job out once: docs/guides/queues.md";
         Finding::new(Kind::PoppedTwice, Severity::Warning, table, text, action)
     })
 }

@@ -249,7 +249,7 @@ pub struct ConfigOptions {
 pub enum ConfigAction {
     /// Print a node.toml with every setting, its meaning and its default.
     Example,
-    /// Print the page about every setting, as in docs/configuration.md.
+    /// Print the page about every setting, as in docs/reference/configuration.md.
     Page,
     /// Check a file without starting anything.
     Check {

@@ -17,7 +17,7 @@ pub struct Plan {
     pub gets_seconds: u64,
     /// How long a node is left alone before its memory is read.
     pub idle: Duration,
-    /// Whether docs/benchmarks.md gets the table.
+    /// Whether docs/reference/benchmarks.md gets the table.
     pub write: bool,
     /// The command that made it, for the page.
     pub command: String,

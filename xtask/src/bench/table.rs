@@ -76,15 +76,16 @@ pub fn save_json(rows: &[Row]) -> Result<(), Failure> {
 const BEGIN: &str = "<!-- bench:begin -->\n";
 const END: &str = "<!-- bench:end -->";
 
-/// Replaces what stands between the markers in docs/benchmarks.md, and nothing else.
+/// Replaces what stands between the markers in docs/reference/benchmarks.md, and nothing else.
 pub fn write_into_docs(markdown: &str) -> Result<(), Failure> {
-    let path = workspace::root().join("docs/benchmarks.md");
-    let page = std::fs::read_to_string(&path).during("read docs/benchmarks.md")?;
+    let path = workspace::root().join("docs/reference/benchmarks.md");
+    let page = std::fs::read_to_string(&path).during("read docs/reference/benchmarks.md")?;
     let marked = page.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
     let (head, tail) =
-        marked.ok_or_else(|| Failure::new(format!("docs/benchmarks.md lacks {} … {END}", BEGIN.trim())))?;
-    std::fs::write(&path, format!("{head}{BEGIN}{markdown}{END}{tail}")).during("write docs/benchmarks.md")?;
-    println!("docs/benchmarks.md has the new table");
+        marked.ok_or_else(|| Failure::new(format!("docs/reference/benchmarks.md lacks {} … {END}", BEGIN.trim())))?;
+    std::fs::write(&path, format!("{head}{BEGIN}{markdown}{END}{tail}"))
+        .during("write docs/reference/benchmarks.md")?;
+    println!("docs/reference/benchmarks.md has the new table");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The results of concurrent commands, row by row: every row is executed, and printed into docs/truth-tables.md.
+//! The results of concurrent commands, row by row: every row is executed, and printed into docs/reference/truth-tables.md.
 //!
 //! `UPDATE=1 cargo nextest run -p lc-db --test it truth_tables::` rewrites the page; without it the page must be up to date.
 
@@ -20,12 +20,12 @@ enum Ahead {
 fn the_tables_in_the_docs_are_what_the_commands_do() {
     assert!(TABLES.iter().map(|table| table.rows.len()).sum::<usize>() >= 40, "a table has lost its rows");
     let page = format!("{INTRODUCTION}{}", TABLES.iter().map(print).collect::<String>());
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/truth-tables.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/truth-tables.md");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(path, &page).expect("write the page");
     }
     let written = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(written == page, "docs/truth-tables.md is not what the commands do; UPDATE=1 writes it anew");
+    assert!(written == page, "docs/reference/truth-tables.md is not what the commands do; UPDATE=1 writes it anew");
 }
 
 fn print(table: &Table) -> String {
@@ -117,8 +117,8 @@ A key belongs to the table named by what stands before its first `:`. The last s
 not `typed`; everything before them is `typed`, as every key is that belongs to no declared table.
 
 Messages and waiting change no records, so they have no rows. A published message reaches each region at most once, in its publisher's order:
-[scripts and messages](scripts-and-messages.md#messages). A command that waits, such as `BLPOP`, is its plain form at the moment when it is served:
-[queues and streams](queues-and-streams.md#commands-that-wait).
+[scripts and messages](../guides/scripts.md#messages). A command that waits, such as `BLPOP`, is its plain form at the moment when it is served:
+[queues and streams](../guides/queues.md#commands-that-wait).
 
 This page is printed by `crates/lc-db/tests/it/truth_tables`, which carries every row out;
 `UPDATE=1 cargo nextest run -p lc-db --test it truth_tables::` writes it anew.

@@ -1,5 +1,5 @@
 //! State transfer, on both sides: range versions ("contexts"), the tail of applied entries, questions and answers.
-//! docs/design/state-transfer.md explains the procedure and its rules.
+//! docs/internals/state-transfer.md explains the procedure and its rules.
 //!
 //! Owns no rows: the member lends them, and carries out what comes back.
 

@@ -33,7 +33,7 @@ fn push_example_section(text: &mut String, section: &Section) {
     }
 }
 
-/// docs/configuration.md.
+/// docs/reference/configuration.md.
 pub fn document() -> String {
     let mut text = DOCUMENT_HEAD.to_owned();
     for section in SECTIONS {

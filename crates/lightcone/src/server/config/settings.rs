@@ -1,4 +1,4 @@
-//! Every setting: its name, bounds, default and meaning. The example file and docs/configuration.md are made from it.
+//! Every setting: its name, bounds, default and meaning. The example file and docs/reference/configuration.md are made from it.
 
 /// One setting.
 pub struct Setting {
@@ -299,7 +299,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Flag,
         absent: Absent::Default("false"),
         example: "true",
-        text: "Whether CLUSTER is answered, for clients in cluster mode: the node is a cluster of one that has all slots. Some plain clients turn to cluster mode by themselves once it is answered, and then refuse commands over keys of several slots; see docs/compatibility.md.",
+        text: "Whether CLUSTER is answered, for clients in cluster mode: the node is a cluster of one that has all slots. Some plain clients turn to cluster mode by themselves once it is answered, and then refuse commands over keys of several slots; see docs/reference/commands.md.",
     },
     Setting {
         section: "resp",
@@ -307,7 +307,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text,
         absent: Absent::Default("\"\""),
         example: "\"Ex\"",
-        text: "Which changes of keys are told to subscribers of this node, in the letters of Redis: `K` for channels by key, `E` for channels by event, and the kinds of changes, `A` for all; empty: none. See docs/scripts-and-messages.md.",
+        text: "Which changes of keys are told to subscribers of this node, in the letters of Redis: `K` for channels by key, `E` for channels by event, and the kinds of changes, `A` for all; empty: none. See docs/guides/scripts.md.",
     },
     Setting {
         section: "resp",

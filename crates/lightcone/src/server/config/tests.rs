@@ -77,7 +77,7 @@ fn every_default_and_example_fits_its_setting() {
 
 #[test]
 fn the_page_in_docs_is_what_the_list_says() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     if std::env::var_os("UPDATE").is_some() {
         fs::write(&path, page::document()).expect("docs/ can be written");
     }

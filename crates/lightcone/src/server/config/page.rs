@@ -7,7 +7,7 @@ use super::settings::{Absent, Kind, SECTIONS, SETTINGS, Section, Setting};
 /// A complete node.toml: what is required stands there, everything else is commented out with its default or an example.
 pub fn example() -> String {
     let mut text = "# A Lightcone node. Start it with: lightcone server --config node.toml\n".to_owned();
-    text.push_str("# Relative paths start at this file. Unknown settings are refused.\n");
+    text.push_str("# Relative paths are resolved from this file's directory. Unknown settings are rejected.\n");
     for section in SECTIONS {
         push_example_section(&mut text, section);
     }
@@ -38,7 +38,7 @@ pub fn document() -> String {
     let mut text = DOCUMENT_HEAD.to_owned();
     for section in SECTIONS {
         let heading = match (section.name, section.repeated) {
-            ("", _) => "Top of the file".to_owned(),
+            ("", _) => "Top-level settings".to_owned(),
             (name, true) => format!("`[[{name}]]`"),
             (name, false) => format!("`[{name}]`"),
         };
@@ -96,26 +96,32 @@ fn push_wrapped(text: &mut String, prefix: &str, sentence: &str) {
 const LINE_WIDTH: usize = 110;
 const DOCUMENT_HEAD: &str = "# Configuration
 
-A node reads one TOML file: `lightcone server --config node.toml`. `lightcone config example` prints one with every setting
-and its meaning. Relative paths start at the file. An unknown setting is refused, with the nearest right name; so is a value out
-of bounds, with the bounds. Units stand in names: `_ms` milliseconds, `_us` microseconds, `_bytes` bytes. `lightcone config check FILE` tells all that without starting
-anything, and warns of certificates that are missing, unreadable or do not go together.
+A node reads its configuration from one TOML file: `lightcone server --config node.toml`. `lightcone config example`
+prints a file with every setting and its description. Relative paths are resolved from the file's directory. A suffix in
+a setting's name gives its unit: `_ms` for milliseconds, `_us` for microseconds and `_bytes` for bytes.
 
-This file and those that it names are text in UTF-8, or in UTF-16 with its mark. Other encodings are refused with the line, and so
-are settings with characters that only look right, such as a no-break space. In secrets, `lightcone config check` warns of them.
+An unknown setting is rejected, and the error suggests the closest valid name. A value that is out of range is rejected,
+and the error gives the valid range. `lightcone config check FILE` runs these checks without starting a node. It also
+warns about certificates that are missing, unreadable or mismatched.
 
-Names (`region`, `cluster`) are 1 to 40 of `a-z`, `0-9` and `-`, not beginning or ending with `-`, because they stand in certificates.
+The configuration file and the files that it refers to must be UTF-8, or UTF-16 with a byte order mark. Other encodings
+are rejected, and the error gives the line. Settings that contain look-alike characters, such as a no-break space, are
+also rejected. `lightcone config check` warns about such characters in secrets.
 
-The RESP and HTTP doors are open to this machine only, unless they have certificates and know their clients: see `listen` in
-both. Secrets come from files that only their owner can read, and are never logged or shown.
+Names (`region`, `cluster`) appear in certificates. They must therefore have 1 to 40 characters from `a-z`, `0-9` and
+`-`, and must not start or end with `-`.
 
-Operators' commands ask a node at its HTTP door. Options go before the environment:
+The RESP and HTTP listeners are restricted to loopback addresses unless TLS and client authentication are configured.
+See `listen` in each section. Secrets are read from files that only their owner can read, and are never logged or shown.
+
+CLI commands connect to a node's HTTP API. Options override environment variables:
 
 | option | environment | default |
 |---|---|---|
-| `--at` | `LIGHTCONE_AT` | `http://127.0.0.1:8001`, the first region of `lightcone dev`; a node on a machine of its own listens on 8379 |
+| `--at` | `LIGHTCONE_AT` | `http://127.0.0.1:8001`, the first region of `lightcone dev`; a standalone node listens on port 8379 |
 | `--token-file` | `LIGHTCONE_TOKEN_FILE` | none |
-| `--authority`, for https | `LIGHTCONE_AUTHORITY` | none |
+| `--authority`, for HTTPS | `LIGHTCONE_AUTHORITY` | none |
 
-This page is generated from the list in `crates/lightcone/src/server/config/settings.rs`; a test keeps it so (`UPDATE=1` rewrites it).
+This page is generated from `crates/lightcone/src/server/config/settings.rs`. A test checks that it is up to date, and
+regenerates it when run with `UPDATE=1`.
 ";

@@ -86,38 +86,38 @@ pub fn find(section: &str, name: &str) -> Option<&'static Setting> {
 
 /// Sections in the order of the example file.
 pub const SECTIONS: &[Section] = &[
-    Section { name: "", repeated: false, text: "Who this node is, and where its data lies." },
-    Section { name: "resp", repeated: false, text: "The door for Redis clients." },
-    Section { name: "http", repeated: false, text: "The door for operators, load balancers and Prometheus." },
-    Section { name: "link", repeated: false, text: "The links to other nodes: QUIC with certificates on both ends." },
-    Section { name: "peers", repeated: true, text: "One for each other node of the cluster." },
+    Section { name: "", repeated: false, text: "The node's identity and data directory." },
+    Section { name: "resp", repeated: false, text: "The listener for Redis clients." },
+    Section { name: "http", repeated: false, text: "The HTTP API, for operators, load balancers and Prometheus." },
+    Section { name: "link", repeated: false, text: "Links to other nodes, which use QUIC with mutual TLS." },
+    Section { name: "peers", repeated: true, text: "One entry for each other node of the cluster." },
     Section { name: "storage", repeated: false, text: "Memory and disk." },
     Section {
         name: "limits",
         repeated: false,
-        text: "How large what clients write and read may be. Records can hold keys of 16 KiB, fields and members of 32 KiB and values of 8 MiB; here these can be bounded lower.",
+        text: "Size limits for client requests and replies. The storage format supports keys of 16 KiB, fields and members of 32 KiB and values of 8 MiB. These settings can lower those limits.",
     },
-    Section { name: "clock", repeated: false, text: "Time." },
+    Section { name: "clock", repeated: false, text: "Tolerance for clock skew." },
     Section {
         name: "alarms",
         repeated: false,
-        text: "Who is told when something needs a person: `lightcone alarms` shows what does.",
+        text: "Where alarm notifications are sent. `lightcone alarms` lists the active alarms.",
     },
     Section {
         name: "traces",
         repeated: false,
-        text: "Writes followed through all regions, for OpenTelemetry. Every node names a collector, and the same `one_in`.",
+        text: "OpenTelemetry tracing of writes across regions. Configure a collector and the same `one_in` on every node.",
     },
     Section {
         name: "budgets",
         repeated: true,
-        text: "How much a table may send to other regions in a month. Nothing is stopped; an alarm tells when most of it is used.",
+        text: "Monthly budgets for a table's traffic to other regions. An alarm fires when most of a budget is used. Traffic is never blocked.",
     },
-    Section { name: "log", repeated: false, text: "What the node writes to its standard error." },
+    Section { name: "log", repeated: false, text: "Logging to standard error." },
     Section {
         name: "emulation",
         repeated: true,
-        text: "Development only: how far away a peer seems. `lightcone dev` writes these.",
+        text: "Development only: emulated network conditions for a peer. `lightcone dev` writes these entries.",
     },
 ];
 
@@ -131,7 +131,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, 63),
         absent: Absent::Required,
         example: "1",
-        text: "This node's number; no other node of the cluster may have it, ever.",
+        text: "This node's id. No other node of the cluster may ever use the same id.",
     },
     Setting {
         section: "",
@@ -139,7 +139,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Label,
         absent: Absent::Required,
         example: "\"us-east\"",
-        text: "The region this node stands in, as in its certificate.",
+        text: "This node's region. Must match the node's certificate.",
     },
     Setting {
         section: "",
@@ -147,7 +147,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Label,
         absent: Absent::Nothing,
         example: "\"a\"",
-        text: "The part of the region that can fail by itself: a rack, a building, a provider's availability zone. Tables with ack=zones(n) wait for nodes in n of them. None: a zone of its own.",
+        text: "The node's failure domain within its region, such as a rack, a building or an availability zone. Tables with ack=zones(n) wait for nodes in n zones. If unset, the node is its own zone.",
     },
     Setting {
         section: "",
@@ -155,7 +155,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Number(-90.0, 90.0),
         absent: Absent::Nothing,
         example: "37.4",
-        text: "Where the region stands, degrees north: for what light needs to others, and which of them is nearest. None: unknown. Every node of a region says the same.",
+        text: "The region's latitude, in degrees north. Used to compute the speed-of-light latency to other regions and to find the nearest region. Must be the same on all nodes of a region. If unset, the location is unknown.",
     },
     Setting {
         section: "",
@@ -163,7 +163,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Number(-180.0, 180.0),
         absent: Absent::Nothing,
         example: "-79.0",
-        text: "Degrees east. None: unknown.",
+        text: "The region's longitude, in degrees east. If unset, the location is unknown.",
     },
     Setting {
         section: "",
@@ -171,7 +171,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text,
         absent: Absent::Nothing,
         example: "\"us, us-va\"",
-        text: "Whose law the region stands under, names between commas. None: unknown.",
+        text: "Comma-separated legal jurisdictions that apply to the region. If unset, they are unknown.",
     },
     Setting {
         section: "",
@@ -179,7 +179,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Label,
         absent: Absent::Required,
         example: "\"shop\"",
-        text: "The cluster's name; nodes of another cluster are refused.",
+        text: "The cluster's name. Connections from nodes of other clusters are rejected.",
     },
     Setting {
         section: "",
@@ -187,7 +187,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Required,
         example: "\"/var/lib/lightcone\"",
-        text: "Where journal and records lie; made if it is not there, used by one process at a time.",
+        text: "Directory for the journal and the records. Created if it does not exist. Only one process can use it at a time.",
     },
     Setting {
         section: "",
@@ -195,7 +195,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Flag,
         absent: Absent::Default("false"),
         example: "false",
-        text: "Whether the node belongs to a cluster that is there, as `lightcone join` and `cluster init` write it: with an empty `data_dir` it waits for the others. Without it, it begins a cluster together with its `[[peers]]`, or alone if it has none.",
+        text: "Whether the node belongs to an existing cluster. Written by `lightcone join` and `cluster init`. If true, a node with an empty `data_dir` waits for the other nodes. If false, it bootstraps a new cluster with its `[[peers]]`, or alone if it has no peers.",
     },
     Setting {
         section: "",
@@ -203,7 +203,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Flag,
         absent: Absent::Default("false"),
         example: "false",
-        text: "Development only: whether links may be made slow or cut, by `[[emulation]]` and by `POST /emulation`.",
+        text: "Development only: whether `[[emulation]]` and `POST /emulation` may slow down or partition links.",
     },
     Setting {
         section: "",
@@ -211,7 +211,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, 65_535),
         absent: Absent::Nothing,
         example: "8000",
-        text: "Development only: where `lightcone dev` takes orders on this machine, so that the console can cut and kill. `lightcone dev` writes it.",
+        text: "Development only: the local control port of `lightcone dev`, which the console uses to partition and kill regions. Written by `lightcone dev`.",
     },
     Setting {
         section: "resp",
@@ -219,7 +219,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Address,
         absent: Absent::Default("\"127.0.0.1:6379\""),
         example: "\"127.0.0.1:6379\"",
-        text: "Where Redis clients connect. Beyond loopback it needs certificate_file and key_file, and either password_file or client_authority_file.",
+        text: "Address to listen on for Redis clients. A non-loopback address requires certificate_file and key_file, and either password_file or client_authority_file.",
     },
     Setting {
         section: "resp",
@@ -227,7 +227,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, 1_000_000),
         absent: Absent::Default("10000"),
         example: "10000",
-        text: "Connections at a time; one more is told so and closed.",
+        text: "Maximum number of concurrent connections. Further clients get an error and are disconnected.",
     },
     Setting {
         section: "resp",
@@ -235,7 +235,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, 30 * DAY_MS),
         absent: Absent::Default("0"),
         example: "300000",
-        text: "A connection that asks nothing for this long is closed; 0: never.",
+        text: "Close a connection that sends no request for this long. 0 disables the timeout.",
     },
     Setting {
         section: "resp",
@@ -243,7 +243,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, DAY_MS),
         absent: Absent::Default("60000"),
         example: "60000",
-        text: "A client that has begun a request of more than 16 KiB, or was sent replies, must send or take the next MiB, or the rest, within this time, or it is closed; 0: never.",
+        text: "Timeout for slow clients. While sending a request larger than 16 KiB or receiving replies, a client must transfer the next MiB (or the remainder) within this time, or it is disconnected. 0 disables the timeout.",
     },
     Setting {
         section: "resp",
@@ -251,7 +251,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, DAY_MS),
         absent: Absent::Default("300000"),
         example: "300000",
-        text: "When nothing has come from a client for this long, the operating system asks whether it is still there; if it does not answer for as long again, it is closed. In whole seconds; 0: never.",
+        text: "Idle time after which the operating system sends TCP keepalive probes. The connection is closed if the client does not answer within the same time again. Applied in whole seconds. 0 disables keepalive.",
     },
     Setting {
         section: "resp",
@@ -259,7 +259,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(64 << 20, 1 << 40),
         absent: Absent::Memory("a sixth of the node's memory, 1 GiB at most"),
         example: "1073741824",
-        text: "Memory for large requests and replies of all clients together: what a client has of either beyond 16 KiB. A request that finds no room waits for stall_timeout_ms, a reply is refused. At least request_bytes_max and limits.reply_bytes_max and 4 MiB.",
+        text: "Total memory for the large requests and replies of all clients. Only the part of a client's requests or replies above 16 KiB counts. When this memory is exhausted, a request waits up to stall_timeout_ms and a reply is refused. Must be at least request_bytes_max + limits.reply_bytes_max + 4 MiB.",
     },
     Setting {
         section: "resp",
@@ -267,7 +267,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16 << 20, 1 << 30),
         absent: Absent::Default("67108864"),
         example: "67108864",
-        text: "The largest request, all its words; a larger one is a protocol error and closes the connection.",
+        text: "Maximum size of a request, including all arguments. A larger request is a protocol error and closes the connection.",
     },
     Setting {
         section: "resp",
@@ -275,7 +275,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1024, 16 << 20),
         absent: Absent::Default("1048576"),
         example: "1048576",
-        text: "Most words of a request, the command's name among them; more is a protocol error.",
+        text: "Maximum number of arguments in a request, including the command name. A longer request is a protocol error.",
     },
     Setting {
         section: "resp",
@@ -283,7 +283,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, 65536),
         absent: Absent::Default("256"),
         example: "256",
-        text: "Commands of one client that are run before their replies are sent and others have a turn. What a client sends beyond waits in its socket.",
+        text: "Maximum number of a client's pipelined commands that run before their replies are sent and other clients are served. Further commands wait in the socket.",
     },
     Setting {
         section: "resp",
@@ -291,7 +291,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16 << 10, 64 << 20),
         absent: Absent::Default("1048576"),
         example: "1048576",
-        text: "Replies, in bytes, after which no more commands of a client are run until it has taken them; one reply may go beyond.",
+        text: "Size of pending replies at which the node stops running a client's commands until the client has read them. A single reply may exceed this size.",
     },
     Setting {
         section: "resp",
@@ -299,7 +299,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Flag,
         absent: Absent::Default("false"),
         example: "true",
-        text: "Whether CLUSTER is answered, for clients in cluster mode: the node is a cluster of one that has all slots. Some plain clients turn to cluster mode by themselves once it is answered, and then refuse commands over keys of several slots; see docs/reference/commands.md.",
+        text: "Whether to support the CLUSTER command, for clients in cluster mode. The node presents itself as a one-node cluster that owns all slots. Some ordinary clients then switch to cluster mode automatically and reject commands on keys in different slots. See docs/reference/commands.md.",
     },
     Setting {
         section: "resp",
@@ -307,7 +307,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text,
         absent: Absent::Default("\"\""),
         example: "\"Ex\"",
-        text: "Which changes of keys are told to subscribers of this node, in the letters of Redis: `K` for channels by key, `E` for channels by event, and the kinds of changes, `A` for all; empty: none. See docs/guides/scripts.md.",
+        text: "The keyspace notifications that this node publishes to its subscribers, as Redis flags: `K` for keyspace channels, `E` for keyevent channels, and the event classes (`A` for all). An empty string disables notifications. See docs/guides/scripts.md.",
     },
     Setting {
         section: "resp",
@@ -315,7 +315,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"password\"",
-        text: "A file with the password that clients must send with AUTH, readable by its owner alone (mode 0600). None: no password.",
+        text: "File with the password that clients must send with AUTH. Must be readable only by its owner (mode 0600). If unset, no password is required.",
     },
     Setting {
         section: "resp",
@@ -323,7 +323,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"resp.pem\"",
-        text: "The certificate, PEM, that clients see; with it the door speaks TLS 1.3 only. None: no TLS.",
+        text: "The server certificate (PEM). If set, the listener accepts only TLS 1.3. If unset, TLS is disabled.",
     },
     Setting {
         section: "resp",
@@ -331,7 +331,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"resp.key\"",
-        text: "The certificate's key, PEM.",
+        text: "The certificate's private key (PEM).",
     },
     Setting {
         section: "resp",
@@ -339,7 +339,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"clients-ca.pem\"",
-        text: "Only clients with a certificate of this authority, PEM, come in. None: any client.",
+        text: "CA certificate (PEM) for mutual TLS. Only clients with a certificate signed by this CA can connect. If unset, no client certificate is required.",
     },
     Setting {
         section: "http",
@@ -347,7 +347,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Address,
         absent: Absent::Default("\"127.0.0.1:8379\""),
         example: "\"127.0.0.1:8379\"",
-        text: "Where /health, /status and /metrics are. Beyond loopback it needs certificate_file, key_file and token_file.",
+        text: "Address of the HTTP API, including /health, /status and /metrics. A non-loopback address requires certificate_file, key_file and token_file.",
     },
     Setting {
         section: "http",
@@ -355,7 +355,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, 1_000_000),
         absent: Absent::Default("10000"),
         example: "10000",
-        text: "Connections at a time; the next one waits to be accepted.",
+        text: "Maximum number of concurrent connections. Further connections wait to be accepted.",
     },
     Setting {
         section: "http",
@@ -363,7 +363,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(32 << 20, 1 << 40),
         absent: Absent::Memory("a 24th of the node's memory, 32 to 256 MiB"),
         example: "268435456",
-        text: "Memory for bodies on their way, in and out together; beyond it requests are refused as busy.",
+        text: "Total memory for request and response bodies in transit. When it is exhausted, requests are rejected as busy.",
     },
     Setting {
         section: "http",
@@ -371,7 +371,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, DAY_MS),
         absent: Absent::Default("60000"),
         example: "60000",
-        text: "A client must take the next MiB of its answer, or the rest, within this time, or it is closed; 0: never.",
+        text: "Timeout for slow clients. A client must read the next MiB of its response (or the remainder) within this time, or it is disconnected. 0 disables the timeout.",
     },
     Setting {
         section: "http",
@@ -379,7 +379,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"token\"",
-        text: "A file with the token that requests must bear (Authorization: Bearer TOKEN), readable by its owner alone; /health needs none, and at /v1/join an invitation is enough. None: no token.",
+        text: "File with the token that requests must send (Authorization: Bearer TOKEN). Must be readable only by its owner. /health needs no token, and /v1/join needs only an invitation. If unset, no token is required.",
     },
     Setting {
         section: "http",
@@ -387,7 +387,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"http-read.token\"",
-        text: "A file with a second token, with which one can look and change nothing. Needs token_file beside it.",
+        text: "File with a second token that grants read-only access. Requires token_file.",
     },
     Setting {
         section: "http",
@@ -395,7 +395,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"http.pem\"",
-        text: "The certificate, PEM; with it the door speaks HTTPS only. None: no TLS.",
+        text: "The server certificate (PEM). If set, the listener accepts only HTTPS. If unset, TLS is disabled.",
     },
     Setting {
         section: "http",
@@ -403,7 +403,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"http.key\"",
-        text: "The certificate's key, PEM.",
+        text: "The certificate's private key (PEM).",
     },
     Setting {
         section: "link",
@@ -411,7 +411,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Address,
         absent: Absent::Required,
         example: "\"127.0.0.1:7379\"",
-        text: "UDP address where other nodes connect.",
+        text: "UDP address to listen on for other nodes.",
     },
     Setting {
         section: "link",
@@ -419,7 +419,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Required,
         example: "\"node.pem\"",
-        text: "This node's certificate, PEM, for the name node-ID.REGION.lightcone.",
+        text: "This node's certificate (PEM), issued for the name node-ID.REGION.lightcone.",
     },
     Setting {
         section: "link",
@@ -427,7 +427,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Required,
         example: "\"node.key\"",
-        text: "The certificate's key, PEM.",
+        text: "The certificate's private key (PEM).",
     },
     Setting {
         section: "link",
@@ -435,7 +435,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Required,
         example: "\"ca.pem\"",
-        text: "The authority, PEM, that every node's certificate comes from; others are refused.",
+        text: "Certificate (PEM) of the CA that signs all node certificates. Nodes with certificates from other CAs are rejected.",
     },
     Setting {
         section: "link",
@@ -443,7 +443,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Host,
         absent: Absent::Nothing,
         example: "\"oslo.example.org:7379\"",
-        text: "Where other nodes reach this one, if that is another address than `listen`: behind address translation, or when it listens on all addresses. A name is looked up by the others whenever they connect.",
+        text: "Address at which other nodes reach this node, if it differs from `listen`: behind NAT, or when listening on all addresses. Other nodes resolve a hostname on each connection.",
     },
     Setting {
         section: "link",
@@ -451,7 +451,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"ca.key\"",
-        text: "The authority's own key, PEM, readable by its owner alone: with it this node can invite regions and sign their nodes in. One or two nodes of a cluster need it. None: new nodes are admitted elsewhere.",
+        text: "The CA's private key (PEM). Must be readable only by its owner. A node with this key can invite new nodes and sign their certificates. One or two nodes per cluster need it. If unset, new nodes must join through another node.",
     },
     Setting {
         section: "link",
@@ -459,7 +459,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, 1_000_000),
         absent: Absent::Default("800"),
         example: "800",
-        text: "After sending, wait this long, microseconds, for more to send with the next packet: fewer packets and better compression against latency.",
+        text: "Time to wait after a send so that more data can be batched into the next packet, in microseconds. Higher values give fewer packets and better compression, but add latency.",
     },
     Setting {
         section: "link",
@@ -467,7 +467,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16 << 20, 1 << 32),
         absent: Absent::Default("33554432"),
         example: "33554432",
-        text: "Frames that wait to be sent to one peer; beyond it they are dropped, and sent again from what the peer has acknowledged.",
+        text: "Maximum size of the send queue for one peer. Excess frames are dropped, and sending resumes from the peer's last acknowledgement.",
     },
     Setting {
         section: "link",
@@ -475,7 +475,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, 1 << 30),
         absent: Absent::Default("16777216"),
         example: "16777216",
-        text: "Frames of one peer that were received and not dealt with; beyond it nothing more is read from that peer.",
+        text: "Maximum size of the received but unprocessed frames from one peer. At this limit the node stops reading from that peer.",
     },
     Setting {
         section: "peers",
@@ -483,7 +483,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, 63),
         absent: Absent::Required,
         example: "2",
-        text: "The peer's number.",
+        text: "The peer's node id.",
     },
     Setting {
         section: "peers",
@@ -499,7 +499,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Host,
         absent: Absent::Required,
         example: "\"127.0.0.1:7380\"",
-        text: "Where its links are (UDP). A name is looked up at each attempt to connect. If nobody answers there, the peer is tried where it said last that it is.",
+        text: "The peer's link address (UDP). A hostname is resolved on each connection attempt. If the peer does not answer there, the node tries the address that the peer last advertised.",
     },
     Setting {
         section: "storage",
@@ -507,7 +507,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, u64::MAX >> 1),
         absent: Absent::Memory("half of the node's memory less 256 MiB"),
         example: "536870912",
-        text: "Memory for rows that were read or written lately; it grows as they come and no further. `lightcone status` shows what was chosen.",
+        text: "Maximum size of the cache of recently read or written rows. The cache grows on demand. `lightcone status` shows the effective value.",
     },
     Setting {
         section: "storage",
@@ -515,7 +515,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Number(0.1, 95.0),
         absent: Absent::Default("75"),
         example: "75",
-        text: "The node's memory: how much it may use of what there is, which is the machine's or, in a container with a limit, the container's. Every bound that follows from it can be set by itself, too. Nodes that share a machine divide it; `lightcone dev` does that.",
+        text: "The node's memory, as a percentage of the machine's memory or of the container's limit if there is one. Each limit derived from it can also be set individually. Nodes that share a machine must divide the memory, as `lightcone dev` does.",
     },
     Setting {
         section: "storage",
@@ -523,7 +523,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, 1 << 40),
         absent: Absent::Memory("a 24th of the node's memory, 16 to 256 MiB"),
         example: "268435456",
-        text: "Changed rows in memory above which they are written to the store; writers wait when it reaches twice that.",
+        text: "Size of modified rows in memory that triggers a flush to the record store. Writes wait at twice this size.",
     },
     Setting {
         section: "storage",
@@ -531,7 +531,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, 1 << 30),
         absent: Absent::Default("67108864"),
         example: "67108864",
-        text: "Size of a file of the journal.",
+        text: "Size of each journal segment file.",
     },
     Setting {
         section: "storage",
@@ -539,7 +539,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Flag,
         absent: Absent::Default("true"),
         example: "true",
-        text: "Whether the journal drops what is in the record store and with every node. Regions that join later, or were away for too long, are given records instead.",
+        text: "Whether to delete journal entries that are in the record store and replicated to every node. Regions that join later, or were offline too long, catch up by state transfer instead.",
     },
     Setting {
         section: "storage",
@@ -547,7 +547,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, u64::MAX >> 1),
         absent: Absent::Default("4294967296"),
         example: "4294967296",
-        text: "How much journal is kept for nodes that have not got it yet. Beyond it they are given records instead; what all have is dropped at once.",
+        text: "Maximum size of the journal retained for nodes that have not received it yet. Nodes that fall further behind catch up by state transfer. Entries that all nodes have are deleted immediately.",
     },
     Setting {
         section: "storage",
@@ -555,7 +555,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(60, 365 * DAY_MS / 1000),
         absent: Absent::Default("604800"),
         example: "604800",
-        text: "How long journal is to be kept for nodes that have not got it yet, seconds; under the same condition.",
+        text: "Maximum age of the journal retained for nodes that have not received it yet, in seconds. Nodes that fall further behind catch up by state transfer.",
     },
     Setting {
         section: "storage",
@@ -563,7 +563,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, 1_000_000),
         absent: Absent::Default("2000"),
         example: "2000",
-        text: "How many rows are looked at in a second to see whether they still are what was written, from the first to the last and an hour later again. 0: none are.",
+        text: "Rate at which the background scrub checks rows for corruption. The scrub reads all rows and starts again an hour later. 0 disables the scrub.",
     },
     Setting {
         section: "storage",
@@ -571,7 +571,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16 << 20, 1 << 32),
         absent: Absent::Default("67108864"),
         example: "67108864",
-        text: "Own writes in the journal that are not durable yet; further ones wait.",
+        text: "Maximum size of this node's writes that are in the journal but not yet durable. Further writes wait.",
     },
     Setting {
         section: "storage",
@@ -579,7 +579,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, 600_000),
         absent: Absent::Default("5000"),
         example: "5000",
-        text: "How long a write waits, in its turn, for room in the journal when the disk does not keep up; then it is refused with UNAVAILABLE, and nothing of it was done. 0: it is refused at once.",
+        text: "How long a write queues for journal space when the disk cannot keep up. After this timeout the write fails with UNAVAILABLE and is not applied. 0 rejects such writes immediately.",
     },
     Setting {
         section: "storage",
@@ -587,7 +587,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, 1 << 32),
         absent: Absent::Default("16777216"),
         example: "16777216",
-        text: "The newest part of the journal that is kept in memory for peers; what is older they get from the disk.",
+        text: "Size of the most recent part of the journal that is cached in memory for peers. Older entries are read from disk.",
     },
     Setting {
         section: "storage",
@@ -595,7 +595,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, 1 << 40),
         absent: Absent::Default("0"),
         example: "104857600",
-        text: "Bytes of records sent in a second to all regions that catch up, together, and taken by this one when it does. 0: no limit but what clients leave.",
+        text: "Rate limit for state transfer. Applies to the total sent to all regions that are catching up, and to the data this node receives when it catches up. 0 sets no fixed limit, but client load still slows the transfer.",
     },
     Setting {
         section: "storage",
@@ -603,7 +603,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16 << 20, 1 << 32),
         absent: Absent::Default("67108864"),
         example: "67108864",
-        text: "Writes of other regions that wait for what they depend on; beyond it they are dropped, and sent again.",
+        text: "Maximum size of replicated writes that are waiting for their causal dependencies. Excess writes are dropped, and their sender retransmits them.",
     },
     Setting {
         section: "storage",
@@ -611,7 +611,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, 1 << 50),
         absent: Absent::Default("536870912"),
         example: "536870912",
-        text: "Clients' writes are refused with DISKFULL, except those that remove, while less than this is free where data_dir lies; the rest is for replication, flushes and compaction. 0: until nothing is free.",
+        text: "Disk space reserved for replication, flushes and compaction. While the file system of data_dir has less free space than this, client writes other than deletions fail with DISKFULL. 0 accepts writes until the disk is full.",
     },
     Setting {
         section: "limits",
@@ -619,7 +619,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16, 16_384),
         absent: Absent::Default("16384"),
         example: "16384",
-        text: "The longest key that clients here may write.",
+        text: "Maximum length of a key that clients may write through this node.",
     },
     Setting {
         section: "limits",
@@ -627,7 +627,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16, 32_768),
         absent: Absent::Default("32768"),
         example: "32768",
-        text: "The longest field or member that clients here may write.",
+        text: "Maximum length of a field or member that clients may write through this node.",
     },
     Setting {
         section: "limits",
@@ -635,7 +635,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1024, 8_388_608),
         absent: Absent::Default("8388608"),
         example: "8388608",
-        text: "The largest value that clients here may write.",
+        text: "Maximum size of a value that clients may write through this node.",
     },
     Setting {
         section: "limits",
@@ -643,7 +643,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1000, 100_000_000),
         absent: Absent::Default("1048576"),
         example: "1048576",
-        text: "Most keys, members or pairs in one reply; more is refused with TOOLARGE, and the SCAN commands give pages. The replies of a transaction count as one.",
+        text: "Maximum number of keys, members or pairs in one reply. A larger reply fails with TOOLARGE; use the SCAN commands to paginate. The replies of a transaction count as one reply.",
     },
     Setting {
         section: "limits",
@@ -651,7 +651,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16 << 20, 1 << 30),
         absent: Absent::Default("67108864"),
         example: "67108864",
-        text: "Most bytes in one reply; likewise.",
+        text: "Maximum size of one reply. Enforced in the same way as reply_elements_max.",
     },
     Setting {
         section: "clock",
@@ -659,7 +659,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(10, DAY_MS),
         absent: Absent::Default("60000"),
         example: "60000",
-        text: "A write stamped further ahead than this of the node's own clock is not accepted from a peer until the clock gets there.",
+        text: "Maximum time by which a replicated write's timestamp may be ahead of this node's clock. A write that is further ahead is not accepted until the clock catches up.",
     },
     Setting {
         section: "alarms",
@@ -667,7 +667,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text,
         absent: Absent::Nothing,
         example: "\"https://chat.example.org/hooks/1\"",
-        text: "Where each alarm is sent, when it begins and when it ends: a POST with JSON, repeated until it was taken. None: alarms stand in the log only.",
+        text: "URL that receives a JSON POST when an alarm begins and when it ends. The request is retried until it succeeds. If unset, alarms are only logged.",
     },
     Setting {
         section: "alarms",
@@ -675,7 +675,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"hooks.pem\"",
-        text: "The authorities that a webhook with https is trusted by, PEM. None: those of the system.",
+        text: "CA certificates (PEM) for verifying an HTTPS webhook. If unset, the system's CAs are used.",
     },
     Setting {
         section: "traces",
@@ -683,7 +683,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text,
         absent: Absent::Nothing,
         example: "\"http://127.0.0.1:4318\"",
-        text: "The collector that takes OTLP over HTTP. None: nothing is followed, and nothing is paid for it.",
+        text: "URL of the collector, which must accept OTLP over HTTP. If unset, tracing is disabled and has no overhead.",
     },
     Setting {
         section: "traces",
@@ -691,7 +691,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path,
         absent: Absent::Nothing,
         example: "\"collector.pem\"",
-        text: "For https: the authority of the collector's certificate, PEM.",
+        text: "For HTTPS: the CA certificate (PEM) that signed the collector's certificate.",
     },
     Setting {
         section: "traces",
@@ -699,7 +699,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, u64::MAX),
         absent: Absent::Default("1000"),
         example: "1000",
-        text: "One in so many writes of each region is followed; 1: all.",
+        text: "Sampling rate: one in this many writes of each region is traced. 1 traces every write.",
     },
     Setting {
         section: "budgets",
@@ -707,7 +707,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text,
         absent: Absent::Required,
         example: "\"orders\"",
-        text: "The table.",
+        text: "The table that the budget applies to.",
     },
     Setting {
         section: "budgets",
@@ -715,7 +715,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, u64::MAX),
         absent: Absent::Required,
         example: "50000000000",
-        text: "Bytes that this node may send for it in a calendar month, before compression.",
+        text: "Bytes that this node may send for the table per calendar month, before compression.",
     },
     Setting {
         section: "log",
@@ -723,7 +723,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text,
         absent: Absent::Default("\"info\""),
         example: "\"info,lc_net=debug\"",
-        text: "What is logged: error, warn, info, debug or trace, also by room. Libraries only warn, unless they are named. The environment's LIGHTCONE_LOG goes first.",
+        text: "Log level: error, warn, info, debug or trace, optionally per crate. Libraries log only warnings and errors unless the filter names them. The environment variable LIGHTCONE_LOG overrides this setting.",
     },
     Setting {
         section: "emulation",
@@ -731,7 +731,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, 63),
         absent: Absent::Required,
         example: "2",
-        text: "Node id of the peer that datagrams go to; its own file shapes the way back.",
+        text: "Node id of the peer. The entry affects datagrams sent to that peer, whose own configuration controls the reverse direction.",
     },
     Setting {
         section: "emulation",
@@ -739,7 +739,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Number(0.0, 60_000.0),
         absent: Absent::Default("0"),
         example: "41.0",
-        text: "Added to each datagram.",
+        text: "Delay added to each datagram.",
     },
     Setting {
         section: "emulation",
@@ -747,7 +747,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Number(0.0, 60_000.0),
         absent: Absent::Default("0"),
         example: "0.5",
-        text: "Up to this much more, evenly drawn.",
+        text: "Maximum additional random delay, uniformly distributed.",
     },
     Setting {
         section: "emulation",
@@ -755,7 +755,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Number(0.0, 100.0),
         absent: Absent::Default("0"),
         example: "0.1",
-        text: "Chance of each datagram to be lost.",
+        text: "Probability that a datagram is dropped.",
     },
     Setting {
         section: "emulation",
@@ -763,7 +763,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1000, u64::MAX >> 1),
         absent: Absent::Nothing,
         example: "12500000",
-        text: "The wire's rate. None: unlimited.",
+        text: "Bandwidth of the link. If unset, it is unlimited.",
     },
     Setting {
         section: "emulation",
@@ -771,6 +771,6 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Flag,
         absent: Absent::Default("false"),
         example: "false",
-        text: "Nothing gets through, from the first packet on.",
+        text: "Partition the link from startup by dropping every packet.",
     },
 ];

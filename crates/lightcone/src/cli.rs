@@ -26,7 +26,7 @@ pub use crate::commands::stamps::options::{StampsAction, StampsOptions};
 pub use crate::commands::stranded::options::{StrandedAction, StrandedOptions};
 pub use crate::commands::table::options::{DialOptions, TableAction, TableOptions};
 
-/// Lightcone: one database in every region of the world.
+/// Lightcone: a multi-region, Redis-compatible database.
 #[derive(Parser, Debug)]
 #[command(name = "lightcone", version, about)]
 pub struct Cli {
@@ -54,71 +54,72 @@ fn without_variables(command: clap::Command, named: &dyn Fn(&OsStr) -> bool) -> 
 /// The command.
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Begin a cluster on real machines: make its first node.
+    /// Create a production cluster by initializing its first node.
     Cluster(ClusterOptions),
     /// Run one node.
     Server(ServerOptions),
-    /// Run a whole world of regions on this machine, one process each, as far apart as the real ones.
+    /// Run a dev cluster on this machine, with one process per node and realistic latency between regions.
     Dev(DevOptions),
-    /// Plan regions and tables before they are there: dials, latency, capacity, failover and cost, with the arithmetic.
+    /// Estimate dials, latency, capacity, failover and cost for planned regions and tables, and show the calculations.
     Plan(PlanOptions),
-    /// Break and heal the dev world: cut links, slow them, lose packets, kill and start regions or single nodes.
+    /// Inject faults into the dev cluster: partitions, latency, packet loss, and crashes of regions or nodes.
     Fault(FaultOptions),
-    /// Show how a node is, and how far the others are behind it.
+    /// Show a node's status and the replication lag of its peers.
     Status(StatusOptions),
-    /// Watch regions, links and rates in a terminal.
+    /// Show live metrics of regions and links in a terminal.
     Top(TopOptions),
-    /// List what needs a person, and silence it for a time.
+    /// List active alarms, or silence an alarm temporarily.
     Alarms(AlarmsOptions),
-    /// Show what a node sends to other regions, by table, and what that costs.
+    /// Show a node's traffic to other regions by table, and its cost.
     Cost(CostOptions),
-    /// Write a dashboard for Grafana and alert rules for Prometheus.
+    /// Generate a Grafana dashboard and Prometheus alert rules.
     Dashboards(DashboardsOptions),
-    /// Declare tables, change their dials while they are used, and see what each dial promises and costs.
+    /// Create tables, change their dials online, and show each dial's guarantees and costs.
     Table(TableOptions),
-    /// Give the decision on a table's writes to another region, or to one in place of a region that is lost.
+    /// Move a table's home region, or fail over manually.
     Home(HomeOptions),
-    /// Show writes that lost against a concurrent one, and put their values back.
+    /// List writes that lost a conflict with a concurrent write, and restore their values.
     Conflicts(ConflictsOptions),
-    /// Show values that a clock ahead of the time has stamped, and write them anew.
+    /// List values whose timestamps are in the future, and rewrite them with the current time.
     Stamps(StampsOptions),
-    /// Replace what differs from another region by what that region has, while everybody goes on writing.
+    /// Repair a node by replacing divergent records with another region's copies. Writes continue meanwhile.
     Repair(RepairOptions),
-    /// Show the cluster's regions and nodes, invite new ones, take old ones out.
+    /// List, invite and remove regions and nodes.
     Region(RegionOptions),
-    /// Try the loss of a region, and measure what then happens.
+    /// Simulate a region failure and measure the failover.
     Drill(DrillOptions),
-    /// Show what would be lost if a region vanished now.
+    /// Show the writes that would be lost if a region failed now (recovery point objective).
     Rpo(RpoOptions),
-    /// Show and settle writes that only a lost region had.
+    /// List, replay, drop or export stranded writes: writes that a failover discarded or only a removed region has.
     Stranded(StrandedOptions),
     /// Rotate the key that signs session tokens.
     Session(SessionOptions),
-    /// Make this machine a node of a cluster that invited it.
+    /// Add this machine to a cluster as a new node, using an invitation token.
     Join(JoinOptions),
-    /// Show and renew the certificates of the node on this machine; replace the authority that signs them.
+    /// Show or renew the local node's certificates, or rotate the certificate authority (CA).
     Certificate(CertificateOptions),
-    /// Take a backup of one region while it goes on: consistent, checked, and in increments.
+    /// Take a consistent, verified backup of a running region, either full or incremental.
     Backup(BackupOptions),
-    /// Make a node's data directory from a backup, before its first start.
+    /// Restore a node's data directory from a backup, before the node's first start.
     Restore(RestoreOptions),
-    /// Declare a backup's tables in the cluster that was restored from it.
+    /// Create a backup's tables in the cluster that was restored from that backup.
     RestoreTables(RestoreTablesOptions),
-    /// Everything about node.toml.
+    /// Validate node.toml, or print an example or the reference of its settings.
     Config(ConfigOptions),
 }
 
 /// `lightcone server`.
 #[derive(Args, Debug)]
 pub struct ServerOptions {
-    /// The node's configuration: see `lightcone config example`.
+    /// The node's configuration file. See `lightcone config example`.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Stop in order when standard input, a pipe, ends; for a supervisor that holds its other end.
+    /// Shut down gracefully when standard input is closed. For supervisors that hold the other end of the pipe.
     #[arg(long)]
     pub exit_with_stdin: bool,
-    /// Say that nobody wrote with another copy of the data directory since this one. Needed once, after the directory was moved, or if it lies on
-    /// another device and no other region is in reach. A region that has more of this node's writes stops it all the same.
+    /// Confirm that no other copy of the data directory has accepted writes since this copy did. Needed once after the
+    /// directory was moved, or if it is on a different device and no other region is reachable. The node still refuses
+    /// writes if another region has more of this node's writes.
     #[arg(long)]
     pub only_copy: bool,
 }
@@ -126,35 +127,36 @@ pub struct ServerOptions {
 /// `lightcone dev`.
 #[derive(Args, Debug)]
 pub struct DevOptions {
-    /// Regions, at least one; see the error for an unknown one for all names.
+    /// Comma-separated regions, at least one. An unknown name gives an error that lists the valid names.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "us-east,eu-west,ap-northeast")]
     pub regions: Vec<String>,
-    /// Nodes in each region, each in a zone of its own: a, b and so on. Node number n, counted from 1, has its region's ports + 100 (n - 1), and
-    /// `lightcone fault` calls it REGION/n.
+    /// Nodes per region, each in its own zone (a, b and so on). Node n, counted from 1, uses its region's ports + 100
+    /// (n - 1). `lightcone fault` calls that node REGION/n.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes_per_region: u16,
-    /// Where data, certificates and logs lie, kept for the next time; without it in a temporary directory, removed at the end.
+    /// Directory for data, certificates and logs, kept between runs. Default: a temporary directory that is removed on
+    /// exit.
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// Region number k, counted from 0, takes Redis clients on this port + k.
+    /// First Redis port. Region k, counted from 0, listens on this port + k.
     #[arg(long, value_name = "PORT", default_value_t = 7001)]
     pub resp_base: u16,
-    /// Region number k, counted from 0, answers HTTP on this port + k.
+    /// First HTTP port. Region k, counted from 0, listens on this port + k.
     #[arg(long, value_name = "PORT", default_value_t = 8001)]
     pub http_base: u16,
-    /// Where `lightcone fault` finds this world.
+    /// The dev cluster's control port, which `lightcone fault` connects to.
     #[arg(long, value_name = "PORT", default_value_t = CONTROL_PORT)]
     pub control_port: u16,
-    /// Every measured round trip is multiplied by this; 0: no distance.
+    /// Multiplier for the measured round-trip times between regions. 0 disables the emulated latency.
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
     pub rtt_scale: f64,
-    /// Up to this much is added to each way, ms.
+    /// Maximum random delay added in each direction, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 0.5)]
     pub jitter_ms: f64,
-    /// Chance of each packet to be lost, percent.
+    /// Probability that a packet is dropped, in percent.
     #[arg(long, value_name = "PERCENT", default_value_t = 0.0)]
     pub loss_percent: f64,
-    /// Rate of each link and direction, megabits per second; unlimited without it.
+    /// Bandwidth of each link in each direction, in megabits per second. Default: unlimited.
     #[arg(long, value_name = "MBIT")]
     pub bandwidth_mbit: Option<f64>,
 }
@@ -162,67 +164,68 @@ pub struct DevOptions {
 /// `lightcone fault`.
 #[derive(Args, Debug)]
 pub struct FaultOptions {
-    /// The dev world's control port.
+    /// The dev cluster's control port.
     #[arg(long, value_name = "PORT", default_value_t = CONTROL_PORT, global = true)]
     pub control_port: u16,
-    /// The fault, or its end.
+    /// The fault to inject or clear.
     #[command(subcommand)]
     pub fault: Fault,
 }
 
-/// The fault, or its end.
+/// The fault to inject or clear.
 #[derive(Subcommand, Debug)]
 pub enum Fault {
-    /// Cut two regions from each other, or one from everyone; its own nodes stay together.
+    /// Partition two regions from each other, or isolate one region. Nodes within a region stay connected.
     Cut {
-        /// One region, or one node of it such as eu-west/2.
+        /// A region, or a single node such as eu-west/2.
         a: String,
-        /// The other; without it every other.
+        /// The other region or node. Default: all others.
         b: Option<String>,
     },
-    /// Undo cuts, slowness and loss: everywhere, around one region, or between two. Returns once the regions have what they missed, within 10 s.
+    /// Clear partitions, added latency and packet loss: everywhere, around one region, or between two regions. Waits up
+    /// to 10 s for the regions to catch up.
     Heal {
-        /// One region or node; without it everywhere.
+        /// A region or node. Default: the whole cluster.
         a: Option<String>,
-        /// The other; without it every other.
+        /// The other region or node. Default: all others.
         b: Option<String>,
-        /// Return at once.
+        /// Do not wait for the regions to catch up.
         #[arg(long)]
         no_wait: bool,
     },
-    /// Make the round trip between two regions this long.
+    /// Set the round-trip time between two regions.
     Slow {
-        /// One region or node.
+        /// A region or node.
         a: String,
-        /// The other.
+        /// The other region or node.
         b: String,
-        /// Round trip, ms.
+        /// Round-trip time, in milliseconds.
         #[arg(long, value_name = "MS")]
         rtt_ms: f64,
     },
-    /// Lose this share of packets between two regions, each way.
+    /// Drop a percentage of the packets between two regions, in both directions.
     Loss {
-        /// One region or node.
+        /// A region or node.
         a: String,
-        /// The other.
+        /// The other region or node.
         b: String,
-        /// 0 to 100.
+        /// Percentage of packets to drop, from 0 to 100.
         #[arg(long, value_name = "PERCENT")]
         percent: f64,
     },
-    /// Kill a region's processes with SIGKILL, or one of them.
+    /// Kill all nodes of a region, or a single node, with SIGKILL.
     Kill {
-        /// The region, or one node of it such as eu-west/2.
+        /// A region, or a single node such as eu-west/2.
         region: String,
     },
-    /// Start what was killed or ended of a region; returns once it is healthy.
+    /// Start a region's stopped nodes and wait until they are healthy.
     Start {
-        /// The region, or one node of it.
+        /// A region, or a single node such as eu-west/2.
         region: String,
     },
-    /// Show regions and links as they are now.
+    /// Show the current state of regions and links.
     List {
-        /// As JSON, for programs.
+        /// Print the output as JSON.
         #[arg(long)]
         json: bool,
     },
@@ -231,7 +234,7 @@ pub enum Fault {
 /// `lightcone status`.
 #[derive(Args, Debug)]
 pub struct StatusOptions {
-    /// Which node to ask.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
 }
@@ -247,18 +250,18 @@ pub struct ConfigOptions {
 /// Actions on configuration.
 #[derive(Subcommand, Debug)]
 pub enum ConfigAction {
-    /// Print a node.toml with every setting, its meaning and its default.
+    /// Print a node.toml with every setting, its description and its default.
     Example,
-    /// Print the page about every setting, as in docs/reference/configuration.md.
+    /// Print the configuration reference, docs/reference/configuration.md.
     Page,
-    /// Check a file without starting anything.
+    /// Validate a configuration file without starting a node.
     Check {
-        /// The file.
+        /// The configuration file.
         file: PathBuf,
     },
 }
 
-/// Where `lightcone dev` takes orders unless told otherwise.
+/// The default control port of `lightcone dev`.
 const CONTROL_PORT: u16 = 8000;
 
 #[cfg(test)]

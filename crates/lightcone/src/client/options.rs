@@ -4,22 +4,22 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-/// The door of a dev world's first region.
+/// The HTTP endpoint of a dev cluster's first region.
 pub const DEFAULT_AT: &str = "http://127.0.0.1:8001";
 
-/// Where a node's HTTP door is, and how to come in.
+/// The address and credentials of a node's HTTP API.
 #[derive(Args, Clone, Debug)]
 pub struct DoorOptions {
-    /// The node's HTTP door.
+    /// URL of the node's HTTP API.
     #[arg(long, value_name = "URL", env = "LIGHTCONE_AT", default_value = DEFAULT_AT, global = true)]
     pub at: String,
-    /// As JSON, for programs.
+    /// Print the output as JSON.
     #[arg(long, global = true)]
     pub json: bool,
-    /// For https: the certificate, PEM, that signed the node's.
+    /// For HTTPS: the CA certificate (PEM) that signed the node's certificate.
     #[arg(long, value_name = "FILE", env = "LIGHTCONE_AUTHORITY", global = true)]
     pub authority: Option<PathBuf>,
-    /// A file whose first line is the node's token.
+    /// File with the node's HTTP API token on its first line.
     #[arg(long, value_name = "FILE", env = "LIGHTCONE_TOKEN_FILE", global = true)]
     pub token_file: Option<PathBuf>,
 }

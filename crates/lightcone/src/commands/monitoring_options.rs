@@ -10,10 +10,10 @@ use crate::cli::DoorOptions;
 /// `lightcone alarms`.
 #[derive(Args, Debug)]
 pub struct AlarmsOptions {
-    /// Which node to ask.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// The action; none: list them.
+    /// The action. Default: list alarms.
     #[command(subcommand)]
     pub action: Option<AlarmsAction>,
 }
@@ -21,19 +21,19 @@ pub struct AlarmsOptions {
 /// Actions on alarms.
 #[derive(Subcommand, Debug)]
 pub enum AlarmsAction {
-    /// List what needs a person, the gravest first.
+    /// List active alarms, most severe first.
     List,
-    /// Tell nobody of an alarm for some time; it is still listed.
+    /// Suppress an alarm's notifications temporarily. The alarm is still listed.
     Silence {
-        /// The alarm, as `list` names it.
+        /// The alarm's id, as shown by `list`.
         id: String,
-        /// For how long: 30m, 2h, 7d.
+        /// How long to silence the alarm, such as 30m, 2h or 7d.
         #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = duration_ms)]
         for_ms: u64,
     },
-    /// Tell of a silenced alarm again.
+    /// Resume notifications for a silenced alarm.
     Unsilence {
-        /// The alarm.
+        /// The alarm's id.
         id: String,
     },
 }
@@ -41,10 +41,10 @@ pub enum AlarmsAction {
 /// `lightcone cost`.
 #[derive(Args, Debug)]
 pub struct CostOptions {
-    /// Which node to ask: what it has sent.
+    /// The node whose outbound traffic is shown.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// The price of a gigabyte between regions; providers take 0.02 to 0.09 dollars.
+    /// Price per gigabyte of traffic between regions. Cloud providers charge 0.02 to 0.09 dollars.
     #[arg(long, value_name = "MONEY", default_value_t = 0.05)]
     pub price_per_gb: f64,
 }
@@ -52,10 +52,10 @@ pub struct CostOptions {
 /// `lightcone top`.
 #[derive(Args, Debug)]
 pub struct TopOptions {
-    /// Which node to ask: it knows the others.
+    /// The node to connect to. It also reports on its peers.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// Print one page and end.
+    /// Print one screen and exit.
     #[arg(long)]
     pub once: bool,
 }
@@ -63,7 +63,7 @@ pub struct TopOptions {
 /// `lightcone dashboards`.
 #[derive(Args, Debug)]
 pub struct DashboardsOptions {
-    /// Where the two files go; made if it is not there.
+    /// Output directory for the two files. Created if it does not exist.
     #[arg(long, value_name = "DIR")]
     pub to: PathBuf,
 }

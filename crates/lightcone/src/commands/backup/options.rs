@@ -9,19 +9,20 @@ use crate::cli::DoorOptions;
 /// `lightcone backup`.
 #[derive(Args, Debug)]
 pub struct BackupOptions {
-    /// Which node to ask; it must be one of the region.
+    /// The node to connect to. It must be in the region that is backed up.
     #[command(flatten)]
     pub door: DoorOptions,
     /// The region.
     #[arg(long, value_name = "NAME")]
     pub region: String,
-    /// A directory for backups of this region; each becomes a directory in it.
+    /// Directory for this region's backups. Each backup gets its own subdirectory.
     #[arg(long, value_name = "DIR")]
     pub to: PathBuf,
-    /// Only what came since the last backup there, if the node still has all of that; otherwise a full one, and it says so.
+    /// Back up only the changes since the last backup in that directory. If the node no longer has all of those
+    /// changes, the command takes a full backup and reports that.
     #[arg(long)]
     pub incremental: bool,
-    /// At most so much, megabytes per second; as fast as it goes without it.
+    /// Rate limit, in megabytes per second. Default: unlimited.
     #[arg(long, value_name = "MB", value_parser = rate)]
     pub limit_mb_per_s: Option<f64>,
 }
@@ -29,22 +30,24 @@ pub struct BackupOptions {
 /// `lightcone restore`.
 #[derive(Args, Debug)]
 pub struct RestoreOptions {
-    /// A directory for backups, of which the newest whole one is taken; or one backup in it.
+    /// A single backup, or a directory of backups from which the newest complete backup is used.
     #[arg(long, value_name = "DIR")]
     pub from: PathBuf,
-    /// The configuration of the node that is to be; its data directory must be empty or not there.
+    /// The new node's configuration file. Its data directory must be empty or absent.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Only this table; several times for several. Every region of the cluster must be restored with the same ones.
+    /// Restore only this table. Can be repeated. Every region of the cluster must be restored with the same tables.
     #[arg(long, value_name = "NAME")]
     pub table: Vec<String>,
-    /// The region of the backup that this one stands in for: it gets the tables that may be there. Without it, the node's own.
+    /// The region in the backup that this node's region replaces. The node gets the tables whose placement allows that
+    /// region. Default: the node's own region.
     #[arg(long, value_name = "REGION")]
     pub in_place_of: Option<String>,
-    /// A table that the node may begin without, if it must not be in this region or is not in the backup; several times for several.
+    /// Allow the node to start without this table if its placement excludes this region or it is not in the backup. Can
+    /// be repeated.
     #[arg(long, value_name = "NAME")]
     pub may_leave_out: Vec<String>,
-    /// As JSON, for programs.
+    /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,
 }
@@ -52,13 +55,13 @@ pub struct RestoreOptions {
 /// `lightcone restore-tables`.
 #[derive(Args, Debug)]
 pub struct RestoreTablesOptions {
-    /// Which node of the restored cluster to ask.
+    /// The node of the restored cluster to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// As for `lightcone restore`.
+    /// A backup or a directory of backups, as for `lightcone restore`.
     #[arg(long, value_name = "DIR")]
     pub from: PathBuf,
-    /// Only say which tables there are.
+    /// List the backup's tables without creating them.
     #[arg(long)]
     pub dry_run: bool,
 }

@@ -9,10 +9,10 @@ use crate::cli::DoorOptions;
 /// `lightcone certificate`.
 #[derive(Args, Debug)]
 pub struct CertificateOptions {
-    /// For `renew` at a node without the authority's key: a node that has it.
+    /// For `renew` on a node without the CA key: a node that has the key.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// The configuration of the node on this machine.
+    /// The local node's configuration file.
     #[arg(long, value_name = "FILE", global = true, default_value = "node.toml")]
     pub config: PathBuf,
     /// The action.
@@ -20,21 +20,22 @@ pub struct CertificateOptions {
     pub action: CertificateAction,
 }
 
-/// Actions on certificates. A running node takes changed files within seconds.
+/// Actions on certificates. A running node reloads changed files within seconds.
 #[derive(Subcommand, Debug)]
 pub enum CertificateAction {
-    /// Show the certificates of a node: whose they are, who signed them, how long they hold.
+    /// Show a node's certificates with their subjects, issuers and expiry dates.
     Show,
-    /// Get a new certificate for a node's links, from its own authority's key or from a node that has it (--at), and whom to trust.
+    /// Renew a node's link certificate and update its trusted CAs. Uses the local CA key, or a node that has the key
+    /// (--at).
     Renew {
-        /// Make a new private key, too: the old one may have been seen.
+        /// Also generate a new private key. Use this if the old key may be compromised.
         #[arg(long)]
         new_key: bool,
     },
-    /// To replace the authority, first: make a new one, which is trusted from then on beside the old one and signs nobody yet.
+    /// CA rotation, step 1: create a new CA. It is trusted alongside the old CA but signs no certificates yet.
     AddAuthority,
-    /// Then, once every node was renewed: let the new authority sign.
+    /// CA rotation, step 2, after renewing every node: start signing certificates with the new CA.
     SwitchAuthority,
-    /// At last, once every node was renewed again: no longer trust the old authority.
+    /// CA rotation, step 3, after renewing every node again: stop trusting the old CA.
     DropAuthority,
 }

@@ -16,23 +16,25 @@ pub struct ClusterOptions {
 /// Actions on a whole cluster.
 #[derive(Subcommand, Debug)]
 pub enum ClusterAction {
-    /// Make the first node of a new cluster, with an authority that signs all others in. Starts nothing.
+    /// Initialize the first node of a new cluster, and the CA that signs all nodes' certificates. Does not start the
+    /// node.
     Init(InitOptions),
 }
 
 /// `lightcone cluster init`.
 #[derive(Args, Debug)]
 pub struct InitOptions {
-    /// The node's region: 1 to 40 of a-z, 0-9 and '-'.
+    /// The node's region: 1 to 40 characters from a-z, 0-9 and '-'.
     #[arg(long, value_name = "NAME", value_parser = label)]
     pub region: String,
-    /// The cluster's name, for good, of the same characters; without it, one that no other cluster is likely to have.
+    /// The cluster's permanent name, in the same format as a region name. Default: a generated name that is likely to
+    /// be unique.
     #[arg(long, value_name = "NAME", value_parser = label)]
     pub cluster: Option<String>,
-    /// The node that is to be.
+    /// The new node.
     #[command(flatten)]
     pub node: NewNodeOptions,
-    /// As JSON, for programs.
+    /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,
 }

@@ -7,34 +7,34 @@ use crate::cli::DoorOptions;
 /// `lightcone conflicts`.
 #[derive(Args, Debug)]
 pub struct ConflictsOptions {
-    /// Which node to ask.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// Only those of this table.
+    /// Include only this table.
     #[arg(long, value_name = "NAME")]
     pub table: Option<String>,
-    /// Go on showing new ones until interrupted.
+    /// Keep printing new conflicts until interrupted.
     #[arg(long)]
     pub follow: bool,
-    /// The newest so many.
+    /// Maximum number of conflicts to list. The most recent are shown.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub limit: u32,
-    /// Something about one of them; nothing: list them.
+    /// The action on a conflict. Default: list conflicts.
     #[command(subcommand)]
     pub action: Option<ConflictsAction>,
 }
 
-/// Actions on one write that lost.
+/// Actions on a single conflict.
 #[derive(Subcommand, Debug)]
 pub enum ConflictsAction {
-    /// Show all of it: both values, whole.
+    /// Show a conflict with both values in full.
     Show {
-        /// As listed.
+        /// The conflict's id, as shown by `lightcone conflicts`.
         id: String,
     },
-    /// Write the value that lost again, as a new write of now.
+    /// Restore the losing value by writing it again with the current timestamp.
     Restore {
-        /// As listed.
+        /// The conflict's id, as shown by `lightcone conflicts`.
         id: String,
     },
 }

@@ -10,7 +10,7 @@ use crate::commands::stamps::options::duration_ms;
 /// `lightcone drill`.
 #[derive(Args, Debug)]
 pub struct DrillOptions {
-    /// Which node leads the drill: one of another region.
+    /// The node that coordinates the drill. It must be in another region.
     #[command(flatten)]
     pub door: DoorOptions,
     /// The action.
@@ -18,24 +18,24 @@ pub struct DrillOptions {
     pub action: DrillAction,
 }
 
-/// Losses that can be tried.
+/// Failures that a drill can simulate.
 #[derive(Subcommand, Debug)]
 pub enum DrillAction {
-    /// Let a region act as if it were lost: it answers no clients, gives the others all that it has, and is then silent. Other regions take over its tables;
-    /// afterwards it gets them back. Ctrl-C calls it back at once.
+    /// Simulate a region failure. The region stops serving clients, replicates all its writes and then goes silent. Its
+    /// tables fail over to other regions and return after the drill. Ctrl-C ends the drill immediately.
     RegionLoss {
         /// The region.
         region: String,
-        /// How long it is away: from 5s to 30m.
+        /// Duration of the outage, from 5s to 30m.
         #[arg(long = "for", value_name = "TIME", default_value = "60s", value_parser = duration_ms)]
         for_ms: u64,
-        /// Only check whether the others could take over, and show what a real loss would take along now.
+        /// Only check whether failover is possible, and show the writes that a real failure would lose now.
         #[arg(long)]
         dry_run: bool,
-        /// Go on though writes of some tables stop for the time: those with failover=manual, and those with ack=all.
+        /// Run the drill even though tables with failover=manual or ack=all cannot accept writes during it.
         #[arg(long)]
         accept_stop: bool,
-        /// Write the report to NAME.json and, as a page to read, to NAME.md.
+        /// Save the report as NAME.json and, in readable form, as NAME.md.
         #[arg(long, value_name = "NAME")]
         report: Option<PathBuf>,
     },

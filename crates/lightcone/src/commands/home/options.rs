@@ -7,7 +7,7 @@ use crate::cli::{DialOptions, DoorOptions, TableAction, TableOptions};
 /// `lightcone home`.
 #[derive(Args, Debug)]
 pub struct HomeOptions {
-    /// Which node to ask.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
     /// The action.
@@ -15,28 +15,30 @@ pub struct HomeOptions {
     pub action: HomeAction,
 }
 
-/// Actions on homes.
+/// Actions on home regions.
 #[derive(Subcommand, Debug)]
 pub enum HomeAction {
-    /// Let another region decide a table's writes, without losing one: writes wait while it takes over, for a few round trips.
+    /// Move a table's home to another region without losing writes. Writes wait for a few round trips during the
+    /// handover.
     Move {
         /// The table.
         table: String,
-        /// The region that decides from then on; or 'segment(2)' or hash, as for `lightcone table create --home`.
+        /// The new home: a region, 'segment(2)' or hash, as for `lightcone table create --home`.
         #[arg(long, value_name = "REGION")]
         to: String,
     },
-    /// Fail over by hand, when the primary is unreachable or cannot write. Only for tables with --failover manual, or where too few nodes are left.
+    /// Fail over manually when the primary is unreachable or cannot write. Only for tables with --failover manual, or
+    /// when too few nodes remain for automatic failover.
     Take {
         /// The table.
         table: String,
-        /// The region that decides from then on.
+        /// The region of the new primary.
         #[arg(long, value_name = "REGION")]
         to: String,
-        /// The lost region, where several decide for the table.
+        /// The failed region, if the table has several home regions.
         #[arg(long, value_name = "REGION")]
         from: Option<String>,
-        /// Agree that writes may be lost that other regions had acknowledged, too.
+        /// Accept that even writes that other regions had acknowledged may be lost.
         #[arg(long)]
         accept_loss: bool,
     },

@@ -9,22 +9,23 @@ use crate::cli::NewNodeOptions;
 /// `lightcone join`.
 #[derive(Args, Debug)]
 pub struct JoinOptions {
-    /// The HTTP door of a node that admits others, as `lightcone region invite` printed it.
+    /// The HTTP endpoint of a node that admits new nodes, as printed by `lightcone region invite`.
     #[arg(long, value_name = "URL")]
     pub to: String,
-    /// The one-time token; or '@' and a file whose first line it is, so that it does not show among processes.
+    /// The one-time invitation token. To keep it out of the process list, give '@' followed by the path of a file with
+    /// the token on its first line.
     #[arg(long, value_name = "TOKEN")]
     pub token: String,
-    /// The node that is to be.
+    /// The new node.
     #[command(flatten)]
     pub node: NewNodeOptions,
-    /// As JSON, for programs.
+    /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,
-    /// For https, if another authority than the cluster's signed the door's certificate: that authority's, PEM.
+    /// For HTTPS: the CA certificate (PEM) to trust, if the endpoint's certificate was not signed by the cluster's CA.
     #[arg(long, value_name = "FILE")]
     pub authority: Option<PathBuf>,
-    /// A file whose first line is the door's own token, if it asks for one.
+    /// File with the endpoint's HTTP API token on its first line, if the endpoint requires a token.
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
 }

@@ -6,36 +6,38 @@ use std::path::PathBuf;
 use clap::Args;
 use lc_net::Address;
 
-/// Where a new node lies, listens and stands.
+/// A new node's directory, addresses and location.
 #[derive(Args, Clone, Debug)]
 pub struct NewNodeOptions {
-    /// Where the node's configuration, certificate, key and data will lie; must not hold anything yet.
+    /// Directory for the node's configuration, certificate, key and data. Must be empty or absent.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
-    /// Where the other nodes reach this one (UDP): an IP address, or a name that they look up whenever they connect.
+    /// UDP address at which other nodes reach this node: an IP address, or a hostname that they resolve on each
+    /// connection.
     #[arg(long, value_name = "HOST:PORT")]
     pub link_address: Address,
-    /// Where to listen for them, if that differs (behind address translation); with a name, all IPv4 addresses without it.
+    /// Address to listen on for other nodes, if it differs from --link-address (behind NAT). If --link-address is a
+    /// hostname, the default is all IPv4 addresses.
     #[arg(long, value_name = "IP:PORT")]
     pub link_listen: Option<SocketAddr>,
-    /// Where the node takes Redis clients; 127.0.0.1:6379 without it. Beyond this machine, such as 0.0.0.0:6379, clients need TLS and the
-    /// password that is made for them.
+    /// Address to listen on for Redis clients. Default: 127.0.0.1:6379. On a non-loopback address such as 0.0.0.0:6379,
+    /// clients need TLS and the generated password.
     #[arg(long, value_name = "IP:PORT")]
     pub resp: Option<SocketAddr>,
-    /// Where the node answers HTTP; without it 0.0.0.0:8379 if it is a cluster's first node, where others join, else 127.0.0.1:8379. Beyond this
-    /// machine operators need TLS and the token that is made for them.
+    /// Address of the HTTP API. Default: 0.0.0.0:8379 on a cluster's first node, through which other nodes join, and
+    /// otherwise 127.0.0.1:8379. On a non-loopback address, requests need TLS and the generated token.
     #[arg(long, value_name = "IP:PORT")]
     pub http: Option<SocketAddr>,
-    /// Where the region stands, degrees north; with --longitude.
+    /// The region's latitude, in degrees north. Requires --longitude.
     #[arg(long, value_name = "DEGREES", requires = "longitude", allow_negative_numbers = true)]
     pub latitude: Option<f64>,
-    /// Where the region stands, degrees east; with --latitude.
+    /// The region's longitude, in degrees east. Requires --latitude.
     #[arg(long, value_name = "DEGREES", requires = "latitude", allow_negative_numbers = true)]
     pub longitude: Option<f64>,
-    /// Whose law the region stands under, names between commas.
+    /// Comma-separated legal jurisdictions that apply to the region.
     #[arg(long, value_name = "NAMES")]
     pub jurisdictions: Option<String>,
-    /// The part of the region that can fail by itself, such as a provider's availability zone; without it the node counts as a zone of its own.
+    /// The node's failure domain within its region, such as an availability zone. By default the node is its own zone.
     #[arg(long, value_name = "NAME")]
     pub zone: Option<String>,
 }

@@ -9,18 +9,18 @@ use crate::cli::DoorOptions;
 /// `lightcone plan`.
 #[derive(Args, Debug)]
 pub struct PlanOptions {
-    /// The plan: see --example. Without it, --from-cluster plans for the running cluster.
+    /// The plan file (see --example). If omitted, --from-cluster plans for the running cluster.
     pub file: Option<PathBuf>,
-    /// Print a plan to begin with; with --from-cluster, that of the running cluster.
+    /// Print an example plan. With --from-cluster, print the plan of the running cluster.
     #[arg(long, conflicts_with = "file")]
     pub example: bool,
-    /// Reckon with what a running cluster measures, and set the forecast beside it.
+    /// Use measurements from a running cluster, and compare the forecast with them.
     #[arg(long)]
     pub from_cluster: bool,
-    /// How long to count the cluster's writes, seconds.
+    /// How long to sample the cluster's write rate, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600), requires = "from_cluster")]
     pub sample_s: u64,
-    /// Which node to ask with --from-cluster.
+    /// The node to connect to with --from-cluster.
     #[command(flatten)]
     pub door: DoorOptions,
 }

@@ -7,7 +7,7 @@ use crate::cli::DoorOptions;
 /// `lightcone region`.
 #[derive(Args, Debug)]
 pub struct RegionOptions {
-    /// Which node to ask.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
     /// The action.
@@ -18,55 +18,57 @@ pub struct RegionOptions {
 /// Actions on regions.
 #[derive(Subcommand, Debug)]
 pub enum RegionAction {
-    /// Show every region with its nodes.
+    /// List all regions and their nodes.
     List,
-    /// Make a token with which one node can join in this region, once.
+    /// Create a one-time token that lets one node join the cluster in this region.
     Invite {
-        /// The region: 1 to 40 of a-z, 0-9 and '-'.
+        /// The region: 1 to 40 characters from a-z, 0-9 and '-'.
         region: String,
-        /// How long the token is good for, seconds; the node's usual time without it.
+        /// Lifetime of the token, in seconds. If omitted, the node's default applies.
         #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
         expires_s: Option<u64>,
     },
-    /// Show invitations: open, used, run out, taken back. Their tokens are never shown again.
+    /// List open, used, expired and revoked invitations. Their tokens are never shown again.
     Invitations,
-    /// Take an invitation back that nobody used.
+    /// Revoke an unused invitation.
     Uninvite {
-        /// The invitation's id, as `region invitations` shows it; not its token.
+        /// The invitation's id (not its token), as shown by `region invitations`.
         #[arg(value_name = "ID")]
         invitation: String,
     },
-    /// Take a region out of the cluster, with all its nodes.
+    /// Remove a region and all its nodes from the cluster.
     Remove {
         /// The region.
         region: String,
-        /// The region is lost for good: tables that it alone held begin anew in this one, without records.
+        /// If the removed region has failed permanently: recreate the tables that only it stored, empty, in the given
+        /// region.
         #[arg(long, value_name = "REGION")]
         anew_in: Option<String>,
-        /// The region is lost for good, and with it more than half of the nodes: the control plane begins anew from what the node that is asked knows.
-        /// Asks for the cluster's name.
+        /// Use if the region has failed permanently, and with it more than half of the nodes. Reinitializes the control
+        /// plane from the state of the node at --at. Prompts for the cluster's name.
         #[arg(long)]
         without_majority: bool,
-        /// The cluster's name, for scripts.
+        /// The cluster's name, to skip the prompt in scripts.
         #[arg(long, value_name = "NAME", requires = "without_majority")]
         cluster: Option<String>,
     },
-    /// Take one node out of the cluster; with its last node a region goes.
+    /// Remove a node from the cluster. Removing a region's last node also removes the region.
     RemoveNode {
-        /// The node's id, as `region list` shows it.
+        /// The node's id, as shown by `region list`.
         #[arg(value_name = "ID", value_parser = clap::value_parser!(u16).range(1..=63))]
         node: u16,
-        /// The node is lost for good, and with it and others more than half of the nodes that vote: the control plane begins anew from what the node that is
-        /// asked knows. Asks for the cluster's name.
+        /// Use if more than half of the voting nodes, including this node, have failed permanently. Reinitializes the
+        /// control plane from the state of the node at --at. Prompts for the cluster's name.
         #[arg(long)]
         without_majority: bool,
-        /// The cluster's name, for scripts.
+        /// The cluster's name, to skip the prompt in scripts.
         #[arg(long, value_name = "NAME", requires = "without_majority")]
         cluster: Option<String>,
     },
-    /// Let a node's data begin anew, as another incarnation: its data directory was put back from a backup, or is a copy.
+    /// Reinitialize a node as a new incarnation. Use this if its data directory was restored from a backup or is a
+    /// copy.
     RenewNode {
-        /// The node's id, as `region list` shows it.
+        /// The node's id, as shown by `region list`.
         #[arg(value_name = "ID", value_parser = clap::value_parser!(u16).range(1..=63))]
         node: u16,
     },

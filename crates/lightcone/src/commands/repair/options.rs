@@ -10,13 +10,14 @@ pub struct RepairOptions {
     /// The node whose records are replaced.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// The region whose records are taken; without it, the nearest that has every table of the node.
+    /// The region to copy records from. Default: the nearest region that has all of the node's tables.
     #[arg(long, value_name = "REGION", conflicts_with = "show")]
     pub from: Option<String>,
-    /// Begin it and do not wait until it has ended.
+    /// Start the repair and do not wait for it to finish.
     #[arg(long, conflicts_with = "show")]
     pub no_wait: bool,
-    /// Begin nothing: show what differs, how far a repair is, and how the last one ended.
+    /// Show the differences, the progress of a running repair and the result of the last repair. Does not start a
+    /// repair.
     #[arg(long)]
     pub show: bool,
 }

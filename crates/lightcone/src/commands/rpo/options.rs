@@ -7,12 +7,12 @@ use crate::cli::DoorOptions;
 /// `lightcone rpo`.
 #[derive(Args, Debug)]
 pub struct RpoOptions {
-    /// Which node to ask: any.
+    /// The node to connect to. Any node can answer.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// The region that might be lost; without it, each.
+    /// The region assumed to fail. Default: each region in turn.
     pub region: Option<String>,
-    /// Name the keys, too.
+    /// Also list the affected keys.
     #[arg(long)]
     pub keys: bool,
 }

@@ -7,7 +7,7 @@ use crate::cli::DoorOptions;
 /// `lightcone session`.
 #[derive(Args, Debug)]
 pub struct SessionOptions {
-    /// Which node to ask.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
     /// The action.
@@ -18,7 +18,7 @@ pub struct SessionOptions {
 /// Actions on sessions.
 #[derive(Subcommand, Debug)]
 pub enum SessionAction {
-    /// Make a new key that signs session tokens, in all regions. Tokens of the key before it hold until the next
-    /// rotation; older ones do not.
+    /// Rotate the signing key of session tokens in all regions. Tokens signed with the previous key stay valid until
+    /// the next rotation. Older tokens become invalid.
     RotateKey,
 }

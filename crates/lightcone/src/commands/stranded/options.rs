@@ -7,7 +7,7 @@ use crate::cli::DoorOptions;
 /// `lightcone stranded`.
 #[derive(Args, Debug)]
 pub struct StrandedOptions {
-    /// Which node to ask.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
     /// The action.
@@ -20,33 +20,34 @@ pub struct StrandedOptions {
 pub enum StrandedAction {
     /// List acknowledged writes that a failover discarded, oldest first. They have no effect until they are replayed.
     List {
-        /// Only of this table.
+        /// Include only writes to this table.
         #[arg(long)]
         table: Option<String>,
     },
     /// Execute stranded writes again. A write that would replace a later value is skipped, and stays on the list.
     Replay {
-        /// The writes, as `list` names them; none: all.
+        /// The ids of the writes, as shown by `list`. Default: all stranded writes.
         writes: Vec<String>,
-        /// Only of this table.
+        /// Include only writes to this table.
         #[arg(long)]
         table: Option<String>,
-        /// Replace later values, too.
+        /// Replay writes even if they overwrite later values.
         #[arg(long)]
         over: bool,
     },
     /// Remove stranded writes from the list permanently.
     Drop {
-        /// The writes, as `list` names them.
+        /// The ids of the writes, as shown by `list`.
         #[arg(required_unless_present = "all")]
         writes: Vec<String>,
-        /// Only of this table.
+        /// Include only writes to this table.
         #[arg(long)]
         table: Option<String>,
-        /// All of them.
+        /// Drop all stranded writes.
         #[arg(long, conflicts_with = "writes")]
         all: bool,
     },
-    /// Print as JSON what no other region has, one operation a line, in the order in which it came to the region; then what `list` lists.
+    /// Print the operations that no other region has as JSON lines, in the order in which this region received them.
+    /// The writes that `list` shows follow.
     Export,
 }

@@ -9,7 +9,7 @@ use crate::cli::DoorOptions;
 /// `lightcone table`.
 #[derive(Args, Debug)]
 pub struct TableOptions {
-    /// Which node to ask.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
     /// The action.
@@ -20,45 +20,48 @@ pub struct TableOptions {
 /// Actions on tables.
 #[derive(Subcommand, Debug)]
 pub enum TableAction {
-    /// Show every table with its dials.
+    /// List all tables and their dials.
     List,
-    /// Explain one table: what its dials promise, cost and exclude, and what was measured.
+    /// Show a table's dials with their guarantees, costs and restrictions, and its measurements.
     Show {
         /// The table.
         name: String,
     },
-    /// Declare a table: keys that begin with its name and ':' belong to it from then on.
+    /// Create a table. Keys that start with its name followed by ':' then belong to it.
     Create {
-        /// The table: what stands before the first ':' of its keys.
+        /// The table's name: the part of its keys before the first ':'.
         name: String,
-        /// Its dials; those not given are as in `default`.
+        /// The table's dials. Omitted dials are the same as in `default`.
         #[command(flatten)]
         dials: Box<DialOptions>,
-        /// Only say what the table would be, and how many values of keys that are there already it would collapse.
+        /// Show the resulting table and how many concurrent values of existing keys it would collapse, without creating
+        /// it.
         #[arg(long)]
         dry_run: bool,
-        /// Agree to what the dry run counts: of concurrent values one stays, the others go to the conflict ledger.
+        /// Confirm collapsing the values that --dry-run counts. Each key keeps one of its concurrent values, and the
+        /// rest move to the conflict ledger.
         #[arg(long)]
         collapse: bool,
     },
-    /// Change dials of a table while it is used. Writes under way finish under the old ones.
+    /// Change a table's dials online. Writes in progress finish under the old dials.
     Alter {
         /// The table.
         name: String,
         /// The dials to change.
         #[command(flatten)]
         dials: Box<DialOptions>,
-        /// Only say what would change, and how many values it would collapse.
+        /// Show the changes and how many concurrent values they would collapse, without applying them.
         #[arg(long)]
         dry_run: bool,
-        /// Change it only if this is still its version.
+        /// Apply the change only if the table is still at this version.
         #[arg(long, value_name = "N")]
         expect_version: Option<u64>,
-        /// Agree to collapse what the dry run counts: of concurrent values one stays, the others go to the conflict ledger.
+        /// Confirm collapsing the values that --dry-run counts. Each key keeps one of its concurrent values, and the
+        /// rest move to the conflict ledger.
         #[arg(long)]
         collapse: bool,
     },
-    /// Take a table's declaration away: its keys stay and belong to `default`.
+    /// Drop a table's definition. Its keys are kept and then belong to `default`.
     Drop {
         /// The table.
         name: String,
@@ -68,39 +71,40 @@ pub enum TableAction {
         /// The table.
         name: String,
     },
-    /// Show settings of the dials that are known by name; one of them as a file for --policy.
+    /// List the named presets of dials, or print one preset as a file for --policy.
     Presets {
-        /// One preset, as TOML.
+        /// The preset to print as TOML.
         name: Option<String>,
     },
 }
 
-/// The dials, each in its text form. An option goes before the file, the file before the preset.
+/// The dials in text form. Options override the policy file, which overrides the preset.
 #[derive(Args, Clone, Default, Debug)]
 pub struct DialOptions {
-    /// Where a write may be decided: any, home or consensus.
+    /// Where writes may be executed: any, home or consensus.
     #[arg(long, value_name = "WHO")]
     pub writers: Option<String>,
-    /// The region that decides: a region's name for the whole table, 'segment(2)' for the region that each key names as in users:eu-west:42, or hash to spread
-    /// keys over all.
+    /// The home region: a region name for the whole table, 'segment(2)' for the region named in each key (as in
+    /// users:eu-west:42), or hash to spread keys over all regions.
     #[arg(long, value_name = "REGION")]
     pub home: Option<String>,
-    /// The disks that hold a write before its client hears OK: local, zones(N), regions(N), majority or all.
+    /// Where a write must be durable before it is acknowledged: local, zones(N), regions(N), majority or all.
     #[arg(long, value_name = "WHO")]
     pub ack: Option<String>,
-    /// The result of concurrent writes: typed, lww, siblings, max, min, union, or rules such as 'json(items: union by sku, qty: max)'.
+    /// How concurrent writes are merged: typed, lww, siblings, max, min, union, or rules such as 'json(items: union by
+    /// sku, qty: max)'.
     #[arg(long, value_name = "RULE")]
     pub merge: Option<String>,
-    /// Where the bytes may be: everywhere, or regions between commas.
+    /// Where the table's data may be stored: everywhere, or a comma-separated list of regions.
     #[arg(long, value_name = "REGIONS")]
     pub placement: Option<String>,
-    /// How fresh a read must be: eventual, causal, session, bounded(500ms), quorum(R) or strong.
+    /// Read consistency level: eventual, causal, session, bounded(500ms), quorum(R) or strong.
     #[arg(long, value_name = "LEVEL")]
     pub read: Option<String>,
-    /// How writes continue when the primary fails: auto, so that another node takes over within seconds, or manual.
+    /// Failover mode: auto (another node takes over within seconds of the primary's failure) or manual.
     #[arg(long, value_name = "HOW")]
     pub failover: Option<String>,
-    /// The regions that take the place of a lost home before others, between commas.
+    /// Comma-separated regions that automatic failover tries first.
     #[arg(long, value_name = "REGIONS", conflicts_with = "failover")]
     pub successors: Option<String>,
     /// Whether the table returns to its home after a failover: auto, once the node there is healthy and has caught up, or manual.
@@ -109,22 +113,22 @@ pub struct DialOptions {
     /// Whether keys that begin with `{NAME}:` or `{NAME:` belong to the table: on, the default for a new table, or off.
     #[arg(long, value_name = "HOW")]
     pub hash_tags: Option<String>,
-    /// Start from a named setting: see `lightcone table presets`.
+    /// Start from a preset. See `lightcone table presets`.
     #[arg(long, value_name = "PRESET")]
     pub preset: Option<String>,
-    /// Start from the dials in a file, as `lightcone table presets PRESET` prints them.
+    /// Start from the dials in a file, in the format that `lightcone table presets PRESET` prints.
     #[arg(long, value_name = "FILE")]
     pub policy: Option<PathBuf>,
-    /// Bytes of writes that lost to keep.
+    /// Maximum size of the table's conflict ledger, in bytes.
     #[arg(long, value_name = "BYTES")]
     pub ledger_bytes_max: Option<u64>,
-    /// How long to keep them, such as 30d, 12h, 15m or 90s.
+    /// How long the conflict ledger keeps losing writes, such as 30d, 12h, 15m or 90s.
     #[arg(long, value_name = "AGE")]
     pub ledger_age_max: Option<String>,
-    /// How long a write waits for other regions, ms.
+    /// How long a write waits for acknowledgements from other regions, in milliseconds.
     #[arg(long, value_name = "MS")]
     pub ack_timeout_ms: Option<u64>,
-    /// How long a read waits for other regions, ms.
+    /// How long a read waits for other regions, in milliseconds.
     #[arg(long, value_name = "MS")]
     pub wait_ms: Option<u64>,
 }

@@ -196,20 +196,20 @@ const MANY: &[Metric] = &[
     Metric {
         section: Section::Conflicts,
         name: "lightcone_elements_popped_twice_total",
-        help: "Elements of lists that two nodes removed before they had heard of each other: in a queue, jobs done twice.",
+        help: "List elements that two nodes popped concurrently. In a queue, these are jobs that were delivered twice.",
         kind: SampleKind::Counter,
         alert: Some(Alert {
             severity: Severity::Warning,
             condition: "increase({}[10m]) > 0",
             lasts: "0m",
-            text: "sees jobs that were given out twice: their table needs a home",
+            text: "reports jobs that were delivered twice: their table needs a home region",
         }),
         of: Of::PoppedTwice,
     },
     Metric {
         section: Section::Clients,
         name: "lightcone_clients_stopped_total",
-        help: "Clients closed, or refused a reply, because they reached a bound.",
+        help: "Clients that were disconnected or refused a reply because they reached a limit.",
         kind: SampleKind::Counter,
         alert: None,
         of: Of::Excess,
@@ -217,7 +217,7 @@ const MANY: &[Metric] = &[
     Metric {
         section: Section::Clients,
         name: "lightcone_command_seconds",
-        help: "Time from a command's execution until its reply was sent, by table and outcome: done, refused for what the client asked, or failed without its fault.",
+        help: "Time from a command's execution until its reply was sent, by table and outcome: done, refused (client error) or failed (server error).",
         kind: SampleKind::Histogram,
         alert: Some(Alert {
             severity: Severity::Critical,

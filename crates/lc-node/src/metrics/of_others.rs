@@ -7,9 +7,12 @@ use crate::PeerStatus;
 
 /// Every metric that has one value for each other node. An unknown value has no sample: unknown is not 0.
 pub(super) const PEERS: &[Metric] = &[
-    peer(SampleKind::Gauge, "lightcone_peer_up", "1 while the peer is connected and has told what it has.", |peer| {
-        Some(f64::from(u8::from(peer.up)))
-    })
+    peer(
+        SampleKind::Gauge,
+        "lightcone_peer_up",
+        "1 while the peer is connected and has reported its replication position.",
+        |peer| Some(f64::from(u8::from(peer.up))),
+    )
     .worrying(
         Severity::Critical,
         "max by (instance, peer_region) ({}) == 0",
@@ -19,31 +22,31 @@ pub(super) const PEERS: &[Metric] = &[
     peer(
         SampleKind::Gauge,
         "lightcone_peer_rtt_milliseconds",
-        "Round trip to the peer; absent while unknown.",
+        "Round-trip time to the peer. Absent while unknown.",
         |peer| peer.rtt_ms,
     ),
     peer(
         SampleKind::Gauge,
         "lightcone_peer_silent_milliseconds",
-        "Since the peer was last heard; absent if never.",
+        "Time since the last message from the peer. Absent if no message was ever received.",
         |peer| peer.silent_ms.map(|ms| ms as f64),
     ),
     peer(
         SampleKind::Gauge,
         "lightcone_peer_staleness_milliseconds",
-        "At most so old is what is missing here of the peer's writes; absent while unknown.",
+        "Replication lag: the maximum age of the peer's writes that this node has not received. Absent while unknown.",
         |peer| peer.staleness_ms.map(|ms| ms as f64),
     )
     .worrying(
         Severity::Warning,
         "min by (instance, peer_region) ({}) > 30000",
         "0m",
-        "gets writes of {{ $labels.peer_region }} more than 30 s late",
+        "has a replication lag of more than 30 s from {{ $labels.peer_region }}",
     ),
     peer(
         SampleKind::Gauge,
         "lightcone_peer_unconfirmed_entries",
-        "Writes decided here that the peer has not confirmed as durable.",
+        "Writes committed on this node that the peer has not confirmed as durable.",
         |peer| Some(peer.unconfirmed_entries as f64),
     ),
     peer(SampleKind::Counter, "lightcone_link_sent_bytes_total", "Bytes sent to the peer, UDP payload.", |peer| {
@@ -73,16 +76,16 @@ pub(super) const PEERS: &[Metric] = &[
     peer(
         SampleKind::Gauge,
         "lightcone_peer_clock_offset_milliseconds",
-        "The peer's clock minus this node's; absent while unknown.",
+        "The peer's clock minus this node's clock. Absent while unknown.",
         |peer| peer.clock_offset_ms.map(|ms| ms as f64),
     ),
-    peer(SampleKind::Gauge, "lightcone_link_queued_bytes", "Bytes that wait to be sent to the peer.", |peer| {
+    peer(SampleKind::Gauge, "lightcone_link_queued_bytes", "Bytes queued for sending to the peer.", |peer| {
         Some(peer.queued_bytes as f64)
     }),
     peer(
         SampleKind::Gauge,
         "lightcone_link_unread_bytes",
-        "Bytes received from the peer and not yet dealt with.",
+        "Bytes received from the peer and not yet processed.",
         |peer| Some(peer.unread_bytes as f64),
     ),
 ];
@@ -92,22 +95,24 @@ pub(super) const TABLES: &[Metric] = &[
     table(
         SampleKind::Counter,
         "lightcone_conflicts_total",
-        "Writes that lost against a concurrent one, as noted here; over all restarts.",
+        "Writes that lost a conflict with a concurrent write, as recorded by this node. Persists across restarts.",
         |totals| totals.noted_total,
     ),
-    table(SampleKind::Gauge, "lightcone_conflicts_kept", "Losing writes in the ledger.", |totals| totals.losses),
-    table(SampleKind::Gauge, "lightcone_conflict_bytes", "Bytes of the ledger.", |totals| totals.bytes),
+    table(SampleKind::Gauge, "lightcone_conflicts_kept", "Losing writes in the conflict ledger.", |totals| {
+        totals.losses
+    }),
+    table(SampleKind::Gauge, "lightcone_conflict_bytes", "Size of the conflict ledger.", |totals| totals.bytes),
     table(
         SampleKind::Counter,
         "lightcone_conflicts_evicted_total",
-        "Losing writes that the ledger let go of, by age or size.",
+        "Losing writes evicted from the conflict ledger by its age or size limit.",
         |totals| totals.evicted_total,
     )
     .worrying(
         Severity::Warning,
         "increase({}[1d]) > 0",
         "0m",
-        "lets go of lost values, because the ledger is full",
+        "is evicting losing writes because the conflict ledger reached its limit",
     ),
 ];
 

@@ -46,8 +46,8 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(popped_twice(reading));
     if !reading.has_leader {
         let text =
-            "no leader of the control plane is known: tables and regions cannot be changed; reads and writes go on";
-        let action = "see in which regions a majority of the voting nodes can be reached: `lightcone status`";
+            "the control plane has no known leader: tables and regions cannot be changed; reads and writes continue";
+        let action = "run `lightcone status` to check which regions can reach a majority of the voting nodes";
         found.push(Finding::new(Kind::Catalogue, Severity::Warning, "", text.to_owned(), action).after(LEADER_MS));
     }
     found
@@ -62,14 +62,15 @@ fn regions(reading: &Reading) -> Vec<Finding> {
         let away: Vec<&Peer> = peers.iter().copied().filter(|peer| !peer.is_up).collect();
         let is_own = peers.iter().any(|peer| peer.is_neighbour);
         if away.len() == peers.len() && !is_own {
-            let text = format!("{region} cannot be reached from here");
-            let action = "`lightcone rpo` tells what it alone has; tables with a home there: `lightcone home take`, unless another region took over";
+            let text = format!("{region} is unreachable from this node");
+            let action = "`lightcone rpo` shows the writes that only this region has; for tables with their home there, run `lightcone home take` unless they have already failed over";
             found.push(Finding::new(Kind::RegionLost, Severity::Critical, region, text, action).after(LOST_MS));
         } else {
             found.extend(away.iter().map(|peer| {
-                let text = format!("node {} of {region} cannot be reached; others of the region can", peer.node);
+                let text =
+                    format!("node {} of {region} is unreachable; other nodes of the region are reachable", peer.node);
                 let subject = format!("{region}/{}", peer.node);
-                let action = "start it, or replace it: docs/operate/several-machines.md";
+                let action = "start or replace the node: docs/operate/several-machines.md";
                 Finding::new(Kind::NodeLost, Severity::Warning, &subject, text, action).after(NODE_LOST_MS)
             }));
         }
@@ -87,10 +88,11 @@ fn lag(region: &str, peers: &[&Peer]) -> Option<Finding> {
             up.iter().map(|peer| peer.lag_ms).collect::<Option<Vec<u64>>>().and_then(|lags| lags.into_iter().max())
         }
     };
-    let action = "the link may be too slow for what is written: `lightcone status` has the queue and the round trip";
+    let action =
+        "the link may be too slow for the write rate: `lightcone status` shows the send queue and the round-trip time";
     let Some(lag_ms) = lag_ms else {
         let text =
-            format!("how far writes of {region} are behind is unknown: nothing has been heard of it since the start");
+            format!("replication lag from {region} is unknown: no message received from it since this node started");
         let finding = Finding::new(Kind::Lag, Severity::Warning, region, text, action).after(UNKNOWN_MS);
         return Some(Finding { state: State::Unknown, ..finding });
     };
@@ -99,7 +101,7 @@ fn lag(region: &str, peers: &[&Peer]) -> Option<Finding> {
         LAG_MS.. => Severity::Warning,
         _ => return None,
     };
-    let text = format!("writes of {region} come up to {} late", time(lag_ms));
+    let text = format!("replication lag from {region} is up to {}", time(lag_ms));
     Some(Finding::new(Kind::Lag, severity, region, text, action))
 }
 
@@ -111,26 +113,28 @@ fn writes(Share { writes, failed }: Share) -> Option<Finding> {
     let severity = if failed * 100 > writes { Severity::Critical } else { Severity::Warning };
     let percent = 100.0 * failed as f64 / writes as f64;
     let text = format!("{failed} of {writes} writes failed in the last 5 minutes ({percent:.2} %)");
-    let action = "the errors name the cause; `lightcone status` says whether this node takes writes";
+    let action =
+        "the errors returned to clients give the cause; `lightcone status` shows whether this node accepts writes";
     Some(Finding::new(Kind::Writes, severity, "", text, action))
 }
 
 fn promises(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     reading.shortfalls.iter().map(|shortfall| {
         let text = format!("table {}: {}", shortfall.table, shortfall.text);
-        let action = "bring the regions back, or ask for less: `lightcone table alter`";
+        let action =
+            "restore the unreachable regions, or lower the table's ack or read dial with `lightcone table alter`";
         Finding::new(Kind::Promise, Severity::Critical, &shortfall.table, text, action).after(LOST_MS)
     })
 }
 
 fn clock(reading: &Reading) -> Option<Finding> {
-    let action = "set the clock, and see that chrony or another time service runs";
+    let action = "correct the clock, and check that chrony or another time service is running";
     let is_wrong = !reading.clock_trouble.is_empty();
     is_wrong.then(|| Finding::new(Kind::Clock, Severity::Critical, "", reading.clock_trouble.clone(), action))
 }
 
 fn disk(reading: &Reading) -> Option<Finding> {
-    let action = "make room: docs/reference/limits.md";
+    let action = "free up disk space: docs/reference/limits.md";
     if let Some(why) = &reading.disk_refuses {
         return Some(Finding::new(Kind::Disk, Severity::Critical, "", why.clone(), action));
     }
@@ -146,17 +150,17 @@ fn disk(reading: &Reading) -> Option<Finding> {
 fn damage(reading: &Reading) -> Vec<Finding> {
     let mut found = Vec::new();
     if let Some(why) = &reading.damage {
-        let action = "docs/operate/disk.md says what can be done";
+        let action = "follow the recovery steps in docs/operate/disk.md";
         found.push(Finding::new(Kind::Damage, Severity::Critical, "records", why.clone(), action).after(DAMAGE_MS));
     }
     if reading.invariants_broken > 0 {
-        let text = "an invariant is broken: see `trouble` in `lightcone status`, and the log";
-        let action = "keep the log and the data directory, and report it";
+        let text = "an invariant was violated: see `trouble` in `lightcone status`, and the log";
+        let action = "keep the log and the data directory, and report the bug";
         found.push(Finding::new(Kind::Damage, Severity::Critical, "", text.to_owned(), action));
     }
     found.extend(reading.differing.iter().map(|region| {
-        let text = format!("{region} has applied the same writes and has other records");
-        let action = "in the region that is wrong: `lightcone repair`";
+        let text = format!("{region} has applied the same writes but has different records");
+        let action = "run `lightcone repair` in the region whose records are wrong";
         Finding::new(Kind::Differs, Severity::Critical, region, text, action)
     }));
     found
@@ -164,21 +168,21 @@ fn damage(reading: &Reading) -> Vec<Finding> {
 
 fn certificates(reading: &Reading) -> Vec<Finding> {
     let mut found = Vec::new();
-    let renew = "`lightcone certificate renew`, or replace the file; it is read again by itself";
+    let renew = "run `lightcone certificate renew` or replace the file; the node reloads it automatically";
     for certificate in reading.certificates.iter().filter(|certificate| certificate.days_left < CERTIFICATE_DAYS) {
         let severity = match certificate.days_left < CERTIFICATE_CRITICAL_DAYS {
             true => Severity::Critical,
             false => Severity::Warning,
         };
         let text = match certificate.days_left {
-            days if days < 0.0 => format!("the {} ended {:.0} days ago", certificate.name, -days),
-            days => format!("the {} ends in {:.0} days", certificate.name, days.floor()),
+            days if days < 0.0 => format!("the {} expired {:.0} days ago", certificate.name, -days),
+            days => format!("the {} expires in {:.0} days", certificate.name, days.floor()),
         };
         found.push(Finding::new(Kind::Certificate, severity, &certificate.name, text, renew));
     }
     found.extend(reading.files_not_taken.iter().map(|(name, why)| {
-        let text = format!("the new {name} is not used, the one before is in force: {why}");
-        Finding::new(Kind::File, Severity::Warning, name, text, "put a right file in its place")
+        let text = format!("the new {name} was not loaded, and the previous version is still in use: {why}");
+        Finding::new(Kind::File, Severity::Warning, name, text, "replace the file with a valid version")
     }));
     found
 }
@@ -189,10 +193,10 @@ fn budgets(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
         let percent = 100.0 * budget.sent_bytes as f64 / budget.budget_bytes.max(1) as f64;
         let (sent, bound) = (megabytes(budget.sent_bytes), megabytes(budget.budget_bytes));
         let text = format!(
-            "table {}: {sent} MB went to other regions this month, {percent:.0} % of its budget of {bound} MB",
+            "table {}: {sent} MB sent to other regions this month, {percent:.0} % of its budget of {bound} MB",
             budget.table
         );
-        let action = "`lightcone cost` shows which tables send most; nothing is stopped";
+        let action = "`lightcone cost` shows which tables send the most; traffic is not blocked";
         Finding::new(Kind::Budget, Severity::Warning, &budget.table, text, action)
     })
 }
@@ -200,8 +204,8 @@ fn budgets(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
 fn popped_twice(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     let is_recent = |popped: &&PoppedTwice| popped.elements > 0 && reading.now_ms < popped.last_ms + POPPED_TWICE_MS;
     reading.popped_twice.iter().filter(is_recent).map(|PoppedTwice { table, elements, .. }| {
-        let text = format!("table {table}: {elements} elements of lists were given out twice, by different nodes");
-        let action = "a queue needs a table with a home, which gives each job out once: docs/guides/queues.md";
+        let text = format!("table {table}: {elements} elements of lists were popped twice, on different nodes");
+        let action = "keep queues in a table with a home region, which delivers each job once: docs/guides/queues.md";
         Finding::new(Kind::PoppedTwice, Severity::Warning, table, text, action)
     })
 }

@@ -92,10 +92,10 @@ fn files_disks_and_budgets_are_told_with_their_numbers() {
         [
             "table money: ack=regions(3), and 2 are in reach",
             "200 MB are free on the disk; writes are refused below 67 MB",
-            "the link certificate ends in 6 days",
-            "the http certificate ends in 29 days",
-            "the old ended 3 days ago",
-            "table orders: 45 MB went to other regions this month, 90 % of its budget of 50 MB",
+            "the link certificate expires in 6 days",
+            "the http certificate expires in 29 days",
+            "the old expired 3 days ago",
+            "table orders: 45 MB sent to other regions this month, 90 % of its budget of 50 MB",
         ]
     );
     assert_eq!(told(&Reading { disk_refuses: Some("full".to_owned()), ..calm() }, QUIET), ["disk Critical"]);

@@ -56,7 +56,7 @@ fn push_route(page: &mut String, route: &Route) {
     }
     if !route.problems.is_empty() {
         let codes: Vec<String> = route.problems.iter().map(|kind| format!("`{}`", kind.code)).collect();
-        push_row(page, &["problems", &codes.join(", "), "Beside those that every path may answer."]);
+        push_row(page, &["problems", &codes.join(", "), "In addition to the errors that any path can return."]);
     }
 }
 
@@ -67,7 +67,7 @@ fn body(takes: Takes) -> Option<(String, &'static str)> {
         Takes::MaybeJson(schema) => Some((format!("`{schema}`"), "JSON, or nothing.")),
         Takes::JsonOrBytes(schema) => Some((
             format!("`{schema}`"),
-            "JSON; or, with `Content-Type: application/octet-stream`, the value's bytes themselves.",
+            "JSON, or the raw bytes of the value with `Content-Type: application/octet-stream`.",
         )),
     }
 }
@@ -131,50 +131,56 @@ fn push_row(page: &mut String, cells: &[&str]) {
 }
 
 const INTRODUCTION: &str = "\
-# The HTTP door
+# HTTP API
 
-Records, tables and regions as JSON over HTTP/1.1, beside the RESP door and with the same meaning. The node describes
-itself as OpenAPI 3.1 at `/v1/openapi.json`; names of bodies below are those of its schemas.
+The HTTP API serves records, tables and regions as JSON over HTTP/1.1, with the same semantics as the Redis protocol
+(RESP) endpoint. Each node serves an OpenAPI 3.1 description at `/v1/openapi.json`. The body names on this page are the
+names of its schemas.
 
     curl -X PUT localhost:8001/v1/tables/default/records/greeting -H 'content-type: application/json' -d '{\"value\": \"hello\"}'
     curl localhost:8002/v1/tables/default/records/greeting
 
-**Keys.** `/v1/tables/users/records/42` is the key `users:42` of Redis clients. The table `default` has the keys of no
-declared table, as they are. Keys, fields and members are percent-encoded and may be any bytes; `/` is `%2F`.
+**Keys.** `/v1/tables/users/records/42` is the key that Redis clients see as `users:42`. The table `default` holds the
+keys that belong to no declared table, under their full names. Keys, fields and members are percent-encoded and may
+contain any bytes. Write `/` as `%2F`.
 
-**Values.** Bytes are a JSON string where they are UTF-8, `{\"base64\": \"...\"}` where they are not. In a body a number stands
-for its digits, however many there are; `1.50` is stored as `1.5`. A sum is answered as a number and, for programs that round
-numbers beyond 2^53, as `text`; `by` may be text, too. A JSON document is a value like any other: send and read its text with
-`application/octet-stream`.
+**Values.** A value is a JSON string if it is valid UTF-8, and `{\"base64\": \"...\"}` otherwise. A number in a request
+body is stored as its digits, however many there are; `1.50` is stored as `1.5`. A sum is returned both as a number and
+as `text`, for programs that round numbers beyond 2^53. `by` may also be a string. A JSON document is an ordinary value:
+send and read its text with `application/octet-stream`.
 
-**Contexts.** A string's `context`, also its `ETag`, names exactly the values that were read. `If-Match` with it writes only if
-the record still is what was read; if not, the answer is `changed` with the context of now. `If-None-Match` with it reads only
-if the record is something else by now; if not, the answer is 304 without a body. Both take lists. Where a table keeps concurrent
-values, `siblings` lists them, and `resolve` replaces those that a context names.
+**Contexts.** A string's `context`, which is also its `ETag`, identifies exactly the values that were read. A write with
+`If-Match` succeeds only if the record is unchanged. Otherwise it returns the error `changed` with the current context.
+A read with `If-None-Match` returns the record only if it has changed. Otherwise it returns 304 without a body. Both
+headers accept lists. If a table keeps concurrent values, `siblings` lists them, and `resolve` replaces the values that
+a context names.
 
-**Sessions.** Every answer about records carries `Lightcone-Session`. Send the last one with the next request, to any node of
-any region, and it sees at least what you have seen and written.
+**Sessions.** Every response about records has a `Lightcone-Session` header. Send the latest token with your next
+request, to any node in any region. That request then sees at least everything that you have read and written.
 
-**Per request.** `Lightcone-Ack` and `Lightcone-Read` take the place of the table's `ack` and `read` for one request. A read of
-a record is a few commands one after another, each with these. `Lightcone-Receipt` in the answer says what was delivered:
-who held the write, where it was read, how old the answer can be, which regions took part, bytes between regions, what
-was done in place of what was asked.
+**Per-request levels.** `Lightcone-Ack` and `Lightcone-Read` override the table's `ack` and `read` dials for one
+request. Reading a record runs a few commands in sequence, each at these levels. The response header `Lightcone-Receipt`
+reports the guarantees that were delivered: the acknowledgement level of the write, where the read was served, its
+maximum staleness, the regions involved, the bytes sent between regions, and any fallback that was used.
 
-**Who may ask.** With `http.token_file`, whoever sends `Authorization: Bearer TOKEN`; `/health` needs none, and for
-`/v1/join` an invitation is enough; callers without the node's token may try that ten times at once and then once a second, all together. Without that file, programs
-that name the node by `localhost` or an address, and no web pages of other machines.
+**Authentication.** If `http.token_file` is set, requests must send `Authorization: Bearer TOKEN`. `/health` needs no
+token, and `/v1/join` accepts an invitation instead. Callers without the node's token share one rate limit on
+`/v1/join`: a burst of ten attempts, then one per second. If `http.token_file` is not set, the node accepts only
+requests that address it as `localhost` or by IP address, and refuses requests from web pages served by other machines.
 
-**Clusters.** An answer to a change of tables, regions, nodes or keys names the cluster that was changed: `cluster`.
+**Cluster name.** The response to a change of tables, regions, nodes or keys names the changed cluster in `cluster`.
 
-**Bounds.** A value has at most 8 MiB, a body of JSON 16 MiB. A collection is answered whole up to 10,000 elements; larger ones a
-page at a time. Bodies on their way share 256 MiB of memory, and one that finds none left is answered `busy`.
+**Limits.** A value is limited to 8 MiB, and a JSON body to 16 MiB. A collection of up to 10,000 elements is returned
+whole. Read larger collections a page at a time. Bodies in flight share 256 MiB of memory. When that memory is
+exhausted, a request gets the error `busy`.
 
-**Connections.** A connection is kept for 11 minutes without a request, longer than load balancers keep theirs (AWS 60 s, Google
-Cloud 600 s). Where all that `http.connections_max` allows are in use, those that have been idle for 15 s make room. A request's head
-must come within 15 s. Balancers ask `/health?for=writes` or `/health?for=reads`.
+**Connections.** An idle connection stays open for 11 minutes, which is longer than load balancers keep theirs (AWS 60
+s, Google Cloud 600 s). When `http.connections_max` is reached, connections that have been idle for 15 s are closed to
+admit new ones. A request's headers must arrive within 15 s. Point load balancer health checks at `/health?for=writes`
+or `/health?for=reads`.
 
-This page is generated from the list in `crates/lc-http/src/routes.rs`, and a test keeps it equal;
-`UPDATE=1 cargo nextest run -p lc-http the_page` writes it anew.
+This page is generated from the list in `crates/lc-http/src/routes.rs`, and a test checks that it is current.
+`UPDATE=1 cargo nextest run -p lc-http the_page` regenerates it.
 ";
 
 const BODIES: &str = "
@@ -187,10 +193,10 @@ const BODIES: &str = "
 const PROBLEMS: &str = "
 ## Problems
 
-A refused request answers `application/problem+json`: `code` stays, `detail` is for people. Where the same request may succeed
-in a moment, `Retry-After` says when.
+An error response has the type `application/problem+json`. Its `code` is stable, and its `detail` is a human-readable
+explanation. If a retry may succeed shortly, `Retry-After` says when to send it.
 
-| code | status | again | meaning |
+| code | status | retry | meaning |
 | --- | --- | --- | --- |
 ";
 

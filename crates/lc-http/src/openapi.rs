@@ -34,9 +34,9 @@ pub(crate) fn description(routes: impl Iterator<Item = &'static Route>) -> Value
             "schemas": schemas::all(),
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
             "headers": {
-                "Session": { "description": "The session's token now.", "schema": { "type": "string" } },
+                "Session": { "description": "The current session token.", "schema": { "type": "string" } },
                 "Receipt": {
-                    "description": "What the request got, as one line of JSON.",
+                    "description": "The receipt: the guarantees that the request received, as one line of JSON.",
                     "content": { "application/json": { "schema": reference("Receipt") } },
                 },
             },
@@ -97,7 +97,7 @@ fn path_parameters(path: &'static str) -> Value {
 /// The meaning of a path segment.
 pub(crate) fn place_meaning(name: &str) -> &'static str {
     match name {
-        "table" => "The table's name; `default` has the keys of no declared table.",
+        "table" => "The table's name. `default` holds the keys that belong to no declared table.",
         "key" => "The key within the table, percent-encoded; any bytes.",
         "field" => "The field's name, percent-encoded; any bytes.",
         "member" => "The member, percent-encoded; any bytes.",

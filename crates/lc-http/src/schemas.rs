@@ -54,7 +54,7 @@ fn next() -> Value {
 
 /// The member that answers to changes have beside their own.
 fn cluster() -> Value {
-    text("The cluster's name, in the answer to a change.")
+    text("The cluster's name, in the response to a change.")
 }
 
 fn text(description: &str) -> Value {
@@ -75,7 +75,7 @@ fn values() -> Value {
             "oneOf": [{ "type": "string" }, base64],
         },
         "SentValue": {
-            "description": "Bytes, or a number, which stands for its digits.",
+            "description": "Bytes, or a number, which is stored as its digits.",
             "oneOf": [reference("Value"), { "type": "number" }],
         },
         "NamedValues": {
@@ -83,30 +83,31 @@ fn values() -> Value {
             "oneOf": [named, list_of(list_of(reference("Value")))],
         },
         "Number": {
-            "description": "A number; text for `inf` and `-inf`, for which JSON has none, and for a sum with more digits than a float keeps.",
+            "description": "A number. It is a string for `inf` and `-inf`, which JSON cannot represent, and for a sum with more digits than a float holds.",
             "oneOf": [{ "type": "number" }, { "type": "string" }],
         },
         "Problem": object(&["title", "status", "code", "detail"], json!({
             "title": { "type": "string" },
             "status": { "type": "integer" },
-            "code": text("Stable: programs match on it."),
-            "detail": text("For people; may change."),
-            "context": text("Of a record that is not as expected: its context now."),
+            "code": text("A stable error code for programs to match on."),
+            "detail": text("A human-readable explanation, which may change."),
+            "context": text("The record's current context, if a precondition failed."),
         })),
         "Receipt": object(&["level", "read", "staleness_ms", "regions", "wan_bytes", "fallback", "waited_ms"], json!({
-            "level": text("Who held the write before the answer; empty for a read."),
-            "read": text("Where a read was answered; empty for a write."),
-            "staleness_ms": { "type": ["integer", "null"], "description": "How old the answer can be; null: unknown." },
+            "level": text("The acknowledgement level that the write reached before the response; empty for a read."),
+            "read": text("Where the read was served; empty for a write."),
+            "staleness_ms": { "type": ["integer", "null"], "description": "The maximum staleness of the result; null if unknown." },
             "regions": list_of(json!({ "type": "string" })),
             "wan_bytes": { "type": "integer" },
-            "fallback": { "type": ["string", "null"], "description": "What was done in place of what was asked." },
+            "fallback": { "type": ["string", "null"], "description": "The fallback that was used instead of the requested level." },
             "waited_ms": { "type": "integer" },
         })),
     })
 }
 
 fn records() -> Value {
-    let ttl_ms = json!({ "type": "integer", "minimum": 1, "description": "Ends after so many milliseconds." });
+    let ttl_ms =
+        json!({ "type": "integer", "minimum": 1, "description": "The record expires after this many milliseconds." });
     let sibling = object(
         &["value", "dot", "time_ms"],
         json!({ "value": reference("Value"), "dot": { "type": "string" }, "time_ms": { "type": "integer" } }),
@@ -124,31 +125,31 @@ fn records() -> Value {
                     { "type": "array" },
                 ],
             },
-            "context": text("Of a string: what If-Match takes to replace exactly what was read."),
+            "context": text("For a string: the value to send in If-Match to replace exactly the version that was read."),
             "siblings": {
                 "type": "array",
                 "items": sibling,
-                "description": "Of a string with several concurrent values: all of them.",
+                "description": "For a string with several concurrent values: all of those values.",
             },
-            "ttl_ms": { "type": ["integer", "null"], "description": "Milliseconds until it ends; null: it does not." },
+            "ttl_ms": { "type": ["integer", "null"], "description": "Milliseconds until the record expires; null if it has no expiry." },
         })),
         "NewValue": exact(&["value"], json!({ "value": reference("SentValue"), "ttl_ms": ttl_ms })),
         "Written": object(&["key", "context"], json!({
             "key": reference("Value"),
             "context": {
                 "type": ["string", "null"],
-                "description": "What If-Match takes to replace this; null if a concurrent value stands beside it: read first.",
+                "description": "The value to send in If-Match to replace this version. Null if a concurrent value exists: read the record first.",
             },
         })),
         "Resolved": object(&["key", "context", "values"], json!({
             "key": reference("Value"),
             "context": {
                 "type": ["string", "null"],
-                "description": "What If-Match takes to replace this; null if a concurrent value stands beside it: read first.",
+                "description": "The value to send in If-Match to replace this version. Null if a concurrent value exists: read the record first.",
             },
             "values": {
                 "type": "integer",
-                "description": "How many values stand now; above 1, somebody wrote meanwhile: read and resolve again.",
+                "description": "The number of concurrent values that remain. Above 1, there was a concurrent write: read and resolve again.",
             },
         })),
         "Removed": object(&["removed"], json!({ "removed": { "type": "boolean" } })),
@@ -187,21 +188,21 @@ fn elements() -> Value {
 
 fn dials() -> Value {
     json!({
-        "writers": text("`any`, `home` or `consensus`: where a write may be decided."),
-        "ack": text("`local`, `regions(2)`, `majority` or `all`: who holds a write before it is answered."),
+        "writers": text("`any`, `home` or `consensus`: where a write may be executed."),
+        "ack": text("`local`, `regions(2)`, `majority` or `all`: how many regions must hold a write before it is acknowledged."),
         "merge": text("`typed`, `lww`, `siblings`, `max`, `min`, `union` or `json(items: union by sku, qty: max)`."),
         "placement": {
             "description": "`everywhere`, or a list of regions.",
             "oneOf": [{ "type": "string" }, list_of(json!({ "type": "string" }))],
         },
         "read": text("`eventual`, `causal`, `session`, `bounded(500ms)`, `quorum(2)` or `strong`."),
-        "failover": text("`manual`, `auto` or `auto(eu-north, us-east)`: whether another region takes the place of a lost home."),
+        "failover": text("`manual`, `auto` or `auto(eu-north, us-east)`: whether the table fails over automatically when its home region fails."),
         "hash_tags": text("`on` or `off`: whether keys that begin with `{name}:` or `{name:` belong to the table. On for new tables; absent means off."),
         "failback": text("`manual` or `auto`: whether the table returns to its home by itself after a failover."),
-        "ack_timeout_ms": { "type": "integer", "description": "How long a write may wait for regions." },
-        "wait_ms": { "type": "integer", "description": "How long a read may wait for what it needs." },
-        "ledger_bytes_max": { "type": "integer", "description": "Conflicts kept: at most so many bytes." },
-        "ledger_age_max_s": { "type": "integer", "description": "Conflicts kept: at most so old." },
+        "ack_timeout_ms": { "type": "integer", "description": "How long a write may wait for acknowledgements from other regions." },
+        "wait_ms": { "type": "integer", "description": "How long a read may wait to meet its consistency level." },
+        "ledger_bytes_max": { "type": "integer", "description": "The size limit of the conflict ledger, in bytes." },
+        "ledger_age_max_s": { "type": "integer", "description": "The maximum age of entries in the conflict ledger, in seconds." },
     })
 }
 
@@ -218,29 +219,29 @@ fn table() -> Value {
     };
     json!({
         "type": "object",
-        "description": "Name, version and dials; shown alone, also what they mean and what was measured.",
+        "description": "Name, version and dials. The response for a single table also has an explanation and measurements.",
         "properties": {
             "name": { "type": "string" },
             "cluster": cluster(),
             "version": { "type": "integer" },
-            "policy": { "type": "object", "description": "Its dials. The placement is where it lies now." },
+            "policy": { "type": "object", "description": "The table's dials. The placement is the current one." },
             "target": {
-                "description": "The placement that it is on its way to; null: it lies where it should.",
+                "description": "The target of a placement change in progress; null if there is none.",
                 "oneOf": [{ "type": "string" }, list_of(json!({ "type": "string" })), { "type": "null" }],
             },
-            "arriving": regions("Being given its records. They refuse its clients and count nowhere until they have them."),
-            "leaving": regions("Will remove its records once those have arrived."),
-            "not_held_in": regions("Never get its bytes."),
+            "arriving": regions("Regions that are receiving the table's records. Until the transfer ends, they refuse requests for the table and count towards no quorum."),
+            "leaving": regions("Regions that will delete their copy once the arriving regions have the records."),
+            "not_held_in": regions("Regions that never receive the table's data."),
             "temporary_primaries": temporary("Nodes that stand in for the usual primary of a home."),
             "ended_temporary_primaries": temporary("The temporary primaries that this change has ended."),
             "explanation": { "type": "object" },
             "measured": { "type": "object" },
             "would_collapse": counts(),
-            "would_remove_copies_in": regions("Would remove its records at once."),
+            "would_remove_copies_in": regions("Regions that would delete their copy immediately."),
             "collapsed_keys": { "type": "integer" },
-            "removes_copies_in": regions("Remove its records now."),
+            "removes_copies_in": regions("Regions that are now deleting their copy."),
             "would_change": { "type": "boolean" },
-            "changed": { "type": "boolean", "description": "False if it had these dials and primaries already." },
+            "changed": { "type": "boolean", "description": "False if the table already had these dials and primaries." },
         },
     })
 }
@@ -255,16 +256,16 @@ fn tables() -> Value {
             "preset": text("Dials to start from: see GET /v1/presets."),
             "restored": {
                 "type": "boolean",
-                "description": "Its keys come from a backup and were written under these dials: they stay as they are.",
+                "description": "The table's keys come from a backup and were written under these dials, so they are left unchanged.",
             },
         }))),
         "TableChange": object(&[], dials_and(json!({
-            "expect_version": { "type": "integer", "description": "Only if the policy has this version." },
-            "collapse": { "type": "boolean", "description": "Agrees that concurrent values become one." },
+            "expect_version": { "type": "integer", "description": "Apply the change only if the policy has this version." },
+            "collapse": { "type": "boolean", "description": "Confirms that concurrent values may be collapsed into one value." },
         }))),
         "History": object(&["name", "forgotten", "history"], json!({
             "name": { "type": "string" },
-            "forgotten": { "type": "integer", "description": "How many of its first versions are not kept any more." },
+            "forgotten": { "type": "integer", "description": "The number of oldest versions that are no longer kept." },
             "history": objects(),
         })),
         "Presets": object(&["presets"], json!({ "presets": objects() })),
@@ -275,69 +276,69 @@ fn control() -> Value {
     json!({
         "SessionKey": object(&["key_id"], json!({
             "cluster": cluster(),
-            "key_id": { "type": "integer", "description": "The new key's place in the row of the cluster's keys: 1, 2, 3 and so on." },
+            "key_id": { "type": "integer", "description": "The new key's sequence number among the cluster's keys: 1, 2, 3 and so on." },
         })),
         "Session": object(&["session"], json!({ "session": { "type": "string" } })),
-        "Conflict": { "type": "object", "description": "Both writes: dots, values, times, the rule, the clocks' gap." },
+        "Conflict": { "type": "object", "description": "Both writes, with their dots, values and timestamps, the merge rule, and the gap between the clocks." },
         "Conflicts": object(&["conflicts"], json!({ "conflicts": list_of(reference("Conflict")), "next": next() })),
         "Region": { "type": "object", "description": "A region with its nodes: id, address, `zone` (null while it is not known), `state` (`active`, `left`), and whether it ever `started`." },
         "Regions": object(&["regions"], json!({ "regions": list_of(reference("Region")) })),
         "NewInvitation": object(&["region"], json!({
             "region": { "type": "string" },
-            "expires_s": { "type": "integer", "description": "How long the token holds." },
+            "expires_s": { "type": "integer", "description": "How long the token is valid." },
         })),
-        "Invitation": { "type": "object", "description": "The one-time token, the invitation's id, until when it holds, and `overlap_lost`: tables whose quorums one more region parts." },
+        "Invitation": { "type": "object", "description": "The one-time token, the invitation's id, its expiry time, and `overlap_lost`: tables whose read and write quorums no longer overlap with one more region." },
         "KnownInvitation": object(&["id", "region", "node_id"], json!({
             "cluster": cluster(),
-            "id": text("The beginning of the hash of its token."),
+            "id": text("A prefix of the token's hash."),
             "region": { "type": "string" },
-            "node_id": { "type": "integer", "description": "The id that its node has, or would have." },
+            "node_id": { "type": "integer", "description": "The id that the invited node has or will have." },
             "state": { "enum": ["open", "used", "expired", "taken_back"] },
-            "invited_ms": { "type": "integer", "description": "When it was made, Unix ms." },
-            "expires_ms": { "type": "integer", "description": "From when on it does not hold, Unix ms." },
-            "closed_ms": { "type": ["integer", "null"], "description": "When it was used or taken back, Unix ms." },
+            "invited_ms": { "type": "integer", "description": "When the invitation was created, Unix ms." },
+            "expires_ms": { "type": "integer", "description": "When the invitation expires, Unix ms." },
+            "closed_ms": { "type": ["integer", "null"], "description": "When the invitation was used or revoked, Unix ms." },
         })),
         "Invitations": object(&["invitations"], json!({ "invitations": list_of(reference("KnownInvitation")) })),
         "Node": object(&["node_id", "region"], json!({
             "cluster": cluster(),
             "node_id": { "type": "integer" },
-            "region": text("The region that it was in."),
+            "region": text("The region that the node belonged to."),
         })),
         "Renewed": object(&["node_id", "region", "incarnation"], json!({
             "cluster": cluster(),
             "node_id": { "type": "integer" },
-            "region": text("The region that it is in."),
-            "incarnation": { "type": "integer", "description": "How often its data began anew." },
+            "region": text("The node's region."),
+            "incarnation": { "type": "integer", "description": "How many times the node's data has been reinitialized." },
         })),
         "SigningRequest": exact(&["csr"], json!({
-            "csr": text("PKCS #10 in PEM, for a key of ECDSA on P-256. Of it the public key alone is taken."),
+            "csr": text("A PKCS #10 request in PEM, for an ECDSA P-256 key. Only its public key is used."),
         })),
         "NodeCertificate": object(&["node_id", "region", "certificate", "authority", "trusted"], json!({
             "cluster": cluster(),
             "node_id": { "type": "integer" },
-            "region": text("The region that it is in."),
+            "region": text("The node's region."),
             "certificate": text("PEM."),
-            "authority": text("Who signed it, PEM."),
-            "trusted": text("Every authority that nodes trust now, PEM: two while one takes the place of another."),
+            "authority": text("The certificate of the signing CA, PEM."),
+            "trusted": text("Every CA that nodes currently trust, PEM. There are two while the CA is being replaced."),
         })),
         "Join": { "type": "object", "description": "The one-time token and the node's request for a certificate." },
-        "Joined": { "type": "object", "description": "The node's certificate, the authority, the regions to link to, and `overlap_lost` as in an invitation." },
+        "Joined": { "type": "object", "description": "The node's certificate, the CA certificate, the regions to connect to, and `overlap_lost` as in an invitation." },
     })
 }
 
 fn losses() -> Value {
     json!({
         "Loss": exact(&[], json!({
-            "cluster": text("The cluster's name, from whoever is sure; without it nothing is done."),
-            "anew_in": text("Where tables begin anew, without records, that the lost region alone held."),
-            "node": { "type": "integer", "description": "Only this node of the region is lost; without it the whole region is." },
+            "cluster": text("The cluster's name, as confirmation. Without it nothing is changed."),
+            "anew_in": text("The region in which to reinitialize, empty, the tables that only the failed region held."),
+            "node": { "type": "integer", "description": "Only this node of the region has failed. If absent, the whole region has failed." },
         })),
         "LostRegion": object(&["region", "cluster", "may_be_lost", "removed"], json!({
             "region": { "type": "string" },
             "cluster": text("The cluster's name."),
-            "may_be_lost": list_of(text("One thing, in words.")),
-            "removed": { "type": "boolean", "description": "Whether the region is out now." },
-            "in_the_way": { "type": ["string", "null"], "description": "Why it cannot go yet, though the control plane has begun anew or would." },
+            "may_be_lost": list_of(text("A description of something that may be lost.")),
+            "removed": { "type": "boolean", "description": "Whether the region has been removed." },
+            "in_the_way": { "type": ["string", "null"], "description": "Why the region cannot be removed yet, although the control plane has been or would be reinitialized." },
             "nodes": list_of(json!({ "type": "integer" })),
         })),
         "StrandedWrite": object(&["operation", "decided_ms", "dot", "elsewhere"], json!({
@@ -346,18 +347,18 @@ fn losses() -> Value {
             "key": reference("Value"),
             "command": { "type": ["string", "null"], "description": "The operation as a readable command." },
             "type": { "enum": ["string", "hash", "list", "set", "zset", "stream"] },
-            "field": { "description": "Of a field or member; null for a string.", "oneOf": [reference("Value"), { "type": "null" }] },
-            "value": { "description": "What was set; a score as text; null for a member of a set.", "oneOf": [reference("Value"), { "type": "null" }] },
-            "by": text("What was added."),
-            "expires_ms": { "type": ["integer", "null"], "description": "When the key ends, Unix ms; null: never." },
+            "field": { "description": "The field or member; null for a string.", "oneOf": [reference("Value"), { "type": "null" }] },
+            "value": { "description": "The value that was set: text for a score, null for a member of a set.", "oneOf": [reference("Value"), { "type": "null" }] },
+            "by": text("The amount of the increment."),
+            "expires_ms": { "type": ["integer", "null"], "description": "When the key expires, Unix ms; null if it has no expiry." },
             "decided_ms": { "type": "integer", "description": "Unix ms." },
-            "dot": text("The write: replica and sequence. Operations of one write have the same."),
-            "elsewhere": { "enum": ["no", "unknown"], "description": "no: every region that should have it has said that it has not." },
+            "dot": text("The write's id: replica and sequence number. All operations of one write share it."),
+            "elsewhere": { "enum": ["no", "unknown"], "description": "`no`: every region that should have the write has reported that it does not." },
         })),
         "StrandedWrites": object(&["writes", "next", "complete"], json!({
             "writes": list_of(reference("StrandedWrite")),
             "next": next(),
-            "complete": { "type": "boolean", "description": "False: the journal does not go back to all of them; a backup has the records." },
+            "complete": { "type": "boolean", "description": "False if the journal no longer contains all of these writes. A backup has the records." },
         })),
     })
 }
@@ -369,16 +370,16 @@ fn drill() -> Value {
             "cluster": cluster(),
             "region": { "type": "string" },
             "state": { "type": "string", "enum": ["planned", "running", "done", "stopped"] },
-            "step": text("What is being done now, or why the drill was stopped."),
+            "step": text("The current step, or the reason why the drill was stopped."),
             "began_ms": { "type": ["integer", "null"], "description": "Unix ms." },
-            "ended_ms": { "type": ["integer", "null"], "description": "When the region was back and everything measured, Unix ms; null: not yet." },
-            "for_ms": { "type": "integer", "description": "How long the region is to be away." },
-            "away_ms": { "type": ["integer", "null"], "description": "How long it was." },
-            "detected_ms": { "type": ["integer", "null"], "description": "Until the others agreed that it was lost." },
-            "returned_ms": { "type": ["integer", "null"], "description": "From the order to return until it was there again." },
-            "would_have_lost": { "type": ["object", "null"], "description": "What a real loss would have taken along, as in `Rpo`." },
-            "tables": list_of(json!({ "type": "object", "description": "`table`, whether another region `takes_over`, which `decided_by`, `first_write_ms` elsewhere and the `promised_ms` for it, `longest_pause_ms`, numbers of `writes`, `refused`, `unknown`, `lost`, `reads`, `stale_reads`, and whether the region decides again (`is_back`)." })),
-            "missed": list_of(text("A promise that was not kept.")),
+            "ended_ms": { "type": ["integer", "null"], "description": "When the region had returned and all measurements were complete, Unix ms; null until then." },
+            "for_ms": { "type": "integer", "description": "The planned duration of the outage." },
+            "away_ms": { "type": ["integer", "null"], "description": "The actual duration of the outage." },
+            "detected_ms": { "type": ["integer", "null"], "description": "The time until the other regions agreed that the region had failed." },
+            "returned_ms": { "type": ["integer", "null"], "description": "The time from the request to return until the region was available again." },
+            "would_have_lost": { "type": ["object", "null"], "description": "The writes that a real failure would have lost, as in `Rpo`." },
+            "tables": list_of(json!({ "type": "object", "description": "`table`, whether another region `takes_over`, the region that executed the writes (`decided_by`), the time until the first write there (`first_write_ms`) and its target (`promised_ms`), `longest_pause_ms`, counts of `writes`, `refused`, `unknown`, `lost`, `reads` and `stale_reads`, and whether the region executes the writes again (`is_back`)." })),
+            "missed": list_of(text("A guarantee that was not met.")),
         },
     })
 }
@@ -386,29 +387,29 @@ fn drill() -> Value {
 fn homes() -> Value {
     json!({
         "TakeOver": exact(&["to"], json!({
-            "to": text("The region that is to decide."),
-            "from": text("The lost region, if several decide for the table."),
-            "accept_loss": { "type": "boolean", "description": "Agrees that writes may be lost that other regions had acknowledged, too." },
+            "to": text("The region to fail over to."),
+            "from": text("The failed region, if the table has several home regions."),
+            "accept_loss": { "type": "boolean", "description": "Accepts that even writes that other regions had acknowledged may be lost." },
         })),
         "TakenOver": object(&["table", "home", "instead_of"], json!({
             "cluster": cluster(),
             "table": { "type": "string" },
-            "home": text("The region that decides now."),
-            "instead_of": text("The lost one."),
+            "home": text("The region that now executes the table's writes."),
+            "instead_of": text("The failed region."),
             "accept_loss": { "type": "boolean" },
         })),
         "WritesOfLostHomes": object(&["writes"], json!({
             "writes": list_of(object(&["id", "table", "decided_ms", "operations"], json!({
-                "id": text("Names it in its table."),
+                "id": text("Identifies the write within its table."),
                 "table": { "type": "string" },
                 "decided_ms": { "type": "integer", "description": "Unix ms." },
                 "operations": list_of(json!({ "type": "object", "description": "As in `StrandedWrite`." })),
-                "commands": list_of(text("A readable command; long arguments are cut. Absent from an unpaged list above 2 MiB.")),
+                "commands": list_of(text("A readable command; long arguments are truncated. Absent from an unpaged list above 2 MiB.")),
             }))),
             "next": { "type": ["string", "null"], "description": "`after` for the next page; null on the last one." },
             "tables_elsewhere": list_of(object(&["table", "regions"], json!({
-                "table": text("Has had a failover, and is not placed in this region."),
-                "regions": list_of(text("Can list its stranded writes.")),
+                "table": text("A table that has had a failover and is not placed in this region."),
+                "regions": list_of(text("A region that can list the table's stranded writes.")),
             }))),
         })),
         "Replay": exact(&[], json!({
@@ -419,7 +420,7 @@ fn homes() -> Value {
             "id": { "type": "string" },
             "table": { "type": "string" },
             "replayed": { "type": "integer", "description": "How many commands were run." },
-            "left_out": list_of(json!({ "type": "object", "description": "An operation whose value was set later. If there is one, nothing of the write was done, and it stays on the list." })),
+            "left_out": list_of(json!({ "type": "object", "description": "An operation whose value was set again later. If there is one, no part of the write was applied, and the write stays on the list." })),
         })),
         "Dropped": object(&["id", "table"], json!({
             "cluster": cluster(),
@@ -427,20 +428,20 @@ fn homes() -> Value {
             "table": { "type": "string" },
         })),
         "DrillOrder": exact(&["region"], json!({
-            "region": text("The region that is to act as lost."),
-            "for_ms": { "type": "integer", "description": "How long, from 5000 to 1800000; 60000 without it." },
-            "dry_run": { "type": "boolean", "description": "Only checks whether the others can take over." },
-            "accept_stop": { "type": "boolean", "description": "Agrees that writes of tables with `failover=manual` or `ack=all` stop for the time." },
+            "region": text("The region whose failure is simulated."),
+            "for_ms": { "type": "integer", "description": "The duration, from 5000 to 1800000. Default: 60000." },
+            "dry_run": { "type": "boolean", "description": "Only checks whether the other regions can take over." },
+            "accept_stop": { "type": "boolean", "description": "Accepts that writes to tables with `failover=manual` or `ack=all` stop during the drill." },
         })),
         "Drill": drill(),
         "Rpo": object(&["regions"], json!({
             "regions": list_of(object(&["region", "known", "said_ms", "writes", "oldest_ms", "tables"], json!({
                 "region": { "type": "string" },
-                "known": { "type": "boolean", "description": "False: it does not answer; the rest is what it said last." },
-                "said_ms": { "type": ["integer", "null"], "description": "When it said so, Unix ms; null: never." },
+                "known": { "type": "boolean", "description": "False if the region does not respond. The other fields then show its last report." },
+                "said_ms": { "type": ["integer", "null"], "description": "The time of the region's last report, Unix ms; null if there was none." },
                 "now_ms": { "type": "integer", "description": "The time now, Unix ms." },
                 "writes": { "type": ["integer", "null"], "description": "Null: unknown." },
-                "oldest_ms": { "type": ["integer", "null"], "description": "When the oldest of them was decided, Unix ms." },
+                "oldest_ms": { "type": ["integer", "null"], "description": "When the oldest of these writes was executed, Unix ms." },
                 "tables": list_of(json!({ "type": "object", "description": "`table`, `writes`, `whole_table` (no other region has it, so all of it would be lost), `at_least`, `oldest_ms`, how many `keys`, and their `names` if asked." })),
             }))),
         })),
@@ -453,27 +454,27 @@ fn stamps() -> Value {
             "table": { "type": "string" },
             "key": reference("Value"),
             "type": { "enum": ["string", "hash", "list", "set", "zset"] },
-            "field": { "description": "Of a field or member; null for a string.", "oneOf": [reference("Value"), { "type": "null" }] },
-            "stamp": text("Unix ms and a count within it."),
-            "at_ms": { "type": "integer", "description": "The same, Unix ms." },
+            "field": { "description": "The field or member; null for a string.", "oneOf": [reference("Value"), { "type": "null" }] },
+            "stamp": text("The timestamp: Unix ms and a counter within that millisecond."),
+            "at_ms": { "type": "integer", "description": "The timestamp in Unix ms." },
             "ahead_ms": { "type": "integer", "description": "How far ahead of this node's clock." },
-            "dot": text("The write."),
-            "replica": text("Who made it."),
-            "region": text("Where."),
+            "dot": text("The write's id."),
+            "replica": text("The replica that made the write."),
+            "region": text("The region of that replica."),
         })),
         "Stamps": object(&["stamps", "now_ms", "node_ahead_ms"], json!({
             "stamps": list_of(reference("Stamp")),
             "next": next(),
-            "now_ms": { "type": "integer", "description": "What this node takes for the time, Unix ms." },
-            "node_ahead_ms": { "type": "integer", "description": "How far the latest stamp seen here is ahead; ordinary writes come after it." },
+            "now_ms": { "type": "integer", "description": "This node's current time, Unix ms." },
+            "node_ahead_ms": { "type": "integer", "description": "How far the latest timestamp seen by this node is ahead. Ordinary writes get later timestamps." },
         })),
         "RewriteStamps": exact(&["keys"], json!({
             "keys": list_of(reference("SentValue")),
-            "ahead_ms": { "type": "integer", "description": "Only values stamped more than this ahead (1000)." },
+            "ahead_ms": { "type": "integer", "description": "Only values whose timestamp is more than this far ahead. Default: 1000." },
         })),
         "RewrittenStamps": object(&["rewritten", "hidden", "node_ahead_ms"], json!({
             "cluster": cluster(),
-            "rewritten": { "type": "integer", "description": "Values." },
+            "rewritten": { "type": "integer", "description": "The number of values rewritten." },
             "hidden": list_of(reference("Value")),
             "node_ahead_ms": { "type": "integer", "description": "As in Stamps." },
         })),
@@ -483,20 +484,20 @@ fn stamps() -> Value {
 fn backups() -> Value {
     json!({
         "NewBackup": object(&[], json!({
-            "after": { "type": "object", "description": "The vector of an earlier backup's end: only entries that it lacks." },
-            "placement_version": { "type": "integer", "description": "Of that backup; needed with `after`." },
+            "after": { "type": "object", "description": "The version vector at the end of an earlier backup. Only entries that it does not cover are included." },
+            "placement_version": { "type": "integer", "description": "The placement version of that earlier backup. Required with `after`." },
         })),
         "Backup": object(&["id", "region", "kind", "begin"], json!({
-            "id": text("To ask for its pieces with."),
+            "id": text("The id to use in further requests for this backup."),
             "cluster": { "type": "string" },
             "region": { "type": "string" },
             "node": { "type": "integer" },
             "kind": { "enum": ["full", "increment"] },
-            "why_full": { "type": ["string", "null"], "description": "Why it is full although an increment was asked for." },
+            "why_full": { "type": ["string", "null"], "description": "Why the backup is full although an incremental backup was requested." },
             "begin": { "type": "object", "description": "The records before the first entry: vector, digest, keys, hlc." },
             "placement_version": { "type": "integer" },
             "tables": list_of(json!({ "type": "object" })),
-            "store_bytes": { "type": "integer", "description": "About how much there is." },
+            "store_bytes": { "type": "integer", "description": "The approximate size of the data." },
         })),
         "BackupEnd": object(&["end"], json!({ "end": { "type": "object", "description": "vector, digest, keys, hlc." } })),
         "BackupOver": object(&["id"], json!({ "id": { "type": "string" } })),
@@ -507,33 +508,33 @@ fn repairs() -> Value {
     let differences = |what: &str| {
         json!({
             "type": ["object", "null"],
-            "description": format!("{what}: stretches, records (keys), rows, tables (keys by table), examples (some of the keys), more (not all of it was looked at)."),
+            "description": format!("{what}: `stretches` (ranges), `records` (keys), `rows`, `tables` (keys by table), `examples` (some of the keys), `more` (not everything was examined)."),
         })
     };
     json!({
         "NewRepair": exact(&[], json!({
-            "from": text("The region whose records are taken; without it, the nearest that has every table of this one."),
+            "from": text("The region to copy records from. Default: the nearest region that holds all of this region's tables."),
         })),
         "Repairs": object(&["repair", "filling", "diverged"], json!({
             "cluster": cluster(),
             "repair": {
                 "type": ["object", "null"],
-                "description": "The repair that goes on, or the last one since the node started.",
+                "description": "The running repair, or the last one since the node started.",
                 "required": ["from", "state", "seconds", "bytes", "replaced"],
                 "properties": {
                     "from": { "type": "string" },
                     "state": { "enum": ["replacing", "counting", "done", "given_up"] },
-                    "why": { "type": ["string", "null"], "description": "Why it was given up; what was replaced until then stays." },
+                    "why": { "type": ["string", "null"], "description": "Why the repair was abandoned. Records that were already replaced stay replaced." },
                     "seconds": { "type": "integer" },
-                    "bytes": { "type": "integer", "description": "Of records that came." },
+                    "bytes": { "type": "integer", "description": "Bytes of records received." },
                     "replaced": differences("What differed and was replaced"),
                 },
             },
-            "filling": { "type": ["object", "null"], "description": "How far it is: as in /status." },
+            "filling": { "type": ["object", "null"], "description": "The progress of the state transfer, as in /status." },
             "diverged": list_of(object(&["region", "node_id", "at", "found"], json!({
                 "region": { "type": "string" },
                 "node_id": { "type": "integer" },
-                "at": text("What both had applied when it was noticed."),
+                "at": text("The writes that both nodes had applied when the difference was detected."),
                 "found": differences("What differs; null while it is not known"),
             }))),
         })),
@@ -551,7 +552,7 @@ fn alarm() -> Value {
             "text": text("The condition, with its numbers."),
             "action": text("The next step."),
             "severity": { "enum": ["warning", "critical"] },
-            "state": { "enum": ["firing", "unknown"], "description": "Unknown: whether the condition holds cannot be told." },
+            "state": { "enum": ["firing", "unknown"], "description": "`unknown`: the node cannot determine whether the condition holds." },
             "silenced_until_ms": { "type": ["integer", "null"] },
         }),
     )
@@ -562,7 +563,7 @@ fn watching() -> Value {
         &["words"],
         json!({
             "words": list_of(reference("SentValue")),
-            "region": text("Without it, the region of this node."),
+            "region": text("Default: this node's region."),
             "session": text("A session's token."),
             "ack": text("As for records, such as `regions(2)`."),
             "read": text("As for records, such as `strong`."),
@@ -575,12 +576,12 @@ fn watching() -> Value {
             "node": { "type": "integer" },
             "version": { "type": "string" },
             "now_ms": { "type": "integer" },
-            "dev_world": { "type": "boolean", "description": "Whether links can be cut and nodes killed." },
+            "dev_world": { "type": "boolean", "description": "Whether this is a dev cluster, in which links can be partitioned and nodes killed." },
             "keys": { "type": "integer" },
             "clients": { "type": "integer" },
-            "access": { "enum": ["full", "read"], "description": "What the caller may do." },
+            "access": { "enum": ["full", "read"], "description": "The caller's permissions." },
             "regions": list_of(json!({ "type": "object" })),
-            "links": list_of(json!({ "type": "object", "description": "From one node to another, as the first measures it." })),
+            "links": list_of(json!({ "type": "object", "description": "A link from one node to another, as measured by the first node." })),
             "rates": { "type": "object" },
             "alarms": list_of(reference("Alarm")),
         })),
@@ -609,9 +610,9 @@ fn watching() -> Value {
             "receipt": { "type": ["object", "null"] },
             "session": { "type": ["string", "null"] },
         })),
-        "Plan": exact(&["plan"], json!({ "plan": text("A plan's text; empty: an example.") })),
+        "Plan": exact(&["plan"], json!({ "plan": text("The text of a plan. If empty, an example is used.") })),
         "Forecast": object(&["plan", "page", "forecast"], json!({
-            "plan": text("The plan that was reckoned."),
+            "plan": text("The plan that was evaluated."),
             "page": list_of(json!({ "type": "object", "description": "title, intro, headings, rows, notes." })),
             "forecast": { "type": "object" },
         })),

@@ -25,40 +25,44 @@ const fn passing(status: StatusCode, code: &'static str, title: &'static str, me
 
 /// The request is wrong, or an object that it names does not exist.
 impl Kind {
-    pub const INVALID: Kind =
-        kind(StatusCode::BAD_REQUEST, "invalid_request", "Invalid request", "Wrong, and will stay wrong.");
+    pub const INVALID: Kind = kind(
+        StatusCode::BAD_REQUEST,
+        "invalid_request",
+        "Invalid request",
+        "The request is invalid. A retry will fail too.",
+    );
     pub const BAD_TOKEN: Kind = kind(
         StatusCode::BAD_REQUEST,
         "bad_token",
         "Token not accepted",
-        "The token of a session or an invitation is forged, used up, of another cluster or of the future. Get a new one.",
+        "The session or invitation token is forged, already used, from another cluster or from the future. Get a new token.",
     );
     pub const UNAUTHORIZED: Kind =
         kind(StatusCode::UNAUTHORIZED, "unauthorized", "Unauthorized", "The node's token is missing or wrong.");
-    pub const READ_ONLY: Kind = kind(
-        StatusCode::FORBIDDEN,
-        "read_only",
-        "Read-only token",
-        "The token is the one with which nothing can be changed.",
-    );
+    pub const READ_ONLY: Kind =
+        kind(StatusCode::FORBIDDEN, "read_only", "Read-only token", "The token permits reads only.");
     pub const FOREIGN_HOST: Kind = kind(
         StatusCode::FORBIDDEN,
         "foreign_host",
         "Host name not allowed",
-        "Without a token, this door answers to addresses and `localhost` only.",
+        "Without a token, the HTTP API accepts only IP addresses and `localhost` as the host.",
     );
     pub const FOREIGN_ORIGIN: Kind = kind(
         StatusCode::FORBIDDEN,
         "foreign_origin",
         "Origin not allowed",
-        "Without a token, this door answers no pages of other machines.",
+        "Without a token, the HTTP API refuses requests from web pages served by other machines.",
     );
-    pub const NOT_FOUND: Kind =
-        kind(StatusCode::NOT_FOUND, "not_found", "Not found", "No such path, or nothing of the name in it.");
+    pub const NOT_FOUND: Kind = kind(
+        StatusCode::NOT_FOUND,
+        "not_found",
+        "Not found",
+        "The path does not exist, or the object that it names does not exist.",
+    );
     pub const NO_SUCH_TABLE: Kind =
         kind(StatusCode::NOT_FOUND, "no_such_table", "No such table", "No table of this name is declared here.");
     pub const NO_SUCH_RECORD: Kind =
-        kind(StatusCode::NOT_FOUND, "no_such_record", "No such record", "There is no record of this key.");
+        kind(StatusCode::NOT_FOUND, "no_such_record", "No such record", "No record has this key.");
     pub const NO_SUCH_ELEMENT: Kind = kind(
         StatusCode::NOT_FOUND,
         "no_such_element",
@@ -69,14 +73,18 @@ impl Kind {
         StatusCode::METHOD_NOT_ALLOWED,
         "method_not_allowed",
         "Method not allowed",
-        "The path knows other methods: see `Allow`.",
+        "The path does not support this method. `Allow` lists the supported methods.",
     );
     pub const WRONG_TYPE: Kind =
         kind(StatusCode::CONFLICT, "wrong_type", "Wrong type", "The record holds a value of another type.");
-    pub const CONFLICT: Kind =
-        kind(StatusCode::CONFLICT, "conflict", "Conflict", "Somebody else was first: look again, then decide.");
+    pub const CONFLICT: Kind = kind(
+        StatusCode::CONFLICT,
+        "conflict",
+        "Conflict",
+        "Another change was made first. Read the current state before you retry.",
+    );
     pub const ALREADY_EXISTS: Kind =
-        kind(StatusCode::CONFLICT, "already_exists", "Already exists", "Something of this name is there.");
+        kind(StatusCode::CONFLICT, "already_exists", "Already exists", "An object with this name already exists.");
     pub const REPAIR_UNDER_WAY: Kind = kind(
         StatusCode::CONFLICT,
         "repair_under_way",
@@ -87,52 +95,52 @@ impl Kind {
         StatusCode::CONFLICT,
         "catching_up",
         "Catching up",
-        "This node gets records from other regions already; what differs comes with them.",
+        "This node is already receiving records from other regions. That transfer includes the records that differ.",
     );
     pub const CHANGED: Kind = kind(
         StatusCode::PRECONDITION_FAILED,
         "changed",
         "The record is not as expected",
-        "The record is not what If-Match or If-None-Match asked for; `context` and `ETag` say what it is now.",
+        "The If-Match or If-None-Match precondition failed. `context` and `ETag` give the record's current context.",
     );
     pub const TOO_LARGE: Kind = kind(
         StatusCode::PAYLOAD_TOO_LARGE,
         "too_large",
         "Too large",
-        "A key, value, body or answer is above its limit.",
+        "A key, value, request body or response exceeds its size limit.",
     );
     pub const NOT_JSON: Kind = kind(
         StatusCode::UNSUPPORTED_MEDIA_TYPE,
         "not_json",
         "Unusable body",
-        "The body's Content-Type is not one that this path takes.",
+        "This path does not accept the body's Content-Type.",
     );
     pub const REFUSED: Kind = kind(
         StatusCode::UNPROCESSABLE_ENTITY,
         "refused",
-        "A promise that cannot be kept",
-        "The dials contradict each other or the cluster; the detail names the nearest setting that can be kept.",
+        "Unsatisfiable policy",
+        "The dials contradict each other or the cluster. `detail` names the nearest setting that can be satisfied.",
     );
     pub const TOO_MANY_TRIES: Kind = passing(
         StatusCode::TOO_MANY_REQUESTS,
         "too_many_tries",
         "Too many tries",
-        "Callers who do not show the node's token tried too often, all together. Wait, or show it.",
+        "Callers without the node's token exceeded their shared rate limit. Wait, or send the token.",
     );
     pub const ELSEWHERE: Kind = kind(
         StatusCode::MISDIRECTED_REQUEST,
         "elsewhere",
         "Held elsewhere",
-        "The table's placement leaves this region out, so its records must not come here; the detail names the regions to ask.",
+        "The table's placement excludes this region. `detail` names the regions to connect to.",
     );
     pub const NOT_YET: Kind = kind(
         StatusCode::NOT_IMPLEMENTED,
         "not_yet",
         "Not yet",
-        "The machinery for this setting is not built yet; the detail names the nearest one that is.",
+        "This setting is not implemented yet. `detail` names the nearest setting that is.",
     );
     pub const NOT_OFFERED: Kind =
-        kind(StatusCode::NOT_IMPLEMENTED, "not_offered", "Not offered", "This node does not do that.");
+        kind(StatusCode::NOT_IMPLEMENTED, "not_offered", "Not offered", "This node does not support the operation.");
 }
 
 /// The request may be right, but the node or the cluster cannot carry it out, at least not at the moment.
@@ -141,21 +149,21 @@ impl Kind {
         StatusCode::INTERNAL_SERVER_ERROR,
         "stopped",
         "The node must stop",
-        "Its data or its disk can no longer be trusted. Ask another node.",
+        "The node's data or disk can no longer be trusted. Use another node.",
     );
-    pub const INTERNAL: Kind = kind(
-        StatusCode::INTERNAL_SERVER_ERROR,
-        "internal",
-        "Internal error",
-        "A defect of the node: please report it.",
+    pub const INTERNAL: Kind =
+        kind(StatusCode::INTERNAL_SERVER_ERROR, "internal", "Internal error", "A bug in the node. Please report it.");
+    pub const UNAVAILABLE: Kind = passing(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "unavailable",
+        "Unavailable",
+        "The node cannot serve the request now.",
     );
-    pub const UNAVAILABLE: Kind =
-        passing(StatusCode::SERVICE_UNAVAILABLE, "unavailable", "Unavailable", "The node cannot do it now.");
     pub const UNREACHABLE: Kind = passing(
         StatusCode::SERVICE_UNAVAILABLE,
         "unreachable",
         "Region not reached",
-        "The region that this needs cannot be reached now.",
+        "A region that the request needs is unreachable.",
     );
     pub const RETRY: Kind =
         passing(StatusCode::SERVICE_UNAVAILABLE, "retry", "Try again", "The same request may succeed in a moment.");
@@ -163,34 +171,38 @@ impl Kind {
         StatusCode::SERVICE_UNAVAILABLE,
         "busy",
         "Busy",
-        "Bodies on their way take all the memory set aside for them.",
+        "Bodies in flight use all the memory reserved for them.",
     );
     pub const NO_QUORUM: Kind = passing(
         StatusCode::SERVICE_UNAVAILABLE,
         "no_quorum",
         "Too few regions answered",
-        "Fewer regions answered the read than it asks for; the detail says which.",
+        "Fewer regions responded than the read requires. `detail` names them.",
     );
     pub const STALE: Kind = passing(
         StatusCode::SERVICE_UNAVAILABLE,
         "stale",
         "Too stale",
-        "No region in reach is known to be as fresh as the read asks for.",
+        "No reachable region is known to be fresh enough for the read.",
     );
     pub const BEHIND: Kind = passing(
         StatusCode::SERVICE_UNAVAILABLE,
         "behind",
         "Behind the session",
-        "This region lacks what the session has seen, and no region in reach has it; the detail says what.",
+        "Neither this region nor any reachable region has all the writes that the session has seen. `detail` says what is missing.",
     );
     pub const NO_HOME: Kind = passing(
         StatusCode::SERVICE_UNAVAILABLE,
         "no_home",
-        "The home cannot be asked",
-        "The region that decides this record's writes cannot be reached, or is being replaced. Nothing was done.",
+        "Home region unavailable",
+        "The record's home region is unreachable, or a failover is in progress. The request was not executed.",
     );
-    pub const TIMEOUT: Kind =
-        kind(StatusCode::GATEWAY_TIMEOUT, "timeout", "Timeout", "No answer in time. A write may still have happened.");
+    pub const TIMEOUT: Kind = kind(
+        StatusCode::GATEWAY_TIMEOUT,
+        "timeout",
+        "Timeout",
+        "The request timed out. A write may still have been applied.",
+    );
     pub const NO_ACK: Kind = kind(
         StatusCode::GATEWAY_TIMEOUT,
         "no_ack",
@@ -202,7 +214,7 @@ impl Kind {
         StatusCode::GATEWAY_TIMEOUT,
         "unknown",
         "Outcome unknown",
-        "The write was passed on to the region that decides it, and no answer says whether it was done.",
+        "The write was forwarded to the primary, but no reply confirmed the outcome. It may or may not have been applied.",
     );
 
     /// Every kind, by status.

@@ -16,7 +16,7 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/conflicts",
         group: Group::Conflicts,
-        summary: "Lists writes that lost against concurrent ones, the oldest first.",
+        summary: "Lists writes that lost to concurrent writes, oldest first.",
         query: &[TABLE, AFTER, LIMIT],
         headers: &[],
         takes: Takes::Nothing,
@@ -28,11 +28,11 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/conflicts/{id}/restore",
         group: Group::Conflicts,
-        summary: "Writes a value that lost again, as a new write of this region.",
+        summary: "Restores the value that lost a conflict, as a new write in this region.",
         query: &[],
         headers: &[],
         takes: Takes::Nothing,
-        gives: &[Gives { status: 200, meaning: "It is written.", body: Body::Json("Conflict") }],
+        gives: &[Gives { status: 200, meaning: "The value was written.", body: Body::Json("Conflict") }],
         problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
         answer: |asked| Box::pin(restore(asked)),
     },
@@ -50,11 +50,11 @@ async fn restore(asked: &mut Asked) -> Result<Response, Problem> {
     change(asked, StatusCode::OK, async move |node| node.restore_conflict(&id).await).await
 }
 
-const TABLE: Parameter = Parameter { name: "table", kind: ParameterKind::Text, meaning: "Only of this table." };
+const TABLE: Parameter = Parameter { name: "table", kind: ParameterKind::Text, meaning: "Only entries of this table." };
 const AFTER: Parameter = Parameter {
     name: "after",
     kind: ParameterKind::Text,
-    meaning: "Only those after this id: `next` of the page before, or the last id seen.",
+    meaning: "Only conflicts after this id: `next` of the previous page, or the last id seen.",
 };
 const LIMIT: Parameter =
-    Parameter { name: "limit", kind: ParameterKind::Whole, meaning: "How many at most, 1 to 1000 (100)." };
+    Parameter { name: "limit", kind: ParameterKind::Whole, meaning: "The page size, 1 to 1000. Default: 100." };

@@ -5,42 +5,42 @@ use crate::parameter::{Parameter, ParameterKind};
 pub(super) const SESSION: Parameter = Parameter {
     name: "Lightcone-Session",
     kind: ParameterKind::Text,
-    meaning: "The token of the last reply: this request sees at least what that session has written and seen.",
+    meaning: "The session token from the last response. The request sees at least everything that the session has written and read.",
 };
 pub(super) const ACK: Parameter = Parameter {
     name: "Lightcone-Ack",
     kind: ParameterKind::Text,
-    meaning: "`local`, `zones(2)`, `regions(2)`, `majority` or `all`, in place of the table's.",
+    meaning: "Overrides the table's `ack`: `local`, `zones(2)`, `regions(2)`, `majority` or `all`.",
 };
 pub(super) const IDEMPOTENCY_KEY: Parameter = Parameter {
     name: "Idempotency-Key",
     kind: ParameterKind::Text,
-    meaning: "A text of your own for this request: sent again within an hour with the same text, it is not carried out a second time.",
+    meaning: "An idempotency key of your choice. A retry with the same key within an hour is not executed a second time.",
 };
 pub(super) const READ: Parameter = Parameter {
     name: "Lightcone-Read",
     kind: ParameterKind::Text,
-    meaning: "`eventual`, `causal`, `session`, `bounded(500ms)` or `quorum(2)`, in place of the table's; `strong` only for tables with a home.",
+    meaning: "Overrides the table's `read`: `eventual`, `causal`, `session`, `bounded(500ms)` or `quorum(2)`. `strong` is only for tables with a home.",
 };
 pub(super) const IF_MATCH: Parameter = Parameter {
     name: "If-Match",
     kind: ParameterKind::Text,
-    meaning: "Only if the record's context is this one, or one of a list; `*`: only if there is a record.",
+    meaning: "Proceed only if the record's context is one of those listed. `*`: only if the record exists.",
 };
 pub(super) const IF_NONE_MATCH: Parameter = Parameter {
     name: "If-None-Match",
     kind: ParameterKind::Text,
-    meaning: "`*`: only if there is no record; contexts: only if the record has none of them.",
+    meaning: "`*`: proceed only if the record does not exist. A list of contexts: only if the record has none of them.",
 };
 pub(super) const KNOWN: Parameter = Parameter {
     name: "If-None-Match",
     kind: ParameterKind::Text,
-    meaning: "Contexts that you have, as `ETag` showed them: if the record's is one of them, it is not sent again. `*`: nor is any other.",
+    meaning: "Contexts that you have cached, from `ETag`. If the record's context is one of them, the record is not sent again. `*` matches any context.",
 };
 pub(super) const ACCEPT: Parameter = Parameter {
     name: "Accept",
     kind: ParameterKind::Text,
-    meaning: "`application/octet-stream`: the bytes themselves, as with `raw`.",
+    meaning: "`application/octet-stream`: return the raw bytes, as with `raw`.",
 };
 
 /// Headers of a read.
@@ -53,26 +53,26 @@ pub(super) const READS_RECORD: &[Parameter] = &[SESSION, READ, ACCEPT, KNOWN];
 pub(super) const WRITES: &[Parameter] = &[SESSION, ACK, IDEMPOTENCY_KEY];
 
 pub(super) const RAW: Parameter =
-    Parameter { name: "raw", kind: ParameterKind::Flag, meaning: "Answers the bytes themselves instead of JSON." };
+    Parameter { name: "raw", kind: ParameterKind::Flag, meaning: "Returns the raw bytes instead of JSON." };
 pub(super) const CURSOR: Parameter = Parameter {
     name: "cursor",
     kind: ParameterKind::Text,
-    meaning: "`next` of the page before; any node of any region takes it. None: the first page.",
+    meaning: "`next` of the previous page, valid on any node in any region. Omit it for the first page.",
 };
 pub(super) const MATCH: Parameter = Parameter {
     name: "match",
     kind: ParameterKind::Text,
-    meaning: "Only names that fit this pattern (`*`, `?`, `[a-z]`); a page may be empty before the last.",
+    meaning: "Only names that match this pattern (`*`, `?`, `[a-z]`). A page other than the last may be empty.",
 };
 pub(super) const LIMIT: Parameter = Parameter {
     name: "limit",
     kind: ParameterKind::Whole,
-    meaning: "How many to look at, 1 to 1000 (100); a page may hold a few more.",
+    meaning: "How many items to examine, 1 to 1000. Default: 100. A page may hold a few more.",
 };
 pub(super) const DRY_RUN: Parameter = Parameter {
     name: "dry_run",
     kind: ParameterKind::Flag,
-    meaning: "Checks everything and says what would happen; changes nothing.",
+    meaning: "Validates the request and reports what would happen, without changing anything.",
 };
 
 /// A page of names.

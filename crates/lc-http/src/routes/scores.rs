@@ -24,7 +24,7 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}/scores",
         group: Group::Scores,
-        summary: "Lists members with their scores, by score. A record that is not there has none.",
+        summary: "Lists members with their scores, ordered by score. A missing record has no members.",
         query: &[FROM, TO, DESCENDING, OFFSET, LIMIT],
         headers: READS,
         takes: Takes::Nothing,
@@ -60,11 +60,11 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/tables/{table}/records/{key}/scores/{member}",
         group: Group::Scores,
-        summary: "Removes what this region sees of a member.",
+        summary: "Removes a member. A concurrent write in another region survives.",
         query: &[],
         headers: WRITES,
         takes: Takes::Nothing,
-        gives: &[Gives { status: 200, meaning: "Whether there was one.", body: Body::Json("Removed") }],
+        gives: &[Gives { status: 200, meaning: "Whether the member existed.", body: Body::Json("Removed") }],
         problems: &[Kind::WRONG_TYPE],
         answer: |asked| Box::pin(delete(asked)),
     },
@@ -145,16 +145,19 @@ async fn increment(asked: &mut Asked) -> Result<Response, Problem> {
 const FROM: Parameter = Parameter {
     name: "from",
     kind: ParameterKind::Text,
-    meaning: "Lowest score; with `(` in front, above it. None: from the lowest there is.",
+    meaning: "The minimum score; prefix it with `(` to exclude it. Default: no minimum.",
 };
 const TO: Parameter = Parameter {
     name: "to",
     kind: ParameterKind::Text,
-    meaning: "Highest score; with `(` in front, below it. None: to the highest there is.",
+    meaning: "The maximum score; prefix it with `(` to exclude it. Default: no maximum.",
 };
 const DESCENDING: Parameter =
     Parameter { name: "descending", kind: ParameterKind::Flag, meaning: "The highest score first." };
-const OFFSET: Parameter =
-    Parameter { name: "offset", kind: ParameterKind::Whole, meaning: "How many to skip, up to 1,000,000 (0)." };
+const OFFSET: Parameter = Parameter {
+    name: "offset",
+    kind: ParameterKind::Whole,
+    meaning: "How many members to skip, up to 1,000,000. Default: 0.",
+};
 /// Skipping elements costs time for each of them.
 const OFFSET_MAX: usize = 1_000_000;

@@ -19,13 +19,13 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/stamps",
         group: Group::Conflicts,
-        summary: "Lists values whose stamp is ahead of the time: a node whose clock ran ahead wrote them.",
+        summary: "Lists values with a timestamp in the future, which a node with a fast clock wrote.",
         query: &[AHEAD, TABLE, AFTER, LIMIT],
         headers: &[],
         takes: Takes::Nothing,
         gives: &[Gives {
             status: 200,
-            meaning: "A page of them; it may be short, or empty, before the last.",
+            meaning: "A page of values. A page other than the last may be short or empty.",
             body: Body::Json("Stamps"),
         }],
         problems: &[Kind::NOT_FOUND],
@@ -35,11 +35,11 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/stamps/rewrite",
         group: Group::Conflicts,
-        summary: "Writes such values of some keys anew, stamped by this node's clock: what is written later elsewhere wins again.",
+        summary: "Rewrites the future-dated values of the given keys with timestamps from this node's clock, so that later writes in other regions win again.",
         query: &[],
         headers: &[],
         takes: Takes::Json("RewriteStamps"),
-        gives: &[Gives { status: 200, meaning: "They are written.", body: Body::Json("RewrittenStamps") }],
+        gives: &[Gives { status: 200, meaning: "The values were rewritten.", body: Body::Json("RewrittenStamps") }],
         problems: &[],
         answer: |asked| Box::pin(rewrite(asked)),
     },
@@ -81,10 +81,10 @@ const AHEAD_MS_MAX: u64 = 10 * 366 * 24 * 3_600_000;
 const AHEAD: Parameter = Parameter {
     name: "ahead_ms",
     kind: ParameterKind::Whole,
-    meaning: "Only those more than this ahead of this node's clock (1000).",
+    meaning: "Only values more than this far ahead of this node's clock. Default: 1000.",
 };
-const TABLE: Parameter = Parameter { name: "table", kind: ParameterKind::Text, meaning: "Only of this table." };
+const TABLE: Parameter = Parameter { name: "table", kind: ParameterKind::Text, meaning: "Only values in this table." };
 const AFTER: Parameter =
-    Parameter { name: "after", kind: ParameterKind::Text, meaning: "`next` of the page before, of the same node." };
+    Parameter { name: "after", kind: ParameterKind::Text, meaning: "`next` of the previous page from the same node." };
 const LIMIT: Parameter =
-    Parameter { name: "limit", kind: ParameterKind::Whole, meaning: "How many at most, 1 to 1000 (100)." };
+    Parameter { name: "limit", kind: ParameterKind::Whole, meaning: "The page size, 1 to 1000. Default: 100." };

@@ -33,7 +33,7 @@ fn push_group(page: &mut String, group: Group) {
     // Writing to a String cannot fail.
     let _ = write!(page, "\n## {}\n\n", capitalised(group.name()));
     let merges = commands.iter().any(|command| !command.concurrent.is_empty());
-    let headings = ["command", "arguments", "what it does", "what concurrent uses in several regions become"];
+    let headings = ["command", "arguments", "what it does", "result of concurrent use in several regions"];
     let columns = if merges { 4 } else { 3 };
     push_row(page, &headings[..columns]);
     push_row(page, &["---"; 4][..columns]);
@@ -63,27 +63,29 @@ fn capitalised(text: &str) -> String {
 const INTRODUCTION: &str = "\
 # Compatibility with Redis
 
-Lightcone speaks RESP2 and RESP3 and offers the COUNT commands below as Redis 7 does: within one region a client sees
-the same replies, error texts and edge cases. Every region takes writes at once; the last column says what commands that
-ran in several regions, before these had heard of each other, become once they have. A command that is not offered
-answers an error that says so.
+Lightcone speaks RESP2 and RESP3 and implements the COUNT commands below as Redis 7 does. Within one region, a client
+sees the same replies, error messages and edge cases. Every region accepts writes. The last column gives the merged
+result when commands run concurrently in several regions, before the regions have received each other's writes. An
+unsupported command returns an error that says so.
 
-This page is generated from the catalogue in `crates/lc-db/src/commands.rs`, and a test keeps it equal;
-`UPDATE=1 cargo nextest run -p lc-db compatibility` writes it anew.
+This page is generated from the command list in `crates/lc-db/src/commands.rs`, and a test checks that it is current.
+`UPDATE=1 cargo nextest run -p lc-db compatibility` regenerates it.
 ";
 
 const APPLICATIONS: &str = "
 ## Applications
 
-These run unchanged, with programs in two regions at once; versions are in `tests/requirements.txt` and `tests/clients/node/package.json`. Declare the table first, with the region that most programs are near to:
+These libraries run unchanged, with clients in two regions at once. The tested versions are in `tests/requirements.txt`
+and `tests/clients/node/package.json`. Declare the table first, with its home in the region nearest to most clients:
 
 ```sh
 lightcone table create db1 --preset active-passive --home eu-west --ack 'regions(2)' --ack-timeout-ms 10000    # for redis://HOST:7001/1
 ```
 
-Without a home, workers of two regions [do most jobs twice](../guides/queues.md#which-table-for-a-queue), a lock can have an owner in each region, and a limit lets too many pass.
+Without a home, workers in two regions [run most jobs twice](../guides/queues.md#which-table-for-a-queue), a lock can
+have an owner in each region, and a rate limiter admits too many requests.
 
-| queue | table with a home | of 1,000 jobs: lost | done twice | more than 5 s late | the latest |
+| queue | table with a home | of 1,000 jobs: lost | done twice | more than 5 s late | longest delay |
 | --- | --- | ---: | ---: | ---: | ---: |
 | Celery, broker and results | `db1` | 0 | 0 | 23 | 9.8 s |
 | RQ | `db1` | 0 | 0 | 57 | 13.9 s |
@@ -98,47 +100,54 @@ Without a home, workers of two regions [do most jobs twice](../guides/queues.md#
 
 | application | table with a home | of 1,000 operations each | longest wait |
 | --- | --- | --- | ---: |
-| redis-py's `Lock`, django-redis' locks, redlock | the first part of the lock's name | never two owners; 100 locks ran out after 5 s | 17.7 s |
+| redis-py's `Lock`, django-redis' locks, redlock | the first part of the lock's name | never two owners; 100 locks expired after 5 s | 17.7 s |
 | pottery's Redlock | `redlock` | the same | 14.2 s |
 | limits, Flask-Limiter, with all three strategies | their `key_prefix` | exactly the allowed requests pass | 6.6 s |
 | rate-limiter-flexible, express-rate-limit | `rlflx`, `rl` | the same | 6.8 s |
 | django-redis as a cache | none | no page lost or wrong | 0.8 s |
 | channels_redis, core layer | `asgi` | no message lost | 6.6 s |
 | socket.io's streams adapter | `db1` | no message lost | 6.8 s |
-| channels_redis' pubsub layer, python-socketio, socket.io's plain and sharded adapters | none | 26 messages lost, all to the cut between their regions; none twice or out of order | 0.7 s |
+| channels_redis' pubsub layer, python-socketio, socket.io's plain and sharded adapters | none | 26 messages lost, all during the partition between their regions; none twice or out of order | 0.7 s |
 
-`cargo xtask applications` measures this on two cores. All applications run at once in us-east and ap-northeast, each with three operations a second and more around each fault: us-east is cut from the
-home for 5 s, then from ap-northeast; the home is killed, us-east takes over (`--successors`), and the home is started again. A tenth of the jobs fail at first, a tenth are delayed. No library reports an error.
+`cargo xtask applications` measures this on two cores. All applications run at once in us-east and ap-northeast. Each
+performs three operations per second, and more around each fault. First us-east is partitioned from the home region for
+5 s, then from ap-northeast. Then the home is killed, the table fails over to us-east (`--successors`), and the home is
+restarted. A tenth of the jobs fail on their first attempt, and a tenth are delayed. No library reports an error.
 
-- **Results by message.** Celery, SAQ and Bee-Queue hear of a job's result by a message, which a cut may drop: wait some seconds, and look again.
-- **SAQ** may begin a job anew that a worker far away has just taken.
-- **Workers belong near the home.** RQ asks it some ten times for each job, and runs with 14 workers in each region here.
-- **Errors** come after [longer cuts](../concepts/home-regions.md#errors). Programs in a region that is lost lose their connections.
+- **Results sent by pub/sub.** Celery, SAQ and Bee-Queue receive a job's result as a message, which a network partition
+  may drop. Wait a few seconds, then query the result again.
+- **SAQ** may restart a job that a distant worker has just taken.
+- **Run workers near the home region.** RQ makes about ten requests to the home for each job. It runs with 14 workers
+  per region in this test.
+- **Errors** occur after [longer partitions](../concepts/home-regions.md#errors). Clients in a failed region lose their
+  connections.
 ";
 
 const CLUSTER_MODE: &str = "
 ## Clients in cluster mode
 
-Such a client asks a Redis Cluster which node has which of its 16,384 slots before it sends anything. A node that is told to answers that it has
-all of them, so these clients connect as they are: ioredis (`Cluster`), node-redis (`createCluster`) and redis-py (`RedisCluster`, also of
-`redis.asyncio`) are tried by `cargo xtask clients`.
+Before it sends commands, a client in cluster mode asks which node owns each of the 16,384 Redis Cluster slots. With
+`cluster-enabled` set, a node replies that it owns all slots, so these clients connect unchanged. `cargo xtask clients`
+tests ioredis (`Cluster`), node-redis (`createCluster`) and redis-py (`RedisCluster`, also in `redis.asyncio`).
 
 ```sh
-redis-cli -p 7001 CONFIG SET cluster-enabled yes     # until the node stops; for good: cluster_enabled = true under [resp] in node.toml
+redis-cli -p 7001 CONFIG SET cluster-enabled yes     # until the node stops; permanently: cluster_enabled = true under [resp] in node.toml
 ```
 
-- It is off at first, because StackExchange.Redis, rueidis, valkey-go and RedisInsight turn to cluster mode by themselves once `CLUSTER` is answered.
-  The first three then refuse commands over keys of several slots, as most clients in cluster mode do; the node itself takes them.
-- The answer names the address at which the client's connection has reached the node. Behind address translation, such as a published port of a
-  container, that is not where the client can connect: give it the right address by `natMap` (ioredis), `nodeAddressMap` (node-redis) or
-  `address_remap` (redis-py).
-- A client stays with the one node that has answered. Nodes of other regions are not in its map.
+- The setting is off by default, because StackExchange.Redis, rueidis, valkey-go and RedisInsight switch to cluster mode
+  automatically when `CLUSTER` succeeds. The first three then refuse commands whose keys span several slots, as most
+  clients in cluster mode do. The node itself accepts such commands.
+- The reply contains the address at which the client's connection reached the node. Behind address translation, such as
+  a container's published port, the client cannot connect to that address. Map it to the right address with `natMap`
+  (ioredis), `nodeAddressMap` (node-redis) or `address_remap` (redis-py).
+- A client stays with the node that replied. Its slot map contains no nodes of other regions.
 ";
 
 const DIFFERENT: &str = "
 ## Differences
 
-`cargo xtask compare` sends random commands with all of the options above to Redis 7.0 and to one region. Replies differ in nothing but this:
+`cargo xtask compare` sends random commands, with all of the options above, to Redis 7.0 and to one region. The replies
+differ only in these ways:
 
 | difference | what it is, and why |
 | --- | --- |
@@ -149,7 +158,7 @@ const DIFFERENT: &str = "
 const DIFFERENCES: &[(&str, &str)] = &[
     (
         "facts about the server",
-        "`INFO`, `HELLO`, `TIME`, `COMMAND`, `CONFIG GET`, `FUNCTION DUMP` and `STATS`, `CLIENT ID`, `INFO` and `LIST`, and every `HELP` speak of this node.",
+        "`INFO`, `HELLO`, `TIME`, `COMMAND`, `CONFIG GET`, `FUNCTION DUMP` and `STATS`, `CLIENT ID`, `INFO` and `LIST`, and every `HELP` describe this node.",
     ),
     (
         "options of later versions",
@@ -157,15 +166,15 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     (
         "texts that are no decimal number",
-        "Redis reads scores as C does: hexadecimal ones, and in ranges blanks before a number, or nothing at all for 0. Here they are refused: whoever sends them has usually made a mistake.",
+        "Redis parses scores as C does: it accepts hexadecimal scores and, in ranges, leading blanks or an empty string for 0. Lightcone rejects these, because they are usually mistakes.",
     ),
     (
         "several mistakes in one command",
-        "A command that is wrong in two ways is refused for one of them, which may be the other one than in Redis; so is an option's name where `ZINCRBY` wants a number.",
+        "A command with two errors is rejected for one of them, which may not be the one that Redis reports. The error may also differ when `ZINCRBY` gets an option name instead of a number.",
     ),
     (
         "digits of scores",
-        "A score is written with the fewest digits that stand for it, as by Redis 7.2, and not with 17; 0 never has a minus.",
+        "A score is printed with the fewest digits that represent it, as in Redis 7.2, instead of 17 digits. 0 never has a minus sign.",
     ),
     (
         "sums of decimals",
@@ -173,20 +182,20 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     (
         "cursors",
-        "A cursor is a place in the order of hashes, the same for every node of every region, and a page may be longer or shorter. One that no node gave may find nothing.",
+        "A cursor is a position in hash order, valid on every node in every region. A page may be longer or shorter than in Redis. A cursor that no node returned may find nothing.",
     ),
     (
         "encodings",
-        "`OBJECT ENCODING` goes by the size of a value alone, `REFCOUNT` is 1, and `FREQ` says that accesses are not counted.",
+        "`OBJECT ENCODING` depends only on the size of the value, `REFCOUNT` is 1, and `FREQ` reports that accesses are not counted.",
     ),
     (
         "streams",
-        "Ids that the node makes have a long second part, `XTRIM` with `~` is exact, `XSETID` does not go back behind an entry that was there, and `XINFO` knows `lag` where Redis does not. See also [queues and streams](../guides/queues.md).",
+        "Generated ids have a long second part, `XTRIM` with `~` is exact, `XSETID` cannot move back before an entry that has existed, and `XINFO` reports `lag` in cases where Redis does not. See also [queues and streams](../guides/queues.md).",
     ),
-    ("databases", "Database 0 shows the keys of the others, too, as those of tables `db1` to `db15`."),
+    ("databases", "Database 0 also shows the keys of the other databases, as keys of the tables `db1` to `db15`."),
     (
         "errors of scripts",
-        "They have the same code, and other words behind it: Redis names the line and the script's SHA-1. See also [scripts and messages](../guides/scripts.md).",
+        "The error code is the same, but the message differs: Redis names the line and the script's SHA-1. See also [scripts and messages](../guides/scripts.md).",
     ),
 ];
 

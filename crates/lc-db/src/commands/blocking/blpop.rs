@@ -17,7 +17,7 @@ pub(crate) static BLPOP: Command = Command {
     keys: KeySpec { first: 1, last: -2, step: 1 },
     syntax: "key [key ...] timeout",
     summary: "Takes an element from the beginning of the first list that has one, and waits for it up to timeout seconds; 0: for ever.",
-    concurrent: "As LPOP. What another region pushed is given out 50 ms after it came, so that a client that waits there gets it alone.",
+    concurrent: "As LPOP. An element pushed in another region is delivered 50 ms after it arrives, so that a client blocked in that region is the only one to get it.",
     run: Run::Write(|txn, args| pop(txn, args, End::Left)),
 };
 

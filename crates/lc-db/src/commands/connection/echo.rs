@@ -8,7 +8,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "message",
-    summary: "Answers the message.",
+    summary: "Returns the message.",
     concurrent: "",
     run: Run::Session(|_, _, args| Ok(Reply::bulk(args[0]))),
 };

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "[protover [AUTH username password] [SETNAME clientname]]",
-    summary: "Chooses RESP2 or RESP3, authenticates, names the connection; answers what the node is.",
+    summary: "Chooses RESP2 or RESP3, authenticates, names the connection; returns what the node is.",
     concurrent: "",
     run: Run::Session(run),
 };

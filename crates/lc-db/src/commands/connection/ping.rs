@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "[message]",
-    summary: "Answers PONG, or the message.",
+    summary: "Returns PONG, or the message.",
     concurrent: "",
     run: Run::Session(|session, _, args| match args {
         [] if session.is_listening() => Ok(Reply::Array(vec![Reply::bulk("pong"), Reply::bulk("")])),

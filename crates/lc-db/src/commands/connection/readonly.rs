@@ -4,10 +4,10 @@ use crate::commands::server::cluster::node_id;
 use crate::{Arity, Command, Group, KeySpec, Reply, Run};
 
 pub(crate) static READONLY: Command =
-    command("readonly", "Taken in cluster mode, and makes no difference: every node answers reads and writes.");
-pub(crate) static READWRITE: Command = command("readwrite", "Taken in cluster mode, and makes no difference.");
+    command("readonly", "Accepted in cluster mode, and has no effect: every node answers reads and writes.");
+pub(crate) static READWRITE: Command = command("readwrite", "Accepted in cluster mode, and has no effect.");
 pub(crate) static ASKING: Command =
-    command("asking", "Taken in cluster mode, and makes no difference: no slot moves to another node.");
+    command("asking", "Accepted in cluster mode, and has no effect: no slot moves to another node.");
 
 const fn command(name: &'static str, summary: &'static str) -> Command {
     Command {

@@ -9,8 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::FIRST,
     syntax: "key [IFDOT dot | IFCONTEXT context]",
-    summary: "Removes a key; with a condition, only a string whose context is exactly that. Answers 1 if it was removed, 0 if not.",
-    concurrent: "As DEL: what this region did not see survives. The condition judges by what this region sees.",
+    summary: "Removes a key; with a condition, only a string whose context is exactly that. Returns 1 if it was removed, 0 if not.",
+    concurrent: "As DEL: what this region did not see survives. The condition is checked against local data.",
     run: Run::Write(run),
 };
 

@@ -14,8 +14,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::FIRST,
     syntax: "key context value [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
-    summary: "Sets a string in the place of exactly the values that its context names, as SIBLINGS showed it; others stay beside it. With - it replaces none. Answers how many values stand now: above 1, somebody wrote meanwhile.",
-    concurrent: "Each resolution stands beside the other, and beside every value that it did not name.",
+    summary: "Sets a string in the place of exactly the values that its context names, as SIBLINGS showed it; others stay beside it. With - it replaces none. Returns the number of values that remain; above 1, there was a concurrent write.",
+    concurrent: "Concurrent resolutions become siblings of each other and of every value that they did not name.",
     run: Run::Write(run),
 };
 

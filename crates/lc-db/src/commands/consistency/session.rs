@@ -15,7 +15,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::NONE,
     syntax: "TOKEN | RESUME token | RESET | ACK [level | TABLE] | READ [level | TABLE] | HELP",
-    summary: "TOKEN: text that stands for everything that this connection may have written or seen. RESUME: from here on nothing that such a text stands for may be missing, whichever region wrote it. RESET: a new session, which has seen nothing. ACK, READ: the level that this connection asks for instead of what its tables say, or TABLE to do as they say; shown, if none is given.",
+    summary: "TOKEN: returns a token that covers everything this connection may have written or read. RESUME: later commands see every write that the token covers, whichever region made it. RESET: a new session, which has seen nothing. ACK, READ: overrides the tables' level for this connection. TABLE removes the override; without an argument, the current level is returned.",
     concurrent: "",
     run: Run::Transaction(run),
 };

@@ -15,7 +15,7 @@ pub(crate) static SIBLINGS: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "The context of a string and all its concurrent values, in every table, also those that GET does not show: each with the write it comes from and when that was decided, Unix ms (-1: not kept, for increments). The one that GET shows, or that leads what it shows, comes first.",
+    summary: "The context of a string and all its concurrent values, in every table, also those that GET does not show: each with the write it comes from and the time of that write in Unix ms (-1 for increments, whose time is not kept). The value that GET returns, or that leads its merged result, comes first.",
     concurrent: "",
     run: Run::Read(siblings),
 };

@@ -12,7 +12,7 @@ pub(crate) static COMMAND: Command = Command {
     // The position of the command depends on the words before it, which a key specification cannot express.
     keys: KeySpec::NONE,
     syntax: "[ACK level] [READ level] [ID id] command [argument ...]",
-    summary: "Runs one command that reads or writes records, with the levels given here instead of those of its tables and its connection. A write with an ID that was carried out within the last hour is not done again, and gets the same reply.",
+    summary: "Runs one command that reads or writes records, with the levels given here instead of those of its tables and its connection. A write with an ID that was executed within the last hour is not executed again, and gets the same reply.",
     concurrent: "",
     run: Run::Transaction(run),
 };

@@ -10,7 +10,7 @@ pub(crate) static DECR: Command = Command {
     group: Group::Counters,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "Takes one from a counter; a missing key counts as 0.",
+    summary: "Subtracts one from a counter; a missing key counts as 0.",
     concurrent: "As INCR: they add up.",
     run: Run::Write(|txn, args| increment(txn, args[0], -1)),
 };
@@ -21,7 +21,7 @@ pub(crate) static DECRBY: Command = Command {
     group: Group::Counters,
     keys: KeySpec::FIRST,
     syntax: "key decrement",
-    summary: "Takes a whole number from a counter.",
+    summary: "Subtracts an integer from a counter.",
     concurrent: "As INCR: they add up.",
     run: Run::Write(decrby),
 };

@@ -10,7 +10,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Counters,
     keys: KeySpec::FIRST,
     syntax: "key increment",
-    summary: "Adds a whole number to a counter.",
+    summary: "Adds an integer to a counter.",
     concurrent: "As INCR: they add up.",
     run: Run::Write(run),
 };

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field increment",
-    summary: "Adds a decimal to a hash field and answers the exact sum, as INCRBYFLOAT; a missing field counts as 0.",
+    summary: "Adds a decimal to a hash field and returns the exact sum, as INCRBYFLOAT; a missing field counts as 0.",
     concurrent: "As HINCRBY: increments add up, and what another write did not see of them remains.",
     run: Run::Write(run),
 };

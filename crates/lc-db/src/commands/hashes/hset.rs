@@ -11,8 +11,8 @@ pub(crate) static HSET: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field value [field value ...]",
-    summary: "Sets fields of a hash; answers how many are new.",
-    concurrent: "Fields merge one by one. The same field: the highest (hybrid logical clock, replica) is shown. Against HDEL or DEL: what they did not see stays.",
+    summary: "Sets fields of a hash; returns how many are new.",
+    concurrent: "Fields merge one by one. The same field: the value with the highest timestamp (hybrid logical clock, replica) wins. Against HDEL or DEL: what they did not see stays.",
     run: Run::Write(|txn, args| Ok(Reply::count(set_fields(txn, args, "hset")?))),
 };
 
@@ -22,8 +22,8 @@ pub(crate) static HMSET: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field value [field value ...]",
-    summary: "Sets fields of a hash, as HSET does; answers OK.",
-    concurrent: "Fields merge one by one. The same field: the highest (hybrid logical clock, replica) is shown. Against HDEL or DEL: what they did not see stays.",
+    summary: "Sets fields of a hash, as HSET does; returns OK.",
+    concurrent: "Fields merge one by one. The same field: the value with the highest timestamp (hybrid logical clock, replica) wins. Against HDEL or DEL: what they did not see stays.",
     run: Run::Write(|txn, args| set_fields(txn, args, "hmset").map(|_| Reply::OK)),
 };
 

@@ -11,8 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field value",
-    summary: "Sets a field of a hash unless it is there; answers 1 if it was set.",
-    concurrent: "It judges by what this region sees: two regions may both set the field, and the highest (hybrid logical clock, replica) is shown.",
+    summary: "Sets a field of a hash unless it is there; returns 1 if it was set.",
+    concurrent: "The check uses local data: two regions may both set the field, and the value with the highest timestamp (hybrid logical clock, replica) wins.",
     run: Run::Write(run),
 };
 

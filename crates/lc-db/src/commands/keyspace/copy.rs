@@ -18,7 +18,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::TWO,
     syntax: "source destination [DB destination-db] [REPLACE]",
-    summary: "Copies a value of any type, up to 64 MiB, with its expiry; answers 1 if it did. Others wait while a large one is written. Above 12 MiB not within MULTI.",
+    summary: "Copies a value of any type, up to 64 MiB, with its expiry; returns 1 if it did. Other clients wait while a large value is written. Values above 12 MiB cannot be copied inside MULTI.",
     concurrent: "A DEL and new writes at the destination, which other regions see at once; above 12 MiB the destination is missing there while it arrives. Increments become plain values there; what another region writes to the source at the same time is not copied.",
     run: Run::Write(run),
 };

@@ -9,7 +9,7 @@ pub(crate) static DEL: Command = Command {
     group: Group::Keys,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "Removes keys with all that they hold; answers how many there were.",
+    summary: "Removes keys with all that they hold; returns how many there were.",
     concurrent: "Removes what this region saw of each key. What another wrote at the same time survives: a value, an element, an increment.",
     run: Run::Write(run),
 };

@@ -9,8 +9,8 @@ pub(crate) static EXPIRE: Command = Command {
     group: Group::Keys,
     keys: KeySpec::FIRST,
     syntax: "key seconds [NX | XX | GT | LT]",
-    summary: "Lets a key end after some seconds; at once, if they are not above 0. NX: only without expiry, XX: only with one, GT and LT: only if later or earlier.",
-    concurrent: "The latest of the concurrent expiries holds, and none at all (PERSIST, SET) is latest of all. Against DEL: the key is gone. The conditions judge by what this region sees.",
+    summary: "Sets a key to expire after the given seconds, or immediately if they are not above 0. NX: only without expiry, XX: only with one, GT and LT: only if later or earlier.",
+    concurrent: "The latest of the concurrent expiries holds, and none at all (PERSIST, SET) is latest of all. Against DEL: the key is gone. The conditions are checked against local data.",
     run: Run::Write(|txn, args| {
         let base_ms = txn.now_ms();
         run(txn, args, 1000, base_ms, "expire")
@@ -37,7 +37,7 @@ pub(crate) static EXPIREAT: Command = Command {
     group: Group::Keys,
     keys: KeySpec::FIRST,
     syntax: "key unix-time-seconds [NX | XX | GT | LT]",
-    summary: "Lets a key end at a moment; at once, if it is past.",
+    summary: "Sets a key to expire at a Unix time, or immediately if that time has passed.",
     concurrent: "As EXPIRE.",
     run: Run::Write(|txn, args| run(txn, args, 1000, 0, "expireat")),
 };

@@ -9,7 +9,7 @@ pub(crate) static FLUSHALL: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "[ASYNC | SYNC]",
-    summary: "Removes every key, in all regions. ASYNC and SYNC are taken and make no difference.",
+    summary: "Removes every key, in all regions. ASYNC and SYNC are accepted and ignored.",
     concurrent: "As DEL of every key: removes what this region saw, and what another wrote at the same time survives.",
     run: Run::Write(run),
 };

@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "pattern",
-    summary: "All keys that match a pattern. Looks at every key while others wait; SCAN does it in parts.",
+    summary: "All keys that match a pattern. Examines every key and blocks other clients meanwhile; SCAN works incrementally.",
     concurrent: "",
     run: Run::Read(run),
 };

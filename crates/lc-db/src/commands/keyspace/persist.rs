@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "Removes the expiry of a key; answers 1 if it had one.",
+    summary: "Removes the expiry of a key; returns 1 if it had one.",
     concurrent: "Wins over a concurrent EXPIRE, as the latest of all expiries.",
     run: Run::Write(run),
 };

@@ -24,8 +24,8 @@ pub(crate) static RENAMENX: Command = Command {
     group: Group::Keys,
     keys: KeySpec::TWO,
     syntax: "key newkey",
-    summary: "Renames a key if the new name is free; answers 1 if it did.",
-    concurrent: "As RENAME. Whether the name is free is what this region sees.",
+    summary: "Renames a key if the new name is free; returns 1 if it did.",
+    concurrent: "As RENAME. Whether the name is free is determined from local data.",
     run: Run::Write(|txn, args| rename(txn, args, false).map(Reply::flag)),
 };
 
@@ -35,7 +35,7 @@ pub(crate) static MOVE: Command = Command {
     group: Group::Keys,
     keys: KeySpec::FIRST,
     syntax: "key db",
-    summary: "Moves a key to another database, if it has no such key; answers 1 if it did.",
+    summary: "Moves a key to another database, if it has no such key; returns 1 if it did.",
     concurrent: "As RENAMENX.",
     run: Run::Write(|_, _| Err(Error::Syntax)),
 };

@@ -16,7 +16,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::NONE,
     syntax: "numkeys key [key ...] LEFT | RIGHT [COUNT count]",
     summary: "Takes elements from the first list that is not empty.",
-    concurrent: "As LPOP. Which list is first is judged by what this region sees.",
+    concurrent: "As LPOP. Which list is first is determined from local data.",
     run: Run::Write(run),
 };
 

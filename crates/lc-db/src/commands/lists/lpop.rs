@@ -14,7 +14,7 @@ pub(crate) static LPOP: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key [count]",
     summary: "Takes elements from the beginning of a list.",
-    concurrent: "Two regions may both answer the same element before they hear of each other; it is removed once. In a table with a home each is answered once.",
+    concurrent: "Two regions may both return the same element before they receive each other's writes; it is removed once. In a table with a home each is returned once.",
     run: Run::Write(|txn, args| pop(txn, args, End::Left)),
 };
 

@@ -12,14 +12,14 @@ pub(crate) static LPUSH: Command = Command {
     group: Group::Lists,
     keys: KeySpec::FIRST,
     syntax: "key element [element ...]",
-    summary: "Puts elements at the beginning of a list, each before the one before it; answers its length.",
-    concurrent: "All stay. Those of one command are together, in their order; single ones are mixed by time.",
+    summary: "Puts elements at the beginning of a list, each before the one before it; returns its length.",
+    concurrent: "All elements are kept. Elements of one command stay together and in order; separate pushes are interleaved by time.",
     run: Run::Write(|txn, args| push(txn, args, End::Left)),
 };
 
 pub(crate) static RPUSH: Command = Command {
     name: "rpush",
-    summary: "Puts elements at the end of a list; answers its length.",
+    summary: "Puts elements at the end of a list; returns its length.",
     run: Run::Write(|txn, args| push(txn, args, End::Right)),
     ..LPUSH
 };
@@ -27,7 +27,7 @@ pub(crate) static RPUSH: Command = Command {
 pub(crate) static LPUSHX: Command = Command {
     name: "lpushx",
     summary: "LPUSH, if there is a list.",
-    concurrent: "As LPUSH. Whether there is a list is judged by what this region sees.",
+    concurrent: "As LPUSH. Whether there is a list is determined from local data.",
     run: Run::Write(|txn, args| push_if_there(txn, args, End::Left)),
     ..LPUSH
 };

@@ -25,7 +25,7 @@ pub(crate) static LINSERT: Command = Command {
     name: "linsert",
     arity: Arity::Exactly(4),
     syntax: "key BEFORE | AFTER pivot element",
-    summary: "Puts an element beside the first one that equals pivot; answers the length, or -1 if there is none.",
+    summary: "Puts an element beside the first one that equals pivot; returns the length, or -1 if there is none.",
     concurrent: "All stay, in the same order in every region.",
     run: Run::Write(insert),
     ..LSET
@@ -35,7 +35,7 @@ pub(crate) static LREM: Command = Command {
     name: "lrem",
     syntax: "key count element",
     summary: "Removes elements that equal element: the first count of them, the last ones if it is negative, all if it is 0.",
-    concurrent: "It removes what it saw; what another region pushes or sets at the same time stays.",
+    concurrent: "It removes only the data that it saw; what another region pushes or sets at the same time stays.",
     run: Run::Write(remove),
     ..LSET
 };

@@ -17,7 +17,7 @@ pub(crate) static SORT: Command = Command {
     group: Group::Lists,
     keys: KeySpec::FIRST,
     syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE destination]",
-    summary: "Sorts the elements of a list, a set or a sorted set, also by other keys, and answers or stores them.",
+    summary: "Sorts the elements of a list, a set or a sorted set, also by other keys, and returns or stores them.",
     concurrent: "STORE: as a DEL and an RPUSH of the destination.",
     run: Run::Write(write),
 };

@@ -12,7 +12,7 @@ pub(crate) static PUBLISH: Command = Command {
     group: Group::Messages,
     keys: KeySpec::NONE,
     syntax: "channel message",
-    summary: "Sends a message to all who have subscribed, in every region that may have the channel's table; answers how many there are, as far as this node has heard.",
+    summary: "Sends a message to all who have subscribed, in every region that may have the channel's table; returns how many there are, as far as this node knows.",
     concurrent: "",
     run: Run::Session(|session, host, args| Ok(publish(host, false, args, session.database()))),
 };
@@ -30,7 +30,7 @@ pub(crate) static PUBSUB: Command = Command {
     group: Group::Messages,
     keys: KeySpec::NONE,
     syntax: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [channel ...] | HELP",
-    summary: "What clients of all regions have subscribed to, as far as this node has heard.",
+    summary: "What clients of all regions have subscribed to, as far as this node knows.",
     concurrent: "",
     run: Run::Session(|_, host, args| pubsub(host, args)),
 };

@@ -21,7 +21,7 @@ pub(crate) static SINTERSTORE: Command = Command {
     group: Group::Sets,
     keys: KeySpec::ALL,
     syntax: "destination key [key ...]",
-    summary: "Stores what SINTER answers in a key, whatever it held; answers how many members that is.",
+    summary: "Stores the result of SINTER in a key, whatever it held; returns the number of members.",
     concurrent: "The destination becomes what this region computed from what it saw. Members that another region adds to it at the same time stay; two regions that store at the same time leave the members of both.",
     run: Run::Write(store),
 };

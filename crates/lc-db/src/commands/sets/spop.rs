@@ -14,7 +14,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key [count]",
     summary: "Takes members picked at random out of a set.",
-    concurrent: "Two regions may both answer the same member before they hear of each other; it is removed once. A member added at the same time stays.",
+    concurrent: "Two regions may both return the same member before they receive each other's writes; it is removed once. A member added at the same time stays.",
     run: Run::Write(run),
 };
 

@@ -11,8 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key member [member ...]",
-    summary: "Removes members of a set; answers how many were there.",
-    concurrent: "It removes what it saw: a member added in another region at the same time stays.",
+    summary: "Removes members of a set; returns how many were there.",
+    concurrent: "It removes only the data that it saw: a member added in another region at the same time stays.",
     run: Run::Write(run),
 };
 

@@ -11,8 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]",
-    summary: "Adds members to a sorted set or changes their scores; answers how many are new.",
-    concurrent: "Of two scores set at once, the highest (hybrid logical clock, replica) is shown, plus increments that it did not see; so it is with INCR, which adds up. Against ZREM or DEL: the member stays. NX, XX, GT and LT judge by what this region sees.",
+    summary: "Adds members to a sorted set or changes their scores; returns how many are new.",
+    concurrent: "Of two scores set at once, the value with the highest timestamp (hybrid logical clock, replica) wins, plus increments that it did not see; so it is with INCR, which adds up. Against ZREM or DEL: the member stays. NX, XX, GT and LT are checked against local data.",
     run: Run::Write(run),
 };
 

@@ -22,7 +22,7 @@ pub(crate) static ZINTERSTORE: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM | MIN | MAX]",
-    summary: "Stores what ZINTER answers in a key, whatever it held; answers how many members that is.",
+    summary: "Stores the result of ZINTER in a key, whatever it held; returns the number of members.",
     concurrent: "The destination becomes what this region computed from what it saw. Members that another region adds to it at the same time stay; two regions that store at the same time leave the members of both.",
     run: Run::Write(store),
 };

@@ -14,7 +14,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::NONE,
     syntax: "numkeys key [key ...] MIN | MAX [COUNT count]",
     summary: "Takes members out of the first sorted set that is not empty.",
-    concurrent: "As ZPOPMIN. Which set is first is judged by what this region sees.",
+    concurrent: "As ZPOPMIN. Which set is first is determined from local data.",
     run: Run::Write(run),
 };
 

@@ -13,7 +13,7 @@ pub(crate) static ZPOPMIN: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key [count]",
     summary: "Takes the members with the lowest scores out of a sorted set.",
-    concurrent: "Two regions may both answer the same member before they hear of each other; it is removed once. A score set or an increment made at the same time keeps the member.",
+    concurrent: "Two regions may both return the same member before they receive each other's writes; it is removed once. A score set or an increment made at the same time keeps the member.",
     run: Run::Write(|txn, args| pop(txn, args, false)),
 };
 

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::TWO,
     syntax: "destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
-    summary: "Stores what ZRANGE answers in a key, whatever it held; answers how many members that is.",
+    summary: "Stores the result of ZRANGE in a key, whatever it held; returns the number of members.",
     concurrent: "The destination becomes what this region computed from what it saw. Members that another region adds to it at the same time stay; two regions that store at the same time leave the members of both.",
     run: Run::Write(run),
 };

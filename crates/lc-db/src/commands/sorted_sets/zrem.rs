@@ -11,8 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key member [member ...]",
-    summary: "Removes members of a sorted set; answers how many were there.",
-    concurrent: "It removes what it saw: a score set or an increment made in another region at the same time stays.",
+    summary: "Removes members of a sorted set; returns how many were there.",
+    concurrent: "It removes only the data that it saw: a score set or an increment made in another region at the same time stays.",
     run: Run::Write(run),
 };
 

@@ -11,8 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key min max",
-    summary: "Removes the members of a range by score; answers how many they were.",
-    concurrent: "It removes what it saw: a score set or an increment made in another region at the same time stays.",
+    summary: "Removes the members of a range by score; returns how many were removed.",
+    concurrent: "It removes only the data that it saw: a score set or an increment made in another region at the same time stays.",
     run: Run::Write(run),
 };
 

@@ -17,8 +17,8 @@ pub(crate) static XACK: Command = Command {
     group: Group::Streams,
     keys: KeySpec::FIRST,
     syntax: "key group id [id ...]",
-    summary: "Says that entries are done; answers how many were open.",
-    concurrent: "Done is done; an entry that another consumer claims at the same time stays with that one.",
+    summary: "Acknowledges entries; returns how many were pending.",
+    concurrent: "An acknowledged delivery stays acknowledged. An entry that another consumer claims concurrently stays pending for that consumer.",
     run: Run::Write(acknowledge),
 };
 
@@ -36,8 +36,8 @@ pub(crate) static XCLAIM: Command = Command {
     name: "xclaim",
     arity: Arity::AtLeast(5),
     syntax: "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
-    summary: "Gives open entries to another consumer.",
-    concurrent: "The latest claim holds; until regions have heard of each other, both consumers have the entry.",
+    summary: "Transfers pending entries to another consumer.",
+    concurrent: "The latest claim holds; until the claims have replicated, both consumers have the entry.",
     run: Run::Write(claim),
     ..XACK
 };
@@ -46,7 +46,7 @@ pub(crate) static XAUTOCLAIM: Command = Command {
     name: "xautoclaim",
     arity: Arity::AtLeast(5),
     syntax: "key group consumer min-idle-time start [COUNT count] [JUSTID]",
-    summary: "XCLAIM of what has been open for so long, also what a lost region's consumers had.",
+    summary: "Claims entries that have been pending for min-idle-time, including those of consumers in a failed region.",
     concurrent: "As XCLAIM.",
     run: Run::Write(claim_idle),
     ..XACK

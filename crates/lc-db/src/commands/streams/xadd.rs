@@ -13,8 +13,8 @@ pub(crate) static XADD: Command = Command {
     group: Group::Streams,
     keys: KeySpec::FIRST,
     syntax: "key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value ...]",
-    summary: "Adds an entry to a stream; answers its id.",
-    concurrent: "All entries stay. Ids that a node makes are never the same in two regions; of two entries with the same chosen id the latest stays.",
+    summary: "Adds an entry to a stream; returns its id.",
+    concurrent: "All entries stay. Generated ids never collide across regions. Of two entries with the same explicit id, the latest wins.",
     run: Run::Write(add),
 };
 
@@ -23,7 +23,7 @@ pub(crate) static XTRIM: Command = Command {
     arity: Arity::AtLeast(3),
     syntax: "key MAXLEN|MINID [=|~] threshold [LIMIT count]",
     summary: "Removes the oldest entries; ~ is as exact as =.",
-    concurrent: "It removes what it saw: a stream may be longer until it is trimmed again.",
+    concurrent: "It removes only the data that it saw: a stream may be longer until it is trimmed again.",
     run: Run::Write(trim),
     ..XADD
 };
@@ -32,7 +32,7 @@ pub(crate) static XDEL: Command = Command {
     name: "xdel",
     arity: Arity::AtLeast(2),
     syntax: "key id [id ...]",
-    summary: "Removes entries; answers how many there were.",
+    summary: "Removes entries; returns how many there were.",
     concurrent: "They are gone everywhere.",
     run: Run::Write(delete),
     ..XADD

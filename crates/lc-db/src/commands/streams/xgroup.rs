@@ -14,8 +14,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Streams,
     keys: KeySpec { first: 2, last: 2, step: 1 },
     syntax: "CREATE key group id|$ [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group id|$ [ENTRIESREAD entries-read] | DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer | HELP",
-    summary: "Makes, changes and removes the groups of consumers among whom the entries of a stream are shared out.",
-    concurrent: "A group that two regions make at once is one.",
+    summary: "Creates, changes and removes the consumer groups of a stream.",
+    concurrent: "A group that two regions create concurrently becomes one group.",
     run: Run::Write(run),
 };
 

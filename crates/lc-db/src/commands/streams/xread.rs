@@ -16,7 +16,7 @@ pub(crate) static XREAD: Command = Command {
     // Half of the words behind STREAMS are keys.
     keys: KeySpec::NONE,
     syntax: "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
-    summary: "The entries behind these ids, and waits for them. In one region, whoever goes on from the last entry that it was given gets every one, also those that come late from other regions.",
+    summary: "The entries after these ids; can block until there are some. Within one region, a client that continues from the last entry it received gets every entry, including entries that arrive late from other regions.",
     concurrent: "",
     run: Run::Read(read),
 };
@@ -26,7 +26,7 @@ pub(crate) static XREADGROUP: Command = Command {
     arity: Arity::AtLeast(6),
     syntax: "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]",
     summary: "The entries that no other consumer of the group was given (id >), or those that this one has not acknowledged.",
-    concurrent: "Each region gives every entry to its own consumers once. In a table with a home each is given out once in all.",
+    concurrent: "Each region delivers every entry once to its own consumers. In a table with a home, an entry is delivered once across all regions.",
     run: Run::Write(read_of_group),
     ..XREAD
 };

@@ -9,8 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key value",
-    summary: "Adds bytes at the end of a string, or sets it; answers the new length.",
-    concurrent: "It is a SET of the whole new text: of two concurrent appends the highest (hybrid logical clock, replica) is shown, without the other's bytes.",
+    summary: "Adds bytes at the end of a string, or sets it; returns the new length.",
+    concurrent: "It is a SET of the whole new text: of two concurrent appends the value with the highest timestamp (hybrid logical clock, replica) wins, without the other's bytes.",
     run: Run::Write(run),
 };
 

@@ -9,8 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "Answers a string and removes it.",
-    concurrent: "As DEL: what this region did not see survives. Two regions may answer the same value.",
+    summary: "Returns a string and removes it.",
+    concurrent: "As DEL: what this region did not see survives. Two regions may return the same value.",
     run: Run::Write(run),
 };
 

@@ -10,7 +10,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
-    summary: "Answers a string and sets or removes its expiry.",
+    summary: "Returns a string and sets or removes its expiry.",
     concurrent: "As EXPIRE: the latest of the concurrent expiries holds, and PERSIST is latest of all.",
     run: Run::Write(run),
 };

@@ -9,8 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key value",
-    summary: "Sets a string without expiry and answers what it was before.",
-    concurrent: "As SET. The old value is what this region saw; two regions may answer the same one.",
+    summary: "Sets a string without expiry and returns what it was before.",
+    concurrent: "As SET. The old value is what this region saw; two regions may return the same one.",
     run: Run::Write(run),
 };
 

@@ -12,7 +12,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::TWO,
     syntax: "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]",
-    summary: "The longest text that can be left over from both strings by striking out bytes; its length; or where it stands. Their lengths, multiplied, may be 134,217,728, as in Redis.",
+    summary: "The longest common subsequence of two strings, its length, or its positions. The product of their lengths is limited to 134,217,728, as in Redis.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -23,8 +23,8 @@ pub(crate) static MSETNX: Command = Command {
     group: Group::Strings,
     keys: KeySpec::PAIRS,
     syntax: "key value [key value ...]",
-    summary: "Sets several strings if none of the keys exists; answers 1 if it did.",
-    concurrent: "Every region judges by what it sees, so two may both answer 1; then as MSET.",
+    summary: "Sets several strings if none of the keys exists; returns 1 if it did.",
+    concurrent: "Each region checks its local data, so two may both return 1; then as MSET.",
     run: Run::Write(msetnx),
 };
 

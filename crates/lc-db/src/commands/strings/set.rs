@@ -12,7 +12,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key value [NX | XX | IFDOT dot | IFCONTEXT context] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
     summary: "Sets a string, whatever the key held before. IFDOT and IFCONTEXT: only if the string's context is exactly that, and then over all of it; with - only if there is none.",
-    concurrent: "The highest (hybrid logical clock, replica) is shown; the other stays until a write that saw both. The conditions judge by what this region sees.",
+    concurrent: "The value with the highest timestamp (hybrid logical clock, replica) wins. The other value is kept until a write that saw both replaces it. The conditions are checked against local data.",
     run: Run::Write(run),
 };
 

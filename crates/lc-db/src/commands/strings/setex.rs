@@ -10,8 +10,8 @@ pub(crate) static SETEX: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key seconds value",
-    summary: "Sets a string that ends after some seconds.",
-    concurrent: "As SET: the highest (hybrid logical clock, replica) is shown. The key ends at the latest of the concurrent expiries.",
+    summary: "Sets a string that expires after the given seconds.",
+    concurrent: "As SET: the value with the highest timestamp (hybrid logical clock, replica) wins. The key expires at the latest of the concurrent expiries.",
     run: Run::Write(|txn, args| run(txn, args, 1000, "setex")),
 };
 
@@ -21,7 +21,7 @@ pub(crate) static PSETEX: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key milliseconds value",
-    summary: "Sets a string that ends after some milliseconds.",
+    summary: "Sets a string that expires after the given milliseconds.",
     concurrent: "As SETEX.",
     run: Run::Write(|txn, args| run(txn, args, 1, "psetex")),
 };

@@ -9,8 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key value",
-    summary: "Sets a string if the key does not exist; answers 1 if it did.",
-    concurrent: "Every region judges by what it sees, so two may both answer 1; the highest (hybrid logical clock, replica) is shown then. It is no lock between regions.",
+    summary: "Sets a string if the key does not exist; returns 1 if it did.",
+    concurrent: "Each region checks its local data, so two may both return 1; the value with the highest timestamp (hybrid logical clock, replica) then wins. SETNX is not a lock across regions.",
     run: Run::Write(run),
 };
 

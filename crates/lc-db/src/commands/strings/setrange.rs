@@ -9,8 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key offset value",
-    summary: "Overwrites bytes of a string from an offset, padding it with zero bytes; answers the new length.",
-    concurrent: "It is a SET of the whole new text: of two concurrent uses the highest (hybrid logical clock, replica) is shown, without the other's bytes.",
+    summary: "Overwrites bytes of a string from an offset, padding it with zero bytes; returns the new length.",
+    concurrent: "It is a SET of the whole new text: of two concurrent uses the value with the highest timestamp (hybrid logical clock, replica) wins, without the other's bytes.",
     run: Run::Write(run),
 };
 

@@ -20,7 +20,7 @@ pub(crate) static EXEC: Command = Command {
     group: Group::Transactions,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "Carries out what MULTI queued, as one atomic entry.",
+    summary: "Executes the commands queued since MULTI, as one atomic entry.",
     concurrent: "Each change merges by its own rule; no region ever shows a part of the transaction.",
     run: Run::Transaction(|session, engine, _| session.exec(engine)),
 };
@@ -31,7 +31,7 @@ pub(crate) static DISCARD: Command = Command {
     group: Group::Transactions,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "Forgets what MULTI queued and WATCH watched.",
+    summary: "Discards the queued commands and unwatches all keys.",
     concurrent: "",
     run: Run::Transaction(|session, engine, _| {
         if !session.in_transaction() {
@@ -48,7 +48,7 @@ pub(crate) static WATCH: Command = Command {
     group: Group::Transactions,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "Lets the next EXEC fail if a key changes or ends before it, by a client here or an entry from another region.",
+    summary: "Makes the next EXEC fail if a watched key expires or is changed, by a local client or by a write from another region.",
     concurrent: "",
     run: Run::Transaction(|session, engine, args| session.watch(engine, args)),
 };
@@ -59,7 +59,7 @@ pub(crate) static UNWATCH: Command = Command {
     group: Group::Transactions,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "Forgets what WATCH watched.",
+    summary: "Unwatches all keys.",
     concurrent: "",
     run: Run::Transaction(|session, engine, _| {
         session.unwatch(engine);

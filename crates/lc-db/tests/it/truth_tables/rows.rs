@@ -51,7 +51,7 @@ pub const RULES: &[(&str, &str)] = &[
 pub const TABLES: &[Table] = &[
     Table {
         name: "Strings",
-        about: "A string is a register: of two values set at once the one with the highest stamp is shown. `APPEND` and `SETRANGE` set the whole\nvalue that they made. A `DEL` removes the values it saw and leaves the one it did not.",
+        about: "A string is a register: of two concurrent values, reads return the one with the highest timestamp. `APPEND` and\n`SETRANGE` write the whole resulting value. A `DEL` removes the values that it saw, and a concurrent value survives.",
         rows: &[
             row(&[], &["SET k a"], &["SET k b"], &["GET k"]),
             row(&["SET k old"], &["SET k a"], &["SET k b"], &["GET k"]),
@@ -66,7 +66,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Counters",
-        about: "Increments add up. A `SET` replaces the value and the increments it saw; increments it did not see stay on top of the new\nvalue. A `DEL` removes what it saw; increments it did not see are all that is left. A text that is shown hides increments, until a\nwrite that saw both.",
+        about: "Increments add up. A `SET` replaces the value and the increments that it saw. Concurrent increments are added to the new\nvalue. After a `DEL`, only concurrent increments remain. If the visible value is not a number, it hides the increments\nuntil a write that saw both replaces them.",
         rows: &[
             row(&[], &["INCR n"], &["INCR n"], &["GET n"]),
             row(&["SET n 10"], &["INCRBY n 5"], &["DECRBY n 2"], &["GET n"]),
@@ -84,7 +84,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Hashes",
-        about: "Fields merge one by one, each as a string or counter of its own. A `HDEL` removes the field as it saw it, a `DEL` all fields it saw.",
+        about: "Each field merges independently, as a string or a counter. `HDEL` removes the versions of the field that it saw. `DEL`\nremoves all fields that it saw.",
         rows: &[
             row(&[], &["HSET h f a"], &["HSET h f b"], &["HGETALL h"]),
             row(&[], &["HSET h f a"], &["HSET h g b"], &["HGETALL h"]),
@@ -101,7 +101,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Lists",
-        about: "A push stands behind all that its region had seen, so every region's elements keep their order; pushes of two regions are mixed by\ntime, those of one command stay together. What `LPOP`, `LREM`, `LTRIM` and `DEL` did not see stays. An element that two regions pop at\nonce is answered twice and removed once: jobs that must run once belong into a table with a home.",
+        about: "A push is ordered after all elements that its region had seen, so each region's elements keep their order. Pushes from\ntwo regions are interleaved by time, but the elements of one command stay together. Elements that `LPOP`, `LREM`,\n`LTRIM` or `DEL` did not see survive. If two regions pop an element concurrently, it is returned twice and removed once.\nPut jobs that must run only once in a table with a home.",
         rows: &[
             row(&["RPUSH l x"], &["RPUSH l a1 a2"], &["RPUSH l b1 b2"], &["LRANGE l 0 -1"]),
             row(&["RPUSH l x"], &["LPUSH l a1 a2"], &["LPUSH l b1 b2"], &["LRANGE l 0 -1"]),
@@ -125,7 +125,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Sets",
-        about: "Add wins: a member that is added while another region removes it stays, also when it was there before. A member that two regions\npop at once is answered twice and removed once.",
+        about: "Add wins: a member that is added while another region removes it survives, even if it was already in the set. If two\nregions pop a member concurrently, it is returned twice and removed once.",
         rows: &[
             row(&[], &["SADD s m"], &["SADD s m"], &["SMEMBERS s"]),
             row(&[], &["SADD s m"], &["SADD s n"], &["SMEMBERS s"]),
@@ -142,7 +142,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Sorted sets",
-        about: "A score is a register with increments on top, as with counters: `ZADD` sets it, `ZINCRBY` adds to it. Membership is as with sets:\na member whose score is set or raised while another region removes it stays.",
+        about: "A score merges like a counter: `ZADD` sets it, and `ZINCRBY` adds to it. Membership merges as in a set: a member\nsurvives if its score is set or incremented while another region removes it.",
         rows: &[
             row(&["ZADD z 1 m"], &["ZADD z 5 m"], &["ZADD z 7 m"], &["ZRANGE z 0 -1 WITHSCORES"]),
             row(&["ZADD z 1 m"], &["ZADD z 5 m"], &["ZADD z 7 n"], &["ZRANGE z 0 -1 WITHSCORES"]),
@@ -162,7 +162,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Streams",
-        about: "Entries merge: every one stays, in the order of ids. Of two with the same chosen id the latest stays; ids that nodes make never meet.\nTrimming removes what it saw.",
+        about: "All entries are kept, ordered by id. If two entries have the same explicit id, the latest wins. Generated ids never\ncollide. Trimming removes only the entries that it saw.",
         rows: &[
             row(&["XADD x 1-0 f a"], &["XADD x 2-0 f b"], &["XADD x 3-0 f c"], &["XRANGE x - +"]),
             row(&[], &["XADD x 1-0 f a"], &["XADD x 1-0 f b"], &["XRANGE x - +"]),
@@ -173,7 +173,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Consumer groups",
-        about: "Each region gives every entry to its own consumers once; in a table with a home it is given out once in all. The list of open entries is\nshared, so any region can acknowledge or claim an entry. `XACK` ends the deliveries that it saw.",
+        about: "Each region delivers every entry once to its own consumers. In a table with a home, an entry is delivered once across\nall regions. The pending entries list is replicated, so any region can acknowledge or claim an entry. `XACK`\nacknowledges only the deliveries that it saw.",
         rows: &[
             row(GROUP, &["XREADGROUP GROUP g a STREAMS x >"], &["XREADGROUP GROUP g b STREAMS x >"], &["XPENDING x g"]),
             row(
@@ -189,7 +189,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Expiry",
-        about: "Of concurrent choices the latest moment holds, and no expiry at all is latest of all. A plain `SET` chooses no expiry; a new\ncollection chooses nothing. Choosing an expiry does not keep a key that another region deletes, and the choice that is left over is not\ntaken on by a key that is made later.",
+        about: "Among concurrent expiries, the latest expiry time wins, and no expiry counts as the latest. A plain `SET` sets the key\nto have no expiry. Creating a collection does not affect the expiry. Setting an expiry does not preserve a key that\nanother region deletes, and a key that is created later does not inherit that expiry.",
         rows: &[
             row(&["SET k v"], &["EXPIRE k 100"], &["EXPIRE k 200"], &["TTL k"]),
             row(&["SET k v EX 50"], &["EXPIRE k 10"], &["EXPIRE k 5"], &["TTL k"]),
@@ -209,7 +209,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Whole keys",
-        about: "`DEL`, `RENAME`, `COPY` and `FLUSHALL` act on what their region saw. What another region wrote meanwhile stays where it was written.",
+        about: "`DEL`, `RENAME`, `COPY` and `FLUSHALL` act on the data that their region had seen. A concurrent write in another region\nstays under the key that it was written to.",
         rows: &[
             row(&["SET k v"], &["RENAME k l"], &["SET k w"], &["GET k", "GET l"]),
             row(&["SET k v"], &["RENAME k l"], &["SET l w"], &["GET k", "GET l"]),
@@ -226,7 +226,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Two types under one key",
-        about: "Both are kept. A reader sees the first of string, hash, set, sorted set; the other shows when that one is gone, and a `DEL` or a `SET`\nthat saw both removes both.",
+        about: "Both values are kept. Reads return the type that comes first in this order: string, hash, set, sorted set. The other\nvalue becomes visible when the first is removed. A `DEL` or `SET` that saw both values removes both.",
         rows: &[
             row(&[], &["SET k v"], &["HSET k f 1"], &["TYPE k", "GET k"]),
             row(&[], &["SADD k m"], &["ZADD k 1 m"], &["TYPE k", "SMEMBERS k"]),
@@ -239,7 +239,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Transactions",
-        about: "A transaction is one entry: every region sees all of it at once or nothing. Its changes merge each by its own rule, with one stamp.",
+        about: "A transaction is one journal entry, so every region applies it atomically. All its changes share one timestamp, and each\nmerges by its own rule.",
         rows: &[
             row(&[], &["MULTI", "SET k a", "SET l a", "EXEC"], &["SET k b"], &["GET k", "GET l"]),
             row(
@@ -271,7 +271,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Scripts",
-        about: "A script is a transaction. It decides by what its own region has, and other regions get what it did, not its text. So two regions can\nboth grant a lock or the last request of a limit: those belong into a table with a home.",
+        about: "A script is a transaction. It reads the data of its own region, and other regions receive its writes, not its source.\nTwo regions can therefore both grant a lock, or both admit the last request under a rate limit. Put such keys in a table\nwith a home.",
         rows: &[
             row(&[], &[COUNTS], &[COUNTS], &["GET n"]),
             row(&["SET n 1"], &[TAKES_ONE], &[TAKES_ONE], &["GET n"]),
@@ -280,7 +280,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Databases",
-        about: "Database `n` is the table `dbn`, so its keys merge like all others. `FLUSHDB` removes what it saw, of its own database only.",
+        about: "Database `n` is the table `dbn`, so its keys merge like all others. `FLUSHDB` removes only the data that it saw in its\nown database.",
         rows: &[
             row(&[], &["SELECT 1", "INCR n", "SELECT 0"], &["INCR db1:n"], &["GET db1:n", "GET n"]),
             row(
@@ -293,7 +293,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "merge = lww",
-        about: "The highest stamp decides for every type, one element at a time: increments are plain writes of the sum, and do not add up.",
+        about: "Last writer wins: for every type, the highest timestamp wins, element by element. An increment is an ordinary write of\nthe sum, so concurrent increments do not add up.",
         rows: &[
             row(&[], &["SET lww:k a"], &["SET lww:k b"], &["GET lww:k"]),
             row(&["SET lww:n 10"], &["INCRBY lww:n 5"], &["DECRBY lww:n 2"], &["GET lww:n"]),
@@ -304,7 +304,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "merge = siblings",
-        about: "All concurrent values are kept and shown by `SIBLINGS`, with their context; `GET` shows the one with the highest stamp. A `SET`\nreplaces what `GET` showed; `RESOLVE`, and a `SET` under a condition, replace what they name.",
+        about: "All concurrent values are kept. `SIBLINGS` returns them with their context, and `GET` returns the value with the highest\ntimestamp. A `SET` replaces the value that `GET` returned. `RESOLVE` and a conditional `SET` replace the values that\nthey name.",
         rows: &[
             row(&[], &["SET siblings:k a"], &["SET siblings:k b"], &["GET siblings:k", "SIBLINGS siblings:k"]),
             row(&["SET siblings:k old"], &["SET siblings:k a"], &["DEL siblings:k"], &["SIBLINGS siblings:k"]),
@@ -330,7 +330,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "merge = max, merge = min",
-        about: "The highest (lowest) value stands, whoever wrote it when: numbers by value, and below everything else, which\ngoes by its bytes. A value that does not beat the standing one changes nothing that a reader sees. `DEL` removes what it saw, so bidding can begin anew.",
+        about: "The highest value wins under `max` and the lowest under `min`, regardless of region and time. Numbers compare by value\nand sort below all other values, which compare by their bytes. Writing a value that does not beat the current one has no\nvisible effect. `DEL` removes the values that it saw, so bidding can start again.",
         rows: &[
             row(&[], &["SET max:bid 9"], &["SET max:bid 10"], &["GET max:bid"]),
             row(&["SET max:bid 20"], &["SET max:bid 9"], &["SET max:bid 10"], &["GET max:bid"]),
@@ -342,7 +342,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "merge = union, merge = json",
-        about: "Values are JSON. Under `union` they are arrays, of which every element is kept; the table `cart` here is declared with\n`json(items: union by sku (qty: max))`, the shopping cart. A write replaces what it saw, so that removing works.",
+        about: "Values are JSON. Under `union` they are arrays, and a merge keeps every element. The table `cart` in these rows is a\nshopping cart, declared with `json(items: union by sku (qty: max))`. A write replaces the values that it saw, so\nelements can be removed.",
         rows: &[
             row(&[], &["SET union:tags [\"a\",\"b\"]"], &["SET union:tags [\"b\",\"c\"]"], &["GET union:tags"]),
             row(

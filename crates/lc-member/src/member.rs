@@ -521,7 +521,8 @@ impl Member {
         let mut last: Option<(Message, Bytes)> = None;
         for output in outputs {
             match output {
-                Output::Send { to, message } => {
+                Output::Send { to, mut message } => {
+                    self.limit_acknowledgement(to, &mut message);
                     let label =
                         if matches!(message, Message::Entries { .. }) { Label::Entries } else { Label::Metadata };
                     out.push(Outgoing { to, frame: encoded_once(message, &mut last), label });

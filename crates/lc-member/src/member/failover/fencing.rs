@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use lc_core::NodeId;
+use lc_core::{NodeId, ReplicaId, VersionVector};
 use lc_env::Disk;
 
 use crate::Error;
@@ -13,6 +13,8 @@ use crate::Error;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Seals {
     rounds: BTreeMap<NodeId, u64>,
+    /// For each fenced node its round, and the entries that were applied here when the fence began. Not stored.
+    applied: BTreeMap<NodeId, (u64, VersionVector)>,
 }
 
 impl Seals {
@@ -31,7 +33,7 @@ impl Seals {
             let (node, round) = line.strip_prefix("sealed ")?.split_once(' ')?;
             Some((NodeId(node.parse().ok()?), round.parse().ok()?))
         };
-        Ok(Seals { rounds: text.lines().filter_map(seal).collect() })
+        Ok(Seals { rounds: text.lines().filter_map(seal).collect(), ..Seals::default() })
     }
 
     /// The round in which a node is sealed.
@@ -46,6 +48,22 @@ impl Seals {
             .map_err(|source| Error::Disk { doing: "write seals", source })?;
         *self = next;
         Ok(())
+    }
+
+    /// Notes the entries that are applied now, unless this was done earlier in the node's round.
+    pub(crate) fn pin(&mut self, node: NodeId, applied: &VersionVector) {
+        let Some(round) = self.round_of(node) else { return };
+        if self.applied.get(&node).is_none_or(|(pinned, _)| *pinned != round) {
+            self.applied.insert(node, (round, applied.clone()));
+        }
+    }
+
+    /// The vector that may be acknowledged to a fenced node. State transfer from a third node can bring its later entries. The
+    /// failover may discard those, so they must not count as copies.
+    pub(crate) fn acknowledged_to(&self, node: NodeId, durable: &VersionVector) -> VersionVector {
+        let Some((_, pinned)) = self.applied.get(&node) else { return durable.clone() };
+        let limit = |replica: ReplicaId| if replica.node() == node { pinned.get(replica) } else { u64::MAX };
+        durable.iter().map(|(replica, seq)| (replica, seq.min(limit(replica)))).filter(|(_, seq)| *seq > 0).collect()
     }
 
     fn text(&self) -> String {
@@ -63,10 +81,22 @@ const VERSION: u32 = 1;
 
 #[cfg(test)]
 mod tests {
-    use lc_core::NodeId;
+    use lc_core::{NodeId, ReplicaId, VersionVector};
     use lc_env::{Disk, MemoryDisk};
 
     use super::{FILE, Seals};
+
+    #[test]
+    fn entries_that_arrive_after_a_fence_are_not_acknowledged_to_the_fenced_node() {
+        let vector = |fenced, other| VersionVector::from_iter([(ReplicaId(2), fenced), (ReplicaId(3), other)]);
+        let (disk, mut seals) = (MemoryDisk::new(), Seals::default());
+        for (round, last) in [(0, 5), (1, 20)] {
+            seals.seal(&disk, NodeId(2), round).expect("written");
+            seals.pin(NodeId(2), &vector(last, 1));
+            seals.pin(NodeId(2), &vector(last + 4, 7));
+            assert_eq!(seals.acknowledged_to(NodeId(2), &vector(last + 4, 7)), vector(last, 7));
+        }
+    }
 
     #[test]
     fn a_seal_survives_a_restart() {

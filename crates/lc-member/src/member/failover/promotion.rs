@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId, ReplicaId};
 use lc_policy::{Round, Votes};
-use lc_repl::Time;
+use lc_repl::{Message, Time};
 
 use super::fencing::Seals;
 use super::handovers::Handovers;
@@ -119,6 +119,20 @@ impl Member {
         self.places.leases.exclude(|peer| self.tables.homes().excludes(me, peer));
     }
 
+    /// Covers the fences that an earlier process has written.
+    fn pin_fences(&mut self) {
+        self.places.refused.iter().for_each(|node| self.places.seals.pin(*node, self.replicator.applied()));
+    }
+
+    /// Keeps a message from acknowledging entries that came after its receiver was fenced.
+    pub(crate) fn limit_acknowledgement(&self, to: NodeId, message: &mut Message) {
+        if let Message::Hello { durable, .. } | Message::Have { durable, .. } = message
+            && self.is_sealed(to)
+        {
+            *durable = self.places.seals.acknowledged_to(to, durable);
+        }
+    }
+
     /// Sends pulses when they are due, and seals nodes that are lost. Call often.
     pub(crate) fn tick_failover(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.note_time(now);
@@ -134,6 +148,7 @@ impl Member {
                 self.places.leases.takes_again(now, node);
             }
         }
+        self.pin_fences();
         let (readiness, resigns) = (self.readiness(), self.has_given_up_lease());
         let announces = tables.level() >= Level::HANDOVER;
         self.places.leases.announce(if announces { readiness } else { Readiness::Unknown }, resigns);
@@ -161,6 +176,7 @@ impl Member {
                     self.health.strand(Some("that another node is lost cannot be written down"));
                     let _ = error;
                 }
+                self.places.seals.pin(node, self.replicator.applied());
             }
         }
     }

@@ -59,7 +59,7 @@ impl Routing {
         self.is_resumed() || self.earlier.is_some()
     }
 
-    /// What a failed primary has made of the current write.
+    /// The outcome of the current write at a failed primary.
     pub(crate) fn earlier(&self) -> Option<&Again> {
         self.earlier.as_deref()
     }

@@ -148,11 +148,11 @@ pub struct WriteRequest {
     pub target: Option<Target>,
     /// The connection's previous request, which the primary must have executed.
     pub after: Option<u64>,
-    /// What this attempt asks for.
+    /// The purpose of this attempt.
     pub intent: Intent,
 }
 
-/// What an attempt of a forwarded write asks for. Only blocking commands are confirmed or cancelled.
+/// The purpose of an attempt of a forwarded write. Only blocking commands are confirmed or cancelled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Intent {
     /// Execute the write, or repeat its reply.

@@ -260,7 +260,7 @@ impl Member {
         self.send_along(origin.route, frame, origin.label.clone(), out);
     }
 
-    /// What an earlier primary, or an earlier process of this one, has made of a request. `None`: none of them got it.
+    /// The outcome of a request at an earlier primary, or at an earlier process of this one. `None`: none of them got it.
     fn earlier_outcome(
         &self,
         (now, wall_ms): (Time, u64),

@@ -27,7 +27,7 @@ impl Route {
     }
 }
 
-/// What this node knows about the nodes that it forwards to.
+/// The state of the nodes that this node forwards to.
 #[derive(Default)]
 pub(super) struct Routes(BTreeMap<NodeId, Destination>);
 

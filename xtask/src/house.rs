@@ -2,6 +2,7 @@
 
 mod functions;
 mod masked;
+pub mod retired;
 
 use std::path::Path;
 

@@ -2,7 +2,7 @@
 //!
 //! In:    the workspace, and what is already installed on the machine.
 //! Out:   a running world, a verdict with a table, or a page of numbers.
-//! Never: edits a source file (`bench --write` edits one marked block of docs/benchmarks.md, `console` writes built files, and both say so).
+//! Never: edits a source file (`bench --write` edits one marked block of docs/reference/benchmarks.md, `console` writes built files, and both say so).
 //! Proof: CI runs `cargo xtask check`; the rules that judge code have tests beside them.
 //! Start: `COMMANDS` below and `stories::STORIES`, then `check::steps::STEPS`.
 
@@ -20,6 +20,7 @@ mod fuzz;
 mod graph;
 mod house;
 mod kept;
+mod manual;
 mod process;
 mod runnable_docs;
 mod setup;
@@ -55,10 +56,11 @@ const COMMANDS: &[Chore] = &[
         "builds the web console that the server contains anew from console/; --pictures: also those in docs/images",
         console::run,
     ),
+    ("manual", "builds the manual as a searchable site under target/manual", manual::run),
     ("docs", "runs the marked command blocks of README.md and docs/", runnable_docs::run),
     (
         "bench",
-        "the numbers beside Redis; --short for a quick look, --write to put them into docs/benchmarks.md",
+        "the numbers beside Redis; --short for a quick look, --write to put them into docs/reference/benchmarks.md",
         bench::run,
     ),
     ("setup", "only installs what the other chores need", setup::run),

@@ -10,7 +10,7 @@
 //! One document is one world: what its first block starts, its last block may use. A document whose first line starts
 //! none gets the one of `cargo xtask dev`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
@@ -49,22 +49,7 @@ fn documents(named: &[String]) -> Result<Vec<PathBuf>, Failure> {
     if !named.is_empty() {
         return Ok(named.iter().map(|name| workspace::root().join(name)).collect());
     }
-    let mut found = vec![workspace::root().join("README.md")];
-    collect_markdown(&workspace::root().join("docs"), &mut found)?;
-    found[1..].sort();
-    Ok(found)
-}
-
-fn collect_markdown(dir: &Path, found: &mut Vec<PathBuf>) -> Result<(), Failure> {
-    for entry in std::fs::read_dir(dir).during("list docs/")?.flatten() {
-        let path = entry.path();
-        if path.is_dir() {
-            collect_markdown(&path, found)?;
-        } else if path.extension().is_some_and(|extension| extension == "md") {
-            found.push(path);
-        }
-    }
-    Ok(())
+    Ok([vec![workspace::root().join("README.md")], workspace::files_under(&["docs"], "md")].concat())
 }
 
 fn run_documents(documents: &[PathBuf]) -> Result<Tally, Failure> {

@@ -3,6 +3,7 @@
 
 pub mod cargo_deny;
 pub mod debian;
+pub mod mdbook;
 pub mod node;
 pub mod python;
 
@@ -16,6 +17,7 @@ pub fn run(_arguments: &[String]) -> Result<(), Failure> {
     node::modules()?;
     node::console()?;
     cargo_deny::binary()?;
+    mdbook::binary()?;
     println!("setup: everything is there");
     Ok(())
 }

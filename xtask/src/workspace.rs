@@ -41,23 +41,25 @@ pub fn program(name: &str) -> PathBuf {
 
 /// Every Rust source of our own, sorted, so that findings come in the same order everywhere.
 pub fn rust_sources() -> Vec<PathBuf> {
+    files_under(&["crates", "xtask", "bench", "fuzz"], "rs")
+}
+
+/// The project's own files with this extension in these folders, sorted.
+pub fn files_under(folders: &[&str], extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for room in ["crates", "xtask", "bench", "fuzz"] {
-        collect_rust(&root().join(room), &mut found);
-    }
+    folders.iter().for_each(|folder| collect(&root().join(folder), extension, &mut found));
     found.sort();
     found
 }
 
-fn collect_rust(dir: &Path, found: &mut Vec<PathBuf>) {
+fn collect(dir: &Path, extension: &str, found: &mut Vec<PathBuf>) {
     let Ok(entries) = std::fs::read_dir(dir) else { return };
     for path in entries.flatten().map(|entry| entry.path()) {
-        if path.is_dir() {
-            if path.file_name().is_some_and(|name| name != "target") {
-                collect_rust(&path, found);
-            }
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            found.push(path);
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if !path.is_dir() {
+            found.extend(path.extension().is_some_and(|other| other == extension).then_some(path));
+        } else if name != "target" && name != "node_modules" && !name.starts_with('.') {
+            collect(&path, extension, found);
         }
     }
 }

@@ -16,6 +16,8 @@ mod commands;
 mod dev;
 mod error;
 mod output;
+#[cfg(test)]
+mod reference;
 mod server;
 
 use std::process::ExitCode;

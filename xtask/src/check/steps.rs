@@ -8,7 +8,7 @@ use crate::failure::{Failure, While};
 use crate::form::Form;
 use crate::setup::{cargo_deny, python};
 use crate::tally::{Tally, counted};
-use crate::{bench, clients, console, fuzz, graph, house, process, runnable_docs, sim, stories, workspace};
+use crate::{bench, clients, console, fuzz, graph, house, manual, process, runnable_docs, sim, stories, workspace};
 
 /// One thing that CI runs; `cargo xtask check NAME` runs it alone.
 pub struct Step {
@@ -38,6 +38,12 @@ pub const STEPS: &[Step] = &[
         purpose: "functions fit a screen, names say something, doors have cards",
         long: Long::Same,
         run: |_| ruled(house::check()),
+    },
+    Step {
+        name: "manual",
+        purpose: "the manual builds, its links hold, its search finds the right pages, and it has no retired word",
+        long: Long::Same,
+        run: |_| ruled(manual::check()?),
     },
     Step { name: "python", purpose: "ruff's default rules on tests/", long: Long::Same, run: |_| python() },
     Step {

@@ -1,0 +1,50 @@
+//! The manual: builds it with mdBook, and checks its index, its links, its wording and its search.
+
+mod links;
+mod page;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::failure::{Failure, While};
+use crate::house::retired;
+use crate::setup::{debian, mdbook};
+use crate::{process, workspace};
+use page::Page;
+
+/// Builds the manual under the target directory.
+pub fn run(_arguments: &[String]) -> Result<(), Failure> {
+    println!("open {}", build()?.join("index.html").display());
+    Ok(())
+}
+
+fn build() -> Result<PathBuf, Failure> {
+    let book = workspace::target().join("manual");
+    let mut command = process::command(mdbook::binary()?);
+    process::output(command.arg("build").arg(workspace::root().join("docs")).arg("--dest-dir").arg(&book))?;
+    Ok(book)
+}
+
+/// Returns how many pages were read, or the findings.
+pub fn check() -> Result<Result<usize, Vec<String>>, Failure> {
+    let pages = pages()?;
+    let mut findings = links::broken(&pages, &|path| workspace::root().join(path).exists());
+    findings.extend(links::not_in_index(&pages));
+    for (path, page) in &pages {
+        let found = page.prose.iter().filter_map(|(line, text)| Some((line, retired::first_in(text)?)));
+        findings.extend(found.map(|(line, finding)| format!("{}:{line}: {finding}", path.display())));
+    }
+    debian::node()?;
+    process::run(process::command("node").arg(workspace::root().join("tests/manual/search.mjs")).arg(build()?))?;
+    Ok(if findings.is_empty() { Ok(pages.len()) } else { Err(findings) })
+}
+
+/// Every Markdown file of the project, by its path from the root.
+fn pages() -> Result<BTreeMap<PathBuf, Page>, Failure> {
+    let mut pages = BTreeMap::new();
+    for path in workspace::files_under(&[""], "md") {
+        let text = std::fs::read_to_string(&path).during(format!("read {}", workspace::shown(&path)))?;
+        pages.insert(Path::new(&workspace::shown(&path)).to_owned(), Page::parse(&text));
+    }
+    Ok(pages)
+}

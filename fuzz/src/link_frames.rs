@@ -32,5 +32,6 @@ fn written(frame: Frame) -> Option<Bytes> {
         Frame::Answer { id, answer } => wire::encode_answer(id, &answer),
         Frame::Lease(pulse) => wire::encode_lease(&pulse),
         Frame::Ranges(message) => wire::encode_ranges(&message),
+        Frame::Forwarding(message) => wire::encode_forwarding(&message),
     })
 }

@@ -80,3 +80,22 @@ def test_a_list_of_21_mb_is_listed_replayed_in_order_and_dropped(cluster: Cluste
     cluster.cli("stranded", "replay")
     assert cluster.redis("us-east").lrange("t:queue", 0, -1) == jobs[:-1]
     assert cluster.json("stranded", "list")["writes"] == []
+
+
+def test_replay_applies_every_write_of_a_key_and_keeps_later_values(cluster: Cluster) -> None:
+    def write(eu: redis.Redis) -> None:
+        eu.set("t:twice", "first")
+        eu.set("t:twice", "second")
+        eu.set("t:lock", "mine")
+        eu.delete("t:lock")
+        eu.zadd("t:scores", {"ann": 2.5})
+        eu.set("t:count", 0)
+        eu.delete("t:old")
+
+    strand(cluster, write, 7)
+    us = cluster.redis("us-east")
+    assert (us.incrby("t:count", 5), us.rpush("t:old", "later")) == (5, 2)
+    assert "ZADD t:scores 2.5 ann" in cluster.cli("stranded", "list")
+    assert cluster.cli("stranded", "replay").count("not replayed") == 2
+    assert (us.get("t:twice"), us.get("t:lock"), us.zscore("t:scores", "ann")) == ("second", None, 2.5)
+    assert (us.get("t:count"), us.lrange("t:old", 0, -1)) == ("5", ["job", "later"])

@@ -256,7 +256,8 @@ const HLC_BYTES: usize = 8;
 
 /// Decodes a score. Its length is checked when an op is decoded; a value of another length counts as 0 instead of
 /// failing the read.
-fn score_of_value(value: &[u8]) -> f64 {
+/// The score in the value of a sorted set's element. The index by score has another encoding.
+pub fn score_of_value(value: &[u8]) -> f64 {
     value.try_into().map_or(0.0, |bits| f64::from_bits(u64::from_le_bytes(bits)))
 }
 

@@ -33,7 +33,7 @@ mod span_rows;
 mod tail;
 
 pub use apply::{StoredHead, apply, apply_op};
-pub use cell::{Cell, Sibling, Visible};
+pub use cell::{Cell, Sibling, Visible, score_of_value};
 pub use contexts::Contexts;
 pub use counter::Count;
 pub use decimal::Decimal;

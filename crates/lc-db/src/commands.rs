@@ -366,6 +366,6 @@ pub static NOT_OFFERED: &[(&[&str], &str)] = &[
             "memory",
             "lolwut",
         ],
-        "the node has its own way for this: see `lightcone help` and the HTTP door",
+        "the node has its own way for this: see `lightcone help` and the HTTP API",
     ),
 ];

@@ -414,6 +414,7 @@ fn homes() -> Value {
         })),
         "Replay": exact(&[], json!({
             "over": { "type": "boolean", "description": "Replaces later values, too." },
+            "check": { "type": "boolean", "description": "Replays nothing, and reports in `left_out` what would be skipped. The response has `checked`. Check all writes of a key before replaying the first, because a replayed write counts as a later value." },
         })),
         "Replayed": object(&["id", "table", "replayed", "left_out"], json!({
             "cluster": cluster(),

@@ -33,6 +33,11 @@ mod tests {
     use crate::{Policy, Table, Tables};
 
     #[test]
+    fn a_hash_tag_may_end_with_the_name_of_the_home() {
+        assert_eq!(crate::Home::Segment(2).of_key(b"{users:oslo}:1"), Some(b"oslo".as_slice()));
+    }
+
+    #[test]
     fn only_a_table_with_hash_tags_has_the_keys_that_name_it_in_braces() {
         let table = |name: &str, setting| {
             let policy = Policy::from_words([("hash_tags", setting)]).expect("valid");

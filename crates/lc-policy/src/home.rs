@@ -29,7 +29,11 @@ impl Home {
         match self {
             Home::Unsaid => None,
             Home::Region(name) => Some(name.as_bytes()),
-            Home::Segment(number) => key.split(|&byte| byte == b':').nth(usize::from(*number).checked_sub(1)?),
+            Home::Segment(number) => {
+                let segment = key.split(|&byte| byte == b':').nth(usize::from(*number).checked_sub(1)?)?;
+                // The segment may close a leading hash tag, as in `{users:eu-west}:42`.
+                Some(segment.strip_suffix(b"}").filter(|_| key.starts_with(b"{")).unwrap_or(segment))
+            }
             Home::Hash(names) => {
                 let place = usize::from(Slot::of(key).number()) * names.len() / usize::from(Slot::COUNT);
                 names.get(place).map(|name| name.as_bytes())

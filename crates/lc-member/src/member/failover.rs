@@ -2,6 +2,7 @@
 
 pub(crate) mod fencing;
 pub(crate) mod handovers;
+mod later_values;
 pub(crate) mod leases;
 pub(crate) mod promotion;
 pub(crate) mod readiness;

@@ -3,6 +3,8 @@
 
 pub(crate) mod options;
 
+use std::collections::HashSet;
+
 use serde_json::{Value, json};
 
 use crate::Error;
@@ -132,9 +134,19 @@ async fn settle(
     print: Print<'_>,
 ) -> Result<(), Error> {
     let mut chosen: Vec<(String, String)> = Vec::new();
+    // The writes that share a key with an earlier one.
+    let (mut keys, mut repeats) = (HashSet::new(), Vec::new());
     let mut choose = |writes: &[Value]| {
-        let names = writes.iter().map(|write| (shown(&write["table"]), shown(&write["id"])));
-        chosen.extend(names.filter(|(_, id)| wanted.is_empty() || wanted.contains(id)));
+        for write in writes.iter().filter(|write| wanted.is_empty() || wanted.contains(&shown(&write["id"]))) {
+            let name = (shown(&write["table"]), shown(&write["id"]));
+            let operations = write["operations"].as_array().into_iter().flatten();
+            let own: HashSet<String> = operations.map(|operation| operation["key"].to_string()).collect();
+            if !own.is_disjoint(&keys) {
+                repeats.push(name.clone());
+            }
+            keys.extend(own);
+            chosen.push(name);
+        }
         Ok(())
     };
     let elsewhere = each_page(door, table, &mut choose).await?;
@@ -143,11 +155,19 @@ async fn settle(
             "no stranded write is called {unknown}: `lightcone stranded list` names them"
         )));
     }
-    for (table, id) in &chosen {
-        let path = format!("/v1/stranded-writes/{}/{}", segment(table), segment(id));
+    let is_careful = matches!(options.action, StrandedAction::Replay { over: false, .. });
+    let cleared = if is_careful { without_later_values(door, repeats).await? } else { HashSet::new() };
+    for name @ (table, id) in &chosen {
+        let path = path_of(name);
         let done = match &options.action {
             StrandedAction::Replay { over, .. } => {
-                door.ask("POST", &format!("{path}/replay"), Some(&json!({ "over": over })), &[]).await?
+                door.ask(
+                    "POST",
+                    &format!("{path}/replay"),
+                    Some(&json!({ "over": *over || cleared.contains(name) })),
+                    &[],
+                )
+                .await?
             }
             _ => door.ask("DELETE", &path, None, &[]).await?,
         };
@@ -155,6 +175,31 @@ async fn settle(
         print(&format!("{line}\n"))?;
     }
     if options.door.json || !wanted.is_empty() { Ok(()) } else { print(&footer(chosen.len(), &elsewhere)) }
+}
+
+fn path_of((table, id): &(String, String)) -> String {
+    format!("/v1/stranded-writes/{}/{}", segment(table), segment(id))
+}
+
+/// Those of these writes that would replace no later value now. Once an earlier write of the same key has been replayed, its
+/// value would count as a later one.
+async fn without_later_values(
+    door: &NodeDoor,
+    writes: Vec<(String, String)>,
+) -> Result<HashSet<(String, String)>, Error> {
+    let mut cleared = HashSet::new();
+    // A node of an older release would ignore `check` and replay the write. It also refuses `limit`.
+    if writes.is_empty() || door.fetch("/v1/stranded-writes?limit=1", &[]).await.is_err() {
+        return Ok(cleared);
+    }
+    for name in writes {
+        let checked =
+            door.ask("POST", &format!("{}/replay", path_of(&name)), Some(&json!({ "check": true })), &[]).await?;
+        if checked.json()?["left_out"].as_array().is_some_and(Vec::is_empty) {
+            cleared.insert(name);
+        }
+    }
+    Ok(cleared)
 }
 
 fn outcome(done: &Value) -> &'static str {

@@ -8,8 +8,8 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
-use lc_core::{Dot, Hlc, NodeId, Span, VersionVector, limits};
-use lc_crdt::{Address, Cell, Entry, Head, Kind, Op, Rows, element_row, head_row, key_span};
+use lc_core::{Dot, NodeId, Span, VersionVector, limits};
+use lc_crdt::{Entry, Kind, Op, key_span};
 use lc_db::{Bounds, Reply};
 use lc_policy::{Void, is_mark, stranded_key};
 use lc_repl::PeerView;
@@ -197,27 +197,6 @@ impl Member {
             self.records.give_back(spans);
         }
         Some(())
-    }
-
-    /// Whether a value that an op changes was set later than this.
-    pub fn has_later(&self, op: &Op, than: Hlc) -> Result<bool, crate::Error> {
-        let is_later = |cell: &Cell| cell.siblings.iter().any(|sibling| sibling.hlc > than);
-        let malformed = |source| crate::Error::Malformed { what: "row", source };
-        let at = match op {
-            // Increments add up, whatever came later.
-            Op::Add { .. } => return Ok(false),
-            Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Remove { at, .. } => at.clone(),
-            _ => match op.key() {
-                Some(key) => Address::string(key.clone()),
-                None => return Ok(false),
-            },
-        };
-        if at.kind == Kind::String {
-            let head = self.records.get(&head_row(&at.key))?.map(Head::decode).transpose().map_err(malformed)?;
-            return Ok(head.is_some_and(|head| is_later(&head.string)));
-        }
-        let row = self.records.get(&element_row(&at.key, at.kind, &at.field))?;
-        Ok(row.map(Cell::decode).transpose().map_err(malformed)?.is_some_and(|cell| is_later(&cell)))
     }
 
     /// Writes the stranded writes down, as records of their tables that every region gets. Some in each tick.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::Hlc;
-use lc_crdt::{Address, Entry, Kind, Number, Op, score_from_bytes};
+use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
 use lc_db::{End, Reply, Wish, pushed_at};
 use lc_policy::{Ack, Read, stranded_key};
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ use crate::{Asked, ClientInfo, Connection, Node};
 
 impl Node {
     /// Executes a stranded write again, on the current primary. If it would replace a later value, nothing of it is done and it stays on the
-    /// list, unless `body` has `"over": true`.
+    /// list, unless `body` has `"over": true`. With `"check": true` it only reports what would be left out.
     pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Value, Refusal> {
         let entry = self.stranded_write(table, id).await?;
         let over = body["over"].as_bool().unwrap_or(false);
@@ -31,7 +31,7 @@ impl Node {
                 request_id = given.to_vec();
                 continue;
             }
-            let later = self.member.read().has_later(op, entry.hlc);
+            let later = self.member.read().has_later(op, &entry);
             if !over && later.map_err(|error| Refusal::unavailable(error.to_string()))? {
                 left_out.extend(line(op));
             } else if changes_place(op, entry.hlc) {
@@ -40,6 +40,9 @@ impl Node {
             } else {
                 commands.extend(command_of(op, entry.hlc));
             }
+        }
+        if body["check"] == true {
+            return Ok(json!({ "id": id, "table": table, "replayed": 0, "left_out": left_out, "checked": true }));
         }
         if !left_out.is_empty() {
             return Ok(json!({ "id": id, "table": table, "replayed": 0, "left_out": left_out }));
@@ -147,7 +150,7 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
             Kind::Group => None,
             Kind::Set => words(&[b"SADD", &at.key, &at.field]),
             Kind::Sorted => {
-                let score = score_from_bytes(value[..].try_into().ok()?);
+                let score = score_of_value(value);
                 words(&[b"ZADD", &at.key, score.to_string().as_bytes(), &at.field])
             }
         },
@@ -215,6 +218,7 @@ mod tests {
             (put(Kind::String, b"v", Some(7)), "SET k v PXAT 7"),
             (put(Kind::Hash, b"v", None), "HSET k f v"),
             (put(Kind::Set, b"", None), "SADD k f"),
+            (put(Kind::Sorted, &const { 2.5_f64.to_le_bytes() }, None), "ZADD k 2.5 f"),
             (add(Kind::String, Number::Int(5)), "INCRBY k 2"),
             (add(Kind::Hash, Number::Int(2)), "HINCRBY k f -1"),
             (add(Kind::Sorted, Number::Float(3.5)), "ZINCRBY k 0.5 f"),

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
-use lc_crdt::{Address, Entry, Kind, Number, Op, score_from_bytes};
+use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
 use lc_journal::Position;
 use lc_policy::Tables;
 use serde_json::{Value, json};
@@ -129,7 +129,7 @@ pub(crate) fn line(op: &Op) -> Option<Value> {
                 Kind::String | Kind::Hash | Kind::List | Kind::Stream | Kind::Group => text_or_base64(value),
                 Kind::Set => Value::Null,
                 Kind::Sorted => {
-                    json!(value[..].try_into().ok().map(|bytes| number(Number::Float(score_from_bytes(bytes)))))
+                    json!(number(Number::Float(score_of_value(value))))
                 }
             };
             if at.kind == Kind::String {

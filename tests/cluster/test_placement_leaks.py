@@ -1,8 +1,10 @@
 """Keys and values of a restricted table must not reach us-east by any path beside replication."""
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+import pytest
 import redis
 from harness import Cluster, wait_until
 
@@ -140,3 +142,17 @@ def test_messages_and_subscription_names_stay_inside(cluster: Cluster) -> None:
     wait_until(lambda: outside.pubsub_channels() == ["open"], "us-east forgets a name that became restricted")
     cluster.cli("table", "alter", "db1", "--placement", "everywhere")
     wait_until(lambda: outside.pubsub_channels("result-*"), "us-east learns a name that it may know now")
+
+
+def test_a_worker_in_a_removed_region_gets_an_error_and_no_job(cluster: Cluster) -> None:
+    cluster.cli("table", "create", "jobs", "--home", INSIDE)
+    inside, outside = cluster.redis(INSIDE), cluster.redis(OUTSIDE)
+    wait_until(lambda: outside.set("jobs:0", "ready"), "jobs has a primary")
+    with ThreadPoolExecutor(1) as pool:
+        popped = pool.submit(outside.blpop, "jobs:queue", 20)
+        wait_until(lambda: cluster.metric("lightcone_commands_blocked", INSIDE) == 1, "the worker is blocked")
+        cluster.cli("table", "alter", "jobs", "--placement", f"{INSIDE},{ALSO_INSIDE}")
+        inside.rpush("jobs:queue", "job")
+        with pytest.raises(redis.ResponseError, match="ELSEWHERE"):
+            popped.result()
+    assert inside.lrange("jobs:queue", 0, -1) == ["job"]

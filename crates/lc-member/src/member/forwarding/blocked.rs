@@ -81,14 +81,16 @@ impl Member {
         &mut self,
         (now, wall_ms): (Time, u64),
         origin: Origin,
-        intent: Intent,
+        request: &WriteRequest,
         out: &mut Vec<Outgoing>,
     ) {
+        let is_excluded = self.check_receiver(origin.route.node, &request.write.keys()).is_err();
         let id = |origin: &Origin| (origin.route.node, origin.asker, origin.id);
         let blocked = &mut self.exchange.forwarding.primary.blocked.0;
         let Some(command) = blocked.iter_mut().find(|command| id(&command.origin) == id(&origin)) else { return };
         command.origin = origin;
-        command.state = match (intent, command.state) {
+        command.state = match (request.intent, command.state) {
+            _ if is_excluded => State::Woken,
             (Intent::Cancel, _) => State::Cancelled,
             (Intent::Confirm, State::Offered(_)) => State::Confirmed,
             _ => return,
@@ -129,6 +131,7 @@ impl Member {
     ) -> Result<Option<Executed>, Error> {
         let (request, sender) = (&command.request, command.origin.route.node);
         let (keys, takes) = (request.write.keys(), request.write.takes());
+        self.check_receiver(sender, &keys)?;
         // A sender of an earlier release cannot confirm, so only its link tells whether it is there.
         let can_confirm = request.target.is_some();
         let is_silent = !can_confirm && !self.has_live_link(now, sender);

@@ -179,7 +179,7 @@ impl Member {
                 let cached = frame.clone();
                 self.answer_again(now, origin, cached, out);
             }
-            Some(State::Accepted) => self.on_blocked_again((now, wall_ms), origin, request.intent, out),
+            Some(State::Accepted) => self.on_blocked_again((now, wall_ms), origin, request, out),
             Some(State::Refused(attempt)) if request.attempt <= *attempt => {}
             Some(State::Refused(_)) | None => self.accept((now, wall_ms), origin, (request, is_in_order), out),
         }
@@ -250,6 +250,9 @@ impl Member {
 
     /// Tells the sender that its write was not executed, so that it may send it again, here or elsewhere.
     pub(super) fn refuse(&mut self, origin: &Origin, request: &WriteRequest, why: &str, out: &mut Vec<Outgoing>) {
+        // The reason may name a key.
+        let may_explain = self.check_receiver(origin.route.node, &request.write.keys()).is_ok();
+        let (why, label) = if may_explain { (why, origin.label.clone()) } else { ("", Label::Metadata) };
         let (primary, attempt) = (&mut self.exchange.forwarding.primary, request.attempt);
         primary.set_state(origin, State::Refused(attempt));
         // An earlier process may have executed it, so this one cannot say that. Without an answer the sender retries.
@@ -257,7 +260,7 @@ impl Member {
             return;
         }
         let frame = primary.frame(origin.id, Decided::NotHere { why: why.to_owned(), attempt });
-        self.send_along(origin.route, frame, origin.label.clone(), out);
+        self.send_along(origin.route, frame, label, out);
     }
 
     /// The outcome of a request at an earlier primary, or at an earlier process of this one. `None`: none of them got it.
@@ -292,6 +295,7 @@ impl Member {
     ) -> Result<Executed, Error> {
         let (write, keys) = (&request.write, request.write.keys());
         self.check_place(now, &keys)?;
+        self.check_receiver(origin.route.node, &keys)?;
         self.health.answers_clients().map_err(Error::NoHome)?;
         let nodes = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]);
         let nodes: Vec<NodeId> = nodes.collect();

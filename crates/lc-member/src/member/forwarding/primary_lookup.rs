@@ -54,6 +54,19 @@ impl Member {
         }
     }
 
+    /// Refuses keys whose replies the placement check would not let through to a node. A placement can exclude the node's
+    /// region while its write waits.
+    pub(super) fn check_receiver(&self, node: NodeId, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
+        if self.tables.restricted().is_empty() {
+            return Ok(());
+        }
+        let region = if node == self.settings.node { &self.settings.region } else { self.region_of(node) };
+        match keys.iter().find(|key| !self.tables.may_receive(region, key)) {
+            None => Ok(()),
+            Some(key) => Err(lc_db::Error::elsewhere(self.tables.of_key(key), region)),
+        }
+    }
+
     /// Whether this node has the current record of a key whose primary it is.
     fn is_ready(&self, key: &[u8]) -> bool {
         self.has_floor(key) && self.has_rolled_back() && !self.awaits_record(key)

@@ -225,6 +225,11 @@ impl Member {
 
     fn next_step_of(&self, now: Time, ticket: Ticket, write: &Write) -> Step {
         let keys = write.write.keys();
+        if !write.is_in_doubt()
+            && let Err(error) = self.check_receiver(self.settings.node, &keys)
+        {
+            return Step::Settle(Settled::Failed(error));
+        }
         let place = match self.place_of(&keys) {
             Ok(place) => place,
             Err(error) if !write.is_in_doubt() => return Step::Settle(Settled::Failed(error)),

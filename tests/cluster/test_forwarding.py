@@ -100,3 +100,12 @@ def test_pipelines_keep_their_order_through_partitions(cluster: Cluster) -> None
         acknowledged = client.result()
         pushed = cluster.redis(HOME).execute_command("WITH", "READ", "strong", "LRANGE", key, 0, -1)
         assert acknowledged and list(map(int, pushed)) == acknowledged
+
+
+def test_a_collapse_outside_the_home_is_refused_and_changes_nothing(cluster: Cluster) -> None:
+    create_table(cluster)
+    cluster.redis(NEAR).incr("jobs:count")
+    alter = ("table", "alter", "jobs", "--merge", "lww", "--collapse")
+    refused = cluster.run(*alter, node=NEAR)
+    assert refused.returncode != 0 and f"send this change to {HOME}" in refused.stderr
+    assert cluster.json(*alter, node=HOME)["collapsed_keys"] == 1

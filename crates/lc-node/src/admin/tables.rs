@@ -223,6 +223,9 @@ impl Node {
             shown["would_change"] = json!(shown["version"] != json!(table.version) || !temporary.is_empty());
             return Ok(shown);
         }
+        if collapse && counts != Collapse::default() {
+            self.refuse_collapse_outside_home(name, &policy)?;
+        }
         let answer = self.propose(change).await?;
         let stays = to.placement.holds(&self.config.region);
         let collapsed = if drains && stays { self.collapse_table(name).await? } else { 0 };
@@ -232,6 +235,17 @@ impl Node {
         shown["collapsed_keys"] = json!(collapsed);
         shown["removes_copies_in"] = moved.removed_json(&topology);
         Ok(shown)
+    }
+
+    /// Collapsed values are written by this node and not forwarded, so only the home region can collapse a home table.
+    fn refuse_collapse_outside_home(&self, table: &str, policy: &Policy) -> Result<(), Refusal> {
+        match &policy.writers {
+            Writers::Home(Home::Region(home)) if *home != self.config.region => Err(Refusal::new(
+                RefusalKind::NotOffered,
+                format!("only the primary of table {table:?} can collapse its values: send this change to {home}"),
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Removes a table's declaration.
@@ -346,7 +360,12 @@ impl Node {
     async fn collapse_keys(&self, keys: &[Bytes]) -> Result<u64, Refusal> {
         let (outcome, wait) = self.member.write().collapse(self.wall_ms(), self.seed(), keys);
         self.wakeup.urgent();
-        let reply = outcome.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let reply = outcome.map_err(|error| match error {
+            lc_db::Error::NoHome(_) => Refusal::unavailable(
+                "the table was changed, but this node is not the primary of all its keys and has not collapsed them",
+            ),
+            error => Refusal::unavailable(error.to_string()),
+        })?;
         if let Some(wait) = wait {
             self.durable(wait).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
         }

@@ -82,7 +82,7 @@ and `tests/clients/node/package.json`. Declare the table first, with its home in
 lightcone table create db1 --preset active-passive --home eu-west --ack 'regions(2)' --ack-timeout-ms 10000    # for redis://HOST:7001/1
 ```
 
-Without a home, workers in two regions [run most jobs twice](../guides/queues.md#which-table-for-a-queue), a lock can
+Without a home, workers in two regions [run most jobs twice](../guides/queues.md#choosing-a-table-for-a-queue), a lock can
 have an owner in each region, and a rate limiter admits too many requests.
 
 | queue | table with a home | of 1,000 jobs: lost | done twice | more than 5 s late | longest delay |

@@ -9,7 +9,7 @@ from harness import Cluster, wait_until
 
 def strand(cluster: Cluster, write: Callable[[redis.Redis], None], count: int, *options: str) -> None:
     """Runs `write` on the isolated primary of table `t`, fails over, and waits until `count` writes are listed."""
-    cluster.cli("table", "create", "t", "--home", "eu-west", "--failover", "manual", *options)
+    cluster.create_table("t", "--home", "eu-west", "--failover", "manual", *options)
     eu = cluster.redis("eu-west")
     wait_until(lambda: eu.xgroup_create("t:log", "g", "0", mkstream=True), "the table takes writes")
     eu.execute_command("WITH", "ACK", "all", "RPUSH", "t:old", "job")
@@ -99,3 +99,18 @@ def test_replay_applies_every_write_of_a_key_and_keeps_later_values(cluster: Clu
     assert cluster.cli("stranded", "replay").count("not replayed") == 2
     assert (us.get("t:twice"), us.get("t:lock"), us.zscore("t:scores", "ann")) == ("second", None, 2.5)
     assert (us.get("t:count"), us.lrange("t:old", 0, -1)) == ("5", ["job", "later"])
+
+
+def test_a_script_with_an_id_is_applied_once_by_a_retry_and_a_replay(cluster: Cluster) -> None:
+    def order(client: redis.Redis, name: str) -> None:
+        script = "redis.call('RPUSH', KEYS[2], 'job') return redis.call('INCR', KEYS[1])"
+        client.execute_command("WITH", "ID", name, "EVAL", script, 2, f"t:{name}:count", f"t:{name}:jobs")
+
+    strand(cluster, lambda eu: [order(eu, name) for name in ("before", "after")], 2)
+    us = cluster.redis("us-east")
+    order(us, "before")
+    cluster.cli("stranded", "replay", "--over")
+    assert us.get("t:after:count") == "1"
+    order(us, "after")
+    for name in ("before", "after"):
+        assert (us.get(f"t:{name}:count"), us.lrange(f"t:{name}:jobs", 0, -1)) == ("1", ["job"])

@@ -23,12 +23,12 @@ impl Node {
     pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Value, Refusal> {
         let entry = self.stranded_write(table, id).await?;
         let over = body["over"].as_bool().unwrap_or(false);
-        let (mut commands, mut left_out, mut request_id) =
-            (Vec::new(), Vec::new(), format!("stranded-{id}").into_bytes());
+        let (mut commands, mut left_out, mut client_id) = (Vec::new(), Vec::new(), None);
         for op in &entry.ops {
-            if let Some(given) = op.key().and_then(|key| lc_policy::id_of_mark(key)) {
+            if let Some((mark, given)) = op.key().and_then(|key| Some((key, lc_policy::id_of_mark(key)?))) {
                 // The client's own id goes with the write: if the client repeats the request as well, it counts once.
-                request_id = given.to_vec();
+                let marked_key = mark.slice(..mark.len() - lc_policy::mark_of(b"", given).len());
+                client_id = Some((Bytes::copy_from_slice(given), marked_key));
                 continue;
             }
             let later = self.member.read().has_later(op, &entry);
@@ -49,16 +49,21 @@ impl Node {
         }
         let replayed = commands.len();
         let mut connection = self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
-        let reply = match commands.as_slice() {
-            [] => Ok(Reply::OK),
-            [words] => {
-                let with = [Bytes::from_static(b"WITH"), Bytes::from_static(b"ID"), request_id.into()];
-                connection
-                    .call(&[with.as_slice(), words].concat(), Asked::default())
-                    .await
-                    .map(|answered| answered.reply)
+        let with_id = match (commands.as_slice(), client_id) {
+            ([words], None) => Some((format!("stranded-{id}").into(), words.clone())),
+            ([words], Some((client_id, key))) if words[1] == key => Some((client_id, words.clone())),
+            // A transaction cannot have an id.
+            ([_, ..], Some((client_id, key))) => Some((client_id, as_script(key, &commands))),
+            _ => None,
+        };
+        let reply = match with_id {
+            Some((request_id, words)) => {
+                let with = [Bytes::from_static(b"WITH"), Bytes::from_static(b"ID"), request_id];
+                let answered = connection.call(&[with.as_slice(), &words].concat(), Asked::default()).await;
+                answered.map(|answered| answered.reply)
             }
-            _ => connection.transact(&commands).await,
+            None if commands.is_empty() => Ok(Reply::OK),
+            None => connection.transact(&commands).await,
         };
         match reply.unwrap_or_else(Reply::Error) {
             Reply::Error(error) => return Err(Refusal::unavailable(format!("{}: {error}", error.code()))),
@@ -117,6 +122,22 @@ fn no_such_write(table: &str, id: &str) -> Refusal {
         RefusalKind::NotFound,
         format!("table {table:?} has no stranded write {id}: it may have been replayed or dropped already"),
     )
+}
+
+/// One `EVAL` that runs these commands; the second word of each is its key. An id is stored beside `first_key`.
+fn as_script(first_key: Bytes, commands: &[Vec<Bytes>]) -> Vec<Bytes> {
+    const SCRIPT: &str = "local at = 1 \
+        while at <= #ARGV do local last = at + ARGV[at] redis.call(unpack(ARGV, at + 1, last)) at = last + 1 end \
+        return redis.status_reply('OK')";
+    let count = |count: usize| Bytes::from(count.to_string());
+    let mut words = vec![Bytes::from_static(b"EVAL"), Bytes::from_static(SCRIPT.as_bytes())];
+    words.extend([count(1 + commands.len()), first_key]);
+    words.extend(commands.iter().map(|command| command[1].clone()));
+    for command in commands {
+        words.push(count(command.len()));
+        words.extend(command.iter().cloned());
+    }
+    words
 }
 
 /// Whether an op changes an element of a list that was there before.

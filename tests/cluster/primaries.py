@@ -28,7 +28,7 @@ def incr(cluster: Cluster, node: str, key: str) -> int:
 
 def create(cluster: Cluster, table: str, home: str, *options: str) -> None:
     """Creates a table, and makes sure that it has its usual primary: a lease can expire on a busy machine."""
-    cluster.cli("table", "create", table, "--home", home, *options)
+    cluster.create_table(table, "--home", home, *options)
     incr(cluster, cluster.regions[0], f"{table}:{cluster.regions[0]}:first")
     if temporary(cluster, table, cluster.regions[0]):
         cluster.cli("home", "move", table, "--to", home)

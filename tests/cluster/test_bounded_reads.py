@@ -20,7 +20,7 @@ def is_stale(client: redis.Redis, *command: str) -> bool:
 
 
 def write_users(cluster: Cluster) -> None:
-    cluster.cli("table", "create", "users", "--preset", "home-region")
+    cluster.create_table("users", "--preset", "home-region")
     for region in cluster.regions:
         client = cluster.redis(region)
         wait_until(lambda c=client, r=region: reply(c, "SET", f"users:{r}:1", r) is True, f"{region} takes writes")
@@ -28,8 +28,8 @@ def write_users(cluster: Cluster) -> None:
 
 def test_a_failed_region_stops_only_what_needs_it(cluster: Cluster) -> None:
     write_users(cluster)
-    cluster.cli("table", "create", "pair", "--placement", "us-east,eu-west", "--ack", "all", "--read", "bounded(5s)")
-    cluster.cli("table", "create", "local", "--placement", "us-east", "--read", "bounded(5s)")
+    cluster.create_table("pair", "--placement", "us-east,eu-west", "--ack", "all", "--read", "bounded(5s)")
+    cluster.create_table("local", "--placement", "us-east", "--read", "bounded(5s)")
     us, eu = cluster.redis("us-east"), cluster.redis("eu-west")
     cluster.fault("kill", "ap-northeast")
     wait_until(lambda: is_stale(us, "WITH", "READ", "bounded(6s)", "GET", "plain"), "the failed region is stale")

@@ -40,7 +40,7 @@ class Group:
 def test_a_home_is_given_moved_failed_over_and_removed(cluster: Cluster) -> None:
     group = Group(cluster)
     group.continues_in("us-east")
-    cluster.cli("table", "create", "events", "--home", "eu-west")
+    cluster.create_table("events", "--home", "eu-west")
     group.continues_in("us-east")
     cluster.cli("home", "move", "events", "--to", "ap-northeast")
     group.continues_in("eu-west")
@@ -53,7 +53,7 @@ def test_a_home_is_given_moved_failed_over_and_removed(cluster: Cluster) -> None
 
 
 def test_the_placement_moves_away_and_back_and_widens(cluster: Cluster) -> None:
-    cluster.cli("table", "create", "events")
+    cluster.create_table("events")
     group = Group(cluster)
     group.continues_in("us-east")
     for placement, region in (("eu-west", "eu-west"), ("us-east", "us-east"), ("everywhere", "ap-northeast")):

@@ -1,6 +1,9 @@
 """No single node's failure blocks a failover while a majority is alive."""
 
+import shutil
+import subprocess
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from harness import Cluster, wait_until
@@ -65,3 +68,21 @@ def test_a_dead_node_in_a_surviving_region_does_not_block_a_failover(start_clust
 
 def has_voters(cluster: Cluster, dead: int) -> bool:
     return dead not in status(cluster, "eu-west")["control_plane"]["voter_nodes"]
+
+
+def test_a_restored_primary_is_replaced_before_its_first_write(cluster: Cluster, tmp_path: Path) -> None:
+    create(cluster, "orders", "eu-west", "--ack", "all")
+    count = incr(cluster, "eu-west", "orders:n")
+    cluster.cli("backup", "--region", "eu-west", "--to", str(tmp_path), node="eu-west")
+    cluster.stop()
+    for region in cluster.regions:
+        shutil.rmtree(cluster.directory(region) / "data")
+        config = cluster.directory(region) / "node.toml"
+        subprocess.run([cluster.program, "restore", "--from", tmp_path, "--config", config], check=True)
+    cluster.start()
+    cluster.wait_ready()
+    cluster.cli("restore-tables", "--from", str(tmp_path))
+    cluster.cli("table", "alter", "orders", "--ack", "regions(2)")
+    cluster.fault("kill", "eu-west")
+    wait_until(lambda: temporary(cluster, "orders", "us-east"), "another node is the primary")
+    assert incr(cluster, "us-east", "orders:n") == count + 1

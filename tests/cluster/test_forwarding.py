@@ -11,9 +11,8 @@ HOME, NEAR, FAR = "eu-west", "us-east", "ap-northeast"
 
 
 def create_table(cluster: Cluster, *options: str) -> None:
-    cluster.cli("table", "create", "jobs", "--home", HOME, *options)
+    cluster.create_table("jobs", "--home", HOME, *options)
     for region in cluster.regions:
-        wait_until(lambda region=region: "jobs" in cluster.cli("table", "list", node=region), f"{region} knows jobs")
         wait_until(lambda region=region: cluster.redis(region).set("jobs:ready", 1), f"{region} can write")
 
 

@@ -17,7 +17,7 @@ def is_refused(client: redis.Redis, key: str) -> bool:
 
 
 def test_a_new_table_has_its_tagged_keys(cluster: Cluster) -> None:
-    cluster.cli("table", "create", "bull", *RESTRICTED)
+    cluster.create_table("bull", *RESTRICTED)
     for key in ("{bull}:mail:1", "{bull:mail}:1"):
         wait_until(lambda key=key: is_refused(cluster.redis(OUTSIDE), key), f"{key} is restricted")
     wait_until(lambda: cluster.redis(INSIDE).mset({"{bull}:mail:1": "job", "bull:1": "job"}), "both have one primary")
@@ -26,7 +26,7 @@ def test_a_new_table_has_its_tagged_keys(cluster: Cluster) -> None:
 
 
 def test_an_existing_table_takes_its_tagged_keys_when_told_to(cluster: Cluster) -> None:
-    cluster.cli("table", "create", "bull", *RESTRICTED, "--hash-tags", "off")
+    cluster.create_table("bull", *RESTRICTED, "--hash-tags", "off")
     assert "--hash-tags on" in cluster.cli("table", "show", "bull")
     outside, inside = cluster.redis(OUTSIDE), cluster.redis(INSIDE)
     assert outside.incr("{bull}:jobs") == 1

@@ -13,9 +13,7 @@ SCRIPT = "redis.call('INCR', KEYS[1]) return redis.call('GET', KEYS[2])"
 
 
 def restrict(cluster: Cluster, table: str, *options: str) -> None:
-    cluster.cli("table", "create", table, "--placement", f"{INSIDE},{ALSO_INSIDE}", *options)
-    for region in cluster.regions:
-        wait_until(lambda region=region: table in cluster.cli("table", "list", node=region), f"{region} knows {table}")
+    cluster.create_table(table, "--placement", f"{INSIDE},{ALSO_INSIDE}", *options)
     wait_until(
         lambda: "ELSEWHERE" in str(relay(cluster, OUTSIDE, OUTSIDE, "GET", f"{table}:1")), f"{table} is restricted"
     )
@@ -44,7 +42,7 @@ def messages_until(subscriber: redis.client.PubSub, last: str) -> Iterator[str]:
 def test_stored_and_forwarded_replies_stay_inside(cluster: Cluster) -> None:
     restrict(cluster, "papers", "--home", INSIDE)
     restrict(cluster, "notes")
-    cluster.cli("table", "create", "seats", "--home", INSIDE)
+    cluster.create_table("seats", "--home", INSIDE)
     inside, also_inside, outside = map(cluster.redis, (INSIDE, ALSO_INSIDE, OUTSIDE))
     for key in ("papers:1", "papers:CANARY", "notes:1"):
         wait_until(lambda key=key: inside.set(key, "CANARY"), f"{key} is written")
@@ -145,7 +143,7 @@ def test_messages_and_subscription_names_stay_inside(cluster: Cluster) -> None:
 
 
 def test_a_worker_in_a_removed_region_gets_an_error_and_no_job(cluster: Cluster) -> None:
-    cluster.cli("table", "create", "jobs", "--home", INSIDE)
+    cluster.create_table("jobs", "--home", INSIDE)
     inside, outside = cluster.redis(INSIDE), cluster.redis(OUTSIDE)
     wait_until(lambda: outside.set("jobs:0", "ready"), "jobs has a primary")
     with ThreadPoolExecutor(1) as pool:

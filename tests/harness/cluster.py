@@ -34,9 +34,13 @@ class Cluster:
         command = [str(program), "dev", "--regions", ",".join(regions), "--nodes-per-region", str(nodes_per_region)]
         command += ["--data", str(self.data), "--control-port", str(base_port), *options]
         command += ["--resp-base", str(base_port + 1), "--http-base", str(base_port + 51)]
+        self.command, self.environment = command, {**os.environ, **(environment or {})}
+        self.start()
+
+    def start(self) -> None:
+        """Starts the nodes, with their data if they have run before."""
         with self.log.open("w") as log:
-            variables = {**os.environ, **(environment or {})}
-            self.process = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT, env=variables)
+            self.process = subprocess.Popen(self.command, stdout=log, stderr=subprocess.STDOUT, env=self.environment)
 
     def wait_ready(self) -> None:
         """Waits until every node serves clients at the newest format level."""
@@ -77,7 +81,12 @@ class Cluster:
         return redis.Redis(host="127.0.0.1", port=self.resp_port(node), **{**defaults, **options})
 
     def http(
-        self, method: str, path: str, body: Any = None, node: str | None = None, headers: Mapping[str, str] | None = None
+        self,
+        method: str,
+        path: str,
+        body: Any = None,
+        node: str | None = None,
+        headers: Mapping[str, str] | None = None,
     ) -> tuple[int, Any]:
         """Returns the status and the body, parsed if it is JSON."""
         data = None if body is None else json.dumps(body).encode()
@@ -111,6 +120,14 @@ class Cluster:
 
     def json(self, *arguments: str, node: str | None = None) -> Any:
         return json.loads(self.cli(*arguments, "--json", node=node))
+
+    def create_table(self, name: str, *options: str) -> None:
+        """Creates a table and waits until every node knows it."""
+        self.cli("table", "create", name, *options)
+        for node in self.nodes:
+            wait_until(
+                lambda node=node: self.run("table", "show", name, node=node).returncode == 0, f"{node} knows {name}"
+            )
 
     def fault(self, *arguments: str) -> str:
         command = [str(self.program), "fault", *arguments, "--control-port", str(self.base_port)]

@@ -23,6 +23,8 @@ pub struct Homes {
     pub untagged_voids: BTreeMap<String, usize>,
     /// Nodes whose place another one takes by itself when they are lost.
     pub replaceable: BTreeSet<NodeId>,
+    /// The incarnation of each node that was restored or renewed. Other nodes have incarnation 0.
+    pub incarnations: BTreeMap<NodeId, u16>,
     /// For nodes that were or may be about to be replaced.
     pub rounds: BTreeMap<NodeId, Round>,
     /// The handovers in progress, by the present primary.
@@ -67,6 +69,11 @@ pub struct Round {
 }
 
 impl Homes {
+    /// The replica as which a node writes now. It may not have written anything yet.
+    pub fn replica_of(&self, node: NodeId) -> ReplicaId {
+        ReplicaId::new(node, self.incarnations.get(&node).copied().unwrap_or(0))
+    }
+
     /// The node that decides in a region for a table.
     pub fn node_in<'a>(&'a self, table: &str, region: &str) -> Option<(&'a str, NodeId)> {
         let (region, first) = self.nodes.get_key_value(region)?;

@@ -139,7 +139,12 @@ impl<P> Replicator<P> {
 
     /// Whether any peer in reach has an entry of one of these nodes that is not applied here.
     pub fn lacks_of(&self, nodes: &[NodeId]) -> bool {
-        let lacks = |(origin, seq): (ReplicaId, u64)| nodes.contains(&origin.node()) && seq > self.applied.get(origin);
+        self.lacks_any(|origin| nodes.contains(&origin.node()))
+    }
+
+    /// Whether any peer in reach has an entry of one of these replicas that is not applied here.
+    pub fn lacks_any(&self, is_wanted: impl Fn(ReplicaId) -> bool) -> bool {
+        let lacks = |(origin, seq): (ReplicaId, u64)| is_wanted(origin) && seq > self.applied.get(origin);
         self.peers.values().any(|peer| peer.up && peer.have.iter().any(lacks))
     }
 

@@ -112,8 +112,10 @@ impl Catalogue {
             seats.iter().map(|(region, node)| (region.clone(), NodeId(*node))).collect::<BTreeMap<_, _>>()
         };
         let seats = self.deciders.seats.iter().map(|(table, of_table)| (table.clone(), seats(of_table)));
+        let renewed = self.active_nodes().filter(|node| node.incarnation > 0);
         Homes {
             nodes,
+            incarnations: renewed.map(|node| (node.id, node.incarnation)).collect(),
             seats: seats.collect(),
             heirs: self.deciders.heirs.clone(),
             floors: floors.collect(),

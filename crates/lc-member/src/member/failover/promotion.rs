@@ -258,10 +258,12 @@ impl Member {
         if !is_eligible {
             return None;
         }
-        let applied = self.replicator.applied();
-        let latest = applied.iter().map(|(replica, _)| replica).filter(|replica| replica.node() == of).max();
-        let replica = latest.unwrap_or(ReplicaId::new(of, 0));
-        let last = applied.get(replica);
+        let replica = self.tables.homes().replica_of(of);
+        let last = self.replicator.applied().get(replica);
+        // The report names only the present incarnation. Without an entry of it, nothing makes the successor wait for earlier ones.
+        if last == 0 && self.replicator.lacks_any(|origin| origin.node() == of && origin != replica) {
+            return None;
+        }
         (self.replicator.durable().get(replica) >= last).then_some(FailoverStep::Seal {
             of,
             round: round.number,

@@ -59,7 +59,7 @@ pub struct NotYet {
 /// The recommendation for a table of the plan.
 pub(crate) fn advice(plan: &Plan, table: &Table, distances: &Distances) -> Advice {
     let (choice, not_yet) = kept(plan, table, distances);
-    let policy = choice.policy(distances);
+    let policy = Policy { hash_tags: has_hash_tags(plan, &table.name), ..choice.policy(distances) };
     let measured = Measured { entry_bytes: Some(entry_bytes(plan, table).round() as u64), ..Measured::default() };
     let explanation = explain(&policy, &distances.measured, &measured);
     let latencies = expected(plan, &policy, distances);
@@ -130,6 +130,12 @@ fn nearest(asked: &'static Preset, topology: &Topology) -> &'static Preset {
         .filter(|preset| preset.is_available(topology))
         .max_by_key(likeness)
         .expect("full-geode has no needs")
+}
+
+/// A preset keeps the `hash_tags` of an existing table, and a new table has them.
+fn has_hash_tags(plan: &Plan, table: &str) -> bool {
+    let mut declared = plan.cluster.iter().flat_map(|cluster| &cluster.tables);
+    declared.find(|(name, _)| name == table).map_or(table != DEFAULT_TABLE, |(_, policy)| policy.hash_tags)
 }
 
 /// The command that declares the table. Brackets are quoted for the shell.

@@ -87,8 +87,7 @@ fn dials(advice: &Advice, cluster: &Cluster) -> Comparison {
     let differing = recommended.differences(declared).into_iter().filter(|dial| {
         // Counts that mean the same: a majority of three regions is regions(2).
         let needed = |policy: &lc_policy::Policy| policy.ack.copies(advice.explanation.regions);
-        // A plan does not choose which keys a table has.
-        *dial != Dial::HashTags && (*dial != Dial::Ack || needed(recommended) != needed(declared))
+        *dial != Dial::Ack || needed(recommended) != needed(declared)
     });
     let differing: Vec<Dial> = differing.collect();
     let of = |policy: &lc_policy::Policy| {

@@ -35,4 +35,4 @@ def scripts_are_one_write(checks: Checks, world: ThreeRegions) -> None:
         endless = client.attempt("EVAL", "redis.call('SET', KEYS[1], 'x') while true do end", 1, "plain")
         after = client.attempt("GET", "plain")
     checks.hold(many.reply == "refused", f"a script is told that it unpacks too many values: {many}")
-    checks.hold("nothing of it was done" in endless.error and after.reply is None, f"a script without an end is stopped and undone: {endless}")
+    checks.hold("its writes were not applied" in endless.error and after.reply is None, f"a script without an end is stopped and undone: {endless}")

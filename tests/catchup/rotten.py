@@ -42,7 +42,7 @@ def rotten(run: Any) -> None:
     each = [region["found"] for node in told.values() for region in node["diverged"]]
     right = all((it["records"], it["rows"], it["examples"]) == (1, 1, ["note:17"]) for it in each)
     scene.hold(right, f"each found one record, note:17, {time.monotonic() - began:.1f} s after the start {'' if right else each}")
-    scene.hold("not what was written" in told[EU]["trouble"], f"{EU} says that its disk is wrong: {told[EU]['trouble'][:60]}...")
+    scene.hold("are corrupt" in told[EU]["trouble"], f"{EU} says that its disk is wrong: {told[EU]['trouble'][:60]}...")
     scene.hold(EU in told[US]["trouble"] and "note:17" in told[US]["trouble"], f"{US} says: {told[US]['trouble'][:100]}...")
     # The log is written a moment after it is known, and once only however long one looks.
     time.sleep(1)

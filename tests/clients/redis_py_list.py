@@ -64,7 +64,7 @@ def reason_for(why: str) -> str:
     """A first guess from the error; a person improves it."""
     if asks_a_fixed_port(why):
         return "asks a fixed port of this machine"
-    offered = re.search(r"command '([^']+)' is not offered: ([^;\n]+)", why)
+    offered = re.search(r"command '([^']+)' is not supported: ([^;\n]+)", why)
     if offered:
         return f"{offered[2].strip()} ({offered[1].upper()})"
     unknown = re.search(r"unknown command '?`?([A-Za-z. |]+)", why)

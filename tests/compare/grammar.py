@@ -108,7 +108,7 @@ def commands(page: Path) -> list[Command]:
     for line in page.read_text().splitlines():
         if line.startswith("## "):
             group = line[3:]
-        elif (row := COMMAND_ROW.match(line)) and group != "Not offered":
+        elif (row := COMMAND_ROW.match(line)) and group != "Unsupported commands":
             # Without blanks around it a bar parts words, not whole sequences.
             syntax = (row["syntax"] or "").replace(" \\| ", " | ").replace("\\|", "/").replace("[", " [ ").replace("]", " ] ")
             found.append(Command(row["name"], group, parsed(syntax.split())))

@@ -111,15 +111,15 @@ def databases(words: Words, _theirs: Reply, _ours: Reply) -> bool:
 
 
 DIFFERENCES: dict[str, Looks] = {
-    "facts about the server": server_facts,
+    "server information": server_facts,
     "options of later versions": later_versions,
-    "texts that are no decimal number": numbers,
-    "several mistakes in one command": two_mistakes,
+    "malformed decimal numbers": numbers,
+    "several errors in one command": two_mistakes,
     "digits of scores": score_digits,
     "sums of decimals": sums,
     "cursors": cursors,
     "encodings": encodings,
     "streams": streams,
     "databases": databases,
-    "errors of scripts": script_errors,
+    "script errors": script_errors,
 }

@@ -142,7 +142,7 @@ class Values:
             return self.one("s1", "h1", "q1", "t1", "z1", "none", "", "x1", "x2")
         if place.command.name.startswith("SORT"):
             return self.one("q", "q", "t", "z") + self.one("1", "2", "3")
-        if place.command.group == "Commands that wait":
+        if place.command.group == "Blocking commands":
             return ("z" if place.command.name.startswith("BZ") else "q") + self.one("1", "2", "3")
         family = KEYS.get(place.command.group) or self.one(*KEYS.values())
         if place.command.group == "Sorted sets" and self.chance(0.05):

@@ -26,19 +26,19 @@ class Refusals:
         before = self.digests()
         one, other = f"{TABLE}:{HOME}:2", f"{TABLE}:{EAST}:2"
         for code, why, words in [
-            ("", "'mars' is no region", ["SET", f"{TABLE}:mars:1", "x"]),
+            ("", "'mars' is not a region", ["SET", f"{TABLE}:mars:1", "x"]),
             ("", "no home", ["SET", TABLE + ":", "x"]),
-            ("CROSSHOME", "one write has one decider", ["MSET", one, "a", other, "b"]),
-            ("CROSSHOME", "one write has one decider", ["DEL", f"{TABLE}:{HOME}:1", f"{TABLE}:{EAST}:1"]),
-            ("CROSSHOME", "one write has one decider", ["EVAL", f"return redis.call('SET', '{other}', 1)", "1", f"{TABLE}:{WEST}:2"]),
+            ("CROSSHOME", "must have the same primary", ["MSET", one, "a", other, "b"]),
+            ("CROSSHOME", "must have the same primary", ["DEL", f"{TABLE}:{HOME}:1", f"{TABLE}:{EAST}:1"]),
+            ("CROSSHOME", "must have the same primary", ["EVAL", f"return redis.call('SET', '{other}', 1)", "1", f"{TABLE}:{WEST}:2"]),
             ("CROSSHOME", "tables with a home", ["FLUSHALL"]),
-            ("", "keys whose table has a home", ["WITH", "READ", "strong", "GET", "nowhere:1"]),
+            ("", "keys are in tables with a home", ["WITH", "READ", "strong", "GET", "nowhere:1"]),
         ]:
             self.refused(" ".join(words), self.doors.attempt(*words), code, why)
         with self.doors.client() as client:
             for words in ["MULTI"], ["SET", one, "a"], ["SET", other, "b"]:
                 client.ask(*words)
-            self.refused("EXEC of both", client.attempt("EXEC"), "CROSSHOME", "one write has one decider")
+            self.refused("EXEC of both", client.attempt("EXEC"), "CROSSHOME", "must have the same primary")
         self.hold(self.digests() == before, "no region has changed a record")
 
     def refused(self, what: str, outcome: Outcome, code: str, why: str) -> None:
@@ -80,7 +80,7 @@ class Refusals:
         at_home = self.world.doors[HOME].ask("GET", f"{TABLE}:{HOME}:hits")
         self.hold(added.status == 200 and at_home == "2", f"an increment over HTTP: {added}, and {HOME} has {at_home}")
         wrong = self.doors.record("PUT", TABLE, "mars:1", {"value": "x"})
-        held = wrong.status == 400 and "'mars' is no region" in wrong.body["detail"] and wrong.took_ms < WAIT_MS
+        held = wrong.status == 400 and "'mars' is not a region" in wrong.body["detail"] and wrong.took_ms < WAIT_MS
         self.hold(held, f"a key without a home over HTTP: {wrong}")
 
 

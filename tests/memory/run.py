@@ -155,7 +155,7 @@ def clients_that_never_read(scene: Scene) -> None:
         within = scene.memory("client_buffers_bytes")
         scene.hold(0 < within <= BUFFERS_MIB * MIB, f"status says that {within / MIB:.0f} MiB lie ready for them")
         scene.wait(lambda: scene.stopped("replies_not_taken") > before, "they are closed, and counted", STALL_S + 8)
-        scene.hold("replies were not taken" in scene.near.log.read_text(), "the log says why")
+        scene.hold("did not read its replies" in scene.near.log.read_text(), "the log says why")
     scene.serves(bystander, "meanwhile")
     scene.stays(watch, BUFFERS_MIB + SLACK_MIB, 60 * 12)
     for client in deaf:

@@ -222,7 +222,10 @@ mod tests {
         for command in WHOLE {
             paris.bounds.reply_elements_max = 3;
             let refused = paris.run(command);
-            assert!(refused.starts_with("TOOLARGE a reply of more than 3 elements"), "{command}: {refused}");
+            assert!(
+                refused.starts_with("TOOLARGE the reply would exceed the limit of 3 elements"),
+                "{command}: {refused}"
+            );
             assert!(refused.contains("SCAN"), "{command}: {refused}");
             paris.bounds.reply_elements_max = 9;
             assert!(!paris.run(command).starts_with("TOOLARGE"), "{command}");
@@ -235,7 +238,10 @@ mod tests {
         paris.bounds.reply_bytes_max = 39;
         for command in WHOLE.iter().filter(|command| !["KEYS *", "HKEYS h", "HRANDFIELD h 9"].contains(command)) {
             let refused = paris.run(command);
-            assert!(refused.starts_with("TOOLARGE a reply of more than 39 bytes"), "{command}: {refused}");
+            assert!(
+                refused.starts_with("TOOLARGE the reply would exceed the limit of 39 bytes"),
+                "{command}: {refused}"
+            );
         }
     }
 
@@ -282,7 +288,7 @@ mod tests {
             paris.run(line);
         }
         let refused = paris.run("EXEC");
-        assert!(refused.starts_with("TOOLARGE a reply of more than 35 bytes"), "{refused}");
+        assert!(refused.starts_with("TOOLARGE the reply would exceed the limit of 35 bytes"), "{refused}");
         assert_eq!((paris.run("GET newer"), paris.run("GET new")), ("nil".to_owned(), "1".to_owned()));
     }
 

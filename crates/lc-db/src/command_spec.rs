@@ -158,7 +158,7 @@ impl Group {
             Group::Sets => "sets",
             Group::SortedSets => "sorted sets",
             Group::Streams => "streams",
-            Group::Blocking => "commands that wait",
+            Group::Blocking => "blocking commands",
             Group::Keys => "keys and expiry",
             Group::Transactions => "transactions",
             Group::Scripts => "scripts",

@@ -307,7 +307,7 @@ pub(crate) fn check_subcommand(command: &Command, args: Args<'_>) -> Result<(), 
 fn refusal(name: &[u8], args: Args<'_>) -> Error {
     let lower = name.to_ascii_lowercase();
     match NOT_OFFERED.iter().find(|(names, _)| names.iter().any(|other| other.as_bytes() == lower)) {
-        Some((_, why)) => Error::NotOffered(format!("command '{}' is not offered: {why}", shown(name))),
+        Some((_, why)) => Error::NotOffered(format!("command '{}' is not supported: {why}", shown(name))),
         None => unknown(name, args),
     }
 }
@@ -329,18 +329,21 @@ static INDEX: std::sync::LazyLock<Index> = std::sync::LazyLock::new(|| {
 
 /// Redis commands that are not offered, with the reason; also printed on the compatibility page.
 pub static NOT_OFFERED: &[(&[&str], &str)] = &[
-    (&["monitor"], "it would show every client's values to every other one; CLIENT LIST tells who does what"),
-    (&["pfadd", "pfcount", "pfmerge"], "HyperLogLog is not built yet"),
+    (
+        &["monitor"],
+        "it would expose every client's values to other clients; CLIENT LIST shows what each connection is doing",
+    ),
+    (&["pfadd", "pfcount", "pfmerge"], "HyperLogLog is not implemented"),
     (
         &["geoadd", "geodist", "geohash", "geopos", "georadius", "geosearch", "geosearchstore", "georadiusbymember"],
-        "geo commands are not built yet",
+        "geo commands are not implemented",
     ),
     (
         &["setbit", "getbit", "bitcount", "bitpos", "bitop", "bitfield", "bitfield_ro"],
-        "bits have no merge rule yet: a bit set here and one set there would overwrite each other",
+        "bitmaps have no merge rule, so bits set concurrently in two regions would overwrite each other",
     ),
-    (&["wait", "waitaof"], "a write says by itself how many regions it waits for: see `WITH ACK` and the dial `ack`"),
-    (&["swapdb"], "a database is a table with dials of its own"),
+    (&["wait", "waitaof"], "each write has its own acknowledgement level: see `WITH ACK` and the dial `ack`"),
+    (&["swapdb"], "each database is a table with its own dials"),
     (
         &[
             "save",
@@ -366,6 +369,6 @@ pub static NOT_OFFERED: &[(&[&str], &str)] = &[
             "memory",
             "lolwut",
         ],
-        "the node has its own way for this: see `lightcone help` and the HTTP API",
+        "use the `lightcone` command or the HTTP API instead: see `lightcone help`",
     ),
 ];

@@ -33,7 +33,7 @@ fn push_group(page: &mut String, group: Group) {
     // Writing to a String cannot fail.
     let _ = write!(page, "\n## {}\n\n", capitalised(group.name()));
     let merges = commands.iter().any(|command| !command.concurrent.is_empty());
-    let headings = ["command", "arguments", "what it does", "result of concurrent use in several regions"];
+    let headings = ["command", "arguments", "description", "result of concurrent use in several regions"];
     let columns = if merges { 4 } else { 3 };
     push_row(page, &headings[..columns]);
     push_row(page, &["---"; 4][..columns]);
@@ -157,7 +157,7 @@ differ only in these ways:
 /// its name.
 const DIFFERENCES: &[(&str, &str)] = &[
     (
-        "facts about the server",
+        "server information",
         "`INFO`, `HELLO`, `TIME`, `COMMAND`, `CONFIG GET`, `FUNCTION DUMP` and `STATS`, `CLIENT ID`, `INFO` and `LIST`, and every `HELP` describe this node.",
     ),
     (
@@ -165,11 +165,11 @@ const DIFFERENCES: &[(&str, &str)] = &[
         "`ZRANK` and `ZREVRANK` take `WITHSCORE`, `CLIENT` takes `SETINFO` and `NO-TOUCH`, and `COMMAND GETKEYS` a command without arguments, as Redis 7.2 does. `XREAD` with too few ids names itself.",
     ),
     (
-        "texts that are no decimal number",
+        "malformed decimal numbers",
         "Redis parses scores as C does: it accepts hexadecimal scores and, in ranges, leading blanks or an empty string for 0. Lightcone rejects these, because they are usually mistakes.",
     ),
     (
-        "several mistakes in one command",
+        "several errors in one command",
         "A command with two errors is rejected for one of them, which may not be the one that Redis reports. The error may also differ when `ZINCRBY` gets an option name instead of a number.",
     ),
     (
@@ -194,13 +194,13 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     ("databases", "Database 0 also shows the keys of the other databases, as keys of the tables `db1` to `db15`."),
     (
-        "errors of scripts",
+        "script errors",
         "The error code is the same, but the message differs: Redis names the line and the script's SHA-1. See also [scripts and messages](../guides/scripts.md).",
     ),
 ];
 
 const LEFT_OUT: &str = "
-## Not offered
+## Unsupported commands
 
 | commands | why |
 | --- | --- |

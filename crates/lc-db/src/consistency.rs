@@ -182,7 +182,7 @@ impl Dials {
 
     fn apart(&self, setting: &str, needed: usize) -> Error {
         Error::caller(format!(
-            "{setting} needs {needed} regions, but only {} have the tables of all these keys: take one table at a time",
+            "{setting} needs {needed} regions, but only {} store the tables of all these keys; use one table per command",
             self.common()
         ))
     }
@@ -193,7 +193,7 @@ impl Dials {
         let needed = self.ack.needed(self.regions);
         if needed > self.regions {
             return Err(Error::caller(format!(
-                "ack={} asks for {needed} regions, there are {}: ask for all, majority or regions(n) with n up to {}",
+                "ack={} needs {needed} regions, but there are only {}; use all, majority, or regions(n) with n up to {}",
                 self.ack, self.regions, self.regions
             )));
         }
@@ -206,7 +206,7 @@ impl Dials {
         {
             let has = if zones == 1 { "1 zone".to_owned() } else { format!("{zones} zones") };
             return Err(Error::Unavailable(format!(
-                "ack={} needs nodes in {wanted} zones of {here}, which has {has}; nothing of this write was done",
+                "ack={} needs nodes in {wanted} zones of {here}, which has {has}; the write was not applied",
                 self.ack
             )));
         }

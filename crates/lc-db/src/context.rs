@@ -36,11 +36,11 @@ impl Context {
         let mut dots = Vec::new();
         for part in text.split(|&byte| byte == b',') {
             if dots.len() == DOTS_MAX {
-                return Err(Error::caller(format!("a context names at most {DOTS_MAX} writes")));
+                return Err(Error::caller(format!("a context can include at most {DOTS_MAX} writes")));
             }
             dots.push(dot(part).ok_or_else(|| {
                 Error::caller(format!(
-                    "'{}' is no context: it is '-' or writes such as 1-42,2-17, as SIBLINGS and CONTEXT show them",
+                    "invalid context '{}': expected '-' or a list of dots such as 1-42,2-17, as returned by SIBLINGS and CONTEXT",
                     shown(text)
                 ))
             })?);
@@ -54,7 +54,10 @@ impl Context {
             return Ok(Context::default());
         }
         let dot = dot(text).ok_or_else(|| {
-            Error::caller(format!("'{}' is no write: one looks like 1-42, as SIBLINGS shows it", shown(text)))
+            Error::caller(format!(
+                "invalid dot '{}': expected a dot such as 1-42, as returned by SIBLINGS",
+                shown(text)
+            ))
         })?;
         Ok(Context { dots: vec![dot] })
     }
@@ -145,7 +148,7 @@ mod tests {
             "1:2",
         ] {
             let refused = Context::parse(wrong.as_bytes()).unwrap_err().to_string();
-            assert!(refused.starts_with(&format!("'{wrong}' is no context")), "{refused}");
+            assert!(refused.starts_with(&format!("invalid context '{wrong}'")), "{refused}");
         }
         assert!(Context::parse_dot(b"1-2,1-3").is_err());
     }
@@ -156,7 +159,7 @@ mod tests {
         assert_eq!(Context::parse(text(DOTS_MAX).as_bytes()).unwrap().dots().len(), DOTS_MAX);
         assert_eq!(
             Context::parse(text(DOTS_MAX + 1).as_bytes()),
-            Err(Error::caller("a context names at most 4096 writes"))
+            Err(Error::caller("a context can include at most 4096 writes"))
         );
     }
 }

@@ -45,7 +45,8 @@ pub enum Error {
     },
     /// A reply that is not built, because it would exceed the limit.
     #[error(
-        "a reply of more than {max} {unit} is not made: ask for less at a time, with SCAN, HSCAN, SSCAN, ZSCAN, a LIMIT or fewer keys"
+        "the reply would exceed the limit of {max} {unit}; request less at a time, with SCAN, HSCAN, SSCAN, ZSCAN, a \
+            LIMIT or fewer keys"
     )]
     ReplyTooLarge {
         /// `bytes` or `elements`.
@@ -54,7 +55,7 @@ pub enum Error {
         max: usize,
     },
     /// The journal's disk is so far behind that no more writes are accepted for the moment. The write had no effect.
-    #[error("the disk does not keep up: {pending_bytes_max} bytes of writes wait for it already")]
+    #[error("the disk is too slow: {pending_bytes_max} bytes of writes are already waiting for it")]
     JournalFull {
         /// The limit for waiting entries, bytes.
         pending_bytes_max: usize,
@@ -78,12 +79,12 @@ pub enum Error {
     #[error("{0}")]
     DiskFull(String),
     /// The command has no reply yet, because the data that it needs is on its way. This value never leaves the node.
-    #[error("the command waits for another region")]
+    #[error("the command is waiting for another region")]
     Later,
     /// Too few regions or zones acknowledged a write in time.
     #[error(
-        "{have} of the {need} {places} that {ack} asks for have this write after {waited_ms} ms; it is not undone and replication continues, \
-         but if its table has a home, a failover can discard it",
+        "{have} of the {need} {places} that {ack} requires have this write after {waited_ms} ms; it is not undone and \
+            replication continues, but if its table has a home, a failover can discard it",
         places = if ack.starts_with("zones") { "zones" } else { "regions" }
     )]
     NoAck {
@@ -97,7 +98,7 @@ pub enum Error {
         waited_ms: u32,
     },
     /// Too few regions answered a quorum read.
-    #[error("{have} of the {need} regions that quorum({need}) asks for answered within {waited_ms} ms{silent}")]
+    #[error("{have} of the {need} regions that quorum({need}) requires answered within {waited_ms} ms{silent}")]
     NoQuorum {
         /// Regions that answered, including the asked one.
         have: u16,
@@ -121,7 +122,10 @@ pub enum Error {
     #[error("session token: {0}")]
     Token(String),
     /// A key of a table that this region does not hold.
-    #[error("table {table} is held by {held_by} only, and its bytes must not come to {here}: ask there")]
+    #[error(
+        "table {table} is stored only in {held_by}, and its placement excludes {here}; connect to a region that \
+        stores it"
+    )]
     Elsewhere {
         /// The table.
         table: Box<str>,
@@ -159,10 +163,7 @@ impl Error {
 
     /// The error for a read whose records are at different version vectors.
     pub fn arriving() -> Error {
-        Error::Unavailable(
-            "this region is getting these records from another one, and not all of them are here: try again in a moment"
-                .to_owned(),
-        )
+        Error::Unavailable("this region is still copying these records from another region; retry shortly".to_owned())
     }
 
     /// A caller's error with a fixed text.

@@ -225,8 +225,9 @@ fn stored_reply(txn: &mut Txn<'_>, id: &[u8], keys: &[&[u8]]) -> Result<Option<R
     Ok(None)
 }
 
-const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID is stored, and the placement of these keys allows no place for it; \
-    the write was not applied: begin with a key whose regions hold all the other keys, or write one table at a time";
+const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID must be stored, but the placements of these keys \
+    do not allow that; the write was not applied: put a key first whose regions also store all the other keys, or \
+    write one table at a time";
 /// How long a request with an id is remembered.
 const REMEMBERED_MS: u64 = 3_600_000;
 /// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.
@@ -264,9 +265,9 @@ pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>,
             }
             Some((other, another)) => {
                 let [one, two] = [(*other, another), (*key, &decider)]
-                    .map(|(key, decider)| format!("{} is decided {}", shown(key), by(decider)));
+                    .map(|(key, decider)| format!("{} {}", shown(key), by(decider)));
                 return Err(Error::CrossHome(format!(
-                    "one write has one decider: {one}, {two}; write them one after the other"
+                    "all keys of a write must have the same primary: {one}, {two}; write them separately"
                 )));
             }
         }
@@ -288,16 +289,18 @@ pub fn check_clears(tables: &Tables) -> Result<(), Error> {
     match tables.has_primaries() {
         false => Ok(()),
         true => Err(Error::CrossHome(
-            "the cluster has tables with a home, and one write cannot remove the keys of several deciders: remove them by SCAN and UNLINK".to_owned(),
+            "the cluster has tables with a home, and one write cannot delete keys that have different primaries; \
+                delete them with SCAN and UNLINK"
+                .to_owned(),
         )),
     }
 }
 
 fn by(decider: &Primary<'_>) -> String {
     match decider {
-        Primary::Anybody => "where it is asked for".to_owned(),
-        Primary::Node(_, region) => format!("in {region}"),
-        Primary::Changing => "by nobody for a moment".to_owned(),
+        Primary::Anybody => "has no home region".to_owned(),
+        Primary::Node(_, region) => format!("has its primary in {region}"),
+        Primary::Changing => "is changing its primary".to_owned(),
     }
 }
 
@@ -305,9 +308,11 @@ fn no_home(key: &[u8], why: &NoHome) -> Error {
     let NoHome { table, named, right } = why;
     let right = right.join(", ");
     Error::caller(match named {
-        Some(named) => format!("{} has no home: '{named}' is no region of table {table}; regions: {right}", shown(key)),
+        Some(named) => {
+            format!("{} has no home: '{named}' is not a region of table {table}; regions: {right}", shown(key))
+        }
         None => format!(
-            "{} has no home: it lacks the part that names one of the regions of table {table}: {right}",
+            "{} has no home: the key lacks the segment that names one of the regions of table {table}: {right}",
             shown(key)
         ),
     })

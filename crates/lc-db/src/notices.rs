@@ -33,7 +33,7 @@ impl Notices {
         for letter in letters.bytes() {
             chosen.0 |= match (letter, LETTERS.iter().position(|known| *known == letter)) {
                 (b'A', _) => ALL,
-                (b'm' | b'n', _) => return Err("keys that are missed (m) or new (n) are not told"),
+                (b'm' | b'n', _) => return Err("key miss (m) and new key (n) events are not supported"),
                 (_, Some(place)) => 1 << place,
                 _ => return Err("Invalid event class character. Use 'Ag$lshzxeKEtd'."),
             };

@@ -490,7 +490,7 @@ impl Session {
         if self.queue.is_some() {
             self.queue_broken = true;
             return Err(Error::caller(
-                "WITH inside MULTI is not allowed: a transaction is one write, ask before it with SESSION ACK",
+                "WITH inside MULTI is not allowed: a transaction is one write; set its level with SESSION ACK before MULTI",
             ));
         }
         let (name, args) = words.split_first().ok_or(Error::Syntax)?;
@@ -591,7 +591,7 @@ pub fn read_command(words: &[&[u8]], view: &View<'_>) -> Result<Reply, Error> {
     match command.run {
         _ if !command.arity.allows(args.len()) => Err(Error::Arity(command.name.into())),
         Run::Read(run) => bounded(view, FORWARDED, |view| run(view, args)),
-        _ => Err(Error::caller(format!("'{}' cannot be run for another region", command.name))),
+        _ => Err(Error::caller(format!("'{}' cannot be forwarded to another region", command.name))),
     }
 }
 

@@ -289,7 +289,8 @@ impl<'a> Txn<'a> {
         let left = siblings.iter().filter(|sibling| !over.contains(&sibling.dot)).count();
         if left >= SIBLINGS_WRITTEN_MAX {
             return Err(Error::caller(format!(
-                "the key has {} concurrent values, more than a node adds to: read them with SIBLINGS and replace them with RESOLVE",
+                "the key has {} concurrent values, which is the limit for new writes; read them with SIBLINGS and \
+                    replace them with RESOLVE",
                 siblings.len()
             )));
         }
@@ -482,7 +483,8 @@ impl<'a> Txn<'a> {
             return Ok(());
         }
         Err(Error::caller(format!(
-            "table '{}' merges by {}, which is for strings: keep hashes, lists, sets and sorted sets in a table with merge=typed or lww",
+            "table '{}' has merge={}, which supports only strings; store hashes, lists, sets and sorted sets in a \
+                table with merge=typed or lww",
             String::from_utf8_lossy(table_of(key)),
             merge.name()
         )))

@@ -22,8 +22,9 @@ pub enum Error {
     Store(#[from] lc_store::Error),
     /// Bytes have rotted that nothing else on this node can replace.
     #[error(
-        "{source}: {what} cannot be read, and what it held beyond the rest is in other regions only. Move the data directory away, \
-         start with an empty one, and let the others know with `lightcone region renew-node`; in a cluster of one region restore a backup"
+        "{source}: {what} cannot be read, and the data that is missing from it exists only in other regions. Move the \
+            data directory away, start the node with an empty one, and reinitialize it with `lightcone region \
+            renew-node`. In a single-region cluster, restore a backup"
     )]
     Rotten {
         /// The part that cannot be read.
@@ -71,7 +72,7 @@ pub enum Error {
         known: u32,
     },
     /// The journal does not have the position up to which the store has applied it.
-    #[error("the journal goes from {first} to {end}, but records are applied up to {applied}")]
+    #[error("the journal covers positions {first} to {end}, but the record store is at position {applied}")]
     JournalTooShort {
         /// Where the journal begins.
         first: u64,

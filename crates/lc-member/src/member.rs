@@ -326,7 +326,7 @@ impl Member {
             }
             if replica == self.me && seq > own {
                 return Err(lc_db::Error::Token(format!(
-                    "it is from the future: it names write {seq} of {}, which has made {own}",
+                    "it refers to write {seq} of {}, which has executed only {own} writes",
                     self.settings.region
                 )));
             }

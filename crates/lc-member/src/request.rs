@@ -195,7 +195,7 @@ impl Request {
         self.journal_full_since = None;
         self.step = Step::Ready;
         let waited_ms = self.journal_wait.as_millis();
-        Error::Unavailable(format!("{full}; nothing of this write was done after waiting {waited_ms} ms: try again"))
+        Error::Unavailable(format!("{full}; the write was not applied after waiting {waited_ms} ms, retry"))
     }
 
     /// How long the write may still wait for the journal; `None`: it does not wait for the journal.

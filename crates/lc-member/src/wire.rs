@@ -390,7 +390,7 @@ fn decode_control(bytes: Bytes) -> Result<Frame, FrameError> {
         return match ask.kind {
             BY_WORDS => Ok(Frame::Ask { id: ask.id, ask: ask.decoded()? }),
             DECIDE => {
-                let decide = ask.decide.ok_or(Malformed::Unknown("write that was passed on"))?;
+                let decide = ask.decide.ok_or(Malformed::Unknown("forwarded write"))?;
                 Ok(Frame::Ask { id: ask.id, ask: Ask::Write(Box::new(decide_wire::decoded(decide)?)) })
             }
             UNHELD => {

@@ -116,10 +116,10 @@ pub enum Excess {
 impl fmt::Display for Excess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Excess::Unread => "replies were not taken in time",
-            Excess::Unfinished => "a large request was begun and not sent in time",
-            Excess::NoRoomToRead => "no room for a large request in time",
-            Excess::NoRoomToReply => "no room for a large reply",
+            Excess::Unread => "the client did not read its replies in time",
+            Excess::Unfinished => "the client did not finish sending a large request in time",
+            Excess::NoRoomToRead => "timed out waiting for buffer space for a large request",
+            Excess::NoRoomToReply => "no buffer space for a large reply",
         })
     }
 }
@@ -222,7 +222,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     pub(crate) async fn run(&mut self) -> Result<(), Error> {
         let ended = self.converse().await;
         if let Err(Error::Excess(excess)) = &ended {
-            tracing::info!(client = self.session.id, reason = %excess, "a client is closed");
+            tracing::info!(client = self.session.id, reason = %excess, "closing a client connection");
             self.client.exceeded(*excess);
         }
         ended
@@ -470,7 +470,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
                     break;
                 }
                 Err(malformed) => {
-                    tracing::debug!(client = self.session.id, %malformed, "connection ends");
+                    tracing::debug!(client = self.session.id, %malformed, "closing a connection after a protocol error");
                     self.session.closing = true;
                     errors::push_malformed(&malformed, &mut self.output);
                 }
@@ -537,7 +537,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         if self.parser.is_line() && is_http(name) {
             tracing::warn!(
                 client = self.session.id,
-                "HTTP on the RESP door: a web page may be trying to send commands"
+                "HTTP request on the Redis listener: a web page may be trying to send commands"
             );
             self.session.closing = true;
             return;
@@ -569,10 +569,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         }
         self.client.exceeded(Excess::NoRoomToReply);
         Reply::Error(lc_db::Error::Unavailable(format!(
-            "{} of {bytes} bytes: clients that do not take theirs have it all (resp.buffers_bytes_max)",
+            "{} of {bytes} bytes: unread replies of other clients fill the buffers (resp.buffers_bytes_max)",
             match only_read {
-                true => "there is no room for the reply",
-                false => "the command was carried out, but there is no room for its reply",
+                true => "there is no buffer space for the reply",
+                false => "the command was executed, but there is no buffer space for its reply",
             }
         )))
     }
@@ -614,7 +614,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     /// Ends the connection, after the replies so far, instead of telling that nobody knows whether a write was done. A Redis server that is lost in the
     /// middle of a write looks the same, so libraries are ready for it, and take an error for a mistake of the program.
     fn end_unknown(&mut self, error: &lc_db::Error) {
-        tracing::info!(client = self.session.id, reason = %error, "a client is closed");
+        tracing::info!(client = self.session.id, reason = %error, "closing a client connection");
         self.session.closing = true;
     }
 

@@ -132,7 +132,7 @@ impl<S: Secure> Door<S> {
                     Err(error) if is_of_one_connection(&error) => {}
                     Err(error) => {
                         // Usually the process is out of file descriptors. Connections wait in the backlog until some are closed.
-                        tracing::warn!(%error, "accept on the RESP door");
+                        tracing::warn!(%error, "cannot accept a connection on the Redis listener");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 },

@@ -473,9 +473,9 @@ async fn what_other_regions_do_not_hold_or_answer_is_told_of_each_reply_alone() 
     let (address, world) = open(settings()).await;
     world.others.send_replace(Others::Gone);
     let mut stream = connect(address).await;
-    let refused = "-NOACK 1 of the 2 regions that majority asks for have this write after 50 ms; it is not undone and replication continues, but if its table has a home, a failover can discard it\r\n";
+    let refused = "-NOACK 1 of the 2 regions that majority requires have this write after 50 ms; it is not undone and replication continues, but if its table has a home, a failover can discard it\r\n";
     let silent =
-        "-NOQUORUM 1 of the 2 regions that quorum(2) asks for answered within 50 ms; no answer from anybody\r\n";
+        "-NOQUORUM 1 of the 2 regions that quorum(2) requires answered within 50 ms; no answer from anybody\r\n";
     let expected = format!("+OK\r\n{refused}$1\r\n1\r\n{silent}+PONG\r\n");
     talk(&mut stream, b"SET a 1\r\nSET held:b 2\r\nGET a\r\nGET asked:c\r\nPING\r\n", &expected).await;
 }
@@ -586,10 +586,12 @@ async fn a_large_reply_without_room_is_told_so_and_the_connection_goes_on() {
     }
     deaf.write_all(b"get k\r\n").await.expect("the door reads");
     until("its reply takes room", || world.buffers.load(Ordering::SeqCst) > 6 << 20).await;
-    let refused = "-UNAVAILABLE there is no room for the reply of 7340032 bytes: clients that do not take theirs have it all (resp.buffers_bytes_max)\r\n";
+    let refused = "-UNAVAILABLE there is no buffer space for the reply of 7340032 bytes: unread replies of other clients fill the buffers (resp.buffers_bytes_max)\r\n";
     talk(&mut other, b"get k\r\n", refused).await;
-    let taken = refused
-        .replace("there is no room for the reply", "the command was carried out, but there is no room for its reply");
+    let taken = refused.replace(
+        "there is no buffer space for the reply",
+        "the command was executed, but there is no buffer space for its reply",
+    );
     talk(&mut other, b"getset k small\r\n", &taken).await;
     talk(&mut other, b"get k\r\n", "$5\r\nsmall\r\n").await;
     assert_eq!(*world.exceeded.lock().expect("no panic"), [Excess::NoRoomToReply; 2]);

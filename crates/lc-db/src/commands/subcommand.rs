@@ -74,7 +74,7 @@ impl<'a> Subcommand<'a> {
     /// The error for a subcommand of Redis that is not offered, with the reason.
     fn not_offered(&self, why: &str) -> Error {
         Error::NotOffered(format!(
-            "command '{} {}' is not offered: {why}",
+            "command '{} {}' is not supported: {why}",
             self.of,
             shown(self.name).to_ascii_uppercase()
         ))

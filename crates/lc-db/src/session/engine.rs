@@ -44,7 +44,7 @@ pub trait Host {
     /// A connection gets what is published under a name from now on. `database` is the one that it has selected.
     fn subscribe(&self, client: u64, topic: Topic, name: &Bytes, database: u8) -> Result<(), Error> {
         let _ = (client, topic, name, database);
-        Err(Error::NotOffered("this door has no subscriptions: use the Redis protocol".to_owned()))
+        Err(Error::NotOffered("subscriptions are not supported on this endpoint; use the Redis protocol".to_owned()))
     }
     /// Ends a subscription.
     fn unsubscribe(&self, client: u64, topic: Topic, name: &Bytes) {

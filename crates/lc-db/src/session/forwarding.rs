@@ -237,4 +237,5 @@ fn lacks_script(write: &ForwardedWrite) -> bool {
     !write.is_transaction && write.commands.iter().any(names_one)
 }
 
-const NO_LATEST: &str = "read=strong shows the latest write of keys whose table has a home, which decides all of them; other tables have quorum(n)";
+const NO_LATEST: &str = "read=strong requires that all keys are in tables with a home and have the same primary; use \
+    quorum(n) for other tables";

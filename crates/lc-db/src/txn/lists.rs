@@ -18,7 +18,7 @@ impl Txn<'_> {
     /// Inserts an element between two neighbours, given by their places.
     pub(crate) fn insert_between(&mut self, key: &[u8], left: &[u8], right: &[u8], value: &[u8]) -> Result<(), Error> {
         let place = between(left, right, self.stamp.dot, self.ops.len()).ok_or(Error::caller(
-            "too many elements were inserted one within the other at this place: COPY the list, which places them anew",
+            "too many nested insertions at this position of the list; COPY the list to renumber its elements",
         ))?;
         self.put_element(key, Kind::List, &place, value).map(drop)
     }

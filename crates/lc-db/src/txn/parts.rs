@@ -59,7 +59,8 @@ impl Txn<'_> {
     pub(crate) fn go_on_with(&mut self, next: Part) -> Result<(), Error> {
         if !self.parts.alone {
             return Err(Error::caller(
-                "the value needs several entries, and a transaction is one entry: send the command outside of it",
+                "the value is too large for one entry, and a transaction is one entry; send the command outside the \
+                    transaction",
             ));
         }
         self.parts.next = Some(next);

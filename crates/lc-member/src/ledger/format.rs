@@ -17,7 +17,7 @@ pub(super) fn loss_row(number: u64) -> Bytes {
 /// The number of a loss row.
 pub(super) fn number_of(row: &[u8]) -> Result<u64, Malformed> {
     let number = row.strip_prefix(LOSS).and_then(|rest| rest.try_into().ok());
-    number.map(u64::from_be_bytes).ok_or(Malformed::Unknown("row of a loss"))
+    number.map(u64::from_be_bytes).ok_or(Malformed::Unknown("conflict row"))
 }
 
 /// The end of all loss rows.
@@ -98,9 +98,9 @@ impl Held {
     pub(super) fn decode(key: Bytes, value: Bytes) -> Result<(String, Held), Malformed> {
         let mut place = Reader::new(key.slice(key.len().min(ORDER.len())..));
         let table = table(&mut place)?;
-        let number = fixed_be(&mut place, "number of a loss")?;
+        let number = fixed_be(&mut place, "conflict number")?;
         if number > COUNT_MAX {
-            return Err(Malformed::OutOfBounds("number of a loss"));
+            return Err(Malformed::OutOfBounds("conflict number"));
         }
         place.end("order row")?;
         let mut reader = versioned(value)?;
@@ -108,8 +108,8 @@ impl Held {
             number,
             noted: Hlc(reader.fixed_u64("noted")?),
             id: take_id(&mut reader)?,
-            cut: reader.bounded(1, "flags of a loss")? == 1,
-            bytes: reader.bounded(LOSS_BYTES_MAX, "bytes of a loss")?,
+            cut: reader.bounded(1, "conflict flags")? == 1,
+            bytes: reader.bounded(LOSS_BYTES_MAX, "conflict size")?,
         };
         reader.end("order row")?;
         Ok((table, held))
@@ -133,7 +133,7 @@ impl Index {
 
     pub(super) fn decode(value: Bytes) -> Result<Index, Malformed> {
         let mut reader = versioned(value)?;
-        let number = reader.varint("number of a loss")?;
+        let number = reader.varint("conflict number")?;
         let digest = reader.take(16, "digest of an address")?;
         reader.end("id row")?;
         let digest = digest.as_ref().try_into().expect("take() gave sixteen bytes");
@@ -167,9 +167,9 @@ impl Evictions {
         let table = table(&mut place)?;
         place.end("evictions row")?;
         let mut reader = versioned(value)?;
-        let losses = reader.bounded(COUNT_MAX, "evicted losses")?;
-        let cut = reader.bounded(losses, "evicted losses")?;
-        let last = reader.bounded(COUNT_MAX, "number of a loss")?;
+        let losses = reader.bounded(COUNT_MAX, "evicted conflicts")?;
+        let cut = reader.bounded(losses, "evicted conflicts")?;
+        let last = reader.bounded(COUNT_MAX, "conflict number")?;
         reader.end("evictions row")?;
         Ok((table, Evictions { losses, cut, last }))
     }
@@ -249,10 +249,10 @@ fn put_id(out: &mut Vec<u8>, id: LossId) {
 }
 
 fn take_id(reader: &mut Reader) -> Result<LossId, Malformed> {
-    let replica = reader.take(2, "id of a loss")?;
+    let replica = reader.take(2, "conflict id")?;
     let replica = ReplicaId(u16::from_be_bytes(replica.as_ref().try_into().expect("take() gave two bytes")));
-    let seq = fixed_be(reader, "id of a loss")?;
-    let address = reader.take(4, "id of a loss")?;
+    let seq = fixed_be(reader, "conflict id")?;
+    let address = reader.take(4, "conflict id")?;
     let address = u32::from_be_bytes(address.as_ref().try_into().expect("take() gave four bytes"));
     Ok(LossId { dot: Dot::new(replica, seq), address })
 }
@@ -286,7 +286,7 @@ fn versioned(value: Bytes) -> Result<Reader, Malformed> {
 }
 
 /// One row refers to a loss, and the other rows do not agree with it.
-pub(super) const ROWS_DISAGREE: Malformed = Malformed::Unknown("loss; its rows do not belong together");
+pub(super) const ROWS_DISAGREE: Malformed = Malformed::Unknown("conflict; its rows are inconsistent");
 
 const VERSION: u8 = 1;
 const EVICTIONS: &[u8] = b"le";

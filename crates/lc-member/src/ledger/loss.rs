@@ -39,7 +39,7 @@ impl fmt::Display for LossId {
 
 /// A text that names no loss.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not the id of a conflict; it looks like 3-1042-9f3a77c1")]
+#[error("invalid conflict id; expected an id such as 3-1042-9f3a77c1")]
 pub struct NotALossId;
 
 impl FromStr for LossId {
@@ -69,7 +69,7 @@ impl fmt::Display for Cursor {
 
 /// A text that is no cursor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a cursor of the conflict ledger; it is a number that a listing gave")]
+#[error("invalid conflict ledger cursor; expected a number returned by a previous listing")]
 pub struct NotACursor;
 
 impl FromStr for Cursor {

@@ -75,7 +75,7 @@ impl Member {
             // A write does not say which table it is on, so one on another table may be called unknown, too.
             holds.extract_if(.., |hold| own.iter().any(|void| void.has(hold.dot)))
         }) {
-            let error = "another region had taken this one's place before any other had the write: it may be void";
+            let error = "the primary failed over before another node had the write: the write may have been discarded";
             self.exchange.requests.settle(hold.ticket, Settled::Failed(lc_db::Error::Unknown(error.to_owned())));
         }
         by_need.retain(|_, holds| !holds.is_empty());

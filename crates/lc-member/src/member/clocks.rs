@@ -91,7 +91,10 @@ impl Member {
         let why = match self.clocks.judge(now, wall_ms, count) {
             Some(apart) => Some(format!("{apart}; {APART}")),
             None if count > 0 => self.next_stamp_ahead(self.clocks.latest(wall_ms)).map(|ms| {
-                format!("the stamps of this node's writes would be {ms} ms ahead of its clock, and its peers would not take them; {AHEAD}")
+                format!(
+                    "the timestamps of this node's writes would be {ms} ms ahead of its clock, and its peers would \
+                    reject them; {AHEAD}"
+                )
             }),
             None => None,
         };
@@ -115,5 +118,5 @@ const WAITED_FOR_MS: u64 = 1000;
 /// Ticks come a hundred times a second; a second without one is a node that stood still.
 const FOLLOWED_MS: u64 = 1000;
 const APART: &str =
-    "set the machine's clock right: writes go on by themselves then, and reads and what peers send go on meanwhile";
-const AHEAD: &str = "writes go on by themselves once its clock is there; if the clock is behind, set it right";
+    "correct the machine's clock, and writes resume automatically; reads and replication continue meanwhile";
+const AHEAD: &str = "writes resume automatically once the clock has caught up; if the clock is behind, correct it";

@@ -61,14 +61,16 @@ impl Member {
             Ok(Some(record)) => record,
             Ok(None) => {
                 return (
-                    Err(lc_db::Error::caller(format!("no conflict {id}: it may have been let go by age or size"))),
+                    Err(lc_db::Error::caller(format!(
+                        "no conflict {id}: it may have been evicted by the ledger's age or size limit"
+                    ))),
                     None,
                 );
             }
             Err(error) => return (Err(lc_db::Error::Unavailable(error.to_string())), None),
         };
         let Some(value) = record.loser.value.clone() else {
-            return (Err(lc_db::Error::caller(format!("the value of conflict {id} was too large to be kept"))), None);
+            return (Err(lc_db::Error::caller(format!("the value of conflict {id} was too large to be stored"))), None);
         };
         self.write(wall_ms, seed, &mut |txn| {
             match record.kind {

@@ -52,7 +52,8 @@ impl Member {
         // Acknowledgements of the earlier incarnation's writes cannot be told apart any more, because dots are compared by sequence alone.
         for (ticket, dot) in std::mem::take(&mut self.exchange.ack_waiters).into_tickets() {
             let error = lc_db::Error::Unavailable(format!(
-                "the node began a new incarnation; how many regions have the write {dot} is not known"
+                "the node was reinitialized while write {dot} waited for acknowledgements; the number of regions that \
+                    have the write is unknown"
             ));
             self.exchange.requests.settle(ticket, Settled::Failed(error));
         }

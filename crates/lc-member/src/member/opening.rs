@@ -57,7 +57,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
     let next_seq = identity.first_seq.max(last_seq + 1);
     let replicator = Replicator::new(me, standing.applied.clone(), settings.replication);
     let seals = Seals::open(disk.as_ref())?;
-    let malformed = |source| Error::Malformed { what: "list of void writes", source };
+    let malformed = |source| Error::Malformed { what: "list of discarded writes", source };
     let voids = Voids::decode(records.table.get(VOIDS_ROW)?).map_err(malformed)?;
     let recently = Recently::after(replicator.applied().clone());
     let mut member = Member {
@@ -229,7 +229,7 @@ pub(super) fn replay_one(
 /// Keys with an end that are counted before the first client asks, in less than a second; others are counted while it serves.
 const ENDS_COUNTED: usize = 500_000;
 const JOURNAL: &str = "a part of this node's journal";
-const NOTES: &str = "what this node keeps for itself beside the records";
+const NOTES: &str = "this node's local metadata";
 /// A record has less than four times the bytes of its entry: its header has 19 bytes, and the shortest entry 14.
 const HEADERS_AT_MOST: usize = 4;
 const REPLAY_BYTES: usize = 4 << 20;

@@ -103,7 +103,7 @@ impl Member {
         self.counters.rows_removed_elsewhere += astray.len() as u64;
         let removed = astray.iter().try_for_each(|(row, value)| forget_row(&mut self.records, row, value));
         if let Err(error) = scanned.and(removed) {
-            self.health.fail(format!("rows that must not be here: {error}"));
+            self.health.fail(format!("delete rows outside this region's placement: {error}"));
         }
         if self.records.shares.walk_from().is_none() {
             self.forget_conflicts_elsewhere();

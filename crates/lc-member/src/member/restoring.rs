@@ -52,7 +52,7 @@ impl Restoring {
     /// Takes a row. Writes to the store now and then.
     pub fn row(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Error> {
         if !is_copied(key) {
-            return Err(wrong("the backup holds a row that no backup holds"));
+            return Err(wrong("the backup contains a row of a kind that is never backed up"));
         }
         put(&mut self.records, key, value);
         flush_if_large(&mut self.records)
@@ -83,7 +83,7 @@ impl Restoring {
             )));
         }
         self.standing.hlc = self.standing.hlc.max(moment.hlc);
-        check(&self.records, moment, "the rows with all entries")
+        check(&self.records, moment, "the rows after replaying all entries")
     }
 
     /// Makes a node's data directory of the restored records. With `elsewhere` they go to another store, and only those of the chosen keys. `disk` gets an
@@ -122,7 +122,7 @@ fn unused_incarnation(vector: &VersionVector, node: NodeId) -> Result<u16, Error
     let used = vector.iter().filter(|(replica, _)| replica.node() == node).map(|(replica, _)| replica.0 / 64);
     let incarnation = used.max().map_or(0, |last| last + 1);
     if incarnation > INCARNATION_MAX {
-        return Err(wrong(&format!("node id {} has been used {incarnation} times: give the node another one", node.0)));
+        return Err(wrong(&format!("node id {} has been used {incarnation} times; choose another node id", node.0)));
     }
     Ok(incarnation)
 }

@@ -115,7 +115,7 @@ impl StateTransfer {
         ranges.set_placement(records, records.tables.placement_version());
         let adopted = match records.get(ADOPTED_ROW)? {
             Some(bytes) => adopted_in(bytes)
-                .map_err(|source| crate::Error::Malformed { what: "what was taken over as records", source })?,
+                .map_err(|source| crate::Error::Malformed { what: "state transfer metadata", source })?,
             None => VersionVector::new(),
         };
         // Cells that were merged before a crash are in the store, so the doubtful ones can be written anew.
@@ -336,7 +336,7 @@ impl Member {
             return Ok(());
         }
         Err(lc_db::Error::Unavailable(
-            "this region was away for so long that its records are being joined with another's: try again in a moment"
+            "this region was disconnected for a long time and is merging its records with another region's; retry shortly"
                 .to_owned(),
         ))
     }
@@ -420,7 +420,7 @@ impl Member {
             self.exchange.answers.placements_changed();
         }
         if self.state_transfer.ranges.set_placement(&self.records, version) == Some(Purpose::Fill(Bytes::new())) {
-            self.end_repair(Err("tables came to lie in other regions meanwhile: begin it again".to_owned()));
+            self.end_repair(Err("a placement changed during the repair; start the repair again".to_owned()));
         }
     }
 
@@ -696,11 +696,11 @@ impl Member {
                 }
                 Do::Compared { with } => self.on_compared(with),
                 Do::Unreadable { to, why } => {
-                    let why = format!("records that {} asked for cannot be read: {why}", self.region_of(to));
+                    let why = format!("cannot read the records that {} requested: {why}", self.region_of(to));
                     self.counters.alarms += u64::from(self.health.rot(why));
                 }
                 Do::Refuse { from } => {
-                    let why = format!("records that {} sent make no sense", self.region_of(from));
+                    let why = format!("the records that {} sent are malformed", self.region_of(from));
                     self.counters.alarms += u64::from(self.health.damage(why));
                 }
             }
@@ -745,7 +745,7 @@ impl Member {
             return;
         }
         self.broken = true;
-        self.health.fail(format!("records of other regions: {why}"));
+        self.health.fail(format!("state transfer: {why}"));
     }
 
     /// Decides a write of this one op with these dependencies, over the rows as they are.
@@ -796,9 +796,9 @@ pub(super) fn adopted_bytes(adopted: &VersionVector) -> Bytes {
 
 fn adopted_in(bytes: Bytes) -> Result<VersionVector, lc_core::wire::Malformed> {
     let mut reader = Reader::new(bytes);
-    reader.version(ADOPTED_VERSION, "version of what was taken over")?;
+    reader.version(ADOPTED_VERSION, "version of state transfer metadata")?;
     let adopted = VersionVector::decode(&mut reader)?;
-    reader.end("what was taken over")?;
+    reader.end("state transfer metadata")?;
     Ok(adopted)
 }
 
@@ -811,7 +811,8 @@ const LOOK_EVERY: Time = Time::from_millis(50);
 const STRANDED_FOR: Time = Time::from_secs(2);
 /// An operator is told after this long.
 const STRANDED_TOLD: Time = Time::from_secs(60);
-const STRANDED_TEXT: &str = "other regions have writes that this one lacks, and none that can be reached has all tables of this one to give them: they come \
-     once such a region is back; if it is lost for good, take it out (lightcone region remove)";
+const STRANDED_TEXT: &str = "this region lacks writes that other regions have, and no reachable region stores all of \
+    its tables, so it cannot catch up until such a region returns; if that region has failed permanently, remove it \
+    (lightcone region remove)";
 /// A node without any data gets up to this many entries from journals; more are quicker as records.
 const BY_JOURNAL_MAX: u64 = 4096;

@@ -117,7 +117,7 @@ pub struct Health {
 impl Health {
     /// Why no write is taken, if so.
     pub fn writable(&self) -> Result<(), String> {
-        self.failed.as_ref().map_or(Ok(()), |why| Err(format!("this node takes no writes: {why}")))
+        self.failed.as_ref().map_or(Ok(()), |why| Err(format!("this node refuses writes: {why}")))
     }
 
     /// Why no client's write is taken here, if so; peers' entries may be taken all the same.
@@ -129,14 +129,14 @@ impl Health {
     /// Why no write is decided here, if so. A node that came back decides writes that others pass on, because no other node could.
     pub(super) fn may_decide(&self) -> Result<(), String> {
         // Comes first, because peers also turn away a directory that is too old, and that refusal tells less.
-        let stale = self.stale_data.as_ref().map_or(Ok(()), |why| Err(format!("this node takes no writes: {why}")));
+        let stale = self.stale_data.as_ref().map_or(Ok(()), |why| Err(format!("this node refuses writes: {why}")));
         stale?;
         self.writable()?;
         let apart =
-            self.clock_apart.as_ref().map_or(Ok(()), |why| Err(format!("this node takes no writes now: {why}")));
+            self.clock_apart.as_ref().map_or(Ok(()), |why| Err(format!("this node temporarily refuses writes: {why}")));
         apart?;
         self.complete()?;
-        self.waiting.as_ref().map_or(Ok(()), |why| Err(format!("this node takes no writes yet: {why}")))
+        self.waiting.as_ref().map_or(Ok(()), |why| Err(format!("this node does not accept writes yet: {why}")))
     }
 
     /// Why no client is answered at all yet, if so.
@@ -144,7 +144,7 @@ impl Health {
         self.answers_clients()?;
         match &self.waiting {
             _ if !self.awaits_records => Ok(()),
-            Some(why) => Err(format!("this node answers no clients yet: {why}")),
+            Some(why) => Err(format!("this node does not serve clients yet: {why}")),
             None => Err(INCOMPLETE.to_owned()),
         }
     }
@@ -156,7 +156,7 @@ impl Health {
     /// Why no client is answered for now, if so, though everything is here.
     pub(super) fn answers_clients(&self) -> Result<(), String> {
         let why = self.refuses_clients.as_ref();
-        why.map_or(Ok(()), |why| Err(format!("this node answers no clients now: {why}")))
+        why.map_or(Ok(()), |why| Err(format!("this node temporarily does not serve clients: {why}")))
     }
 
     pub(super) fn refuse_clients(&mut self, why: Option<String>) {
@@ -241,7 +241,8 @@ impl Health {
         if let Alarm::StaleData { theirs, ours, peer } = &alarm {
             news = self.stale_data.is_none();
             self.data_is_stale(format!(
-                "peer {peer} has {theirs} of this node's writes, the data directory only {ours}: it is older than what was acknowledged"
+                "peer {peer} has {theirs} of this node's writes, but the data directory has only {ours}: the directory \
+                    is outdated and lacks acknowledged writes"
             ));
         }
         self.last_alarm = Some(alarm);
@@ -457,7 +458,6 @@ impl Member {
     }
 }
 
-const BEHIND: &str =
-    "this node was away, and still gets the writes that it missed: ask another node, or try again in a moment";
+const BEHIND: &str = "this node is catching up on the writes that it missed; use another node, or retry shortly";
 const INCOMPLETE: &str =
-    "this node has no records yet, and still gets those that are there: ask another node, or try again in a moment";
+    "this node is new and is still copying the existing records; use another node, or retry shortly";

@@ -16,9 +16,9 @@ fn a_node_an_hour_ahead_of_its_peers_decides_nothing_says_so_and_goes_on_when_it
     cluster.skew_ms[0] = HOUR_MS as i64;
     cluster.pass(20);
     let refused = cluster.set(0, "a", "refused").unwrap_err();
-    assert!(refused.contains("this node takes no writes now: this node's clock is 3600"), "{refused}");
+    assert!(refused.contains("this node temporarily refuses writes: this node's clock is 3600"), "{refused}");
     assert!(refused.contains("ms ahead of those of 2 of its 2 peers"), "{refused}");
-    assert!(refused.contains("set the machine's clock right"), "{refused}");
+    assert!(refused.contains("correct the machine's clock"), "{refused}");
     assert_eq!(cluster.members[0].snapshot().counters.clock_apart, 1);
     assert_eq!(cluster.get(0, "a").as_deref(), Some("before"), "reads go on");
     assert_eq!(cluster.set(1, "b", "of another"), Ok(()), "the others are not apart");
@@ -113,7 +113,7 @@ fn of_two_nodes_the_one_set_right_again_waits_until_its_own_stamps_are_bearable(
     cluster.skew_ms[0] = 0;
     cluster.pass(20);
     let refused = cluster.set(0, "a", "refused").unwrap_err();
-    assert!(refused.contains("the stamps of this node's writes would be 8"), "{refused}");
+    assert!(refused.contains("the timestamps of this node's writes would be 8"), "{refused}");
     cluster.pass(9_000);
     assert_eq!(cluster.set(0, "a", "after"), Ok(()));
     cluster.pass(20_000);

@@ -73,7 +73,7 @@ pub fn reply(cluster: &mut Cluster, from: usize, write: ForwardedWrite, ms: u64)
 fn one_node_decides_and_the_others_pass_writes_on() {
     let mut cluster = three_regions();
     let refused = cluster.set(AFAR, "orders:1", "x").expect_err("another node decides");
-    assert!(refused.contains("region-0 decides this"), "{refused}");
+    assert!(refused.contains("the primary in region-0"), "{refused}");
     assert!(ask(&mut cluster, HOME, forwarded("INCR orders:1")).is_some(), "it settles at once, to run here");
     assert!(matches!(cluster.members[HOME].take_settled().as_slice(), [(_, Settled::Here(_))]));
     for count in 1..=3 {
@@ -231,7 +231,7 @@ fn a_home_that_cannot_be_reached_is_said_and_whether_anything_was_done() {
     let mut cluster = three_regions();
     cluster.unlink(HOME);
     let nothing_done = reply(&mut cluster, AFAR, forwarded("INCR orders:1"), 3000).expect_err("no link");
-    assert!(matches!(&nothing_done, Error::NoHome(why) if why.contains("nothing was done")), "{nothing_done}");
+    assert!(matches!(&nothing_done, Error::NoHome(why) if why.contains("was not executed")), "{nothing_done}");
     cluster.link(HOME);
     cluster.pass(300);
     let ticket = ask(&mut cluster, AFAR, forwarded("INCR orders:1")).expect("passed on");
@@ -263,7 +263,7 @@ fn the_next_home_begins_with_everything_that_was_decided_before() {
     let preparing =
         Preparing { version: 3, table: table("home(region-1)"), placement_changes: false, primary_changes: true };
     adopt(&mut cluster, tables(3, "home(region-0)", &[]).while_preparing(Some(preparing)));
-    assert!(cluster.set(HOME, "orders:1", "6").expect_err("it moves").contains("try again in a moment"));
+    assert!(cluster.set(HOME, "orders:1", "6").expect_err("it moves").contains("retry shortly"));
     let last = cluster.members[HOME].decided_before(3).expect("durable");
     assert_eq!(cluster.members[HOME].is_ready_for(), Some(3));
     adopt(&mut cluster, tables(4, "home(region-1)", &[(last.replica.0, last.seq)]));

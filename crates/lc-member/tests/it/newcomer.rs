@@ -37,7 +37,7 @@ fn clients_are_let_in_once_the_records_are_there() {
     cluster.members[NEWCOMER].await_records();
     cluster.pass(10_000);
     let why = refusal(&cluster, NEWCOMER).expect("nobody was heard");
-    assert!(why.contains("ask another node"), "{why}");
+    assert!(why.contains("use another node"), "{why}");
     assert_eq!(cluster.set(NEWCOMER, "stock", "1"), Err(why));
     cluster.link(NEWCOMER);
     cluster.pass(5000);
@@ -60,7 +60,7 @@ fn a_node_that_does_not_know_its_place_yet_answers_nobody() {
     member.wait_with_writes(Some("nobody was heard".to_owned()));
     cluster.pass(10_000);
     let why = refusal(&cluster, NEWCOMER).expect("it has no place");
-    assert!(why.contains("answers no clients yet: nobody was heard"), "{why}");
+    assert!(why.contains("does not serve clients yet: nobody was heard"), "{why}");
     let peer = |member: usize, region: &str| Peer { node: node(member), region: region.to_owned(), zone: None };
     let member = &mut cluster.members[NEWCOMER];
     member.set_peers(vec![peer(ELSEWHERE, "region-0"), peer(NEIGHBOUR, "region-1")], Vec::new());
@@ -103,7 +103,7 @@ fn a_node_that_comes_back_lets_clients_in_once_it_has_what_it_missed() {
     cluster.members[NEWCOMER].await_missed();
     cluster.pass(1000);
     let why = refusal(&cluster, NEWCOMER).expect("its neighbour was not heard yet");
-    assert!(why.contains("was away") && why.contains("ask another node"), "{why}");
+    assert!(why.contains("writes that it missed") && why.contains("use another node"), "{why}");
     let written = Request::default().write(&mut cluster.members[NEWCOMER], Duration::ZERO, |_| (Ok(()), None));
     assert_eq!(written.map_err(|error| error.to_string()), Err(why));
     cluster.link(NEWCOMER);

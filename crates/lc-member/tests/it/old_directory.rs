@@ -113,14 +113,14 @@ fn an_old_directory_is_named_as_the_cause_although_peers_turn_it_away() {
     let mut town = with_an_old_directory();
     town.members[0].refuse_writes("a peer says that its id belongs to another directory".to_owned());
     let refused = town.set(0, "forked").unwrap_err().to_string();
-    assert!(refused.contains("older than what was acknowledged"), "{refused}");
+    assert!(refused.contains("lacks acknowledged writes"), "{refused}");
 }
 
 #[test]
 fn an_old_directory_is_noticed_and_goes_on_as_another_incarnation() {
     let mut town = with_an_old_directory();
     let refused = town.set(0, "forked").unwrap_err().to_string();
-    assert!(refused.contains("older than what was acknowledged"), "{refused}");
+    assert!(refused.contains("lacks acknowledged writes"), "{refused}");
 
     town.members[0].begin_incarnation(1).unwrap();
     town.pass(3000);

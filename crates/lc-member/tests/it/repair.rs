@@ -64,7 +64,7 @@ fn a_byte_that_rots_is_noticed_found_and_mended_and_the_alarm_ends() {
         found(0) == 1 && found(1) == 2 && found(2) == 1
     });
     let rotten = &cluster.members[1];
-    assert!(rotten.health().rotten().unwrap().contains("are not what was written"));
+    assert!(rotten.health().rotten().unwrap().contains("are corrupt"));
     assert_eq!(rotten.snapshot().counters.recounts_differed, 1);
     for (member, peer) in [(&cluster.members[0], 2), (rotten, 1), (rotten, 3), (&cluster.members[2], 2)] {
         let divergence = member.diverged().find(|it| it.peer.0 == peer).unwrap();
@@ -203,7 +203,7 @@ fn a_repair_whose_peer_leaves_in_the_middle_says_so_and_another_peer_does_it() {
     cluster.cut(0, 1);
     cluster.pass_until("the repair has ended", |cluster| has_ended(cluster, 1));
     let RepairState::GivenUp(_, why) = &cluster.members[1].repair().unwrap().state else { panic!("it went on") };
-    assert_eq!(why, "region-0 cannot be reached any more");
+    assert_eq!(why, "region-0 has become unreachable");
     assert_eq!(cluster.get(1, "item:5").as_deref(), Some("value-1"));
     let repair = repair(&mut cluster, 1, 2);
     assert!(is_done(&repair), "{repair:?}");

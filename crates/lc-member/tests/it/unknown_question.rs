@@ -32,5 +32,5 @@ fn a_question_of_an_unknown_kind_is_refused_and_not_taken_for_another_one() {
     };
     assert!(matches!(answer(question(b"")), Answer::Rows { .. }));
     let refused = answer(question(b"\x38\x09"));
-    assert_eq!(refused, Answer::Refused { why: "it does not know questions of kind 9".to_owned() });
+    assert_eq!(refused, Answer::Refused { why: "it does not support requests of kind 9".to_owned() });
 }

@@ -16,14 +16,15 @@ pub(crate) static BLPOP: Command = Command {
     group: Group::Blocking,
     keys: KeySpec { first: 1, last: -2, step: 1 },
     syntax: "key [key ...] timeout",
-    summary: "Takes an element from the beginning of the first list that has one, and waits for it up to timeout seconds; 0: for ever.",
+    summary: "Pops the first element of the first non-empty list. Blocks for up to timeout seconds if all lists are \
+        empty; 0 blocks indefinitely.",
     concurrent: "As LPOP. An element pushed in another region is delivered 50 ms after it arrives, so that a client blocked in that region is the only one to get it.",
     run: Run::Write(|txn, args| pop(txn, args, End::Left)),
 };
 
 pub(crate) static BRPOP: Command = Command {
     name: "brpop",
-    summary: "BLPOP from the end of a list.",
+    summary: "Like BLPOP, but pops the last element.",
     concurrent: "As BLPOP.",
     run: Run::Write(|txn, args| pop(txn, args, End::Right)),
     ..BLPOP
@@ -34,7 +35,7 @@ pub(crate) static BLMOVE: Command = Command {
     arity: Arity::Exactly(5),
     keys: KeySpec::TWO,
     syntax: "source destination LEFT | RIGHT LEFT | RIGHT timeout",
-    summary: "LMOVE that waits for an element.",
+    summary: "Like LMOVE, but blocks until an element is available.",
     concurrent: "As LMOVE and BLPOP.",
     run: Run::Write(|txn, args| {
         timeout_ms(args[4])?;
@@ -63,7 +64,7 @@ pub(crate) static BLMPOP: Command = Command {
     arity: Arity::AtLeast(4),
     keys: KeySpec::NONE,
     syntax: "timeout numkeys key [key ...] LEFT | RIGHT [COUNT count]",
-    summary: "LMPOP that waits for an element.",
+    summary: "Like LMPOP, but blocks until an element is available.",
     concurrent: "As BLPOP.",
     run: Run::Write(|txn, args| timeout_ms(args[0]).and_then(|_| lmpop::run(txn, &args[1..]))),
     ..BLPOP
@@ -71,7 +72,7 @@ pub(crate) static BLMPOP: Command = Command {
 
 pub(crate) static BZPOPMIN: Command = Command {
     name: "bzpopmin",
-    summary: "Takes the member with the lowest score from the first sorted set that has one, and waits for it.",
+    summary: "Pops the member with the lowest score from the first non-empty sorted set. Blocks if all sets are empty.",
     concurrent: "As ZPOPMIN and BLPOP.",
     run: Run::Write(|txn, args| pop_scored(txn, args, false)),
     ..BLPOP
@@ -79,7 +80,7 @@ pub(crate) static BZPOPMIN: Command = Command {
 
 pub(crate) static BZPOPMAX: Command = Command {
     name: "bzpopmax",
-    summary: "BZPOPMIN of the member with the highest score.",
+    summary: "Like BZPOPMIN, but pops the member with the highest score.",
     run: Run::Write(|txn, args| pop_scored(txn, args, true)),
     ..BZPOPMIN
 };
@@ -89,7 +90,7 @@ pub(crate) static BZMPOP: Command = Command {
     arity: Arity::AtLeast(4),
     keys: KeySpec::NONE,
     syntax: "timeout numkeys key [key ...] MIN | MAX [COUNT count]",
-    summary: "ZMPOP that waits for a member.",
+    summary: "Like ZMPOP, but blocks until a member is available.",
     run: Run::Write(|txn, args| timeout_ms(args[0]).and_then(|_| zmpop::run(txn, &args[1..]))),
     ..BZPOPMIN
 };

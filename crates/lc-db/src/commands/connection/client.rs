@@ -14,7 +14,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type] [ID id ...] | INFO | KILL filter ... | REPLY ON|OFF|SKIP | NO-EVICT ON|OFF | NO-TOUCH ON|OFF | UNBLOCK id [TIMEOUT | ERROR] | TRACKINGINFO | GETREDIR | HELP",
-    summary: "Asks and sets what the node knows of its connections, and ends them.",
+    summary: "Lists, configures and closes the node's client connections.",
     concurrent: "",
     run: Run::Session(run),
 };
@@ -38,8 +38,8 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("help", Arity::Exactly(0)),
     ],
     left_out: &[
-        (&["tracking", "caching"], "client-side caching is not built yet"),
-        (&["pause", "unpause"], "a node does not hold clients back"),
+        (&["tracking", "caching"], "client-side caching is not implemented"),
+        (&["pause", "unpause"], "a node cannot pause its clients"),
     ],
 };
 
@@ -176,14 +176,15 @@ const NAME_BYTES_MAX: usize = 4096;
 
 const HELP: &[&str] = &[
     "CLIENT subcommand ...:",
-    "ID, INFO, GETNAME -- this connection's number, line and name",
-    "SETNAME name, SETINFO LIB-NAME name, SETINFO LIB-VER version -- how it is shown to others",
-    "LIST [TYPE normal] [ID id ...] -- a line for each connection of this node",
-    "KILL address -- ends a connection",
-    "KILL [ID id] [ADDR address] [LADDR address] [USER user] [TYPE type] [SKIPME yes|no] -- ends all that match, answers how many",
-    "REPLY ON|OFF|SKIP -- whether replies are sent",
-    "NO-EVICT ON|OFF, NO-TOUCH ON|OFF -- taken, and make no difference",
-    "UNBLOCK id [TIMEOUT|ERROR] -- ends the wait of a connection's command; 1 if there was one",
+    "ID, INFO, GETNAME -- returns this connection's id, details or name",
+    "SETNAME name, SETINFO LIB-NAME name, SETINFO LIB-VER version -- sets the details that CLIENT LIST shows",
+    "LIST [TYPE normal] [ID id ...] -- lists the connections of this node, one per line",
+    "KILL address -- closes a connection",
+    "KILL [ID id] [ADDR address] [LADDR address] [USER user] [TYPE type] [SKIPME yes|no] -- closes all matching \
+        connections and returns their number",
+    "REPLY ON|OFF|SKIP -- turns replies on or off",
+    "NO-EVICT ON|OFF, NO-TOUCH ON|OFF -- accepted and ignored",
+    "UNBLOCK id [TIMEOUT|ERROR] -- unblocks a connection; returns 1 if it was blocked",
     "TRACKINGINFO, GETREDIR -- client-side caching, always off",
     "HELP -- this text",
 ];

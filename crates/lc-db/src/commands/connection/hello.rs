@@ -11,7 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "[protover [AUTH username password] [SETNAME clientname]]",
-    summary: "Chooses RESP2 or RESP3, authenticates, names the connection; returns what the node is.",
+    summary: "Selects RESP2 or RESP3, and optionally authenticates and names the connection. Returns information about \
+        the server.",
     concurrent: "",
     run: Run::Session(run),
 };

@@ -8,7 +8,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "Returns OK and ends the connection; what MULTI queued is forgotten.",
+    summary: "Returns OK and closes the connection. Commands queued by MULTI are discarded.",
     concurrent: "",
     run: Run::Session(|session, _, _| {
         session.closing = true;

@@ -11,7 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "Forgets name, protocol, authentication, levels and session, what MULTI queued and WATCH watched.",
+    summary: "Resets the connection's name, protocol, authentication, consistency levels and session. Discards a \
+        transaction and unwatches all keys.",
     concurrent: "",
     // The session has already dropped the queue and the watched keys.
     run: Run::Session(|session, host, _| {

@@ -9,7 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "index",
-    summary: "Chooses a database, 0 to 15. Database n shows the keys of the table `dbn` without that prefix, so that it can have dials of its own.",
+    summary: "Selects a database, 0 to 15. Database n contains the keys of the table `dbn` without that prefix, so it \
+        can have its own dials.",
     concurrent: "",
     run: Run::Session(|session, _, args| {
         session.select(database(args[0])?);

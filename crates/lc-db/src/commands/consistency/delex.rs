@@ -9,8 +9,9 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::FIRST,
     syntax: "key [IFDOT dot | IFCONTEXT context]",
-    summary: "Removes a key; with a condition, only a string whose context is exactly that. Returns 1 if it was removed, 0 if not.",
-    concurrent: "As DEL: what this region did not see survives. The condition is checked against local data.",
+    summary: "Deletes a key. With a condition, deletes only a string that has exactly the given context. Returns 1 if \
+        the key was deleted, otherwise 0.",
+    concurrent: "As DEL: concurrent writes from other regions survive. The condition is checked against local data.",
     run: Run::Write(run),
 };
 

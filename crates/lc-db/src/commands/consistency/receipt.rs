@@ -9,7 +9,9 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::NONE,
     syntax: "ON | OFF | LAST",
-    summary: "ON: from here on each reply is a list of the reply and its receipt: how many regions hold the write, where a read came from and how old it may be, regions and bytes involved, the wait, the reason if anything else was done than asked. LAST: the receipt of the command before.",
+    summary: "ON: every following reply is a list of the reply and its receipt. A receipt reports how many regions \
+        have the write, the source and staleness of a read, the regions and bytes involved, the time waited, and the \
+        reason for any fallback. LAST: returns the receipt of the previous command.",
     concurrent: "",
     run: Run::Transaction(run),
 };

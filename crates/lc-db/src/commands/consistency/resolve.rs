@@ -14,8 +14,10 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::FIRST,
     syntax: "key context value [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
-    summary: "Sets a string in the place of exactly the values that its context names, as SIBLINGS showed it; others stay beside it. With - it replaces none. Returns the number of values that remain; above 1, there was a concurrent write.",
-    concurrent: "Concurrent resolutions become siblings of each other and of every value that they did not name.",
+    summary: "Replaces exactly the values in the given context, as returned by SIBLINGS, with a new string. Other \
+        values remain as siblings; the context - replaces none. Returns the number of remaining values; more than 1 \
+        means that there was a concurrent write.",
+    concurrent: "Concurrent resolutions become siblings of each other and of every value outside their contexts.",
     run: Run::Write(run),
 };
 
@@ -35,7 +37,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         over_all(txn, key, value, expiry)?;
     } else {
         return Err(Error::Conflict(format!(
-            "the key is a counter, whose increments are replaced all at once: name the context that stands now, {now}"
+            "the key is a counter, and its increments can only be replaced together; retry with the current context, {now}"
         )));
     }
     Ok(Reply::count(txn.view().head(key)?.map_or(0, |head| head.string.siblings.len())))
@@ -57,7 +59,8 @@ fn check_seen(txn: &Txn<'_>, context: &Context) -> Result<(), Error> {
     match context.dots().iter().find(|dot| !txn.saw(**dot)) {
         None => Ok(()),
         Some(dot) => Err(Error::Behind(format!(
-            "this region has not yet received write {} that the context names; resume the session that read it, or try again",
+            "the context includes write {}, which this region has not received yet; resume the session that read it, \
+                or retry",
             dot_text(*dot)
         ))),
     }

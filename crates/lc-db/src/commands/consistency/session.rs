@@ -75,11 +75,12 @@ fn text_of(level: &[u8]) -> Result<&str, Error> {
 
 const HELP: &[&str] = &[
     "SESSION subcommand ...:",
-    "TOKEN -- text for everything that this connection may have written or seen",
-    "RESUME token -- from here on nothing that the token stands for may be missing",
-    "RESET -- a new session, which has seen nothing",
-    "ACK [local | regions(n) | majority | all | TABLE] -- who must hold this connection's writes",
-    "READ [eventual | causal | session | bounded(500ms) | quorum(n) | strong | TABLE] -- how fresh its reads must be",
+    "TOKEN -- returns a token that covers everything this connection may have written or read",
+    "RESUME token -- makes later commands see every write that the token covers",
+    "RESET -- starts a new, empty session",
+    "ACK [local | regions(n) | majority | all | TABLE] -- the acknowledgement level of this connection's writes",
+    "READ [eventual | causal | session | bounded(500ms) | quorum(n) | strong | TABLE] -- the consistency level of this \
+        connection's reads",
     "HELP -- this text",
 ];
 

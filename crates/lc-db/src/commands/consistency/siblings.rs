@@ -15,7 +15,9 @@ pub(crate) static SIBLINGS: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "The context of a string and all its concurrent values, in every table, also those that GET does not show: each with the write it comes from and the time of that write in Unix ms (-1 for increments, whose time is not kept). The value that GET returns, or that leads its merged result, comes first.",
+    summary: "Returns the context of a string and all its concurrent values, including those that GET hides. Works in \
+        every table. Each value comes with the dot of its write and the write's Unix time in ms (-1 for increments, \
+        whose time is not stored). The first value is the one that GET returns, or that leads its merged result.",
     concurrent: "",
     run: Run::Read(siblings),
 };
@@ -26,7 +28,7 @@ pub(crate) static RECORD: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "A string with all that belongs to it, as one read: what GET, SIBLINGS and PTTL would answer at the same moment.",
+    summary: "Returns the results of GET, SIBLINGS and PTTL for a string in one atomic read.",
     concurrent: "",
     run: Run::Read(record),
 };
@@ -37,7 +39,8 @@ pub(crate) static CONTEXT: Command = Command {
     group: Group::Consistency,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "The context of a string: which writes its values come from, for RESOLVE, SET IFCONTEXT and DELEX; - if there is none.",
+    summary: "Returns the context of a string: the writes that its values come from, or - if the key does not exist. \
+        RESOLVE, SET IFCONTEXT and DELEX take a context.",
     concurrent: "",
     run: Run::Read(|view, args| Ok(Reply::bulk(Context::of_key(view, args[0])?.to_string()))),
 };

@@ -12,7 +12,9 @@ pub(crate) static COMMAND: Command = Command {
     // The position of the command depends on the words before it, which a key specification cannot express.
     keys: KeySpec::NONE,
     syntax: "[ACK level] [READ level] [ID id] command [argument ...]",
-    summary: "Runs one command that reads or writes records, with the levels given here instead of those of its tables and its connection. A write with an ID that was executed within the last hour is not executed again, and gets the same reply.",
+    summary: "Runs one read or write command with the given levels, which override those of its tables and its \
+        connection. If a write with the same ID was executed within the last hour, the write is not executed again and \
+        returns the same reply.",
     concurrent: "",
     run: Run::Transaction(run),
 };
@@ -22,7 +24,7 @@ fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result
     let name = words.first().ok_or(Error::Arity("with".into()))?;
     let about_records = |command: &Command| matches!(command.run, Run::Read(_) | Run::Write(_));
     if crate::commands::find(name).is_some_and(|command| !about_records(command)) {
-        return Err(Error::caller("WITH goes before a command that reads or writes records"));
+        return Err(Error::caller("WITH must be followed by a command that reads or writes keys"));
     }
     session.with(wish, id, words, engine)
 }
@@ -52,7 +54,7 @@ fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
             }
             [word, id, ref rest @ ..] if is(word, "id") => {
                 if id.is_empty() || id.len() > ID_BYTES_MAX {
-                    return Err(Error::caller(format!("an ID has 1 to {ID_BYTES_MAX} bytes")));
+                    return Err(Error::caller(format!("an ID must be 1 to {ID_BYTES_MAX} bytes long")));
                 }
                 once(asked.id.replace(id))?;
                 asked.words = rest;
@@ -96,7 +98,7 @@ mod tests {
         paris.run("SADD s y");
         assert_eq!([paris.run("WITH ID a SREM s y"), paris.run("WITH ID a SREM s y")], ["1", "1"]);
         let long = "x".repeat(200);
-        assert!(paris.run(&format!("WITH ID {long} INCR n")).starts_with("ERR an ID has 1 to 128 bytes"));
+        assert!(paris.run(&format!("WITH ID {long} INCR n")).starts_with("ERR an ID must be 1 to 128 bytes"));
         assert_eq!(paris.run("WITH ID a ID b INCR n"), "ERR syntax error");
     }
 }

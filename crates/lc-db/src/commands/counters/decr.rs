@@ -11,7 +11,7 @@ pub(crate) static DECR: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key",
     summary: "Subtracts one from a counter; a missing key counts as 0.",
-    concurrent: "As INCR: they add up.",
+    concurrent: "As INCR: concurrent increments add up.",
     run: Run::Write(|txn, args| increment(txn, args[0], -1)),
 };
 
@@ -22,7 +22,7 @@ pub(crate) static DECRBY: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key decrement",
     summary: "Subtracts an integer from a counter.",
-    concurrent: "As INCR: they add up.",
+    concurrent: "As INCR: concurrent increments add up.",
     run: Run::Write(decrby),
 };
 

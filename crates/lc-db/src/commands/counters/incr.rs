@@ -12,7 +12,8 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key",
     summary: "Adds one to a counter; a missing key counts as 0.",
-    concurrent: "Increments add up. Against SET: the value set, plus increments it did not see. Against DEL: the increments it did not see remain.",
+    concurrent: "Concurrent increments add up. With a concurrent SET, the result is the new value plus the increments \
+        that the SET did not see. With a concurrent DEL, the increments that the DEL did not see remain.",
     run: Run::Write(run),
 };
 

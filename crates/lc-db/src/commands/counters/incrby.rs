@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key increment",
     summary: "Adds an integer to a counter.",
-    concurrent: "As INCR: they add up.",
+    concurrent: "As INCR: concurrent increments add up.",
     run: Run::Write(run),
 };
 

@@ -11,8 +11,9 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Counters,
     keys: KeySpec::FIRST,
     syntax: "key increment",
-    summary: "Adds a decimal number to a counter and returns the exact sum: -18347651377.69 where Redis, which rounds, says -18347651377.68999999947845936.",
-    concurrent: "As INCR: they add up, without rounding, so that all regions show the same digits.",
+    summary: "Adds a decimal number to a counter and returns the exact sum: -18347651377.69 where Redis, which rounds, \
+        returns -18347651377.68999999947845936.",
+    concurrent: "As INCR: concurrent increments add up. The sum is not rounded, so all regions return the same digits.",
     run: Run::Write(run),
 };
 

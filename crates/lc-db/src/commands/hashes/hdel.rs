@@ -11,8 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field [field ...]",
-    summary: "Removes fields of a hash; returns how many were there.",
-    concurrent: "It removes only the data that it saw: a value set or an increment made in another region at the same time stays.",
+    summary: "Removes fields of a hash; returns the number of fields removed.",
+    concurrent: "Removes only the values that it saw: a concurrent HSET or increment in another region survives.",
     run: Run::Write(run),
 };
 

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field",
-    summary: "Whether a hash has a field.",
+    summary: "Returns 1 if a hash has the field, otherwise 0.",
     concurrent: "",
     run: Run::Read(run),
 };

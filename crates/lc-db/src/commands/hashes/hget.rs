@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field",
-    summary: "The value of a hash field; nil if there is none.",
+    summary: "Returns the value of a hash field, or nil if it does not exist.",
     concurrent: "",
     run: Run::Read(run),
 };

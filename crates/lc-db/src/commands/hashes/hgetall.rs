@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "All fields of a hash with their values.",
+    summary: "Returns all fields of a hash with their values.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -12,7 +12,8 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key field increment",
     summary: "Adds to a hash field; a missing field counts as 0.",
-    concurrent: "Increments add up. Against HSET: the value set, plus increments it did not see. Against HDEL or DEL: the increments they did not see remain.",
+    concurrent: "Concurrent increments add up. With a concurrent HSET, the result is the new value plus the increments \
+        that the HSET did not see. With a concurrent HDEL or DEL, the increments that it did not see remain.",
     run: Run::Write(run),
 };
 

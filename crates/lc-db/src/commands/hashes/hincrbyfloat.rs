@@ -12,7 +12,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key field increment",
     summary: "Adds a decimal to a hash field and returns the exact sum, as INCRBYFLOAT; a missing field counts as 0.",
-    concurrent: "As HINCRBY: increments add up, and what another write did not see of them remains.",
+    concurrent: "As HINCRBY: concurrent increments add up, and survive a write that did not see them.",
     run: Run::Write(run),
 };
 

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "All fields of a hash.",
+    summary: "Returns all field names of a hash.",
     concurrent: "",
     run: Run::Read(run),
 };

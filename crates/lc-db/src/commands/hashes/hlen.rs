@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "How many fields a hash has.",
+    summary: "Returns the number of fields of a hash.",
     concurrent: "",
     run: Run::Read(run),
 };

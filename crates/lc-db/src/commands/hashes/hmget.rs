@@ -12,7 +12,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field [field ...]",
-    summary: "The values of hash fields, nil for those that are not there.",
+    summary: "Returns the values of hash fields, with nil for each missing field.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -13,7 +13,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key [count [WITHVALUES]]",
-    summary: "Fields of a hash picked at random; a negative count allows repetition.",
+    summary: "Returns random fields of a hash; a negative count allows repetition.",
     concurrent: "",
     run: Run::Read(run),
 };

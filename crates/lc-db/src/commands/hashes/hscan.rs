@@ -12,7 +12,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key cursor [MATCH pattern] [COUNT count]",
-    summary: "A page of the fields of a hash with their values.",
+    summary: "Iterates over the fields and values of a hash.",
     concurrent: "",
     run: Run::Read(|view, args| element_scan::run(view, args, Kind::Hash, show)),
 };

@@ -11,8 +11,9 @@ pub(crate) static HSET: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field value [field value ...]",
-    summary: "Sets fields of a hash; returns how many are new.",
-    concurrent: "Fields merge one by one. The same field: the value with the highest timestamp (hybrid logical clock, replica) wins. Against HDEL or DEL: what they did not see stays.",
+    summary: "Sets fields of a hash; returns the number of new fields.",
+    concurrent: "Fields merge independently. For the same field, the value with the highest timestamp (hybrid logical \
+        clock, replica) wins. The value survives a concurrent HDEL or DEL.",
     run: Run::Write(|txn, args| Ok(Reply::count(set_fields(txn, args, "hset")?))),
 };
 
@@ -23,7 +24,8 @@ pub(crate) static HMSET: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key field value [field value ...]",
     summary: "Sets fields of a hash, as HSET does; returns OK.",
-    concurrent: "Fields merge one by one. The same field: the value with the highest timestamp (hybrid logical clock, replica) wins. Against HDEL or DEL: what they did not see stays.",
+    concurrent: "Fields merge independently. For the same field, the value with the highest timestamp (hybrid logical \
+        clock, replica) wins. The value survives a concurrent HDEL or DEL.",
     run: Run::Write(|txn, args| set_fields(txn, args, "hmset").map(|_| Reply::OK)),
 };
 

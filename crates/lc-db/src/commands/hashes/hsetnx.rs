@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field value",
-    summary: "Sets a field of a hash unless it is there; returns 1 if it was set.",
+    summary: "Sets a hash field if it does not exist; returns 1 if it was set.",
     concurrent: "The check uses local data: two regions may both set the field, and the value with the highest timestamp (hybrid logical clock, replica) wins.",
     run: Run::Write(run),
 };

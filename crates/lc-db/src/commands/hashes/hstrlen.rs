@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key field",
-    summary: "How many bytes the value of a hash field has.",
+    summary: "Returns the length of a hash field's value in bytes.",
     concurrent: "",
     run: Run::Read(run),
 };

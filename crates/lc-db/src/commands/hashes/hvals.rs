@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Hashes,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "All values of a hash.",
+    summary: "Returns all values of a hash.",
     concurrent: "",
     run: Run::Read(run),
 };

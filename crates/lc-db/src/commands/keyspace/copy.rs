@@ -19,7 +19,9 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::TWO,
     syntax: "source destination [DB destination-db] [REPLACE]",
     summary: "Copies a value of any type, up to 64 MiB, with its expiry; returns 1 if it did. Other clients wait while a large value is written. Values above 12 MiB cannot be copied inside MULTI.",
-    concurrent: "A DEL and new writes at the destination, which other regions see at once; above 12 MiB the destination is missing there while it arrives. Increments become plain values there; what another region writes to the source at the same time is not copied.",
+    concurrent: "Replicates as a DEL and new writes at the destination, which other regions apply atomically. Above 12 \
+        MiB, the destination is missing in other regions until all of it has arrived. Increments become plain values \
+        in the copy. Concurrent writes to the source in other regions are not copied.",
     run: Run::Write(run),
 };
 
@@ -305,7 +307,7 @@ mod tests {
         let mut paris = album();
         paris.run("MULTI");
         paris.run("COPY album other");
-        assert!(paris.run("EXEC").contains("send the command outside of it"));
+        assert!(paris.run("EXEC").contains("send the command outside the transaction"));
         let large = "x".repeat(8 << 20);
         (0..7).for_each(|field| drop(paris.run(&format!("HSET album {field} {large}"))));
         for line in ["COPY album other", "RENAME album other", "RENAMENX album other"] {

@@ -8,7 +8,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "How many keys there are, counting some that have expired but are not removed yet.",
+    summary: "Returns the number of keys, including expired keys that have not been removed yet.",
     concurrent: "",
     run: Run::Session(|_, host, _| Ok(Reply::Int(host.key_count() as i64))),
 };

@@ -9,8 +9,9 @@ pub(crate) static DEL: Command = Command {
     group: Group::Keys,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "Removes keys with all that they hold; returns how many there were.",
-    concurrent: "Removes what this region saw of each key. What another wrote at the same time survives: a value, an element, an increment.",
+    summary: "Deletes keys of any type; returns the number of keys deleted.",
+    concurrent: "Deletes only the data that this region has seen. A value, element or increment written concurrently \
+        in another region survives.",
     run: Run::Write(run),
 };
 
@@ -20,7 +21,7 @@ pub(crate) static UNLINK: Command = Command {
     group: Group::Keys,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "The same as DEL; nothing is left to be freed later.",
+    summary: "The same as DEL; no memory is freed in the background.",
     concurrent: "As DEL.",
     run: Run::Write(run),
 };

@@ -9,7 +9,7 @@ pub(crate) static EXISTS: Command = Command {
     group: Group::Keys,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "How many of the keys exist; a key named twice counts twice.",
+    summary: "Returns the number of given keys that exist; a repeated key counts each time.",
     concurrent: "",
     run: Run::Read(run),
 };
@@ -20,7 +20,8 @@ pub(crate) static TOUCH: Command = Command {
     group: Group::Keys,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "How many of the keys exist. Changes nothing: no key is ever evicted, so no access times are kept.",
+    summary: "Returns the number of given keys that exist. Has no other effect: keys are never evicted, so access \
+        times are not tracked.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -10,7 +10,8 @@ pub(crate) static EXPIRE: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key seconds [NX | XX | GT | LT]",
     summary: "Sets a key to expire after the given seconds, or immediately if they are not above 0. NX: only without expiry, XX: only with one, GT and LT: only if later or earlier.",
-    concurrent: "The latest of the concurrent expiries holds, and none at all (PERSIST, SET) is latest of all. Against DEL: the key is gone. The conditions are checked against local data.",
+    concurrent: "The latest of the concurrent expiry times wins, and no expiry (PERSIST, SET) wins over all of them. \
+        With a concurrent DEL, the key is deleted. The conditions are checked against local data.",
     run: Run::Write(|txn, args| {
         let base_ms = txn.now_ms();
         run(txn, args, 1000, base_ms, "expire")

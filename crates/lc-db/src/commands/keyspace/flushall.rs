@@ -10,7 +10,7 @@ pub(crate) static FLUSHALL: Command = Command {
     keys: KeySpec::NONE,
     syntax: "[ASYNC | SYNC]",
     summary: "Removes every key, in all regions. ASYNC and SYNC are accepted and ignored.",
-    concurrent: "As DEL of every key: removes what this region saw, and what another wrote at the same time survives.",
+    concurrent: "As DEL of every key: concurrent writes from other regions survive.",
     run: Run::Write(run),
 };
 

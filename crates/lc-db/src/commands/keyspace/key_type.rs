@@ -9,7 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "string, hash, set or zset; none if there is no key. A key that two regions made with different types reads as the first of these.",
+    summary: "Returns string, hash, list, set, zset or stream, or none if the key does not exist. A key that two \
+        regions created with different types has the same one of those types in every region.",
     concurrent: "",
     run: Run::Read(run),
 };

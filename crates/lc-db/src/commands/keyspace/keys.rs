@@ -9,7 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "pattern",
-    summary: "All keys that match a pattern. Examines every key and blocks other clients meanwhile; SCAN works incrementally.",
+    summary: "Returns all keys that match a pattern. Examines every key and blocks other clients meanwhile; SCAN works \
+        incrementally.",
     concurrent: "",
     run: Run::Read(run),
 };

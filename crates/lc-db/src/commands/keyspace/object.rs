@@ -14,7 +14,9 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec { first: 2, last: 2, step: 1 },
     syntax: "ENCODING key | REFCOUNT key | IDLETIME key | FREQ key | HELP",
-    summary: "The encoding that Redis would choose for a value of this size; references, always 1; seconds since the last write that is still visible. FREQ is refused: nothing is evicted, so accesses are not counted.",
+    summary: "ENCODING returns the encoding that Redis would use for a value of this size. REFCOUNT returns 1. \
+        IDLETIME returns the seconds since the last visible write. FREQ returns an error: keys are never evicted, so \
+        accesses are not counted.",
     concurrent: "",
     run: Run::Read(run),
 };
@@ -116,10 +118,10 @@ fn idle_time(view: &View<'_>, key: &[u8], head: &Head) -> Result<Reply, Error> {
 
 const HELP: &[&str] = &[
     "OBJECT subcommand key:",
-    "ENCODING key -- how Redis would keep a value of this size",
+    "ENCODING key -- the encoding that Redis would use for a value of this size",
     "REFCOUNT key -- always 1",
     "IDLETIME key -- seconds since the last write that is still visible",
-    "FREQ key -- refused: accesses are not counted",
+    "FREQ key -- returns an error, because accesses are not counted",
     "HELP -- this text",
 ];
 

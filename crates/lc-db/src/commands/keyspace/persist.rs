@@ -10,7 +10,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key",
     summary: "Removes the expiry of a key; returns 1 if it had one.",
-    concurrent: "Wins over a concurrent EXPIRE, as the latest of all expiries.",
+    concurrent: "Wins over a concurrent EXPIRE.",
     run: Run::Write(run),
 };
 

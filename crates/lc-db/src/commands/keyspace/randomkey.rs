@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "A key at random, nil if there is none: the first one after a random place in the order of hashes.",
+    summary: "Returns a random key, or nil if there are no keys. It is the first key after a random position in hash order.",
     concurrent: "",
     run: Run::Read(run),
 };

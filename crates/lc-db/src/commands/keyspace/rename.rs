@@ -10,8 +10,9 @@ pub(crate) static RENAME: Command = Command {
     group: Group::Keys,
     keys: KeySpec::TWO,
     syntax: "key newkey",
-    summary: "Renames a key with its expiry, in place of what the new name held. Up to 64 MiB, as COPY.",
-    concurrent: "A COPY with REPLACE and a DEL, which other regions see at once. What another region writes under the old name at the same time stays there; increments become plain values.",
+    summary: "Renames a key, keeps its expiry, and overwrites the destination. Limited to 64 MiB, like COPY.",
+    concurrent: "Replicates as a COPY with REPLACE and a DEL, which other regions apply atomically. Concurrent writes \
+        to the old name in other regions stay under that name. Increments become plain values.",
     run: Run::Write(|txn, args| {
         rename(txn, args, true)?;
         Ok(Reply::OK)
@@ -35,7 +36,7 @@ pub(crate) static MOVE: Command = Command {
     group: Group::Keys,
     keys: KeySpec::FIRST,
     syntax: "key db",
-    summary: "Moves a key to another database, if it has no such key; returns 1 if it did.",
+    summary: "Moves a key to another database, unless the key exists there; returns 1 if it was moved.",
     concurrent: "As RENAMENX.",
     run: Run::Write(|_, _| Err(Error::Syntax)),
 };

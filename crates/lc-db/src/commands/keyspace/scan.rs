@@ -10,7 +10,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "cursor [MATCH pattern] [COUNT count] [TYPE type]",
-    summary: "A page of keys and the cursor of the next; 0 starts and ends. A key that exists during the whole scan is returned once. The cursor is valid on any node in any region.",
+    summary: "Returns a page of keys and the next cursor; a scan starts and ends with cursor 0. A key that exists \
+        during the whole scan is returned once. The cursor is valid on any node in any region.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -9,7 +9,7 @@ pub(crate) static TTL: Command = Command {
     group: Group::Keys,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "Seconds until the key expires, rounded; -1 if it does not, -2 if there is none.",
+    summary: "Returns the rounded number of seconds until the key expires; -1 if it has no expiry, -2 if it does not exist.",
     concurrent: "",
     run: Run::Read(|view, args| reply(view, args, |at_ms| seconds(at_ms - view.now_ms()))),
 };
@@ -31,7 +31,7 @@ pub(crate) static EXPIRETIME: Command = Command {
     group: Group::Keys,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "The Unix time in seconds at which the key expires; -1 if it does not, -2 if there is none.",
+    summary: "Returns the Unix time in seconds at which the key expires; -1 if it has no expiry, -2 if it does not exist.",
     concurrent: "",
     run: Run::Read(|view, args| reply(view, args, seconds)),
 };

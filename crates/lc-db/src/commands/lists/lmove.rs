@@ -14,7 +14,7 @@ pub(crate) static LMOVE: Command = Command {
     group: Group::Lists,
     keys: KeySpec::TWO,
     syntax: "source destination LEFT | RIGHT LEFT | RIGHT",
-    summary: "Takes an element from an end of one list and puts it at an end of another, or of the same one.",
+    summary: "Pops an element from one end of a list and pushes it to one end of another list, or of the same list.",
     concurrent: "Two regions may both move the same element; then it is at both destinations, or twice at one.",
     run: Run::Write(|txn, args| Ok(Reply::bulk_or_nil(shift(txn, args[0], args[1], ends(&args[2..])?)?))),
 };

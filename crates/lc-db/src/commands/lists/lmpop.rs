@@ -15,7 +15,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Lists,
     keys: KeySpec::NONE,
     syntax: "numkeys key [key ...] LEFT | RIGHT [COUNT count]",
-    summary: "Takes elements from the first list that is not empty.",
+    summary: "Pops elements from the first non-empty list.",
     concurrent: "As LPOP. Which list is first is determined from local data.",
     run: Run::Write(run),
 };

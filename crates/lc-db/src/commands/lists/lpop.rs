@@ -13,14 +13,14 @@ pub(crate) static LPOP: Command = Command {
     group: Group::Lists,
     keys: KeySpec::FIRST,
     syntax: "key [count]",
-    summary: "Takes elements from the beginning of a list.",
+    summary: "Removes and returns the first elements of a list.",
     concurrent: "Two regions may both return the same element before they receive each other's writes; it is removed once. In a table with a home each is returned once.",
     run: Run::Write(|txn, args| pop(txn, args, End::Left)),
 };
 
 pub(crate) static RPOP: Command = Command {
     name: "rpop",
-    summary: "Takes elements from the end of a list.",
+    summary: "Removes and returns the last elements of a list.",
     concurrent: "As LPOP.",
     run: Run::Write(|txn, args| pop(txn, args, End::Right)),
     ..LPOP

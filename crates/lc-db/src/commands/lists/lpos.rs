@@ -10,7 +10,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Lists,
     keys: KeySpec::FIRST,
     syntax: "key element [RANK rank] [COUNT num-matches] [MAXLEN len]",
-    summary: "The position of the first element that equals element, or of the next ones.",
+    summary: "Returns the positions of matching elements in a list.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -12,29 +12,29 @@ pub(crate) static LPUSH: Command = Command {
     group: Group::Lists,
     keys: KeySpec::FIRST,
     syntax: "key element [element ...]",
-    summary: "Puts elements at the beginning of a list, each before the one before it; returns its length.",
+    summary: "Prepends elements to a list, one after the other; returns the list's length.",
     concurrent: "All elements are kept. Elements of one command stay together and in order; separate pushes are interleaved by time.",
     run: Run::Write(|txn, args| push(txn, args, End::Left)),
 };
 
 pub(crate) static RPUSH: Command = Command {
     name: "rpush",
-    summary: "Puts elements at the end of a list; returns its length.",
+    summary: "Appends elements to a list; returns the list's length.",
     run: Run::Write(|txn, args| push(txn, args, End::Right)),
     ..LPUSH
 };
 
 pub(crate) static LPUSHX: Command = Command {
     name: "lpushx",
-    summary: "LPUSH, if there is a list.",
-    concurrent: "As LPUSH. Whether there is a list is determined from local data.",
+    summary: "Like LPUSH, but only if the list exists.",
+    concurrent: "As LPUSH. Whether the list exists is determined from local data.",
     run: Run::Write(|txn, args| push_if_there(txn, args, End::Left)),
     ..LPUSH
 };
 
 pub(crate) static RPUSHX: Command = Command {
     name: "rpushx",
-    summary: "RPUSH, if there is a list.",
+    summary: "Like RPUSH, but only if the list exists.",
     run: Run::Write(|txn, args| push_if_there(txn, args, End::Right)),
     ..LPUSHX
 };

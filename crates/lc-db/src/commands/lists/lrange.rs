@@ -15,7 +15,7 @@ pub(crate) static LRANGE: Command = Command {
     group: Group::Lists,
     keys: KeySpec::FIRST,
     syntax: "key start stop",
-    summary: "The elements from start to stop, both included; negative positions count from the end.",
+    summary: "Returns the elements from start to stop, inclusive; negative positions count from the end.",
     concurrent: "",
     run: Run::Read(read_range),
 };
@@ -24,7 +24,7 @@ pub(crate) static LINDEX: Command = Command {
     name: "lindex",
     arity: Arity::Exactly(2),
     syntax: "key index",
-    summary: "The element at a position.",
+    summary: "Returns the element at a position.",
     run: Run::Read(read_one),
     ..LRANGE
 };
@@ -33,7 +33,7 @@ pub(crate) static LLEN: Command = Command {
     name: "llen",
     arity: Arity::Exactly(1),
     syntax: "key",
-    summary: "The number of elements.",
+    summary: "Returns the length of a list.",
     run: Run::Read(|view, args| Ok(Reply::Int(view.length(args[0], Kind::List)? as i64))),
     ..LRANGE
 };

@@ -17,7 +17,7 @@ pub(crate) static LSET: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key index element",
     summary: "Replaces the element at a position.",
-    concurrent: "The latest stays. An element that another region has removed at the same time comes back with its new value.",
+    concurrent: "The latest write wins. An element that another region removed concurrently reappears with its new value.",
     run: Run::Write(set),
 };
 
@@ -25,8 +25,9 @@ pub(crate) static LINSERT: Command = Command {
     name: "linsert",
     arity: Arity::Exactly(4),
     syntax: "key BEFORE | AFTER pivot element",
-    summary: "Puts an element beside the first one that equals pivot; returns the length, or -1 if there is none.",
-    concurrent: "All stay, in the same order in every region.",
+    summary: "Inserts an element before or after the first occurrence of pivot; returns the list's length, or -1 if \
+        pivot is not found.",
+    concurrent: "All inserted elements are kept, in the same order in every region.",
     run: Run::Write(insert),
     ..LSET
 };
@@ -34,8 +35,9 @@ pub(crate) static LINSERT: Command = Command {
 pub(crate) static LREM: Command = Command {
     name: "lrem",
     syntax: "key count element",
-    summary: "Removes elements that equal element: the first count of them, the last ones if it is negative, all if it is 0.",
-    concurrent: "It removes only the data that it saw; what another region pushes or sets at the same time stays.",
+    summary: "Removes the first count occurrences of an element. A negative count removes from the end, and 0 removes \
+        all occurrences.",
+    concurrent: "Removes only the elements that it saw: elements pushed or set concurrently in another region survive.",
     run: Run::Write(remove),
     ..LSET
 };
@@ -43,8 +45,8 @@ pub(crate) static LREM: Command = Command {
 pub(crate) static LTRIM: Command = Command {
     name: "ltrim",
     syntax: "key start stop",
-    summary: "Removes all elements but those from start to stop.",
-    concurrent: "As LREM, so that a list may be longer than asked for until it is trimmed again.",
+    summary: "Trims a list to the elements from start to stop.",
+    concurrent: "As LREM, so the list may be longer than requested until it is trimmed again.",
     run: Run::Write(trim),
     ..LSET
 };

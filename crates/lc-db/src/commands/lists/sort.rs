@@ -17,7 +17,8 @@ pub(crate) static SORT: Command = Command {
     group: Group::Lists,
     keys: KeySpec::FIRST,
     syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE destination]",
-    summary: "Sorts the elements of a list, a set or a sorted set, also by other keys, and returns or stores them.",
+    summary: "Sorts the elements of a list, set or sorted set, optionally by the values of other keys, and returns or \
+        stores the result.",
     concurrent: "STORE: as a DEL and an RPUSH of the destination.",
     run: Run::Write(write),
 };
@@ -25,7 +26,7 @@ pub(crate) static SORT: Command = Command {
 pub(crate) static SORT_RO: Command = Command {
     name: "sort_ro",
     syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
-    summary: "SORT that only reads.",
+    summary: "The read-only variant of SORT.",
     concurrent: "",
     run: Run::Read(read),
     ..SORT
@@ -204,7 +205,7 @@ fn named(view: &View<'_>, sorted: &[u8], pattern: &[u8], element: &[u8]) -> Resu
     let key = [before, element, after].concat();
     if let Some(table) = view.table_beyond(&[&key], &[sorted]) {
         return Err(Error::caller(format!(
-            "{} belongs to table {table}, which has dials of its own: sort a key of that table by it, or read it by itself",
+            "{} belongs to table {table}, which has its own dials; use it to sort a key of that table, or read it separately",
             shown(&key)
         )));
     }

@@ -12,7 +12,8 @@ pub(crate) static PUBLISH: Command = Command {
     group: Group::Messages,
     keys: KeySpec::NONE,
     syntax: "channel message",
-    summary: "Sends a message to all who have subscribed, in every region that may have the channel's table; returns how many there are, as far as this node knows.",
+    summary: "Sends a message to the subscribers in every region that the placement of the channel's table allows. \
+        Returns the number of subscribers known to this node.",
     concurrent: "",
     run: Run::Session(|session, host, args| Ok(publish(host, false, args, session.database()))),
 };
@@ -30,7 +31,7 @@ pub(crate) static PUBSUB: Command = Command {
     group: Group::Messages,
     keys: KeySpec::NONE,
     syntax: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [channel ...] | HELP",
-    summary: "What clients of all regions have subscribed to, as far as this node knows.",
+    summary: "Reports the subscriptions in all regions that are known to this node.",
     concurrent: "",
     run: Run::Session(|_, host, args| pubsub(host, args)),
 };
@@ -81,8 +82,8 @@ fn pubsub(host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
 const HELP: &[&str] = &[
     "PUBSUB subcommand ...:",
     "CHANNELS [pattern] -- channels that clients of all regions have subscribed to",
-    "NUMSUB [channel ...] -- how many have subscribed to each",
-    "NUMPAT -- how many patterns there are",
+    "NUMSUB [channel ...] -- the number of subscribers of each channel",
+    "NUMPAT -- the number of subscribed patterns",
     "SHARDCHANNELS [pattern], SHARDNUMSUB [channel ...] -- the same for sharded channels",
     "HELP -- this text",
 ];

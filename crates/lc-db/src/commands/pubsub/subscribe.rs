@@ -11,7 +11,7 @@ pub(crate) static SUBSCRIBE: Command = Command {
     group: Group::Messages,
     keys: KeySpec::NONE,
     syntax: "channel [channel ...]",
-    summary: "Gets what is published to channels from now on, in whatever region.",
+    summary: "Subscribes to channels, and receives messages published in any region.",
     concurrent: "",
     run: Run::Session(|session, host, args| begin(session, host, Topic::Channel, args)),
 };
@@ -19,14 +19,14 @@ pub(crate) static SUBSCRIBE: Command = Command {
 pub(crate) static PSUBSCRIBE: Command = Command {
     name: "psubscribe",
     syntax: "pattern [pattern ...]",
-    summary: "Gets what is published to channels whose names match.",
+    summary: "Subscribes to the channels that match patterns.",
     run: Run::Session(|session, host, args| begin(session, host, Topic::Pattern, args)),
     ..SUBSCRIBE
 };
 
 pub(crate) static SSUBSCRIBE: Command = Command {
     name: "ssubscribe",
-    summary: "Gets what is published to sharded channels.",
+    summary: "Subscribes to sharded channels.",
     run: Run::Session(|session, host, args| begin(session, host, Topic::Shard, args)),
     ..SUBSCRIBE
 };
@@ -35,7 +35,7 @@ pub(crate) static UNSUBSCRIBE: Command = Command {
     name: "unsubscribe",
     arity: Arity::AtLeast(0),
     syntax: "[channel [channel ...]]",
-    summary: "Ends subscriptions to channels, or all of them.",
+    summary: "Unsubscribes from the given channels, or from all channels.",
     run: Run::Session(|session, host, args| end(session, host, Topic::Channel, args)),
     ..SUBSCRIBE
 };
@@ -43,14 +43,14 @@ pub(crate) static UNSUBSCRIBE: Command = Command {
 pub(crate) static PUNSUBSCRIBE: Command = Command {
     name: "punsubscribe",
     syntax: "[pattern [pattern ...]]",
-    summary: "Ends subscriptions to patterns, or all of them.",
+    summary: "Unsubscribes from the given patterns, or from all patterns.",
     run: Run::Session(|session, host, args| end(session, host, Topic::Pattern, args)),
     ..UNSUBSCRIBE
 };
 
 pub(crate) static SUNSUBSCRIBE: Command = Command {
     name: "sunsubscribe",
-    summary: "Ends subscriptions to sharded channels, or all of them.",
+    summary: "Unsubscribes from the given sharded channels, or from all of them.",
     run: Run::Session(|session, host, args| end(session, host, Topic::Shard, args)),
     ..UNSUBSCRIBE
 };
@@ -61,7 +61,7 @@ fn begin(session: &mut Session, host: &dyn Host, topic: Topic, names: Args<'_>) 
         let name = Bytes::copy_from_slice(name);
         if !session.subscribed.contains(&(topic, name.clone())) {
             if session.subscribed.len() >= SUBSCRIPTIONS_MAX {
-                return Err(Error::caller(format!("a connection has at most {SUBSCRIPTIONS_MAX} subscriptions")));
+                return Err(Error::caller(format!("a connection can have at most {SUBSCRIPTIONS_MAX} subscriptions")));
             }
             host.subscribe(session.id, topic, &name, session.database())?;
             session.subscribed.insert((topic, name.clone()));

@@ -22,22 +22,22 @@ pub(crate) static EVAL: Command = Command {
     group: Group::Scripts,
     keys: KeySpec::NONE,
     syntax: "script numkeys [key [key ...]] [arg [arg ...]]",
-    summary: "Runs a Lua script as one atomic write. An error that the script does not catch undoes all of it.",
-    concurrent: "Each change merges by its own rule; no region ever shows a part of what the script did.",
+    summary: "Runs a Lua script as one atomic write. An uncaught error rolls back all of the script's writes.",
+    concurrent: "Each change merges by its own rule; every region applies the script's changes atomically.",
     run: Run::Write(|txn, args| write(txn, args, &|| Ok(Bytes::copy_from_slice(args[0])))),
 };
 
 pub(crate) static EVALSHA: Command = Command {
     name: "evalsha",
     syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]",
-    summary: "EVAL of a script that this node knows by the SHA-1 of its text; NOSCRIPT asks for the text.",
+    summary: "Runs a script from this node's cache by its SHA-1. Returns NOSCRIPT if the script is not cached.",
     run: Run::Write(|txn, args| check_name(args[0]).and_then(|()| write(txn, args, &|| known(args)))),
     ..EVAL
 };
 
 pub(crate) static EVAL_RO: Command = Command {
     name: "eval_ro",
-    summary: "Runs a Lua script that only reads.",
+    summary: "Runs a read-only Lua script.",
     concurrent: "",
     run: Run::Read(|view, args| read(view, args, &|| Ok(Bytes::copy_from_slice(args[0])))),
     ..EVAL
@@ -45,7 +45,7 @@ pub(crate) static EVAL_RO: Command = Command {
 
 pub(crate) static EVALSHA_RO: Command = Command {
     name: "evalsha_ro",
-    summary: "EVAL_RO of a script that this node knows by the SHA-1 of its text.",
+    summary: "Runs a read-only script from this node's cache by its SHA-1.",
     concurrent: "",
     run: Run::Read(|view, args| check_name(args[0]).and_then(|()| read(view, args, &|| known(args)))),
     ..EVALSHA
@@ -250,7 +250,7 @@ fn check_unnamed(view: &View<'_>, keys: &[&[u8]], named: &[&[u8]]) -> Result<(),
     let unnamed = keys.iter().find_map(|key| Some((key, view.table_beyond(&[key], named)?)));
     unnamed.map_or(Ok(()), |(key, table)| {
         Err(Error::caller(format!(
-            "the script uses {}, and table {table} has dials of its own: name one of its keys among KEYS",
+            "the script accesses {} in table {table}, which has its own dials; declare one of that table's keys in KEYS",
             shown(key)
         )))
     })
@@ -285,11 +285,11 @@ pub(crate) fn refusal(failure: Failure, limits: Limits) -> Error {
         Failure::Compile(why) => Error::caller(format!("Error compiling script (new function): {why}")),
         Failure::Raised(text) => Error::Raised(String::from_utf8_lossy(&text).into_owned()),
         Failure::TimeUp => Error::caller(format!(
-            "script stopped after {} ms of processor time, in which nobody else is served; nothing of it was done",
+            "script stopped after {} ms of processor time, because it blocks all other clients; its writes were not applied",
             limits.time.as_millis()
         )),
         Failure::MemoryFull => Error::caller(format!(
-            "script stopped: it needs more than {} MiB of memory; nothing of it was done",
+            "script stopped: it needs more than {} MiB of memory; its writes were not applied",
             limits.memory_bytes >> 20
         )),
     }

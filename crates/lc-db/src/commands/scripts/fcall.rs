@@ -12,7 +12,7 @@ pub(crate) static FCALL: Command = Command {
     keys: KeySpec::NONE,
     syntax: "function numkeys [key [key ...]] [arg [arg ...]]",
     summary: "Calls a function of a library, as one atomic write.",
-    concurrent: "Each change merges by its own rule; no region ever shows a part of what the function did.",
+    concurrent: "Each change merges by its own rule; every region applies the function's changes atomically.",
     run: Run::Write(|txn, args| write(txn, args, 0)),
 };
 

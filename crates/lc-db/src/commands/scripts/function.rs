@@ -22,8 +22,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Scripts,
     keys: KeySpec::NONE,
     syntax: "LOAD [REPLACE] code | DELETE name | FLUSH [ASYNC | SYNC] | LIST [LIBRARYNAME pattern] [WITHCODE] | DUMP | RESTORE dump [FLUSH | APPEND | REPLACE] | STATS | KILL | HELP",
-    summary: "Libraries of functions for FCALL, kept in the hash `lightcone:functions`.",
-    concurrent: "Libraries merge one by one; of one name the newest stays.",
+    summary: "Manages the function libraries for FCALL, which are stored in the hash `lightcone:functions`.",
+    concurrent: "Libraries merge independently; for the same name, the latest write wins.",
     run: Run::Write(run),
 };
 
@@ -216,7 +216,7 @@ fn registered(code: &[u8]) -> Result<Vec<Function>, Error> {
     }
     let mut flags = functions.iter().flat_map(|function| function.flags.split_terminator(','));
     if let Some(flag) = flags.find(|flag| !FLAGS.contains(flag)) {
-        return Err(Error::caller(format!("unknown flag given: {flag}; there are {}", FLAGS.join(", "))));
+        return Err(Error::caller(format!("unknown flag given: {flag}; valid flags: {}", FLAGS.join(", "))));
     }
     Ok(functions)
 }
@@ -344,14 +344,14 @@ const TELL_FUNCTIONS: &str = "local told = {} for name, f in pairs(__functions) 
 
 const HELP: &[&str] = &[
     "FUNCTION subcommand ...:",
-    "LOAD [REPLACE] code -- keeps a library; answers its name",
+    "LOAD [REPLACE] code -- stores a library and returns its name",
     "DELETE name -- removes a library with its functions",
-    "FLUSH [ASYNC|SYNC] -- removes all",
-    "LIST [LIBRARYNAME pattern] [WITHCODE] -- the libraries with their functions",
-    "DUMP -- all libraries as bytes for RESTORE",
-    "RESTORE dump [FLUSH|APPEND|REPLACE] -- loads them again",
-    "STATS -- how many there are",
-    "KILL -- ends no function: each one ends by itself within 500 ms",
+    "FLUSH [ASYNC|SYNC] -- removes all libraries",
+    "LIST [LIBRARYNAME pattern] [WITHCODE] -- lists the libraries and their functions",
+    "DUMP -- serializes all libraries for RESTORE",
+    "RESTORE dump [FLUSH|APPEND|REPLACE] -- loads the libraries from a dump",
+    "STATS -- returns the number of libraries and functions",
+    "KILL -- has no effect: every function is stopped after 500 ms",
     "HELP -- this text",
 ];
 

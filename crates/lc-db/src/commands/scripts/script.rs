@@ -13,7 +13,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Scripts,
     keys: KeySpec::NONE,
     syntax: "LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | HELP",
-    summary: "The scripts that this node knows by the SHA-1 of their text, until it is restarted.",
+    summary: "Manages this node's script cache, which is cleared by a restart.",
     concurrent: "",
     run: Run::Session(|_, _, args| run(args)),
 };
@@ -27,7 +27,7 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("kill", Arity::Exactly(0)),
         ("help", Arity::Exactly(0)),
     ],
-    left_out: &[(&["debug"], "there is no debugger")],
+    left_out: &[(&["debug"], "the script debugger is not implemented")],
 };
 
 fn run(args: Args<'_>) -> Result<Reply, Error> {
@@ -52,10 +52,10 @@ fn run(args: Args<'_>) -> Result<Reply, Error> {
 
 const HELP: &[&str] = &[
     "SCRIPT subcommand ...:",
-    "LOAD script -- remembers a script; answers its SHA-1 for EVALSHA",
-    "EXISTS sha1 [sha1 ...] -- whether this node knows them",
-    "FLUSH [ASYNC|SYNC] -- forgets all",
-    "KILL -- ends no script: each one ends by itself within 500 ms",
+    "LOAD script -- caches a script and returns its SHA-1 for EVALSHA",
+    "EXISTS sha1 [sha1 ...] -- checks whether the scripts are in this node's cache",
+    "FLUSH [ASYNC|SYNC] -- clears the cache",
+    "KILL -- has no effect: every script is stopped after 500 ms",
     "HELP -- this text",
 ];
 
@@ -77,6 +77,6 @@ mod tests {
         assert_eq!(paris.run("SCRIPT FLUSH ASYNC ASYNC"), "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
         assert_eq!(paris.run("SCRIPT FLUSH now"), "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
         assert_eq!(paris.run("SCRIPT KILL"), "NOTBUSY No scripts in execution right now.");
-        assert!(paris.run("SCRIPT DEBUG YES").contains("there is no debugger"));
+        assert!(paris.run("SCRIPT DEBUG YES").contains("the script debugger is not implemented"));
     }
 }

@@ -17,7 +17,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Server,
     keys: KeySpec::NONE,
     syntax: "SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | HELP",
-    summary: "Tells clients in cluster mode that this node has all 16,384 slots, at the address where they have reached it; refused unless cluster-enabled is set.",
+    summary: "Reports to clients in cluster mode that this node owns all 16,384 slots, at the address that they \
+        connected to. Requires the setting cluster-enabled.",
     concurrent: "",
     run: Run::Session(run),
 };
@@ -34,8 +35,8 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("help", Arity::Exactly(0)),
     ],
     left_out: &[
-        (&["countkeysinslot", "getkeysinslot"], "keys are not kept by slots; SCAN finds all of them"),
-        (&["replicas", "slaves", "links", "count-failure-reports"], "a node tells of itself alone"),
+        (&["countkeysinslot", "getkeysinslot"], "keys are not stored by slot; use SCAN to list them"),
+        (&["replicas", "slaves", "links", "count-failure-reports"], "a node reports only itself"),
         (
             &[
                 "addslots",
@@ -53,7 +54,7 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
                 "set-config-epoch",
                 "setslot",
             ],
-            "every node has all slots, and `lightcone region` adds and removes nodes",
+            "every node owns all slots; use `lightcone region` to add and remove nodes",
         ),
     ],
 };
@@ -198,10 +199,10 @@ mod tests {
         let mut paris = Replica::new(1).in_cluster_mode();
         assert_eq!(
             paris.run("CLUSTER ADDSLOTS 1"),
-            "ERR command 'CLUSTER ADDSLOTS' is not offered: every node has all slots, and `lightcone region` adds and removes nodes"
+            "ERR command 'CLUSTER ADDSLOTS' is not supported: every node owns all slots; use `lightcone region` to add and remove nodes"
         );
         assert_eq!(paris.run("MULTI"), "OK");
-        assert!(paris.run("CLUSTER SETSLOT 1 STABLE").contains("is not offered"));
+        assert!(paris.run("CLUSTER SETSLOT 1 STABLE").contains("is not supported"));
         assert!(paris.run("EXEC").starts_with("EXECABORT"));
     }
 }

@@ -17,7 +17,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Server,
     keys: KeySpec::NONE,
     syntax: "[COUNT | LIST [FILTERBY MODULE name | FILTERBY ACLCAT category | FILTERBY PATTERN pattern] | INFO [name ...] | DOCS [name ...] | GETKEYS command [arg ...] | HELP]",
-    summary: "What commands there are, their arguments, keys and meaning.",
+    summary: "Describes the supported commands, their arguments and their keys.",
     concurrent: "",
     run: Run::Session(|_, _, args| run(args)),
 };
@@ -32,7 +32,10 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("getkeys", Arity::AtLeast(1)),
         ("help", Arity::Exactly(0)),
     ],
-    left_out: &[(&["getkeysandflags"], "COMMAND GETKEYS tells the keys, COMMAND INFO whether the command writes")],
+    left_out: &[(
+        &["getkeysandflags"],
+        "use COMMAND GETKEYS for the keys, and COMMAND INFO to see whether the command writes",
+    )],
 };
 
 fn run(args: Args<'_>) -> Result<Reply, Error> {
@@ -105,11 +108,11 @@ fn get_keys(words: Args<'_>) -> Result<Reply, Error> {
 
 const HELP: &[&str] = &[
     "COMMAND subcommand ...:",
-    "(nothing), INFO [name ...] -- arity, flags and keys of all commands or some",
-    "COUNT -- how many commands there are",
-    "LIST [FILTERBY MODULE|ACLCAT|PATTERN value] -- their names",
-    "DOCS [name ...] -- what they do, and what concurrent uses in several regions become",
-    "GETKEYS command [arg ...] -- which arguments of a whole command are keys",
+    "(no subcommand), INFO [name ...] -- arity, flags and keys of all commands, or of the named commands",
+    "COUNT -- the number of commands",
+    "LIST [FILTERBY MODULE|ACLCAT|PATTERN value] -- the names of the commands",
+    "DOCS [name ...] -- descriptions, including the result of concurrent use in several regions",
+    "GETKEYS command [arg ...] -- the keys of a complete command",
     "HELP -- this text",
 ];
 

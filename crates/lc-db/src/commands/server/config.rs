@@ -10,7 +10,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Server,
     keys: KeySpec::NONE,
     syntax: "GET pattern [pattern ...] | SET name value [name value ...] | RESETSTAT | HELP",
-    summary: "Shows settings, and changes those that may change while the node runs. REWRITE is refused: the configuration file is the operator's.",
+    summary: "Reads settings, and changes those that can be changed at runtime. REWRITE is not supported: a node never \
+        writes its configuration file.",
     concurrent: "",
     run: Run::Session(run),
 };
@@ -85,7 +86,7 @@ const HELP: &[&str] = &[
     "CONFIG subcommand ...:",
     "GET pattern [pattern ...] -- settings whose names match",
     "SET name value [name value ...] -- changes settings, all or none",
-    "RESETSTAT -- counts of INFO start again from 0",
+    "RESETSTAT -- resets the counters of INFO",
     "HELP -- this text",
 ];
 
@@ -125,7 +126,7 @@ mod tests {
         assert_eq!(paris.run("CONFIG RESETSTAT"), "OK");
         assert_eq!(
             paris.run("CONFIG REWRITE"),
-            "ERR command 'CONFIG REWRITE' is not offered: a node never writes its own configuration file"
+            "ERR command 'CONFIG REWRITE' is not supported: a node never writes its own configuration file"
         );
         assert_eq!(paris.run("CONFIG FOO"), "ERR unknown subcommand 'FOO'. Try CONFIG HELP.");
     }

@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Server,
     keys: KeySpec::NONE,
     syntax: "[section [section ...]]",
-    summary: "Facts about the node, its peers and its records, in sections.",
+    summary: "Returns information about the node, its peers and its data, in sections.",
     concurrent: "",
     run: Run::Session(run),
 };

@@ -8,7 +8,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Server,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "The node's Unix time in seconds, and the microseconds of that second, to a millisecond.",
+    summary: "Returns the node's Unix time as seconds and microseconds, with millisecond precision.",
     concurrent: "",
     run: Run::Session(|_, host, _| Ok(reply(host.now_ms()))),
 };

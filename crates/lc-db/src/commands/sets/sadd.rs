@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key member [member ...]",
-    summary: "Adds members to a set; returns how many are new.",
+    summary: "Adds members to a set; returns the number of new members.",
     concurrent: "Add wins: a member added in one region and removed in another at the same time stays.",
     run: Run::Write(run),
 };

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "How many members a set has.",
+    summary: "Returns the number of members of a set.",
     concurrent: "",
     run: Run::Read(run),
 };

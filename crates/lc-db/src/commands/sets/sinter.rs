@@ -10,7 +10,7 @@ pub(crate) static SINTER: Command = Command {
     group: Group::Sets,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "The members that all of the sets have.",
+    summary: "Returns the intersection of sets.",
     concurrent: "",
     run: Run::Read(read),
 };
@@ -21,8 +21,9 @@ pub(crate) static SINTERSTORE: Command = Command {
     group: Group::Sets,
     keys: KeySpec::ALL,
     syntax: "destination key [key ...]",
-    summary: "Stores the result of SINTER in a key, whatever it held; returns the number of members.",
-    concurrent: "The destination becomes what this region computed from what it saw. Members that another region adds to it at the same time stay; two regions that store at the same time leave the members of both.",
+    summary: "Stores the result of SINTER in a key, overwriting it; returns the number of members.",
+    concurrent: "The result is computed from local data. Members that another region adds to the destination \
+        concurrently survive. If two regions store concurrently, the destination has the members of both results.",
     run: Run::Write(store),
 };
 

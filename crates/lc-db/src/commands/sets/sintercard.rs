@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::NONE,
     syntax: "numkeys key [key ...] [LIMIT limit]",
-    summary: "How many members all of the sets have; counting ends at the limit.",
+    summary: "Returns the size of the intersection of sets, counting up to the limit.",
     concurrent: "",
     run: Run::Read(run),
 };

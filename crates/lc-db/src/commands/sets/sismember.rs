@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key member",
-    summary: "Whether a set has a member.",
+    summary: "Returns 1 if a set has the member, otherwise 0.",
     concurrent: "",
     run: Run::Read(run),
 };

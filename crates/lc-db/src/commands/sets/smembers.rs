@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "All members of a set.",
+    summary: "Returns all members of a set.",
     concurrent: "",
     run: Run::Read(run),
 };

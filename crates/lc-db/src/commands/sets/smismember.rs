@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key member [member ...]",
-    summary: "Whether a set has each of these members.",
+    summary: "Returns, for each given member, whether the set has it.",
     concurrent: "",
     run: Run::Read(run),
 };

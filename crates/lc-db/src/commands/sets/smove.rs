@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::TWO,
     syntax: "source destination member",
-    summary: "Moves a member from one set to another; returns 1 if it was there.",
+    summary: "Moves a member from one set to another; returns 1 if it was moved.",
     concurrent: "Removal and addition are one entry, so every region sees both. Two regions that move the same member to different sets leave it in both.",
     run: Run::Write(run),
 };

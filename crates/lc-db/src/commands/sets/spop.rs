@@ -13,7 +13,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key [count]",
-    summary: "Takes members picked at random out of a set.",
+    summary: "Removes and returns random members of a set.",
     concurrent: "Two regions may both return the same member before they receive each other's writes; it is removed once. A member added at the same time stays.",
     run: Run::Write(run),
 };

@@ -12,7 +12,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key [count]",
-    summary: "Members of a set picked at random; a negative count allows repetition.",
+    summary: "Returns random members of a set; a negative count allows repetition.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -11,8 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key member [member ...]",
-    summary: "Removes members of a set; returns how many were there.",
-    concurrent: "It removes only the data that it saw: a member added in another region at the same time stays.",
+    summary: "Removes members of a set; returns the number of members removed.",
+    concurrent: "Removes only the additions that it saw: a member added concurrently in another region survives.",
     run: Run::Write(run),
 };
 

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Sets,
     keys: KeySpec::FIRST,
     syntax: "key cursor [MATCH pattern] [COUNT count]",
-    summary: "A page of the members of a set.",
+    summary: "Iterates over the members of a set.",
     concurrent: "",
     run: Run::Read(|view, args| element_scan::run(view, args, Kind::Set, show)),
 };

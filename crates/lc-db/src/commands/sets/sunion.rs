@@ -10,7 +10,7 @@ pub(crate) static SUNION: Command = Command {
     group: Group::Sets,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "The members that at least one of the sets has.",
+    summary: "Returns the union of sets.",
     concurrent: "",
     run: Run::Read(read),
 };
@@ -21,8 +21,9 @@ pub(crate) static SUNIONSTORE: Command = Command {
     group: Group::Sets,
     keys: KeySpec::ALL,
     syntax: "destination key [key ...]",
-    summary: "Stores the result of SUNION in a key, whatever it held; returns the number of members.",
-    concurrent: "The destination becomes what this region computed from what it saw. Members that another region adds to it at the same time stay; two regions that store at the same time leave the members of both.",
+    summary: "Stores the result of SUNION in a key, overwriting it; returns the number of members.",
+    concurrent: "The result is computed from local data. Members that another region adds to the destination \
+        concurrently survive. If two regions store concurrently, the destination has the members of both results.",
     run: Run::Write(store),
 };
 

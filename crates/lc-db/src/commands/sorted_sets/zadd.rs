@@ -11,8 +11,10 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]",
-    summary: "Adds members to a sorted set or changes their scores; returns how many are new.",
-    concurrent: "Of two scores set at once, the value with the highest timestamp (hybrid logical clock, replica) wins, plus increments that it did not see; so it is with INCR, which adds up. Against ZREM or DEL: the member stays. NX, XX, GT and LT are checked against local data.",
+    summary: "Adds members to a sorted set or changes their scores; returns the number of new members.",
+    concurrent: "Of two concurrent scores, the one with the highest timestamp (hybrid logical clock, replica) wins, \
+        plus the increments that it did not see. With INCR, concurrent increments add up. The member survives a \
+        concurrent ZREM or DEL. NX, XX, GT and LT are checked against local data.",
     run: Run::Write(run),
 };
 

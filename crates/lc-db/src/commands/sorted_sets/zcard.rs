@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "How many members a sorted set has.",
+    summary: "Returns the number of members of a sorted set.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -13,7 +13,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key min max",
-    summary: "How many members have a score between two.",
+    summary: "Returns the number of members with scores in a range.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -13,7 +13,8 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key increment member",
     summary: "Adds to the score of a member; a missing member counts as 0.",
-    concurrent: "Increments add up. Against ZADD: the score set, plus increments it did not see. Against ZREM or DEL: the increments they did not see remain.",
+    concurrent: "Concurrent increments add up. With a concurrent ZADD, the result is the new score plus the increments \
+        that the ZADD did not see. With a concurrent ZREM or DEL, the increments that it did not see remain.",
     run: Run::Write(run),
 };
 

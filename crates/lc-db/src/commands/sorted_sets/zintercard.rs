@@ -10,7 +10,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::NONE,
     syntax: "numkeys key [key ...] [LIMIT limit]",
-    summary: "How many members all of the sorted sets have; counting ends at the limit.",
+    summary: "Returns the size of the intersection of sorted sets, counting up to the limit.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key min max",
-    summary: "How many members lie between two, where all have the same score.",
+    summary: "Returns the number of members in a lexicographical range. All members must have the same score.",
     concurrent: "",
     run: Run::Read(run),
 };

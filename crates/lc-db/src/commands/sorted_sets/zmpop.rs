@@ -13,7 +13,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::NONE,
     syntax: "numkeys key [key ...] MIN | MAX [COUNT count]",
-    summary: "Takes members out of the first sorted set that is not empty.",
+    summary: "Pops members from the first non-empty sorted set.",
     concurrent: "As ZPOPMIN. Which set is first is determined from local data.",
     run: Run::Write(run),
 };

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key member [member ...]",
-    summary: "The scores of members, nil for those that are not there.",
+    summary: "Returns the scores of members, with nil for each missing member.",
     concurrent: "",
     run: Run::Read(run),
 };

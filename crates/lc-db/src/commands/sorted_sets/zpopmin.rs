@@ -12,7 +12,7 @@ pub(crate) static ZPOPMIN: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key [count]",
-    summary: "Takes the members with the lowest scores out of a sorted set.",
+    summary: "Removes and returns the members with the lowest scores.",
     concurrent: "Two regions may both return the same member before they receive each other's writes; it is removed once. A score set or an increment made at the same time keeps the member.",
     run: Run::Write(|txn, args| pop(txn, args, false)),
 };
@@ -23,7 +23,7 @@ pub(crate) static ZPOPMAX: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key [count]",
-    summary: "Takes the members with the highest scores out of a sorted set.",
+    summary: "Removes and returns the members with the highest scores.",
     concurrent: "As ZPOPMIN.",
     run: Run::Write(|txn, args| pop(txn, args, true)),
 };

@@ -13,7 +13,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key [count [WITHSCORES]]",
-    summary: "Members of a sorted set picked at random; a negative count allows repetition.",
+    summary: "Returns random members of a sorted set; a negative count allows repetition.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
-    summary: "Members of a range by rank, score or member, in either direction.",
+    summary: "Returns the members in a range of ranks, scores or names, in either direction.",
     concurrent: "",
     run: Run::Read(|view, args| score_range::run(view, args, Form { by: None, reverse: None, scores: true })),
 };

@@ -9,7 +9,7 @@ pub(crate) static ZRANGEBYLEX: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key min max [LIMIT offset count]",
-    summary: "Members between two, where all have the same score, ascending.",
+    summary: "Returns the members in a lexicographical range, ascending. All members must have the same score.",
     concurrent: "",
     run: Run::Read(|view, args| {
         score_range::run(view, args, Form { by: Some(By::Member), reverse: Some(false), scores: true })
@@ -22,7 +22,7 @@ pub(crate) static ZREVRANGEBYLEX: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key max min [LIMIT offset count]",
-    summary: "Members between two, where all have the same score, descending.",
+    summary: "Returns the members in a lexicographical range, descending. All members must have the same score.",
     concurrent: "",
     run: Run::Read(|view, args| {
         score_range::run(view, args, Form { by: Some(By::Member), reverse: Some(true), scores: true })

@@ -9,7 +9,7 @@ pub(crate) static ZRANGEBYSCORE: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key min max [WITHSCORES] [LIMIT offset count]",
-    summary: "Members with scores between two, ascending.",
+    summary: "Returns the members with scores in a range, ascending.",
     concurrent: "",
     run: Run::Read(|view, args| {
         score_range::run(view, args, Form { by: Some(By::Score), reverse: Some(false), scores: true })
@@ -22,7 +22,7 @@ pub(crate) static ZREVRANGEBYSCORE: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key max min [WITHSCORES] [LIMIT offset count]",
-    summary: "Members with scores between two, descending.",
+    summary: "Returns the members with scores in a range, descending.",
     concurrent: "",
     run: Run::Read(|view, args| {
         score_range::run(view, args, Form { by: Some(By::Score), reverse: Some(true), scores: true })

@@ -11,8 +11,9 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::TWO,
     syntax: "destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
-    summary: "Stores the result of ZRANGE in a key, whatever it held; returns the number of members.",
-    concurrent: "The destination becomes what this region computed from what it saw. Members that another region adds to it at the same time stay; two regions that store at the same time leave the members of both.",
+    summary: "Stores the result of ZRANGE in a key, overwriting it; returns the number of members.",
+    concurrent: "The result is computed from local data. Members that another region adds to the destination \
+        concurrently survive. If two regions store concurrently, the destination has the members of both results.",
     run: Run::Write(run),
 };
 

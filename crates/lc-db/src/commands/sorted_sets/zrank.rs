@@ -11,7 +11,7 @@ pub(crate) static ZRANK: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key member [WITHSCORE]",
-    summary: "The place of a member, the lowest score being 0.",
+    summary: "Returns the rank of a member, where the lowest score has rank 0.",
     concurrent: "",
     run: Run::Read(|view, args| rank(view, args, false)),
 };
@@ -22,7 +22,7 @@ pub(crate) static ZREVRANK: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key member [WITHSCORE]",
-    summary: "The place of a member, the highest score being 0.",
+    summary: "Returns the rank of a member, where the highest score has rank 0.",
     concurrent: "",
     run: Run::Read(|view, args| rank(view, args, true)),
 };

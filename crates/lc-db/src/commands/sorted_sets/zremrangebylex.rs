@@ -11,8 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key min max",
-    summary: "Removes the members of a range by member; returns how many were removed.",
-    concurrent: "It removes only the data that it saw: a score set or an increment made in another region at the same time stays.",
+    summary: "Removes the members in a lexicographical range; returns the number of members removed.",
+    concurrent: "Removes only the scores that it saw: a concurrent ZADD or increment in another region survives.",
     run: Run::Write(run),
 };
 

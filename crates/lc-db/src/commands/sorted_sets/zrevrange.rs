@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key start stop [WITHSCORES]",
-    summary: "Members by rank, from the highest score.",
+    summary: "Returns the members in a range of ranks, starting from the highest score.",
     concurrent: "",
     run: Run::Read(|view, args| {
         score_range::run(view, args, Form { by: Some(By::Rank), reverse: Some(true), scores: true })

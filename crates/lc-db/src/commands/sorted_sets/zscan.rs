@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key cursor [MATCH pattern] [COUNT count]",
-    summary: "A page of the members of a sorted set with their scores.",
+    summary: "Iterates over the members and scores of a sorted set.",
     concurrent: "",
     run: Run::Read(|view, args| element_scan::run(view, args, Kind::Sorted, show)),
 };

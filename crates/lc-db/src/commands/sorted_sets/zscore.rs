@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "key member",
-    summary: "The score of a member; nil if it is not there.",
+    summary: "Returns the score of a member, or nil if it does not exist.",
     concurrent: "",
     run: Run::Read(run),
 };

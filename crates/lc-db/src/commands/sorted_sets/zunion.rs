@@ -11,7 +11,7 @@ pub(crate) static ZUNION: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::NONE,
     syntax: "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM | MIN | MAX] [WITHSCORES]",
-    summary: "The members that at least one of the sorted sets has, with their scores combined.",
+    summary: "Returns the union of sorted sets, with the scores combined.",
     concurrent: "",
     run: Run::Read(read),
 };
@@ -22,8 +22,9 @@ pub(crate) static ZUNIONSTORE: Command = Command {
     group: Group::SortedSets,
     keys: KeySpec::FIRST,
     syntax: "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM | MIN | MAX]",
-    summary: "Stores the result of ZUNION in a key, whatever it held; returns the number of members.",
-    concurrent: "The destination becomes what this region computed from what it saw. Members that another region adds to it at the same time stay; two regions that store at the same time leave the members of both.",
+    summary: "Stores the result of ZUNION in a key, overwriting it; returns the number of members.",
+    concurrent: "The result is computed from local data. Members that another region adds to the destination \
+        concurrently survive. If two regions store concurrently, the destination has the members of both results.",
     run: Run::Write(store),
 };
 

@@ -26,7 +26,7 @@ pub(crate) static XPENDING: Command = Command {
     name: "xpending",
     arity: Arity::AtLeast(2),
     syntax: "key group [[IDLE min-idle-time] start end count [consumer]]",
-    summary: "What a group's consumers were given and have not acknowledged, of all regions.",
+    summary: "Lists the entries that were delivered to a group's consumers, in any region, and are not acknowledged.",
     concurrent: "",
     run: Run::Read(pending),
     ..XACK
@@ -37,7 +37,7 @@ pub(crate) static XCLAIM: Command = Command {
     arity: Arity::AtLeast(5),
     syntax: "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
     summary: "Transfers pending entries to another consumer.",
-    concurrent: "The latest claim holds; until the claims have replicated, both consumers have the entry.",
+    concurrent: "The latest claim wins. Until the claims have replicated, both consumers have the entry.",
     run: Run::Write(claim),
     ..XACK
 };

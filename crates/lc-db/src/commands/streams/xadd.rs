@@ -14,7 +14,8 @@ pub(crate) static XADD: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value ...]",
     summary: "Adds an entry to a stream; returns its id.",
-    concurrent: "All entries stay. Generated ids never collide across regions. Of two entries with the same explicit id, the latest wins.",
+    concurrent: "All entries are kept. Generated ids never collide across regions. Of two entries with the same \
+        explicit id, the latest wins.",
     run: Run::Write(add),
 };
 
@@ -22,8 +23,8 @@ pub(crate) static XTRIM: Command = Command {
     name: "xtrim",
     arity: Arity::AtLeast(3),
     syntax: "key MAXLEN|MINID [=|~] threshold [LIMIT count]",
-    summary: "Removes the oldest entries; ~ is as exact as =.",
-    concurrent: "It removes only the data that it saw: a stream may be longer until it is trimmed again.",
+    summary: "Removes the oldest entries; ~ trims exactly, like =.",
+    concurrent: "Removes only the entries that it saw, so the stream may be longer than requested until it is trimmed again.",
     run: Run::Write(trim),
     ..XADD
 };
@@ -32,8 +33,8 @@ pub(crate) static XDEL: Command = Command {
     name: "xdel",
     arity: Arity::AtLeast(2),
     syntax: "key id [id ...]",
-    summary: "Removes entries; returns how many there were.",
-    concurrent: "They are gone everywhere.",
+    summary: "Removes entries; returns the number of entries removed.",
+    concurrent: "The entries are removed in every region.",
     run: Run::Write(delete),
     ..XADD
 };
@@ -42,7 +43,7 @@ pub(crate) static XLEN: Command = Command {
     name: "xlen",
     arity: Arity::Exactly(1),
     syntax: "key",
-    summary: "The number of entries.",
+    summary: "Returns the number of entries of a stream.",
     concurrent: "",
     run: Run::Read(|view, args| Ok(Reply::Int(view.length(args[0], Kind::Stream)? as i64))),
     ..XADD
@@ -52,8 +53,8 @@ pub(crate) static XSETID: Command = Command {
     name: "xsetid",
     syntax: "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
     arity: Arity::AtLeast(2),
-    summary: "Sets the id after which the next entry must come, and the counts that XINFO tells.",
-    concurrent: "The highest id stays.",
+    summary: "Sets the last id of a stream, and the counters that XINFO reports.",
+    concurrent: "The highest id wins.",
     run: Run::Write(set_id),
     ..XADD
 };

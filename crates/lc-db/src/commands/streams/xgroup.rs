@@ -155,10 +155,10 @@ const NO_STREAM: &str = "The XGROUP subcommand requires the key to exist. Note t
 
 const HELP: &[&str] = &[
     "XGROUP subcommand ...:",
-    "CREATE key group id|$ [MKSTREAM] -- a group that begins behind an id, or behind the last entry",
-    "SETID key group id|$ -- lets it begin anew behind another id",
-    "DESTROY key group -- removes it",
-    "CREATECONSUMER key group consumer, DELCONSUMER key group consumer -- its consumers",
+    "CREATE key group id|$ [MKSTREAM] -- creates a group that starts after an id, or after the last entry",
+    "SETID key group id|$ -- sets the group's last delivered id",
+    "DESTROY key group -- removes a group",
+    "CREATECONSUMER key group consumer, DELCONSUMER key group consumer -- adds or removes a consumer",
     "HELP -- this text",
 ];
 

@@ -19,7 +19,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Streams,
     keys: KeySpec { first: 2, last: 2, step: 1 },
     syntax: "STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group | HELP",
-    summary: "What is known of a stream, its groups and their consumers.",
+    summary: "Returns information about a stream, its groups and their consumers.",
     concurrent: "",
     run: Run::Read(run),
 };
@@ -231,8 +231,9 @@ const SUMMARY_ONLY: usize = 3;
 
 const HELP: &[&str] = &[
     "XINFO subcommand ...:",
-    "STREAM key [FULL [COUNT count]] -- its length, its first and last entries; FULL: its first entries, and all of its groups",
-    "GROUPS key -- its groups",
+    "STREAM key [FULL [COUNT count]] -- the stream's length and its first and last entries; with FULL, its first \
+        entries and all its groups",
+    "GROUPS key -- the stream's consumer groups",
     "CONSUMERS key group -- the consumers of a group",
     "HELP -- this text",
 ];

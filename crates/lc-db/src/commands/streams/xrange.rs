@@ -13,7 +13,7 @@ pub(crate) static XRANGE: Command = Command {
     group: Group::Streams,
     keys: KeySpec::FIRST,
     syntax: "key start end [COUNT count]",
-    summary: "The entries from start to end; - and + are the first and the last one.",
+    summary: "Returns the entries from start to end; - and + stand for the first and the last entry.",
     concurrent: "",
     run: Run::Read(|view, args| range(view, args[0], (args[1], args[2]), &args[3..], false)),
 };
@@ -21,7 +21,7 @@ pub(crate) static XRANGE: Command = Command {
 pub(crate) static XREVRANGE: Command = Command {
     name: "xrevrange",
     syntax: "key end start [COUNT count]",
-    summary: "XRANGE with the last entry first.",
+    summary: "Like XRANGE, in reverse order.",
     run: Run::Read(|view, args| range(view, args[0], (args[2], args[1]), &args[3..], true)),
     ..XRANGE
 };

@@ -16,7 +16,9 @@ pub(crate) static XREAD: Command = Command {
     // Half of the words behind STREAMS are keys.
     keys: KeySpec::NONE,
     syntax: "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
-    summary: "The entries after these ids; can block until there are some. Within one region, a client that continues from the last entry it received gets every entry, including entries that arrive late from other regions.",
+    summary: "Returns the entries after the given ids, and optionally blocks until there are some. Within one region, \
+        a client that continues from the last entry it received gets every entry, including entries that arrive late \
+        from other regions.",
     concurrent: "",
     run: Run::Read(read),
 };
@@ -25,7 +27,8 @@ pub(crate) static XREADGROUP: Command = Command {
     name: "xreadgroup",
     arity: Arity::AtLeast(6),
     syntax: "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]",
-    summary: "The entries that no other consumer of the group was given (id >), or those that this one has not acknowledged.",
+    summary: "Returns entries that have not been delivered to the group yet (id >), or this consumer's unacknowledged \
+        entries.",
     concurrent: "Each region delivers every entry once to its own consumers. In a table with a home, an entry is delivered once across all regions.",
     run: Run::Write(read_of_group),
     ..XREAD

@@ -9,8 +9,9 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key value",
-    summary: "Adds bytes at the end of a string, or sets it; returns the new length.",
-    concurrent: "It is a SET of the whole new text: of two concurrent appends the value with the highest timestamp (hybrid logical clock, replica) wins, without the other's bytes.",
+    summary: "Appends bytes to a string, creating it if needed; returns the new length.",
+    concurrent: "Replicates as a SET of the whole string. Of two concurrent appends, the one with the highest \
+        timestamp (hybrid logical clock, replica) wins, and the result lacks the other's bytes.",
     run: Run::Write(run),
 };
 

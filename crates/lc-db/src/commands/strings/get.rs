@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "The value of a string; nil if there is none.",
+    summary: "Returns the value of a string, or nil if the key does not exist.",
     concurrent: "",
     run: Run::Read(run),
 };

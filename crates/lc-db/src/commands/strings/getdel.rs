@@ -10,7 +10,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key",
     summary: "Returns a string and removes it.",
-    concurrent: "As DEL: what this region did not see survives. Two regions may return the same value.",
+    concurrent: "As DEL: concurrent writes from other regions survive. Two regions may return the same value.",
     run: Run::Write(run),
 };
 

@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
     summary: "Returns a string and sets or removes its expiry.",
-    concurrent: "As EXPIRE: the latest of the concurrent expiries holds, and PERSIST is latest of all.",
+    concurrent: "As EXPIRE: the latest of the concurrent expiry times wins, and PERSIST wins over all of them.",
     run: Run::Write(run),
 };
 

@@ -11,7 +11,7 @@ pub(crate) static GETRANGE: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key start end",
-    summary: "The bytes of a string from start to end, both included; negative positions count from the end.",
+    summary: "Returns the bytes of a string from start to end, inclusive; negative positions count from the end.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -9,8 +9,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key value",
-    summary: "Sets a string without expiry and returns what it was before.",
-    concurrent: "As SET. The old value is what this region saw; two regions may return the same one.",
+    summary: "Sets a string without expiry and returns its previous value.",
+    concurrent: "As SET. The previous value comes from local data, so two regions may return the same value.",
     run: Run::Write(run),
 };
 

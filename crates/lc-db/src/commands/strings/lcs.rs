@@ -12,7 +12,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::TWO,
     syntax: "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]",
-    summary: "The longest common subsequence of two strings, its length, or its positions. The product of their lengths is limited to 134,217,728, as in Redis.",
+    summary: "Returns the longest common subsequence of two strings, its length, or its positions. The product of \
+        their lengths is limited to 134,217,728, as in Redis.",
     concurrent: "",
     run: Run::Read(run),
 };
@@ -97,7 +98,7 @@ impl<'a> Table<'a> {
         let cells = (one.len() + 1).saturating_mul(other.len() + 1);
         if cells > CELLS_MAX {
             return Err(Error::caller(format!(
-                "LCS compares strings whose lengths, multiplied, are at most {CELLS_MAX}; these make {cells}"
+                "LCS is limited to strings whose lengths have a product of at most {CELLS_MAX}; the product is {cells}"
             )));
         }
         let words = other.len().div_ceil(64);
@@ -215,7 +216,7 @@ mod tests {
         paris.run(&format!("MSET d {0}{0} e {0}{0}", one));
         assert_eq!(
             paris.run("LCS d e"),
-            "ERR LCS compares strings whose lengths, multiplied, are at most 134217728; these make 441042001"
+            "ERR LCS is limited to strings whose lengths have a product of at most 134217728; the product is 441042001"
         );
     }
 

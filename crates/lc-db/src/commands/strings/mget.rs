@@ -11,7 +11,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "The values of several strings at one moment; nil for a key that is missing or no string.",
+    summary: "Returns the values of several strings atomically, with nil for each key that is missing or not a string.",
     concurrent: "",
     run: Run::Read(run),
 };

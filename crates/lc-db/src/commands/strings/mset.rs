@@ -9,8 +9,8 @@ pub(crate) static MSET: Command = Command {
     group: Group::Strings,
     keys: KeySpec::PAIRS,
     syntax: "key value [key value ...]",
-    summary: "Sets several strings as one entry, which every region sees whole or not at all.",
-    concurrent: "As SET, key by key: of two concurrent MSETs each key shows its own winner.",
+    summary: "Sets several strings in one entry, which every region applies atomically.",
+    concurrent: "As SET, for each key: after two concurrent MSETs, each key has its own winner.",
     run: Run::Write(|txn, args| {
         set_all(txn, args, "mset")?;
         Ok(Reply::OK)
@@ -24,7 +24,7 @@ pub(crate) static MSETNX: Command = Command {
     keys: KeySpec::PAIRS,
     syntax: "key value [key value ...]",
     summary: "Sets several strings if none of the keys exists; returns 1 if it did.",
-    concurrent: "Each region checks its local data, so two may both return 1; then as MSET.",
+    concurrent: "Each region checks its local data, so two regions may both return 1. The values then merge as for MSET.",
     run: Run::Write(msetnx),
 };
 

@@ -11,7 +11,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key value [NX | XX | IFDOT dot | IFCONTEXT context] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
-    summary: "Sets a string, whatever the key held before. IFDOT and IFCONTEXT: only if the string's context is exactly that, and then over all of it; with - only if there is none.",
+    summary: "Sets a string, overwriting a value of any type. With IFDOT or IFCONTEXT, sets it only if the string has \
+        exactly that context, and replaces all its values; the context - requires that the key does not exist.",
     concurrent: "The value with the highest timestamp (hybrid logical clock, replica) wins. The other value is kept until a write that saw both replaces it. The conditions are checked against local data.",
     run: Run::Write(run),
 };
@@ -166,8 +167,8 @@ mod tests {
             assert_eq!(paris.run(line), "ERR syntax error", "{line}");
         }
         assert_eq!(paris.run("SET a 1 IFDOT x NX"), "ERR syntax error");
-        assert!(paris.run("SET a 1 IFDOT 1-1,2-2").starts_with("ERR '1-1,2-2' is no write"));
-        assert!(paris.run("SET a 1 IFCONTEXT x").starts_with("ERR 'x' is no context"));
+        assert!(paris.run("SET a 1 IFDOT 1-1,2-2").starts_with("ERR invalid dot '1-1,2-2'"));
+        assert!(paris.run("SET a 1 IFCONTEXT x").starts_with("ERR invalid context 'x'"));
         paris.run("HSET h f v");
         assert!(paris.run("SET h 1 IFDOT -").starts_with("WRONGTYPE"));
     }

@@ -10,7 +10,8 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::FIRST,
     syntax: "key offset value",
     summary: "Overwrites bytes of a string from an offset, padding it with zero bytes; returns the new length.",
-    concurrent: "It is a SET of the whole new text: of two concurrent uses the value with the highest timestamp (hybrid logical clock, replica) wins, without the other's bytes.",
+    concurrent: "Replicates as a SET of the whole string. Of two concurrent calls, the one with the highest timestamp \
+        (hybrid logical clock, replica) wins, and the result lacks the other's bytes.",
     run: Run::Write(run),
 };
 

@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Strings,
     keys: KeySpec::FIRST,
     syntax: "key",
-    summary: "The length of a string in bytes; 0 if there is none.",
+    summary: "Returns the length of a string in bytes, or 0 if the key does not exist.",
     concurrent: "",
     run: Run::Read(run),
 };

@@ -21,7 +21,7 @@ pub(crate) static EXEC: Command = Command {
     keys: KeySpec::NONE,
     syntax: "",
     summary: "Executes the commands queued since MULTI, as one atomic entry.",
-    concurrent: "Each change merges by its own rule; no region ever shows a part of the transaction.",
+    concurrent: "Each change merges by its own rule; every region applies the transaction atomically.",
     run: Run::Transaction(|session, engine, _| session.exec(engine)),
 };
 
@@ -140,7 +140,7 @@ mod tests {
             ("CLIENT SETNAME", "ERR wrong number of arguments for 'client|setname' command"),
             ("OBJECT ENCODING", "ERR wrong number of arguments for 'object|encoding' command"),
             ("COMMAND COUNT 1", "ERR wrong number of arguments for 'command|count' command"),
-            ("CLIENT PAUSE 1", "ERR command 'CLIENT PAUSE' is not offered: a node does not hold clients back"),
+            ("CLIENT PAUSE 1", "ERR command 'CLIENT PAUSE' is not supported: a node cannot pause its clients"),
         ] {
             paris.run("MULTI");
             paris.run("SET a 1");

@@ -23,7 +23,7 @@ impl Seals {
         if !names.iter().any(|name| name == FILE) {
             return Ok(Seals::default());
         }
-        let bytes = disk.read(FILE).map_err(|source| Error::Disk { doing: "read seals", source })?;
+        let bytes = disk.read(FILE).map_err(|source| Error::Disk { doing: "read the fence file (seals)", source })?;
         let text = String::from_utf8_lossy(&bytes);
         let found = text.lines().next().and_then(|line| line.strip_prefix("lightcone ")).unwrap_or_default();
         if found != VERSION.to_string() {
@@ -45,7 +45,7 @@ impl Seals {
         let mut next = self.clone();
         next.rounds.insert(node, round);
         disk.write_atomic(FILE, next.text().as_bytes())
-            .map_err(|source| Error::Disk { doing: "write seals", source })?;
+            .map_err(|source| Error::Disk { doing: "write the fence file (seals)", source })?;
         *self = next;
         Ok(())
     }

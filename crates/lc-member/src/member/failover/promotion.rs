@@ -173,7 +173,7 @@ impl Member {
                 self.replicator.retain_waiting(|(entry, _)| entry.dot.replica.node() != node);
                 if let Err(error) = sealed {
                     // Without the note this node must not take part. The others may be enough.
-                    self.health.strand(Some("that another node is lost cannot be written down"));
+                    self.health.strand(Some("it cannot record on disk that it has fenced a failed node"));
                     let _ = error;
                 }
                 self.places.seals.pin(node, self.replicator.applied());

@@ -46,14 +46,15 @@ impl Voids {
         let mut voids = Voids::default();
         let Some(bytes) = bytes else { return Ok(voids) };
         let mut reader = Reader::new(bytes);
-        reader.version(VERSION, "version of void writes")?;
-        for _ in 0..reader.varint("count of void writes")? {
-            let table = String::from_utf8_lossy(&reader.bytes(NAME_BYTES_MAX, "table of void writes")?).into_owned();
-            let replica = u16::try_from(reader.varint("replica of void writes")?);
-            let replica = replica.map_err(|_| Malformed::OutOfBounds("replica of void writes"))?;
-            voids.done.insert((table, replica, reader.varint("last void write")?));
+        reader.version(VERSION, "version of discarded writes")?;
+        for _ in 0..reader.varint("count of discarded writes")? {
+            let table =
+                String::from_utf8_lossy(&reader.bytes(NAME_BYTES_MAX, "table of discarded writes")?).into_owned();
+            let replica = u16::try_from(reader.varint("replica of discarded writes")?);
+            let replica = replica.map_err(|_| Malformed::OutOfBounds("replica of discarded writes"))?;
+            voids.done.insert((table, replica, reader.varint("last discarded write")?));
         }
-        reader.end("void writes")?;
+        reader.end("discarded writes")?;
         Ok(voids)
     }
 
@@ -94,7 +95,7 @@ impl Member {
                 let why = format!("this node cannot record a failover ({source}); the write was not applied, retry");
                 self.upkeep.voids.skip_error = Some(kind(why));
             }
-            Err(error) => self.health.fail(format!("pass over the numbers of void writes: {error}")),
+            Err(error) => self.health.fail(format!("skip the sequence numbers of discarded writes: {error}")),
         }
     }
 

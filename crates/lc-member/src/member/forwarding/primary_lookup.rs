@@ -111,14 +111,20 @@ impl Member {
             || matches!(primary_of(&self.tables, keys), Ok(Primary::Node(node, _)) if node == self.settings.node);
         lc_db::Error::NoHome(match self.place_of(keys) {
             Ok(_) if decides() && !self.holds_lease() && self.tables.needs_leases() => {
-                "this region decides this, but reaches no majority of regions, so another one may have taken its place; nothing was done".to_owned()
+                "this node is the primary, but cannot reach a majority to renew its lease, so a failover may have \
+                    replaced it; the command was not executed, retry"
+                    .to_owned()
             }
             Ok(_) if decides() && keys.iter().any(|key| self.awaits_record(key)) => {
-                "this node is the primary, but is still fetching the record from other regions; nothing was done: retry".to_owned()
+                "this node is the primary, but is still fetching the record from other regions; the command was not \
+                    executed, retry"
+                    .to_owned()
             }
-            Ok(Place::There(_, region)) => format!("{region} decides this, and cannot be reached; nothing was done"),
+            Ok(Place::There(_, region)) => {
+                format!("the primary in {region} is unreachable; the command was not executed, retry")
+            }
             Ok(Place::Here | Place::Nobody) => {
-                "another region is about to decide this; nothing was done: try again in a moment".to_owned()
+                "the primary is changing; the command was not executed, retry shortly".to_owned()
             }
             Err(error) => return error,
         })

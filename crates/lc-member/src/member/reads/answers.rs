@@ -80,7 +80,7 @@ impl Member {
 
     /// Refuses a question of a kind that only later releases know.
     pub(crate) fn refuse_unknown(to: NodeId, id: u64, kind: u32, out: &mut Vec<Outgoing>) {
-        let why = format!("it does not know questions of kind {kind}");
+        let why = format!("it does not support requests of kind {kind}");
         out.push(Outgoing::metadata(to, wire::encode_answer(id, &Answer::Refused { why })));
     }
 
@@ -129,9 +129,9 @@ impl Member {
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
             },
             Ask::Unheld { keys_max } => (Answer::Unheld { tables: self.unheld_for(to, *keys_max) }, None),
-            Ask::Write(_) => (Answer::Refused { why: "a write is decided, not answered".to_owned() }, None),
+            Ask::Write(_) => (Answer::Refused { why: "a write cannot be sent as a read request".to_owned() }, None),
             Ask::Read { fresh_ms: Some(_), placement, .. } if *placement > self.tables.placement_version() => {
-                (Answer::Refused { why: "it does not know yet where tables lie now".to_owned() }, None)
+                (Answer::Refused { why: "it has not received the current placements yet".to_owned() }, None)
             }
             Ask::Read { work, covers, fresh_ms, .. } => match self.may_answer(to, work) {
                 Ok(_) => {
@@ -164,7 +164,7 @@ impl Member {
 
     fn answer_rows(&self, keys: &[Bytes]) -> (Answer, Option<Position>) {
         let Some(applied) = self.covered_of(keys) else {
-            return (Answer::Refused { why: "it is getting these records from another region".to_owned() }, None);
+            return (Answer::Refused { why: "it is still copying these records from another region".to_owned() }, None);
         };
         let rows = self.rows_of(keys);
         let refs: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
@@ -197,7 +197,7 @@ impl Member {
             bytes += of_key.bytes();
             if bytes > ROWS_BYTES_MAX {
                 return Err(lc_db::Error::caller(format!(
-                    "the records of these keys have more than {ROWS_BYTES_MAX} bytes together: ask for fewer at a time"
+                    "the records of these keys exceed {ROWS_BYTES_MAX} bytes in total; request fewer keys at a time"
                 )));
             }
             rows.push(of_key);
@@ -221,7 +221,7 @@ impl Member {
         }
         let keys = work.keys();
         if !self.has_had(&keys, covers) {
-            return (Answer::Refused { why: "it lacks some of it too".to_owned() }, None);
+            return (Answer::Refused { why: "it also lacks some of the required writes".to_owned() }, None);
         }
         let applied = self.covered_of(&keys).filter(|_| !keys.is_empty()).unwrap_or_else(|| self.shown());
         let view = View::new(&self.records, self.clocks.right(wall_ms), wall_ms).under(&self.tables);

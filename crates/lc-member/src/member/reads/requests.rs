@@ -397,8 +397,8 @@ impl Member {
                 delivered.seen = applied;
                 delivered.staleness = staleness_ms.map(Time::from_millis);
                 delivered.fallback = Some(match pending.demand.fresh_ms {
-                    Some(ms) => format!("not known to be within {ms} ms here"),
-                    None => "not all that the session saw is here".to_owned(),
+                    Some(ms) => format!("local data is not known to be fresh within {ms} ms"),
+                    None => "this node lacks some writes that the session has seen".to_owned(),
                 });
                 let mut settled = Settled::Answered(reply, delivered);
                 settled.finish(now.saturating_sub(pending.since));
@@ -493,7 +493,7 @@ impl Member {
             && !self.is_fresh(now, &pending.demand)
         {
             return lc_db::Error::Stale(format!(
-                "bounded({ms}ms) cannot be kept: the staleness in {here} is {}, and no region that answered is fresher",
+                "bounded({ms}ms) cannot be met: the staleness in {here} is {}, and no region that answered is fresher",
                 self.stale_sources(now, &pending.demand.keys, Time::from_millis(ms))
             ));
         }
@@ -509,7 +509,7 @@ impl Member {
         let missing: Vec<String> = missing.collect();
         let waited_ms = now.saturating_sub(pending.since).as_millis();
         lc_db::Error::Behind(format!(
-            "{here} has not received {} after {waited_ms} ms, and no reachable region that has could answer",
+            "{here} has not received {} after {waited_ms} ms, and no reachable region with these writes could answer",
             missing.join(", ")
         ))
     }

@@ -37,7 +37,7 @@ impl Member {
     /// Names the sources of writes that make these keys staler than `limit`, for an error message.
     pub(crate) fn stale_sources<K: AsRef<[u8]>>(&self, now: Time, keys: &[K], limit: Time) -> String {
         let is_stale = |age: Option<Time>| age.is_none_or(|age| age > limit);
-        let mut sources = vec![("removed or renewed nodes".to_owned(), self.staleness_of_departed(now))];
+        let mut sources = vec![("removed or reinitialized nodes".to_owned(), self.staleness_of_departed(now))];
         for shard in self.shards(keys).iter().filter(|shard| is_stale(self.staleness_of_shard(now, shard))) {
             match shard.primary.filter(|_| self.tables.level() >= Level::HANDOVER) {
                 Some(node) => sources.push((self.primary_name(node), self.staleness_of_shard(now, shard))),

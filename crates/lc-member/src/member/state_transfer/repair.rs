@@ -74,18 +74,21 @@ pub enum RepairState {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RepairRefused {
     /// Another repair goes on.
-    #[error("a repair is under way already")]
+    #[error("a repair is already in progress")]
     UnderWay,
     /// Records are being transferred for another reason.
     #[error(
-        "this node is catching up from other regions: it gets what differs by that; repair once it has ended, if it is needed then"
+        "this node is catching up from other regions, which also fetches differing records; repair afterwards if it is \
+            still needed"
     )]
     CatchingUp,
     /// There is no link to the peer, or its release does not know state transfer.
-    #[error("it cannot be reached now")]
+    #[error("it is unreachable")]
     Unreachable,
     /// The peer does not have all of a table yet, so records that it still lacks would be removed here.
-    #[error("table '{0}' is still arriving there: what it lacks of it yet would be removed here")]
+    #[error(
+        "table '{0}' is still being copied there, so a repair would delete the records that it has not received yet"
+    )]
     Arriving(String),
     /// This node takes no records from others.
     #[error("{0}")]
@@ -299,7 +302,7 @@ impl Member {
         let reached = from.is_some_and(|from| self.replicator.sources().contains(&from));
         let (patience, why) = match reached {
             true => (PATIENCE, "has not sent anything for 30 s"),
-            false => (PATIENCE_WITHOUT_LINK, "cannot be reached any more"),
+            false => (PATIENCE_WITHOUT_LINK, "has become unreachable"),
         };
         if now.saturating_sub(since) < patience {
             return;

@@ -53,23 +53,26 @@ impl Room {
     pub fn refuses(&self) -> Option<String> {
         if let Some(operation) = self.stalled {
             return Some(format!(
-                "the disk does not respond: {operation} has not finished; this node refuses writes until it has"
+                "the disk does not respond: {operation} has not finished; this node refuses writes until it finishes"
             ));
         }
         let (free, lacking) = (self.free_bytes.unwrap_or(0), self.lacking_bytes());
         match self.journal_waits.as_ref().or(self.flush_waits.as_ref()) {
-            Some(why) if self.passing => Some(format!("{why}; reads go on, and so do writes once that has passed")),
+            Some(why) if self.passing => {
+                Some(format!("{why}; reads continue, and writes resume once the error clears"))
+            }
             // Room has come and the next try will find it, or nobody knows how much there is.
             Some(why) if lacking == 0 => {
-                Some(format!("the disk is full ({why}); reads go on, and so do writes once there is room"))
+                Some(format!("the disk is full ({why}); reads continue, and writes resume once space is free"))
             }
             Some(why) => Some(format!(
-                "the disk is full ({why}); reads go on, and so do writes once {lacking} more bytes are free"
+                "the disk is full ({why}); reads continue, and writes resume once {lacking} more bytes are free"
             )),
             None => self.low.then(|| {
                 format!(
-                    "the disk is nearly full: {free} bytes are free, and writes go on once {lacking} more are \
-                     (disk_reserve_bytes, and what has to be written yet); removing is possible, and gives room back within a minute or so"
+                    "the disk is nearly full: {free} bytes are free, and writes resume once {lacking} more are free \
+                        (disk_reserve_bytes plus unflushed data); deletes are still accepted, and free space within \
+                        about a minute"
                 )
             }),
         }

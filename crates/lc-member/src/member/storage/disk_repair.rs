@@ -164,10 +164,10 @@ impl Member {
         let doing = match self.upkeep.disk_repair.stage {
             // Records that another region has decided meanwhile are no fault of the disk.
             Stage::Well | Stage::Dropping if self.records.missing.is_empty() || self.records.given_back => return None,
-            Stage::Well | Stage::Dropping => "getting what was lost from another region",
-            Stage::Look | Stage::Looking => "looking how much cannot be read",
-            Stage::Flush | Stage::Flushing => "writing what is in memory",
-            Stage::Rebuild | Stage::Rebuilding => "rebuilding the record store from what can be read",
+            Stage::Well | Stage::Dropping => "fetching the lost records from another region",
+            Stage::Look | Stage::Looking => "scanning for unreadable records",
+            Stage::Flush | Stage::Flushing => "flushing records from memory",
+            Stage::Rebuild | Stage::Rebuilding => "rebuilding the record store from its readable records",
         };
         let (stretches, keys) = (self.records.missing.spans().len(), self.upkeep.disk_repair.keys_missing);
         Some(DiskRepairView { doing, stretches, keys, trouble: self.upkeep.disk_repair.trouble.clone() })
@@ -315,7 +315,7 @@ impl Member {
         self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + AGAIN_AFTER;
         self.upkeep.disk_repair.trouble =
             Some(error.map_or_else(
-                || "the disk has no room for a second copy of the records".to_owned(),
+                || "the disk has no space for a second copy of the records".to_owned(),
                 ToString::to_string,
             ));
     }
@@ -408,7 +408,7 @@ impl Member {
 
     fn why_nobody(&self) -> String {
         let alone = self.settings.peers.is_empty();
-        if alone { ALONE.to_owned() } else { "no region that has all tables of this one can be reached".to_owned() }
+        if alone { ALONE.to_owned() } else { "no reachable region stores all of this region's tables".to_owned() }
     }
 
     /// The missing records of these ranges have come. More may be missing by now.
@@ -455,7 +455,7 @@ impl Member {
         };
         let lost = match view.keys {
             0 => String::new(),
-            keys => format!(" ({keys} keys in {} stretches)", view.stretches),
+            keys => format!(" ({keys} keys in {} ranges)", view.stretches),
         };
         let trouble = view.trouble.map(|why| format!(": {why}")).unwrap_or_default();
         let _ =
@@ -474,6 +474,7 @@ const AGAIN_AFTER: Time = Time::from_secs(10);
 const LOOK_AGAIN_AFTER: Time = Time::from_secs(60);
 /// The pause after a scan that found all rows readable: such scans should be rare.
 const SUSPICION_AFTER: Time = Time::from_secs(600);
-const STUCK: &str = "what this node keeps for itself beside the records cannot be read, while it is being filled; \
-                     give the node an empty data directory and tell the others with `lightcone region renew-node`";
-const ALONE: &str = "there is no other region to get them from; what is left is served, and what was lost is in no other place than a backup";
+const STUCK: &str = "this node's local metadata became unreadable during a state transfer; start the node with an \
+    empty data directory and reinitialize it with `lightcone region renew-node`";
+const ALONE: &str = "no other region has them; the node serves the remaining records, and the lost records can only be \
+    restored from a backup";

@@ -88,10 +88,10 @@ impl Missing {
 
     pub(crate) fn decode(bytes: Bytes) -> Result<Missing, Malformed> {
         let mut reader = Reader::new(bytes);
-        reader.version(VERSION, "version of what is missing")?;
-        let count = reader.varint("count of what is missing")?;
+        reader.version(VERSION, "version of missing ranges")?;
+        let count = reader.varint("count of missing ranges")?;
         let spans = (0..count).map(|_| Span::decode(&mut reader, PLACE_BYTES_MAX)).collect::<Result<Vec<_>, _>>()?;
-        reader.end("what is missing")?;
+        reader.end("missing ranges")?;
         let mut missing = Missing::default();
         missing.add(spans);
         Ok(missing)

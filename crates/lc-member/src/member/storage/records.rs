@@ -51,7 +51,7 @@ impl Standing {
 
     pub(crate) fn decode(bytes: Bytes) -> Result<Standing, wire::Malformed> {
         let mut reader = wire::Reader::new(bytes);
-        reader.version(STANDING_VERSION, "standing version")?;
+        reader.version(STANDING_VERSION, "version of the store checkpoint")?;
         let applied = VersionVector::decode(&mut reader)?;
         let position = Position(reader.varint("position")?);
         let digest = reader.take(16, "digest")?;
@@ -145,7 +145,7 @@ impl Records {
     ) -> Result<(Records, Standing), crate::Error> {
         let standing = match table.get(STANDING_ROW)? {
             Some(bytes) => Standing::decode(bytes)
-                .map_err(|source| crate::Error::Malformed { what: "standing of the records", source })?,
+                .map_err(|source| crate::Error::Malformed { what: "store checkpoint", source })?,
             None => Standing::default(),
         };
         let missing = match table.get(MISSING_ROW)? {
@@ -180,7 +180,7 @@ impl Records {
 
     /// Where the rows stood when they were frozen.
     pub(crate) fn standing_of(frozen: &dyn lc_store::Frozen) -> Result<Standing, crate::Error> {
-        let malformed = |source| crate::Error::Malformed { what: "standing of the records", source };
+        let malformed = |source| crate::Error::Malformed { what: "store checkpoint", source };
         frozen
             .get(STANDING_ROW)?
             .map_or_else(|| Ok(Standing::default()), |bytes| Standing::decode(bytes).map_err(malformed))
@@ -513,8 +513,9 @@ const UNDO_ROWS_KEPT: usize = 1024;
 pub(crate) const STANDING_ROW: &[u8] = b"m\0standing";
 pub(crate) const MISSING_ROW: &[u8] = b"m\0missing";
 pub(crate) const ADOPTED_ROW: &[u8] = b"m\0adopted";
-const MISSING_ALONE: &str =
-    "the disk has lost what it had of this, and there is no other region that has it: restore a backup";
-const MISSING: &str = "the disk of this region has lost what it had of this; it comes from another region: ask there, or try again in a moment";
-const GIVEN_BACK: &str = "another region has decided this while this one was away, and its records are on their way: ask there, or try again in a moment";
+const MISSING_ALONE: &str = "the record was lost to disk corruption, and no other region has it; restore a backup";
+const MISSING: &str = "the record was lost to disk corruption and is being fetched from another region; use another \
+    region, or retry shortly";
+const GIVEN_BACK: &str = "a failover happened while this node was disconnected, and it is fetching the current record; \
+    use another region, or retry shortly";
 const STANDING_VERSION: u8 = 1;

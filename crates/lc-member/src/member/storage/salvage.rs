@@ -71,7 +71,7 @@ fn open_tables(dir: &Path, options: &FjallOptions) -> Result<FjallStore, Error> 
     let store = FjallStore::open_mending(dir, options, NOTES)?;
     // Rows that can be read in a gap may be older than the lost ones.
     if store.aside().gaps.iter().any(|gap| gap.touches(NOTES, Some(OWN_END))) {
-        let why = "the table files that cannot be opened had what the node keeps for itself".to_owned();
+        let why = "the table files that cannot be opened contain the node's local metadata".to_owned();
         return Err(Error::Corrupt { doing: "open the record store", why });
     }
     Ok(store)
@@ -82,11 +82,13 @@ fn finish_opening(store: FjallStore, alone: bool) -> Result<Arc<dyn Store>, crat
     if let Some(notes) = store.aside().lost {
         let rotten = |why: &str| Error::Corrupt { doing: "open the record store", why: why.to_owned() };
         if alone || !are_enough(&notes) {
-            return Err(crate::Error::of_store(rotten("the whole of it was put aside, and there is no other region")));
+            return Err(crate::Error::of_store(rotten(
+                "the whole store was set aside as corrupt, and there is no other region to copy it from",
+            )));
         }
         let mut missing = Missing::default();
         missing.add([Span::all()]);
-        let standing = standing_in(&notes).ok_or_else(|| rotten("its copied notes do not say where it stood"))?;
+        let standing = standing_in(&notes).ok_or_else(|| rotten("the copy of its metadata has no checkpoint"))?;
         let standing = Standing { digest: Digest::default(), keys: 0, ..standing };
         let kept = notes.into_iter().filter(|(row, _)| row != STANDING_ROW && row != MISSING_ROW);
         let mut rows: Vec<Row> = kept.collect();

@@ -119,8 +119,8 @@ impl Member {
     }
 }
 
-const ROTTEN: &str = "some records on this node's disk are not what was written there; what differs from other regions is in `diverged`, \
-                      and `lightcone repair` replaces it by what another region has";
+const ROTTEN: &str = "some records on this node's disk are corrupt; `diverged` lists the differences from other \
+    regions, and `lightcone repair` replaces the records with another region's copy";
 /// The next recount begins so long after the end of the last one.
 const EVERY: Time = Time::from_secs(3600);
 const STEP_EVERY: Time = Time::from_millis(100);

@@ -96,7 +96,7 @@ fn a_clone_of_a_node_that_wrote_on_never_writes() {
 
     // Once the original is gone, the other regions report the writes that it made since.
     assert_eq!(world.must(&["kill", "us-east"]), "us-east is killed");
-    comes_to_say(http, "of this node's writes, the data directory only");
+    comes_to_say(http, "of this node's writes, but the data directory has only");
     let refused = ask_at(resp, "SET greeting theirs").expect("an answer");
     assert!(refused.starts_with("-UNAVAILABLE"), "{refused}");
     world.comes_to(1, "GET greeting", "$4 ours");

@@ -75,7 +75,7 @@ fn what_is_left_out_says_so() {
     assert_eq!(paris.run("CLIENT TRACKINGINFO"), "{flags={off} prefixes=[] redirect=-1}");
     assert_eq!(
         paris.run("CLIENT TRACKING on"),
-        "ERR command 'CLIENT TRACKING' is not offered: client-side caching is not built yet"
+        "ERR command 'CLIENT TRACKING' is not supported: client-side caching is not implemented"
     );
     assert_eq!(paris.run("CLIENT UNBLOCK 1 ERROR"), "0");
     assert_eq!(paris.run("CLIENT UNBLOCK 1 WHY"), "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");

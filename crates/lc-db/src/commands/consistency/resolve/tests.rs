@@ -68,7 +68,7 @@ fn a_region_that_lacks_what_the_context_names_says_so() {
     paris.run("SET siblings:city paris");
     assert_eq!(
         tokyo.run("RESOLVE siblings:city 1-1 tokyo"),
-        "BEHIND this region has not yet received write 1-1 that the context names; resume the session that read it, or try again"
+        "BEHIND the context includes write 1-1, which this region has not received yet; resume the session that read it, or retry"
     );
     assert!(tokyo.journal.is_empty());
     settle(&mut [&mut paris, &mut tokyo]);
@@ -79,7 +79,7 @@ fn a_region_that_lacks_what_the_context_names_says_so() {
 #[test]
 fn bad_words_are_refused_before_anything_is_written() {
     let (mut paris, _) = regions();
-    assert!(paris.run("RESOLVE siblings:a x v").starts_with("ERR 'x' is no context"));
+    assert!(paris.run("RESOLVE siblings:a x v").starts_with("ERR invalid context 'x'"));
     assert_eq!(paris.run("RESOLVE siblings:a - v NX"), "ERR syntax error");
     assert_eq!(paris.run("RESOLVE siblings:a - v PX 5 KEEPTTL"), "ERR syntax error");
     assert_eq!(paris.run("RESOLVE siblings:a - v EX 0"), "ERR invalid expire time in 'resolve' command");

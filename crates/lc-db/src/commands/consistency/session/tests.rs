@@ -86,7 +86,11 @@ fn levels_that_mean_nothing_or_cannot_be_kept_are_refused() {
         assert!(paris.run(line).starts_with("ERR "), "{line}");
     }
     assert_eq!(paris.run("SESSION ACK"), "table");
-    assert!(paris.run("WITH ACK regions(2) SET a 1").starts_with("ERR ack=regions(2) asks for 2 regions, there are 1"));
+    assert!(
+        paris
+            .run("WITH ACK regions(2) SET a 1")
+            .starts_with("ERR ack=regions(2) needs 2 regions, but there are only 1")
+    );
     assert!(paris.run("WITH READ quorum(2) GET a").starts_with("ERR read=quorum(2): there are 1 regions"));
     assert!(paris.journal.is_empty());
 }
@@ -95,7 +99,7 @@ fn levels_that_mean_nothing_or_cannot_be_kept_are_refused() {
 fn the_latest_write_is_known_only_where_one_node_decides() {
     let mut paris = Replica::new(1);
     assert_eq!(paris.run("SESSION READ strong"), "OK");
-    assert!(paris.run("GET a").starts_with("ERR read=strong shows the latest write of keys whose table has a home"));
+    assert!(paris.run("GET a").starts_with("ERR read=strong requires that all keys are in tables with a home"));
     assert_eq!(paris.run("WITH READ session GET a"), "nil");
 }
 
@@ -114,7 +118,10 @@ fn with_asks_for_one_command_only() {
     assert_eq!(paris.run("WITH READ session READ session GET a"), "ERR syntax error");
     assert_eq!(paris.run("WITH ACK all GET"), "ERR wrong number of arguments for 'get' command");
     for line in ["WITH ACK all PING", "WITH ACK all MULTI", "WITH ACK all WITH ACK local SET a 1"] {
-        assert!(paris.run(line).starts_with("ERR WITH goes before a command that reads or writes records"), "{line}");
+        assert!(
+            paris.run(line).starts_with("ERR WITH must be followed by a command that reads or writes keys"),
+            "{line}"
+        );
     }
     assert_eq!(paris.run("COMMAND GETKEYS WITH ACK all SET a 1"), "ERR The command has no key arguments");
 }

@@ -115,7 +115,7 @@ fn keys_of_tables_with_dials_of_their_own_are_named() {
     let refusal = eval(&mut paris, "return redis.call('SET', 'carts:1', 1)", "plain:1", "");
     assert_eq!(
         refusal,
-        "ERR the script uses carts:1, and table carts has dials of its own: name one of its keys among KEYS"
+        "ERR the script accesses carts:1 in table carts, which has its own dials; declare one of that table's keys in KEYS"
     );
 }
 

@@ -16,7 +16,7 @@ fn commands_are_described_from_the_catalogue() {
     assert!(paris.run("COMMAND INFO mset").starts_with("[[mset -3 {write} 1 -1 2 {@string @write} {}"));
     let docs = paris.run("COMMAND DOCS incr nosuch");
     assert!(
-        docs.starts_with("{incr={arguments=[{name=key type=string}] concurrent=Increments add up.")
+        docs.starts_with("{incr={arguments=[{name=key type=string}] concurrent=Concurrent increments add up.")
             && docs.contains("group=string"),
         "{docs}"
     );

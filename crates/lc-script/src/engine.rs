@@ -5,7 +5,8 @@
 use std::cell::RefCell;
 
 use foldhash::HashMap;
-use mlua::{ChunkMode, Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value as Lu, Variadic, VmState};
+use mlua::chunk::ChunkMode;
+use mlua::{Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value as Lu, Variadic, VmState};
 
 use crate::budget::{self, Limits};
 use crate::value::{Text, Value, words_of};
@@ -95,7 +96,7 @@ impl Engine {
         globals.raw_set("cmsgpack", message_pack::module(&lua)?)?;
         globals.raw_set("struct", structs::module(&lua)?)?;
         globals.raw_set("bit", bits::module(&lua)?)?;
-        let sha1 = lua.create_function(|_, text: mlua::String| Ok(library::sha1_of(&text.as_bytes())))?;
+        let sha1 = lua.create_function(|_, text: mlua::LuaString| Ok(library::sha1_of(&text.as_bytes())))?;
         let (environment, attempt): (Table, Function) =
             lua.load(PRELUDE).set_name("=prelude").set_mode(ChunkMode::Text).call(sha1)?;
         lua.sandbox(true)?;

@@ -1,6 +1,6 @@
 //! `cjson`: values as JSON, and back.
 
-use mlua::{Error, Lua, Result, String as Text, Table, Value};
+use mlua::{Error, Lua, LuaString as Text, Result, Table, Value};
 
 use crate::{budget, number};
 

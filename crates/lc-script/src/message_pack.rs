@@ -1,6 +1,6 @@
 //! `cmsgpack`: values as MessagePack, and back.
 
-use mlua::{Error, Lua, Result, String as Text, Table, Value, Variadic};
+use mlua::{Error, Lua, LuaString as Text, Result, Table, Value, Variadic};
 
 use crate::budget;
 

@@ -1,6 +1,6 @@
 //! `struct`: numbers and strings as the bytes of a C structure, and back.
 
-use mlua::{Error, Lua, Result, String as Text, Table, Value, Variadic};
+use mlua::{Error, Lua, LuaString as Text, Result, Table, Value, Variadic};
 
 use crate::budget;
 

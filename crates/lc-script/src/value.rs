@@ -108,7 +108,7 @@ pub(crate) fn words_of(values: &[Lu]) -> Result<Vec<Vec<u8>>> {
 }
 
 /// Copies a string out of the Lua state, and adds its length to `bytes`.
-fn copied(text: &mlua::String, bytes: &mut usize) -> Result<Vec<u8>> {
+fn copied(text: &mlua::LuaString, bytes: &mut usize) -> Result<Vec<u8>> {
     let text = text.as_bytes();
     *bytes += text.len();
     budget::gathered(*bytes).map(|()| text.to_vec())

@@ -1,31 +1,38 @@
-//! The time and the memory that the running script of a thread has left.
+//! The time, memory and stack that the running script of a thread has left.
 //!
-//! Luau bounds its own heap only. A table may hold one string a million times, so a small value can become a huge reply or text; Rust code that walks a
+//! Luau limits its own heap only. A table may hold one string a million times, so a small value can become a huge reply or text; Rust code that walks a
 //! script's value therefore calls [`gathered`] at each part of it.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use mlua::{Error, Result};
 
-/// The bounds of a run.
+/// The limits of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// How long it may take.
+    /// How long it may take, with its compilation and its commands.
     pub time: Duration,
-    /// How much memory the Lua state may use, and how large a value may be that leaves it.
+    /// How much memory the compiler and the Lua state may use, and how large a value may be that leaves the state.
     pub memory_bytes: usize,
 }
 
 impl Default for Limits {
+    /// The limits of this process, see [`set_time_limit`].
     fn default() -> Limits {
-        // A home that holds up everything else for longer would lose its lease of a second.
-        Limits { time: Duration::from_millis(500), memory_bytes: 64 << 20 }
+        Limits { time: Duration::from_millis(TIME_LIMIT_MS.load(Ordering::Relaxed)), memory_bytes: 64 << 20 }
     }
 }
 
-/// Gives scripts a clock by which they are stopped; without one, as in simulations, only their steps are counted. The clock is read at every few steps.
+/// Sets the time of [`Limits::default`] for the whole process. It is 5 s until then.
+pub fn set_time_limit(time: Duration) {
+    TIME_LIMIT_MS.store(time.as_millis() as u64, Ordering::Relaxed);
+}
+
+/// Gives scripts a clock by which they are stopped; without one, as in simulations, only their steps are counted. The clock is read every few steps, on the
+/// script's thread.
 pub fn use_clock(now: fn() -> Duration) {
     // The first one stays.
     let _ = CLOCK.set(now);
@@ -34,8 +41,9 @@ pub fn use_clock(now: fn() -> Duration) {
 /// Begins a run.
 pub(crate) fn start(limits: Limits) {
     UNTIL.set(now() + limits.time);
-    STEPS_LEFT.set(STEPS_MAX);
+    STEPS_LEFT.set(if CLOCK.get().is_some() { u64::MAX } else { STEPS_WITHOUT_CLOCK });
     BYTES_MAX.set(limits.memory_bytes);
+    STACK_START.set(stack_position());
 }
 
 /// Counts a call or a round of a loop. Once the time is up every step fails, so a script gains nothing by catching the error.
@@ -46,35 +54,60 @@ pub(crate) fn step() -> Result<()> {
     if is_time_up() { Err(Error::runtime("the script has run for too long")) } else { Ok(()) }
 }
 
+/// Counts time that another thread has spent for the script.
+pub(crate) fn charge(time: Duration) {
+    UNTIL.set(UNTIL.get().saturating_sub(time));
+    if CLOCK.get().is_some() && now() >= UNTIL.get() {
+        STEPS_LEFT.set(0);
+    }
+}
+
 /// Counts a step of Rust code that holds so many bytes for the script by now.
 pub(crate) fn gathered(bytes: usize) -> Result<()> {
     if bytes > BYTES_MAX.get() { Err(Error::MemoryError("not enough memory".to_owned())) } else { step() }
 }
 
-/// Refuses one more result of a function that has so many. The binding ends the process if it runs out of handles for values.
+/// Refuses one more result of a function that has so many.
 pub(crate) fn check_results(count: usize) -> Result<()> {
     if count >= RESULTS_MAX { Err(Error::runtime("too many results to unpack")) } else { step() }
+}
+
+/// True if recursive Rust code must not go deeper. Counting levels is not enough: the size of a frame depends on the build, and Luau may have used
+/// much of the stack already.
+pub(crate) fn is_stack_full() -> bool {
+    STACK_START.get().abs_diff(stack_position()) > STACK_BYTES_MAX
 }
 
 pub(crate) fn is_time_up() -> bool {
     STEPS_LEFT.get() == 0
 }
 
-fn now() -> Duration {
+pub(crate) fn now() -> Duration {
     CLOCK.get().map_or(Duration::ZERO, |now| now())
 }
 
+#[inline(never)]
+fn stack_position() -> usize {
+    let local = 0_u8;
+    std::ptr::from_ref(std::hint::black_box(&local)).addr()
+}
+
 static CLOCK: OnceLock<fn() -> Duration> = OnceLock::new();
+/// The default is Redis' `busy-reply-threshold`.
+static TIME_LIMIT_MS: AtomicU64 = AtomicU64::new(5000);
 
 thread_local! {
     static UNTIL: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-    static STEPS_LEFT: Cell<u32> = const { Cell::new(0) };
+    static STEPS_LEFT: Cell<u64> = const { Cell::new(0) };
     static BYTES_MAX: Cell<usize> = const { Cell::new(0) };
+    static STACK_START: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Few, because one step may be a command over a million keys.
-const STEPS_PER_LOOK: u32 = 4;
-/// More than a script can take in the usual time.
-const STEPS_MAX: u32 = 50_000_000;
+const STEPS_PER_LOOK: u64 = 4;
+/// About a second of an empty loop.
+const STEPS_WITHOUT_CLOCK: u64 = 50_000_000;
 /// The stack of Lua 5.1 has room for so many.
 const RESULTS_MAX: usize = 7999;
+/// Threads have 2 MiB.
+const STACK_BYTES_MAX: usize = 1280 << 10;

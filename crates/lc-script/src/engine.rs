@@ -10,7 +10,7 @@ use mlua::{Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value as Lu,
 
 use crate::budget::{self, Limits};
 use crate::value::{Text, Value, words_of};
-use crate::{bits, json, library, message_pack, shebang, structs};
+use crate::{bits, compile, json, library, message_pack, patterns, structs};
 
 /// A script and everything that it is given.
 #[derive(Clone, Copy, Debug)]
@@ -55,18 +55,13 @@ pub fn run(
     outcome
 }
 
-/// Whether a text is a script at all.
+/// Checks that a text compiles.
 ///
 /// # Errors
-/// [`Failure::Compile`].
-pub fn check(text: &[u8]) -> std::result::Result<(), Failure> {
-    let lua = Lua::new();
-    compiled(&lua, text, lua.globals()).map(drop)
-}
-
-fn compiled(lua: &Lua, text: &[u8], environment: Table) -> std::result::Result<Function, Failure> {
-    let chunk = lua.load(shebang::body(text)?).set_name("=user_script").set_mode(ChunkMode::Text);
-    chunk.set_environment(environment).into_function().map_err(|error| Failure::Compile(message_of(&error)))
+/// [`Failure::Compile`], or the limit that the compiler would exceed.
+pub fn check(text: &[u8], limits: Limits) -> std::result::Result<(), Failure> {
+    budget::start(limits);
+    compile::bytecode(text, limits).map(drop)
 }
 
 thread_local! {
@@ -96,6 +91,8 @@ impl Engine {
         globals.raw_set("cmsgpack", message_pack::module(&lua)?)?;
         globals.raw_set("struct", structs::module(&lua)?)?;
         globals.raw_set("bit", bits::module(&lua)?)?;
+        let replace_patterns = lua.load(PATTERNS).set_name("=string").set_mode(ChunkMode::Text);
+        replace_patterns.call::<()>((patterns::module(&lua)?, UNINTERRUPTED_WORK_MAX))?;
         let sha1 = lua.create_function(|_, text: mlua::LuaString| Ok(library::sha1_of(&text.as_bytes())))?;
         let (environment, attempt): (Table, Function) =
             lua.load(PRELUDE).set_name("=prelude").set_mode(ChunkMode::Text).call(sha1)?;
@@ -111,8 +108,8 @@ impl Engine {
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> std::result::Result<Value, Failure> {
         budget::start(limits);
-        let function = self.compile(script.text)?;
         let bounded = self.lua.set_memory_limit(limits.memory_bytes);
+        let function = self.compile(script.text, limits)?;
         let outcome = bounded.and_then(|_| self.call(&function, script, call));
         let is_full = matches!(&outcome, Err(error) if is_memory(error));
         if self.lua.used_memory() > GARBAGE_BYTES_KEPT && !is_full {
@@ -127,7 +124,7 @@ impl Engine {
         }
     }
 
-    fn compile(&mut self, text: &[u8]) -> std::result::Result<Function, Failure> {
+    fn compile(&mut self, text: &[u8], limits: Limits) -> std::result::Result<Function, Failure> {
         if let Some(function) = self.compiled.get(text) {
             return Ok(function.clone());
         }
@@ -135,8 +132,12 @@ impl Engine {
             self.compiled.clear();
             self.compiled_bytes = 0;
         }
-        let function = compiled(&self.lua, text, self.environment.clone())?;
-        self.compiled_bytes += text.len() + COMPILED_COST_BYTES;
+        let bytecode = compile::bytecode(text, limits)?;
+        let chunk = self.lua.load(bytecode.as_slice()).set_name("=user_script").set_mode(ChunkMode::Binary);
+        let function = chunk.set_environment(self.environment.clone()).into_function().map_err(|error| {
+            if is_memory(&error) { Failure::MemoryFull } else { Failure::Compile(message_of(&error)) }
+        })?;
+        self.compiled_bytes += text.len().max(bytecode.len()) + COMPILED_COST_BYTES;
         self.compiled.insert(text.to_vec(), function.clone());
         Ok(function)
     }
@@ -201,7 +202,7 @@ fn is_memory(error: &Error) -> bool {
     match error {
         Error::MemoryError(_) => true,
         Error::CallbackError { cause, .. } => is_memory(cause),
-        Error::RuntimeError(text) => text.contains("not enough memory"),
+        Error::RuntimeError(text) | Error::SyntaxError { message: text, .. } => text.contains("not enough memory"),
         _ => false,
     }
 }
@@ -211,6 +212,9 @@ const COMPILED_BYTES_MAX: usize = 4 << 20;
 /// Memory of a compiled script beside its text.
 const COMPILED_COST_BYTES: usize = 2 << 10;
 const GARBAGE_BYTES_KEPT: usize = 8 << 20;
+/// Byte comparisons that Luau may make without a look at the clock: a few tenths of a second.
+const UNINTERRUPTED_WORK_MAX: u32 = 1 << 27;
+const PATTERNS: &str = include_str!("patterns.luau");
 const PRELUDE: &str = include_str!("prelude.luau");
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ fn put_text(text: &[u8], out: &mut Vec<u8>) -> Result<()> {
 }
 
 fn put_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
-    if depth > DEPTH_MAX {
+    if depth > DEPTH_MAX || budget::is_stack_full() {
         return Err(Error::runtime(format!("Cannot serialise, excessive depth ({depth})")));
     }
     if let Some(length) = list_length(table)? {
@@ -160,7 +160,7 @@ impl Parser<'_> {
     }
 
     fn value(&mut self, lua: &Lua, depth: usize) -> Result<Value> {
-        if depth > DEPTH_MAX {
+        if depth > DEPTH_MAX || budget::is_stack_full() {
             return Err(Error::runtime(format!("Found too many nested data structures ({depth})")));
         }
         budget::step()?;

@@ -8,16 +8,18 @@
 
 mod bits;
 mod budget;
+mod compile;
 mod engine;
 mod json;
 pub mod library;
 mod message_pack;
 mod number;
+mod patterns;
 mod shebang;
 mod structs;
 mod value;
 
-pub use budget::{Limits, use_clock};
+pub use budget::{Limits, set_time_limit, use_clock};
 pub use engine::{Failure, Script, check, run};
 pub use shebang::{FLAGS, only_reads};
 pub use value::{DEPTH_MAX, Value};

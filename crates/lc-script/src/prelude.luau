@@ -42,15 +42,16 @@ table.unpack = unpack
 
 -- Luau cannot stop a script within these functions, and each can take hours. The first two are no part of Lua 5.1.
 table.move, string.split = nil, nil
-local sort, find = table.sort, string.find
+local sort, foreach, foreachi = table.sort, table.foreach, table.foreachi
 local function is_less(one, other) return one < other end
-function table.sort(values, order) return sort(values, order or is_less) end
-function string.find(text, sought, ...)
-    if type(sought) == "string" and #sought > 256 and type(text) == "string" and (#text - #sought) * #sought > 2 ^ 34 then
-        error("the texts are too long to look for one within the other in a script's time", 2)
-    end
-    return find(text, sought, ...)
+-- The time is checked when Lua code calls a function, but not when one library function calls another.
+local function interruptible(callback)
+    if type(callback) ~= "function" then return callback end
+    return function(one, other) return callback(one, other) end
 end
+function table.sort(values, order) return sort(values, interruptible(order) or is_less) end
+function table.foreach(values, visit) return foreach(values, interruptible(visit)) end
+function table.foreachi(values, visit) return foreachi(values, interruptible(visit)) end
 
 local of_script = {
     __index = function(_, name)

@@ -122,6 +122,8 @@ impl<'a> Format<'a> {
 }
 
 pub(crate) fn number(value: &Value) -> Result<f64> {
+    // A function can get thousands of arguments, and each can be a long string.
+    budget::step()?;
     match value {
         Value::Integer(number) => Ok(*number as f64),
         Value::Number(number) => Ok(*number),
@@ -142,6 +144,7 @@ pub(crate) fn whole(value: f64) -> i64 {
 fn pack(format: &[u8], values: &[Value]) -> Result<Vec<u8>> {
     let (mut format, mut values, mut out) = (Format::new(format), values.iter(), Vec::new());
     while let Some(part) = format.next()? {
+        budget::step()?;
         out.resize(out.len() + format.gap(part, out.len()), 0);
         let mut next = || values.next().ok_or_else(|| Error::runtime("too few values for the format"));
         let mut put = |bytes: &[u8]| match format.is_little {

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use lc_env::{Clock, RealClock};
 
-use super::{Failure, Script, run};
+use super::{Failure, Script, check, run};
 use crate::{Limits, Value, only_reads, use_clock};
 
 /// Runs a script; `redis.call` answers with what it was asked.
@@ -140,6 +140,13 @@ fn a_script_without_an_end_is_stopped_wherever_it_is() {
         "local s = ('x'):rep(1e6) local two, t = {s .. 'a', s .. 'b'}, {} for i = 1, 2e4 do t[i] = two[i % 2 + 1] end table.sort(t)",
         "local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)",
         "local t = {} for i = 1, 99 do t[i] = t end return cmsgpack.pack(t)",
+        "return string.find(('a'):rep(1e6), '[' .. ('b'):rep(1e3) .. 'a]*c')",
+        "return string.match(('a'):rep(1e6), '[' .. ('b'):rep(1e6) .. 'a]+c')",
+        "for _ in string.gmatch(('a'):rep(1e6), '[' .. ('b'):rep(1e6) .. 'a]+c') do end",
+        "return (('a'):rep(1e6)):gsub('[' .. ('b'):rep(1e6) .. 'a]+c', '')",
+        "table.sort(table.create(1e6, ('0'):rep(1e6)), math.max)",
+        "return bit.bor(unpack(table.create(7000, ('0'):rep(1e7))))",
+        "return struct.pack(('c1'):rep(7000), unpack(table.create(7000, ('0'):rep(1e7))))",
     ] {
         let script = Script { text: text.as_bytes(), keys: &[], arguments: &[] };
         let outcome = run(&script, limits, &mut |_| Value::Int(1));
@@ -154,10 +161,16 @@ fn a_script_that_eats_memory_is_stopped() {
     for text in [
         "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 100000) .. i end",
         "return string.rep('x', 1e9)",
+        "return table.concat(table.create(1e5, ('x'):rep(1e5)))",
+        "return (('x'):rep(1e5)):gsub('.', ('y'):rep(1e5))",
+        "return string.pack('c1000000000', '')",
+        "return cjson.decode('[' .. ('[],'):rep(1e7) .. '1]')",
         "local s = 'x' while true do s = s .. s end",
         "while true do pcall(string.rep, 'x', 1e8) end",
     ] {
-        let failure = outcome(text, &[]).expect_err("there is a bound");
+        let limits = Limits { time: Duration::from_millis(300), ..Limits::default() };
+        let script = Script { text: text.as_bytes(), keys: &[], arguments: &[] };
+        let failure = run(&script, limits, &mut |_| Value::Nil).expect_err("there is a bound");
         assert!(matches!(failure, Failure::MemoryFull | Failure::TimeUp), "{text}: {failure:?}");
     }
     assert_eq!(answer("return 1"), "1");
@@ -257,7 +270,7 @@ fn odd_arguments_of_libraries_are_refused() {
         ("local t = {} t.t = t return cjson.encode(t)", "excessive depth"),
         (r#"return cjson.decode('"\\ud800\\u0001"')"#, "unicode escape code"),
         ("return struct.size('c18446744073709551615!8d')", "size overflow"),
-        ("return (('a'):rep(2e6)):find(('a'):rep(1e6) .. 'b', 1, true)", "too long"),
+        ("return cjson.decode(('['):rep(1e6))", "too many nested"),
     ] {
         assert!(answer(text).contains(why), "{text}: {}", answer(text));
     }
@@ -270,5 +283,66 @@ fn a_first_line_may_declare_flags() {
     assert!(only_reads(b"#!lua flags=no-cluster,no-writes\n") && !only_reads(b"#!lua\n") && !only_reads(b"return 1"));
     for (line, why) in [("#!js", "engine"), ("#!lua name=a", "option"), ("#!lua flags=no-write", "Unexpected flag")] {
         assert!(answer(&format!("{line}\nreturn 1")).contains(why), "{line}");
+    }
+}
+
+#[test]
+fn searches_in_long_texts_take_linear_time() {
+    with_a_clock();
+    assert_eq!(answer("return {string.find(('a'):rep(2e5), '[' .. ('b'):rep(2e5) .. 'a]*')}"), "[1 200000]");
+    assert_eq!(answer("return (('a'):rep(4e6) .. 'b'):find(('a'):rep(2e6) .. 'b', 1, true)"), "2000001");
+    assert_eq!(answer("return (('a'):rep(4e6)):find(('a'):rep(2e6) .. 'b')"), "nil");
+}
+
+#[test]
+fn folded_constants_count_towards_the_memory_limit() {
+    let doubling = format!("local s = 'x' {} return #s", "local s = s .. s ".repeat(40));
+    assert_eq!(without_haste(&doubling, 64 << 20), Err(Failure::MemoryFull));
+    // Folded, these would be 40 MB of constants.
+    let joins: String = (0..10_000).map(|number| format!("t = s .. '{number}' ")).collect();
+    let text = format!("--!optimize 2\nlocal s, t = '{}', 0 {joins} return #t", "x".repeat(4000));
+    crate::budget::start(Limits::default());
+    assert!(crate::compile::bytecode(text.as_bytes(), Limits::default()).unwrap().len() < 1 << 20);
+    assert_eq!(without_haste(&text, 64 << 20), Ok(Value::Int(4004)));
+}
+
+#[test]
+fn compilation_has_the_limits_of_a_run() {
+    with_a_clock();
+    let list = |length: usize| format!("return #{{{}}}", "{},".repeat(length));
+    assert_eq!(check(list(1_000_000).as_bytes(), Limits::default()), Err(Failure::MemoryFull));
+    assert_eq!(outcome(&list(1_000_000), &[]), Err(Failure::MemoryFull));
+    let short = Limits { time: Duration::from_millis(1), ..Limits::default() };
+    assert_eq!(check(list(70_000).as_bytes(), short), Err(Failure::TimeUp));
+    assert_eq!(answer(&list(70_000)), "70000");
+    assert_eq!(answer(&format!("return #'{}'", "x".repeat(4 << 20))), "4194304");
+}
+
+#[test]
+fn deep_nesting_does_not_overflow_the_stack() {
+    let chains = |link: &str| {
+        format!("local a = ... return {}a{}", "(".repeat(200), format!("{})", link.repeat(500)).repeat(200))
+    };
+    let nested = |open: &str, close: &str, depth| format!("return {}1{}", open.repeat(depth), close.repeat(depth));
+    let mut texts = ["+a", ".a", "()", " or a", "<a"].map(chains).to_vec();
+    for depth in [20, 60, 120, 300, 990, 20_000] {
+        let pairs = [("(", ")"), ("{", "}"), ("- ", ""), ("function() return ", " end"), ("`{", "}`"), ("1 .. ", "")];
+        texts.extend(pairs.map(|(open, close)| nested(open, close, depth)));
+    }
+    for text in texts {
+        let outcome = without_haste(&text, 64 << 20);
+        assert!(!matches!(outcome, Err(Failure::MemoryFull)), "{}", &text[text.len() - 20..]);
+    }
+    let encode = "local t = {} t.t = t local function f(n) if n == 0 then return cjson.encode(t) end";
+    let text = format!("{encode} return (('x'):gsub('.', function() return f(n - 1) end)) end return f(90)");
+    assert!(answer(&text).contains("excessive depth"), "{}", answer(&text));
+    for text in [
+        "local function f() return 1 + f() end return f()",
+        "local function f() return coroutine.wrap(f)() end return f()",
+        "local function f() table.sort({1, 2}, f) end f()",
+        "local t = setmetatable({}, {__tostring = function(t) return tostring(t) end}) return tostring(t)",
+        "return redis.call(string.byte(('x'):rep(2e6), 1, -1))",
+    ] {
+        assert!(outcome(text, &[]).is_err(), "{text}");
     }
 }

@@ -285,7 +285,7 @@ pub(crate) fn refusal(failure: Failure, limits: Limits) -> Error {
         Failure::Compile(why) => Error::caller(format!("Error compiling script (new function): {why}")),
         Failure::Raised(text) => Error::Raised(String::from_utf8_lossy(&text).into_owned()),
         Failure::TimeUp => Error::caller(format!(
-            "script stopped after {} ms of processor time, because it blocks all other clients; its writes were not applied",
+            "script stopped after {} ms of processor time (limits.script_time_ms); its writes were not applied",
             limits.time.as_millis()
         )),
         Failure::MemoryFull => Error::caller(format!(

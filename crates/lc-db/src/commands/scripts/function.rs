@@ -351,7 +351,7 @@ const HELP: &[&str] = &[
     "DUMP -- serializes all libraries for RESTORE",
     "RESTORE dump [FLUSH|APPEND|REPLACE] -- loads the libraries from a dump",
     "STATS -- returns the number of libraries and functions",
-    "KILL -- has no effect: every function is stopped after 500 ms",
+    "KILL -- has no effect: every function is stopped at the time limit",
     "HELP -- this text",
 ];
 

@@ -34,7 +34,8 @@ fn run(args: Args<'_>) -> Result<Reply, Error> {
     let sub = SUBCOMMANDS.find(args)?;
     match sub.lower().as_str() {
         "load" => {
-            lc_script::check(sub.args[0]).map_err(|failure| eval::refusal(failure, Limits::default()))?;
+            let limits = Limits::default();
+            lc_script::check(sub.args[0], limits).map_err(|failure| eval::refusal(failure, limits))?;
             Ok(Reply::Bulk(library::remember(sub.args[0])))
         }
         "exists" => Ok(Reply::Array(sub.args.iter().map(|name| Reply::flag(library::find(name).is_some())).collect())),
@@ -55,7 +56,7 @@ const HELP: &[&str] = &[
     "LOAD script -- caches a script and returns its SHA-1 for EVALSHA",
     "EXISTS sha1 [sha1 ...] -- checks whether the scripts are in this node's cache",
     "FLUSH [ASYNC|SYNC] -- clears the cache",
-    "KILL -- has no effect: every script is stopped after 500 ms",
+    "KILL -- has no effect: every script is stopped at the time limit",
     "HELP -- this text",
 ];
 

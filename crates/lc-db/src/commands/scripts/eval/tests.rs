@@ -45,7 +45,7 @@ fn an_error_that_is_not_caught_undoes_everything() {
     assert_eq!(eval(&mut paris, answering, "a s", ""), "ERR value is not an integer or out of range");
     assert_eq!(paris.run("EXISTS a"), "1");
     assert_eq!(eval(&mut paris, "return redis.error_reply('MINE not now')", "", ""), "MINE not now");
-    assert!(eval(&mut paris, "redis.call('SET', KEYS[1], 2) while true do end", "a", "").contains("after 500 ms"));
+    assert!(eval(&mut paris, "redis.call('SET', KEYS[1], 2) while true do end", "a", "").contains("after 5000 ms"));
     assert_eq!(paris.run("GET a"), "1");
 }
 

@@ -31,7 +31,7 @@ const MAP: Page = { name: "", title: "Map", show: MapPage };
 const PAGES: Page[] = [
   MAP,
   { name: "tables", title: "Tables", show: TablesPage },
-  { name: "loss", title: "If a region vanished", show: LossPage },
+  { name: "loss", title: "Data at risk", show: LossPage },
   { name: "conflicts", title: "Conflicts", show: ConflictsPage },
   { name: "data", title: "Data", show: DataPage },
   { name: "cost", title: "Cost", show: CostPage },
@@ -51,7 +51,7 @@ export function App() {
 }
 
 function Waiting({ live }: { live: Live }) {
-  return <p class="waiting">{live.problem === null ? "" : `${live.problem.message} Asking again…`}</p>;
+  return <p class="waiting">{live.problem === null ? "" : `${live.problem.message} Retrying…`}</p>;
 }
 
 function Frame({ live, overview }: { live: Live; overview: Overview }) {
@@ -69,7 +69,7 @@ function Frame({ live, overview }: { live: Live; overview: Overview }) {
   return (
     <div class="frame">
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
-        Skip to the page
+        Skip to content
       </button>
       <header class="side">
         <a class="brand" href={link()}>
@@ -92,7 +92,7 @@ function Frame({ live, overview }: { live: Live; overview: Overview }) {
       <main ref={main} tabIndex={-1}>
         {live.problem !== null && live.answered_ms !== null && (
           <p class="notice bad" role="alert">
-            {live.problem.message} You see the state of {moment(live.answered_ms)}.
+            {live.problem.message} Showing data from {moment(live.answered_ms)}.
           </p>
         )}
         <page.show rest={rest} />
@@ -105,7 +105,7 @@ function Frame({ live, overview }: { live: Live; overview: Overview }) {
 function Visitor({ overview }: { overview: Overview }) {
   return (
     <footer>
-      <span>You ask {overview.region}</span>
+      <span>Connected to {overview.region}</span>
       <span>version {overview.version}</span>
       {overview.access === "read" && <span class="tag">read only</span>}
       {token() !== null && (

@@ -53,7 +53,7 @@ test("a receipt says where, how safe, how old and how long", () => {
   };
   assert.equal(
     spoken({ region: "rome", reply, receipt: { ...held, "decided-by": "oslo" } }),
-    "Decided in oslo · on disk in 2 regions before OK · oslo and rome took part · waited 81 ms for other regions · 90 B between regions.",
+    "Executed in oslo · on disk in 2 regions before OK · oslo and rome took part · waited 81 ms for other regions · 90 B between regions.",
   );
 });
 

@@ -23,14 +23,14 @@ export function SignIn({ refused }: { refused: boolean }) {
       </label>
       {refused && (
         <p class="notice bad" role="alert">
-          This node does not know that token.
+          This node rejected the token.
         </p>
       )}
       <button type="submit" class="main">
         Sign in
       </button>
       <p class="quiet">
-        It stands in the file that <code>http.token_file</code> names. It is kept until you close this tab.
+        The token is in the file that <code>http.token_file</code> names. The browser keeps it until you close this tab.
       </p>
     </form>
   );

@@ -8,7 +8,7 @@ import { comes } from "./world.mjs";
  */
 export async function conflictIsPutBack(page, world) {
   await page.goto(`${world.door("us-east")}/#/conflicts`);
-  await page.getByText("No write has lost").waitFor();
+  await page.getByText("No conflicts").waitFor();
   hold(true, "without conflicts the page says so");
 
   await world.fault("cut", "eu-west");
@@ -20,8 +20,8 @@ export async function conflictIsPutBack(page, world) {
   const [won, lost] = await Promise.all([".won pre", ".lost pre"].map((side) => conflict.locator(side).textContent()));
   hold(won === "ship on Friday" && lost === "ship on Monday", `winner and loser are side by side: ${won} | ${lost}`);
 
-  await conflict.getByRole("button", { name: "Put us-east's value back" }).click();
-  await conflict.getByText("Put back.").waitFor();
+  await conflict.getByRole("button", { name: "Restore us-east's value" }).click();
+  await conflict.getByText("Restored as a new write").waitFor();
   const isBack = async () => (await world.read("eu-west", "default", "plan")) === "ship on Monday";
   hold(await comes(isBack, 10_000), "the value that lost is put back, and eu-west reads it");
 }

@@ -11,7 +11,7 @@ export async function plansAreReckoned(page, world) {
   const ours = await plan.inputValue();
   hold(ours.includes("[regions.ap-northeast]"), "the plan has the regions of this cluster");
   await plan.fill(ours.replace("write_ms = 400", "write_ms = 150"));
-  await page.getByRole("button", { name: "Reckon" }).click();
+  await page.getByRole("button", { name: "Calculate" }).click();
   const broken = page.getByRole("row").filter({ hasText: "a write within 150 ms" }).filter({ hasText: "NO" });
   await broken.waitFor();
   hold(true, `a wish that cannot be kept is marked: ${(await broken.getByRole("cell").allTextContents()).join(" | ")}`);

@@ -10,7 +10,7 @@ export async function tokensAreAsked(page, world) {
   await withGuardedNode(world.lightcone, async (address) => {
     await page.goto(`${address}/#/tables`);
     await signIn(page, "a guess");
-    await page.getByText("does not know that token").waitFor();
+    await page.getByText("rejected the token").waitFor();
     hold((await page.getByRole("navigation").count()) === 0, "a wrong token is refused, and shows nothing");
 
     const create = page.getByRole("link", { name: "New table" });

@@ -9,20 +9,20 @@ export async function dialsAreTurned(page, world) {
   await page.goto(`${world.door("us-east")}/#/tables`);
   await page.getByRole("link", { name: "New table" }).click();
   await page.getByRole("textbox", { name: "Name" }).fill("orders");
-  await page.getByRole("button", { name: "See what it would promise" }).click();
+  await page.getByRole("button", { name: "Preview guarantees" }).click();
   await page.getByText("A write waits for").waitFor();
   hold((await world.ask("us-east", "GET", "/v1/tables/orders")) === null, "a dry run declares nothing");
-  await page.getByRole("button", { name: "Declare orders" }).click();
+  await page.getByRole("button", { name: "Create orders" }).click();
   await page.getByRole("heading", { name: "orders", exact: true }).waitFor();
   hold((await ack(world)) === "local", "the table is declared");
 
   await page.getByRole("button", { name: "Change dials" }).click();
-  await page.getByLabel("Who holds it before OK?").selectOption("regions(2)");
-  await page.getByRole("button", { name: "See what would change" }).click();
+  await page.getByLabel("Which regions store a write before OK?").selectOption("regions(2)");
+  await page.getByRole("button", { name: "Preview changes" }).click();
   const change = page.locator(".preview ins").first();
   await change.waitFor();
   hold((await ack(world)) === "local", `the dry run changes nothing, and tells: ${await change.textContent()}`);
-  await page.getByRole("button", { name: "Change it" }).click();
+  await page.getByRole("button", { name: "Apply changes" }).click();
   await page.getByText("orders has its new dials").waitFor();
   hold((await ack(world)) === "regions(2)", "then the dial is turned");
   await page.getByRole("table", { name: "Changes" }).getByText("ack = regions(2)", { exact: true }).waitFor();

@@ -11,13 +11,13 @@ export class Problem extends Error {
 
   static async of(answer: Response): Promise<Problem> {
     const body: { code?: string; detail?: string; title?: string } = await answer.json().catch(() => ({}));
-    const detail = body.detail ?? body.title ?? `The node answered ${answer.status} ${answer.statusText}.`;
+    const detail = body.detail ?? body.title ?? `The node responded with ${answer.status} ${answer.statusText}.`;
     return new Problem(body.code ?? "unknown", answer.status, detail);
   }
 
   static from(error: unknown): Problem {
     if (error instanceof Problem) return error;
     const late = error instanceof DOMException && error.name === "TimeoutError";
-    return new Problem("unanswered", 0, late ? "The node did not answer in time." : "This node cannot be reached.");
+    return new Problem("unanswered", 0, late ? "The node did not respond in time." : "This node is unreachable.");
   }
 }

@@ -21,7 +21,7 @@ export function ConflictsPage({ rest: [table] }: { rest: string[] }) {
       <div class="headline">
         <div>
           <h1>Conflicts</h1>
-          <p>Regions wrote the same thing at the same time. One value won everywhere; here is the other.</p>
+          <p>Concurrent writes to the same key. One value won in every region, and the losing value is kept here.</p>
         </div>
         <label>
           Table{" "}
@@ -35,9 +35,9 @@ export function ConflictsPage({ rest: [table] }: { rest: string[] }) {
       </div>
       <Refusal problem={problem} />
       {conflicts?.length === 0 && (
-        <Empty title="No write has lost">
-          As soon as one does, both values stand here side by side. This is what {region} knows; tables that keep all
-          concurrent values show them at the record.
+        <Empty title="No conflicts">
+          When a write loses a conflict, both values appear here. This is the conflict ledger of {region}. Tables that
+          keep siblings show them on the Data page instead.
         </Empty>
       )}
       {conflicts?.map((conflict) => (
@@ -74,12 +74,12 @@ function Pair({ conflict }: { conflict: Conflict }) {
       </div>
       <Refusal problem={restore.problem} />
       {restore.result !== null ? (
-        <Done>Put back. It is written as a new value, and goes to all regions.</Done>
+        <Done>Restored as a new write, which replicates to all regions.</Done>
       ) : (
         mayChange &&
         loser.whole && (
           <button type="button" onClick={restore.start} disabled={restore.running}>
-            Put {loser.region === null ? "the lost" : `${loser.region}'s`} value back
+            Restore {loser.region === null ? "the losing" : `${loser.region}'s`} value
           </button>
         )
       )}
@@ -91,15 +91,15 @@ function Kept({ title, side }: { title: string; side: Side }) {
   return (
     <section class={title === "Won" ? "won" : "lost"}>
       <h3>
-        {title} <span>{side.region ?? "a region that left"}</span> <time>{moment(side.at_ms)}</time>
+        {title} <span>{side.region ?? "a removed region"}</span> <time>{moment(side.at_ms)}</time>
       </h3>
       <pre>{text(side.value)}</pre>
-      {!side.whole && <small>the beginning of {bytes(side.value_bytes)}; too large to be kept whole</small>}
+      {!side.whole && <small>truncated from {bytes(side.value_bytes)}; too large to keep in full</small>}
     </section>
   );
 }
 
 function gap(ms: number): string {
-  if (ms === 0) return "at the same moment";
+  if (ms === 0) return "same timestamp";
   return ms > 0 ? `the winner is ${duration(ms)} newer` : `the loser is ${duration(-ms)} newer`;
 }

@@ -28,12 +28,12 @@ export function CostPage() {
     <>
       <div class="headline">
         <div>
-          <h1>Cost of the distance</h1>
-          <p>What {region} sends to other regions. Clouds charge for each gigabyte that leaves.</p>
+          <h1>Cross-region traffic cost</h1>
+          <p>The traffic from {region} to other regions. Cloud providers charge per gigabyte of egress.</p>
         </div>
         {cost !== null && (
           <div class="figures">
-            <Figure value={money(perMonth(sent.dollars, cost))} label="a month, at this pace" />
+            <Figure value={money(perMonth(sent.dollars, cost))} label="per month at this rate" />
             <Figure value={money(perMillion(cost.tables, dollarsPerByte))} label="per million writes" />
           </div>
         )}
@@ -47,8 +47,8 @@ export function CostPage() {
             </h2>
             <Grid label="By link" columns={linkColumns(cost, prices, setPrice)} rows={links} id={({ to }) => to} />
             <p class="quiet">
-              Prices are yours to set; ${USUAL} is usual between regions of North America and Europe. This browser keeps
-              them.
+              Enter your own prices; ${USUAL} is typical between regions in North America and Europe. Prices are saved
+              in this browser.
             </p>
           </section>
           <section class="card">
@@ -56,9 +56,7 @@ export function CostPage() {
               By table <small>in {monthName(cost.month)}</small>
             </h2>
             {cost.tables.length === 0 ? (
-              <Empty title="Nothing was written yet">
-                Write something in {region}, and see here what its way costs.
-              </Empty>
+              <Empty title="No writes yet">After a write in {region}, its replication cost appears here.</Empty>
             ) : (
               <Grid
                 label="By table"
@@ -67,7 +65,7 @@ export function CostPage() {
                 id={({ table }) => table}
               />
             )}
-            <p class="quiet">Bytes of tables are estimates from before compression.</p>
+            <p class="quiet">Bytes per table are estimates before compression.</p>
           </section>
         </>
       )}
@@ -87,13 +85,13 @@ function linkColumns(cost: Cost, prices: Prices, set: (to: string, price: number
   return [
     { title: "To", show: ({ to }) => <b>{to}</b> },
     { title: "Sent", number: true, show: (sent) => bytes(sent.bytes) },
-    { title: "A month, at this pace", number: true, show: (sent) => bytes(perMonth(sent.bytes, cost)) },
+    { title: "Per month at this rate", number: true, show: (sent) => bytes(perMonth(sent.bytes, cost)) },
     {
       title: "$ per GB",
       number: true,
       show: ({ to }) => <PriceField to={to} dollars={price(prices, to)} set={(dollars) => set(to, dollars)} />,
     },
-    { title: "$ a month", number: true, show: (sent) => money(perMonth(sent.dollars, cost)) },
+    { title: "$ per month", number: true, show: (sent) => money(perMonth(sent.dollars, cost)) },
   ];
 }
 
@@ -102,7 +100,7 @@ function tableColumns(dollarsPerByte: number): Column<SentOfTable>[] {
     { title: "Table", show: ({ table }) => <a href={link("tables", table)}>{table}</a> },
     { title: "Writes", number: true, show: ({ writes }) => count(writes) },
     { title: "Sent", number: true, show: (sent) => bytes(sent.bytes) },
-    { title: "Of its budget", number: true, show: budget },
+    { title: "Budget used", number: true, show: budget },
     { title: "$ per million writes", number: true, show: (sent) => money(perMillion([sent], dollarsPerByte)) },
     { title: "$ so far", number: true, show: (sent) => money(sent.bytes * dollarsPerByte) },
   ];

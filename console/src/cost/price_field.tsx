@@ -19,7 +19,7 @@ export function PriceField({ to, dollars, set }: Properties) {
       type="number"
       min="0"
       step="0.001"
-      aria-label={`Dollars for a gigabyte to ${to}`}
+      aria-label={`Dollars per gigabyte to ${to}`}
       value={draft ?? dollars}
       onInput={(event) => type(event.currentTarget.value)}
       onBlur={() => setDraft(null)}

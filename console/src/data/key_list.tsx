@@ -84,11 +84,11 @@ export function KeyList({ table, chosen, changes }: Properties) {
 }
 
 function Nothing({ table, search }: { table: string; search: string }) {
-  if (search !== "") return <Empty title="No such key">Try a part of its name, or choose another table.</Empty>;
+  if (search !== "") return <Empty title="No such key">Try a part of the key, or choose another table.</Empty>;
   const example = table === "default" ? "greeting" : `${table}:1`;
   return (
     <Empty title="No records yet">
-      Write one below: <code>SET {example} hello</code>. <a href={link("tables", table)}>What this table promises</a>
+      Write one below: <code>SET {example} hello</code>. <a href={link("tables", table)}>This table's guarantees</a>
     </Empty>
   );
 }

@@ -3,7 +3,7 @@ import { bytes, duration, listed } from "../format.ts";
 
 /** A command's receipt in a line: where it was answered, how safe and how fresh that is, and how long it took. */
 export function spoken({ region, receipt }: Answered): string {
-  if (receipt === null) return `Answered in ${region}.`;
+  if (receipt === null) return `Served in ${region}.`;
   const { regions, waited_ms, wan_bytes, fallback } = receipt;
   const parts = [
     ...(receipt.level === "" ? read(receipt, region) : written(receipt, region)),
@@ -21,7 +21,7 @@ function written({ level, "decided-by": decider }: Receipt, region: string): str
   const places = level.startsWith("zones") ? "zones" : "regions";
   const where = decider ?? region;
   return [
-    `Decided in ${where}`,
+    `Executed in ${where}`,
     copies === undefined ? "on its disk before OK" : `on disk in ${copies} ${places} before OK`,
   ];
 }
@@ -30,7 +30,7 @@ function read({ read, staleness_ms }: Receipt, region: string): string[] {
   const answers = /quorum\((\d+)\)/.exec(read)?.[1];
   const source = answers === undefined ? `Read in ${region}` : `Read in ${region}, the newest of ${answers} regions`;
   return [
-    read === "forwarded" ? `Asked in ${region}, answered by another region` : source,
+    read === "forwarded" ? `Forwarded from ${region} to another region` : source,
     staleness_ms === null ? "of unknown age" : `at most ${duration(staleness_ms)} old`,
   ];
 }

@@ -47,7 +47,7 @@ export function RecordView({ table, name, changed }: Properties) {
           <Facts
             facts={[
               ["Type", TYPES[record.type] ?? record.type],
-              ["Ends", <Expiry key="expiry" place={place} ttl_ms={record.ttl_ms} written={written} />],
+              ["Expires", <Expiry key="expiry" place={place} ttl_ms={record.ttl_ms} written={written} />],
               ...(record.context === undefined
                 ? []
                 : ([["Written in", <Writers key="writers" context={record.context} />]] as [
@@ -77,7 +77,7 @@ export function RecordView({ table, name, changed }: Properties) {
   );
 }
 
-const TYPES: Record<string, string> = { string: "text or number", zset: "sorted set" };
+const TYPES: Record<string, string> = { string: "string", zset: "sorted set" };
 
 /** The regions whose writes the record's values are. */
 function Writers({ context }: { context: string }) {
@@ -91,7 +91,7 @@ function Writers({ context }: { context: string }) {
 /** The region of a write's name: `66-5` is the fifth write of node 2, whose data began anew once. */
 function region(dot: string, { regions }: Overview): string {
   const node = Number(dot.split("-")[0]) % INCARNATION;
-  return regions.find(({ nodes }) => nodes.some((other) => other.node === node))?.name ?? "a region that left";
+  return regions.find(({ nodes }) => nodes.some((other) => other.node === node))?.name ?? "a removed region";
 }
 
 const INCARNATION = 64;
@@ -123,7 +123,7 @@ function Siblings({ place, record: { siblings = [], context }, written }: Siblin
           </div>
           {overview.access === "full" && (
             <button type="button" onClick={() => settle.start(value)} disabled={settle.running}>
-              Keep this one
+              Keep this value
             </button>
           )}
         </article>

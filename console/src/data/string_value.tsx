@@ -45,7 +45,7 @@ export function StringValue({ place, record, written }: Properties) {
             Save
           </button>
           <button type="button" onClick={drop}>
-            {save.problem?.code === "changed" ? "Show the value of now" : "Cancel"}
+            {save.problem?.code === "changed" ? "Load the current value" : "Cancel"}
           </button>
         </div>
       )}

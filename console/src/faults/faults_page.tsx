@@ -131,7 +131,7 @@ function nodeColumns(busy: boolean, give: Give, here: string): Column<WorldNode>
           <button
             type="button"
             disabled={busy || own}
-            title={own ? "You ask this one. Kill it from another region's console." : undefined}
+            title={own ? "This console is connected to this node. Kill it from another region's console." : undefined}
             aria-label={`${runs ? "Kill" : "Start"} ${nodeName(node)}`}
             onClick={() => give({ order: runs ? "kill" : "start", region: nodeName(node) })}
           >
@@ -144,7 +144,7 @@ function nodeColumns(busy: boolean, give: Give, here: string): Column<WorldNode>
 }
 
 function Elsewhere({ node, here }: { node: WorldNode; here: string }) {
-  if (node.http_port === Number(location.port)) return <>this one</>;
+  if (node.http_port === Number(location.port)) return <>this console</>;
   const address = `${location.protocol}//${location.hostname}:${node.http_port}/`;
   return node.process === "running" ? (
     <a href={address} aria-label={`Console of ${nodeName(node)}, from ${here}`}>

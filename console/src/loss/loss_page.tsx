@@ -17,8 +17,8 @@ export function LossPage({ rest: [chosen] }: { rest: string[] }) {
     <>
       <div class="headline">
         <div>
-          <h1>If {region} vanished now</h1>
-          <p>Writes that were made there, and that no other region is known to hold.</p>
+          <h1>If {region} failed now</h1>
+          <p>Writes executed in this region that no other region is known to have.</p>
         </div>
       </div>
       <nav class="tabs" aria-label="Regions">
@@ -41,10 +41,10 @@ function Lost({ loss }: { loss: Loss }) {
     <>
       {!known && (
         <p class="notice warn" role="status">
-          {region} does not answer.{" "}
+          {region} is unreachable.{" "}
           {said_ms === null
-            ? "It never told what it holds alone."
-            : `This is what it said ${duration(now_ms - said_ms)} ago.`}
+            ? "It has never reported its unreplicated writes."
+            : `This is its last report, from ${duration(now_ms - said_ms)} ago.`}
         </p>
       )}
       <section class="card verdict">
@@ -53,8 +53,9 @@ function Lost({ loss }: { loss: Loss }) {
         </b>
         {lost.length === 0 && writes === 0 && (
           <p>
-            Other regions hold every write. New ones are listed here until they have arrived elsewhere, which takes as
-            long as a cut lasts. Tables with <code>ack = regions(2)</code> never have any.
+            Every write is replicated. New writes are listed here until another region has them, so they accumulate
+            during a network partition. Tables with <code>ack = regions(2)</code> never have acknowledged writes at
+            risk.
           </p>
         )}
         {loss.oldest_ms !== null && writes !== 0 && (
@@ -70,7 +71,7 @@ function Lost({ loss }: { loss: Loss }) {
 
 function total({ writes }: Loss, lost: LostTable[]): string {
   const whole = lost.filter((table) => table.whole_table).length;
-  if (writes === null) return "Nobody knows";
+  if (writes === null) return "The loss is unknown";
   const least = lost.some((table) => table.at_least) ? "At least " : "";
   const some = writes === 0 ? "Nothing" : `${least}${counted(writes, "write")}`;
   if (whole === 0) return `${some} would be lost`;
@@ -85,7 +86,7 @@ function LostOfTable({ table }: { table: LostTable }) {
     <section class="card">
       <h2>
         <a href={link("tables", table.table)}>{table.table}</a>
-        <small>{table.whole_table ? "all of it: no other region has this table" : part(table)}</small>
+        <small>{table.whole_table ? "the entire table: no other region stores it" : part(table)}</small>
       </h2>
       <ul class="keys">
         {names.map((key) => (

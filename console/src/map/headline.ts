@@ -13,17 +13,17 @@ export function headline(overview: Overview): Headline {
   const [between, away] = [pairs(overview), lost(overview)];
   if (away.length > 0 && away.length === overview.regions.length - 1) {
     const detail =
-      "It goes on by itself, as far as its tables allow, and agrees with the others once it meets them again.";
-    return { mood: "bad", title: `${overview.region} reaches no other region`, detail };
+      "It continues alone where its tables' dials allow that, and converges with the other regions after it reconnects.";
+    return { mood: "bad", title: `${overview.region} cannot reach any other region`, detail };
   }
   if (away.length > 0) {
-    const detail = "The others go on. Writes that only the lost region holds arrive when it is back.";
+    const detail = "The other regions continue. Unreplicated writes of an unreachable region arrive when it is back.";
     return { mood: "bad", title: `${listed(away)} cannot be reached`, detail };
   }
   const cut = between.filter((pair) => pair.up === false);
   if (cut.length > 0) {
     const title = cut.length === 1 ? `${cut.map(ends)} cannot reach each other` : `${cut.length} links are cut`;
-    return { mood: "bad", title, detail: "All go on. Writes take the way through another region." };
+    return { mood: "bad", title, detail: "All regions continue. Writes are relayed through another region." };
   }
   return refusing(overview) ?? connected(overview, between);
 }
@@ -33,14 +33,14 @@ function refusing({ regions }: Overview): Headline | null {
   const region = regions.find(({ nodes }) => nodes.length > 0 && nodes.every((node) => node.takes_writes === false));
   if (region === undefined) return null;
   const trouble = region.nodes.map((node) => node.trouble).find((text) => text !== "");
-  return { mood: "warn", title: `${region.name} takes no writes`, detail: trouble ?? "Reads are answered." };
+  return { mood: "warn", title: `${region.name} rejects writes`, detail: trouble ?? "Reads are still served." };
 }
 
 function connected({ regions }: Overview, between: Pair[]): Headline {
-  const title = regions.length === 1 ? "One region, so far" : `${counted(regions.length, "region")} connected`;
-  if (regions.length === 1) return { mood: "good", title, detail: "Invite another one: lightcone region invite NAME" };
+  const title = regions.length === 1 ? "One region" : `${counted(regions.length, "region")} connected`;
+  if (regions.length === 1) return { mood: "good", title, detail: "To add a region: lightcone region invite NAME" };
   const lags = between.flatMap((pair) => [pair.lag_there_ms, pair.lag_back_ms]).filter((lag) => lag !== null);
-  const detail = `What is written in one is in all others within ${about(Math.max(...lags))}.`;
+  const detail = `Writes replicate to all regions within ${about(Math.max(...lags))}.`;
   return { mood: "good", title, detail: lags.length === 0 ? "" : detail };
 }
 

@@ -16,7 +16,9 @@ export function History() {
       <h2>Last 24 hours</h2>
       <Refusal problem={problem} />
       {answer !== null && charts.length === 0 && (
-        <Empty title="Nothing to draw yet">This node notes its figures once a minute. Come back in two.</Empty>
+        <Empty title="No history yet">
+          This node records its metrics once a minute. Charts appear after two minutes.
+        </Empty>
       )}
       <div class="charts">
         {charts.map((chart) => (
@@ -60,7 +62,7 @@ function label({ name, labels: { region, node } }: Figure, same: Figure[]): stri
 const TITLES: Record<string, string> = {
   commands_per_second: "Commands",
   writes_per_second: "Writes",
-  lag_seconds: "Writes of others arrive after",
+  lag_seconds: "Replication lag",
   wan_sent_bytes_per_second: "Sent to other regions",
   conflicts_per_second: "Conflicts",
   writes_failed_per_second: "Failed writes",

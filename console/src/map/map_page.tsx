@@ -33,8 +33,8 @@ export function MapPage() {
       </section>
       {unplaced > 0 && (
         <p class="quiet">
-          {unplaced} of {overview.regions.length} regions have no place on the map: give them <code>node.latitude</code>{" "}
-          and <code>node.longitude</code>.
+          {unplaced} of {overview.regions.length} regions have no location: set their <code>node.latitude</code> and{" "}
+          <code>node.longitude</code>.
         </p>
       )}
       <Links overview={overview} chosen={chosen} />
@@ -62,7 +62,7 @@ function Legend({ chosen }: { chosen: string }) {
       <span class="slow">more</span>
       <span class="cut">cut</span>
       <span class="ring">
-        from where light in fibre gets to {chosen} and back in 10, 50 and 100 ms; choose another region to move the
+        round trips of 10, 50 and 100 ms from {chosen} at the speed of light in fibre; select another region to move the
         rings
       </span>
     </div>
@@ -81,8 +81,8 @@ const COLUMNS: Column<Pair>[] = [
   { title: "Round trip", number: true, show: ({ up, rtt_ms }) => (up === false ? "cut" : duration(rtt_ms)) },
   { title: "Light in fibre", number: true, show: ({ floor_ms }) => duration(floor_ms) },
   { title: "Slower than light", number: true, show: (pair) => times(slower(pair)) },
-  { title: "Writes arrive after", number: true, show: lags },
-  { title: "Not confirmed yet", number: true, show: ({ unconfirmed }) => count(unconfirmed) },
+  { title: "Replication lag", number: true, show: lags },
+  { title: "Unconfirmed writes", number: true, show: ({ unconfirmed }) => count(unconfirmed) },
 ];
 
 function times(factor: number | null): string {

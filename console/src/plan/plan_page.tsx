@@ -7,7 +7,7 @@ import { Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
 import { ours } from "./ours.ts";
 
-/** Reckons which dials suit each table, how many machines the regions need, and what it costs. It changes nothing. */
+/** Calculates which dials suit each table, how many machines the regions need, and what it costs. It changes nothing. */
 export function PlanPage() {
   const overview = useOverview();
   const [text, setText] = useState(() => ours(overview));
@@ -28,7 +28,7 @@ export function PlanPage() {
       <div class="headline">
         <div>
           <h1>Plan</h1>
-          <p>Say what your regions and tables are to do, and see which dials keep that, and what it takes.</p>
+          <p>Describe your regions, tables and requirements to get recommended dials, capacity and cost.</p>
         </div>
       </div>
       <div class="plan">
@@ -43,7 +43,7 @@ export function PlanPage() {
           <Refusal problem={reckon.problem} />
           <div class="actions">
             <button type="submit" class="main" disabled={reckon.running}>
-              Reckon
+              Calculate
             </button>
             {/* The door answers an empty plan with its example, which names every setting. */}
             <button type="button" onClick={() => reckon.start("")} disabled={reckon.running}>

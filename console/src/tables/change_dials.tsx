@@ -22,7 +22,7 @@ export function ChangeDials({ table, finish }: Properties) {
     const agreed = dry.result !== null && collapse(dry.result) !== null;
     // Somebody else may have turned a dial since the dry run.
     await ask("PATCH", place, { ...body(wish), expect_version: table.version, collapse: agreed });
-    finish(`${table.name} has its new dials in every region that can be reached.`);
+    finish(`${table.name} has its new dials in every reachable region.`);
   });
   const turn = (wish: Wish) => {
     setWish(wish);
@@ -36,7 +36,7 @@ export function ChangeDials({ table, finish }: Properties) {
       <DialChoices current={settings(table)} wish={wish} change={turn} />
       {dry.result !== null && (
         <div class="preview" role="status">
-          <h3>What would change</h3>
+          <h3>Preview</h3>
           <Preview table={dry.result} before={table.explanation} />
         </div>
       )}
@@ -44,11 +44,11 @@ export function ChangeDials({ table, finish }: Properties) {
       <div class="actions">
         {dry.result === null ? (
           <button type="button" class="main" onClick={dry.start} disabled={nothing || dry.running}>
-            See what would change
+            Preview changes
           </button>
         ) : (
           <button type="button" class="main" onClick={change.start} disabled={change.running}>
-            Change it
+            Apply changes
           </button>
         )}
         <button type="button" onClick={() => finish(null)}>

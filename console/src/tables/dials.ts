@@ -17,19 +17,19 @@ export interface Dial {
 export const DIALS: Dial[] = [
   {
     name: "writers",
-    title: "Decided by",
-    question: "Who decides a write?",
+    title: "Writes executed by",
+    question: "Which region executes a write?",
     settings: (regions) => ["any", ...regions.map((region) => `home(${region})`), "home(hash)"],
     words: (setting) => {
       const home = argument(setting, "home");
-      if (home === null) return setting === "any" ? "The region that is asked" : setting;
+      if (home === null) return setting === "any" ? "The client's region" : setting;
       return home.startsWith("hash") ? "One region for each key" : `${home}, for all regions`;
     },
   },
   {
     name: "ack",
-    title: "Held before OK by",
-    question: "Who holds it before OK?",
+    title: "Acknowledged by",
+    question: "Which regions store a write before OK?",
     settings: (regions) => ["local", ...upTo(regions.length).map((count) => `regions(${count})`), "majority", "all"],
     words: (setting) => {
       const [regions, zones] = [argument(setting, "regions"), argument(setting, "zones")];
@@ -40,15 +40,15 @@ export const DIALS: Dial[] = [
   },
   {
     name: "merge",
-    title: "Of concurrent writes",
-    question: "What do concurrent writes become?",
+    title: "Concurrent writes",
+    question: "How are concurrent writes merged?",
     settings: () => ["typed", "lww", "siblings", "max", "min", "union"],
     words: (setting) => MERGE_WORDS[setting] ?? (setting.startsWith("json") ? "One document, field by field" : setting),
   },
   {
     name: "placement",
-    title: "Bytes",
-    question: "Where may the bytes be?",
+    title: "Placement",
+    question: "Which regions store the data?",
     settings: (regions) => [
       "everywhere",
       ...regions,
@@ -79,25 +79,25 @@ export const DIALS: Dial[] = [
 ];
 
 const ACK_WORDS: Record<string, string> = {
-  local: "The region that decides",
-  majority: "Most regions",
+  local: "The executing region",
+  majority: "A majority of regions",
   all: "Every region",
 };
 
 const MERGE_WORDS: Record<string, string> = {
-  typed: "Counters add up, the newest text stays",
-  lww: "The newest stays",
-  siblings: "All stay, until somebody settles it",
-  max: "The highest stays",
-  min: "The lowest stays",
-  union: "One list of all",
+  typed: "Counters add up, the newest string wins",
+  lww: "The newest value wins",
+  siblings: "All values are kept as siblings",
+  max: "The highest value wins",
+  min: "The lowest value wins",
+  union: "The union of all values",
 };
 
 const READ_WORDS: Record<string, string> = {
-  eventual: "Whatever is here",
+  eventual: "The local copy",
   causal: "Never an effect without its cause",
-  session: "At least what you saw and wrote",
-  strong: "The last write, always",
+  session: "At least the session's reads and writes",
+  strong: "Always the latest write",
 };
 
 /** A dial's setting as text; a placement may be a list of regions. */

@@ -10,7 +10,7 @@ const COLUMNS: Column<Latency>[] = [
 ];
 
 function waits(ms: number | null, floor_ms: number | null): string {
-  if (ms === 0) return "for nobody";
+  if (ms === 0) return "no wait";
   if (floor_ms === null) return duration(ms);
   return ms === null ? `at least ${duration(floor_ms)}` : `${duration(ms)} (light ${duration(floor_ms)})`;
 }
@@ -22,13 +22,15 @@ export function Measurements({ table: { explanation, measured } }: { table: Expl
     unheld_writes === 0 ? "every write" : `all but ${unheld_at_least ? "at least " : ""}${count(unheld_writes)}`;
   return (
     <>
-      <Grid label="Waiting times" columns={COLUMNS} rows={explanation.floors} id={({ region }) => region} />
+      <Grid label="Cross-region latency" columns={COLUMNS} rows={explanation.floors} id={({ region }) => region} />
       <Facts
         facts={[
-          ["Other regions hold", unheld_writes === null ? "unknown" : held],
-          ...(unheld_writes ? ([["The oldest of those", `${duration(unheld_ms)} old`]] as [string, string][]) : []),
-          ["An entry between regions", bytes(entry_bytes)],
-          ["One write, to all regions", bytes(explanation.wan_bytes_per_write)],
+          ["Replicated to other regions", unheld_writes === null ? "unknown" : held],
+          ...(unheld_writes
+            ? ([["Oldest unreplicated write", `${duration(unheld_ms)} old`]] as [string, string][])
+            : []),
+          ["Size of a replicated entry", bytes(entry_bytes)],
+          ["WAN bytes per write", bytes(explanation.wan_bytes_per_write)],
         ]}
       />
     </>

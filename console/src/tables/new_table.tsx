@@ -30,7 +30,7 @@ export function NewTable() {
             <a href={link("tables")}>Tables</a>
           </p>
           <h1>New table</h1>
-          <p>Choose what is nearest to your need. Every dial can be turned later.</p>
+          <p>Choose the preset that is closest to your needs. You can change every dial later.</p>
         </div>
       </div>
       <Refusal problem={problem} />
@@ -68,21 +68,21 @@ export function NewTable() {
                 }}
               />
               <span>
-                <b>{offer.name}</b> {offer.about}. <small>Known from {offer.known_for}.</small>
+                <b>{offer.name}</b> {offer.about}. <small>Known from: {offer.known_for}.</small>
               </span>
             </label>
           ))}
         </fieldset>
         {dry.result !== null && (
           <div class="preview" role="status">
-            <h3>What it would promise</h3>
+            <h3>Guarantees</h3>
             <Preview table={dry.result} />
           </div>
         )}
         <Refusal problem={dry.problem ?? create.problem} />
         <div class="actions">
           <button type="submit" class="main" disabled={dry.running || create.running}>
-            {dry.result === null ? "See what it would promise" : `Declare ${wish.name}`}
+            {dry.result === null ? "Preview guarantees" : `Create ${wish.name}`}
           </button>
         </div>
       </form>

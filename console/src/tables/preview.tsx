@@ -26,5 +26,5 @@ export function collapse({ would_collapse }: ExplainedTable): string | null {
   const counts = Object.entries(would_collapse ?? {}).filter(([, number]) => number > 0);
   if (counts.length === 0) return null;
   const parts = counts.map(([name, number]) => counted(number, name.replace(/s$/, "")));
-  return `This would collapse ${listed(parts)}: of concurrent values one stays, and the others go to the list of conflicts.`;
+  return `This would collapse ${listed(parts)}: each key keeps one of its concurrent values, and the rest go to the conflict ledger.`;
 }

@@ -7,7 +7,7 @@ import { sentence } from "../parts/prose.tsx";
 export function Promises({ explanation, before }: { explanation: Explanation; before?: Explanation }) {
   const old = before === undefined ? null : new Map(answers(before));
   const facts = answers(explanation).filter(([question, answer]) => old === null || old.get(question) !== answer);
-  if (facts.length === 0) return <p class="quiet">Nothing that it promises would change.</p>;
+  if (facts.length === 0) return <p class="quiet">No guarantee would change.</p>;
   if (old === null) return <Facts facts={facts} />;
   return (
     <Facts
@@ -24,23 +24,23 @@ export function Promises({ explanation, before }: { explanation: Explanation; be
 function answers(told: Explanation): [string, string][] {
   const facts: [string, string][] = [
     ["In short", `${told.pacelc_words} (${told.pacelc})`],
-    ["A write is decided by", told.decides],
+    ["A write is executed by", told.decides],
     ["A write waits for", told.write_waits],
     ["A read waits for", told.read_waits],
     [
       "A read sees",
-      told.sees_every_write ? "every acknowledged write" : "maybe not yet what another region has just acknowledged",
+      told.sees_every_write ? "every acknowledged write" : "possibly not the latest writes of other regions",
     ],
-    ["Lost with a region", told.rpo],
-    ["Lost with a machine", told.rpo_machine],
-    ["Writes go on", goOn(told.failures_write, told.regions)],
-    ["Reads go on", goOn(told.failures_read, told.regions)],
+    ["Lost if a region fails", told.rpo],
+    ["Lost if a machine fails", told.rpo_machine],
+    ["Writes continue", goOn(told.failures_write, told.regions)],
+    ["Reads continue", goOn(told.failures_read, told.regions)],
   ];
   return facts.map(([question, answer]) => [question, sentence(answer)]);
 }
 
 function goOn(failures: number, regions: number): string {
-  if (regions <= 1) return "while its only region is there";
-  if (failures === 0) return "only while all that it needs can be reached";
-  return `while up to ${counted(failures, "other region")} cannot be reached`;
+  if (regions <= 1) return "while its only region is up";
+  if (failures === 0) return "only while every required region is reachable";
+  return `with up to ${counted(failures, "other region")} unreachable`;
 }

@@ -53,11 +53,11 @@ export function TableView({ name }: { name: string }) {
           {changing ? <ChangeDials table={table} finish={finish} /> : <Dials table={table} />}
           <div class="beside">
             <section class="card">
-              <h2>What it promises</h2>
+              <h2>Guarantees</h2>
               <Promises explanation={table.explanation} />
             </section>
             <section class="card">
-              <h2>What was measured</h2>
+              <h2>Measurements</h2>
               <Measurements table={table} />
             </section>
           </div>
@@ -73,9 +73,9 @@ function Moving({ table: { arriving, leaving } }: { table: ExplainedTable }) {
   if (arriving.length + leaving.length === 0) return null;
   return (
     <p class="notice warn" role="status">
-      {arriving.length > 0 && `Records are on their way to ${listed(arriving)}. `}
+      {arriving.length > 0 && `Records are being copied to ${listed(arriving)}. `}
       {leaving.length > 0 &&
-        `${counted(leaving.length, "region")} will remove its copies afterwards: ${listed(leaving)}.`}
+        `Afterwards the copies in ${counted(leaving.length, "region")} will be removed: ${listed(leaving)}.`}
     </p>
   );
 }

@@ -31,7 +31,7 @@ function TableList() {
         <div>
           <h1>Tables</h1>
           <p>
-            What stands before a key's first <code>:</code> names its table. Each answers five questions for itself.
+            The prefix before a key's first <code>:</code> names its table. Each table has its own five dials.
           </p>
         </div>
         {mayChange && (

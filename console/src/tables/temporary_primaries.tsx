@@ -12,7 +12,7 @@ export function TemporaryPrimaries({ tables }: { tables: Table[] }) {
             "The table returns once that node is healthy and has caught up."
           ) : (
             <>
-              To return it: <code>{`lightcone home move ${table} --to '${move_to}'`}</code>
+              To fail back: <code>{`lightcone home move ${table} --to '${move_to}'`}</code>
             </>
           )}
         </p>

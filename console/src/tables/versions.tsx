@@ -13,7 +13,7 @@ interface Change extends Version {
 const COLUMNS: Column<Change>[] = [
   { title: "Version", number: true, show: ({ version }) => version },
   { title: "When", show: ({ at_ms }) => moment(at_ms) },
-  { title: "Asked at", show: ({ by }) => by ?? "unknown" },
+  { title: "Requested at", show: ({ by }) => by ?? "unknown" },
   { title: "Change", show: change },
   { title: "Note", show: ({ note }) => note },
 ];

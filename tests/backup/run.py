@@ -27,6 +27,7 @@ from writers import Writers
 
 REGION, RESTRICTED_TO = "eu-west", ["us-east"]
 MARK = "zq7-nowhere-else-8xk"
+RETRY_ADVICE = ("start a new backup", "run the backup again", "retry the backup", "retry when the transfer", "removing its rows")
 NEW_REGIONS, LATER = ["sa-east", "uk-south"], "fr-central"
 TABLES = [["cart", "--merge", "siblings"], ["secret", "--placement", ",".join(RESTRICTED_TO)]]
 
@@ -57,7 +58,7 @@ class Story:
         words = ("backup", "--region", REGION, "--at", url, "--to", str(to or self.backups), *words)
         told = self.lightcone.json(*words)
         # A journal that is truncated at that very moment ends a backup, and the refusal asks for another one.
-        return self.lightcone.json(*words) if "begin again" in told[2] else told
+        return self.lightcone.json(*words) if any(advice in told[2] for advice in RETRY_ADVICE) else told
 
     def placed_elsewhere(self) -> None:
         """A table of one region is in that region's backup, and in a directory made of it only if that is asked for."""
@@ -83,7 +84,7 @@ class Story:
         self.hold(left_out and not holds(data, MARK), f"but if that is said {error.strip()}")
         config, data = self.empty_node("never-had-secret")
         code, _, error = self.restore(config, at[REGION], "--in-place-of", holder.name)
-        said = "has nothing of it" in error and not data.exists()
+        said = "does not contain it" in error and not data.exists()
         self.hold(code == 2 and said, f"a backup without it does not make a node that should have it: {error.strip()}")
         config, data = self.empty_node("with-secret")
         code, told, error = self.restore(config, at[holder.name], "--in-place-of", holder.name)
@@ -102,9 +103,9 @@ class Story:
         left = sorted(path.name for path in at.iterdir())
         self.hold(left == ["0001.draft"], f"a backup that was killed leaves a draft: {left}")
         code, _, error = self.restore(self.home / "nowhere.toml", at)
-        self.hold(code != 0 and "no whole backup" in error, f"it is not restored from: {error.strip()}")
+        self.hold(code != 0 and "no complete backup" in error, f"it is not restored from: {error.strip()}")
         code, _, error = self.backup()
-        self.hold(code != 0 and "is under way" in error, f"elsewhere the node says that one is under way: {error.strip()}")
+        self.hold(code != 0 and "is in progress" in error, f"elsewhere the node says that one is under way: {error.strip()}")
         told = self.backup(to=at)
         left = sorted(path.name for path in at.iterdir())
         self.hold(told[0] == 0 and left == ["0001"], f"the next one takes its place: {left} {told[2].strip()}")
@@ -162,7 +163,7 @@ class Story:
             data_bytes[len(data_bytes) // 2] ^= 1 << number
             file.write_bytes(data_bytes)
             code, _, error = self.restore(config, bad)
-            named = f"{name}/{file.name} is damaged: the record at byte" in error
+            named = f"{name}/{file.name} is corrupt: the record at byte" in error
             untouched = not data.exists() and not list(data.parent.glob("*.draft"))
             self.hold(code != 0 and named and untouched, f"a damaged file is named, and nothing made: {error.strip()}")
         gone = self.home / "gone"

@@ -64,7 +64,7 @@ def rotten(run: Any) -> None:
         return all(not status(node)["diverged"] and not status(node)["trouble"] for node in scene.nodes)
 
     scene.wait(quiet, "no region says any more that something differs", 20)
-    scene.hold(command(scene, 0, "repair", "--at", url(us)).strip().endswith("nothing differed; 0 B came"), "another repair finds nothing")
+    scene.hold(command(scene, 0, "repair", "--at", url(us)).strip().endswith("no differences found; 0 B received"), "another repair finds nothing")
     run.figures["rotten"] = {"repair": status(eu)["repair"]}
     scene.end()
 
@@ -90,14 +90,14 @@ def rot(node: Any, text: str) -> None:
 
 def refusals(scene: Scene, eu: Any) -> None:
     """What cannot be done is said, and changes nothing."""
-    for region, part in (("atlantis", "no region 'atlantis'"), (EU, "own region")):
+    for region, part in (("atlantis", "unknown region 'atlantis'"), (EU, "own region")):
         said = command(scene, 1, "repair", "--at", url(eu), "--from", region)
         scene.hold(part in said, f"--from {region}: {said.splitlines()[0]}")
     ap = scene.cluster.named(AP)
     scene.links.cut(eu, ap)
     scene.wait(lambda: not all(peer["up"] for peer in status(eu)["peers"]), f"{EU} has lost {AP}", 30, tell=False)
     said = command(scene, 1, "repair", "--at", url(eu), "--from", AP)
-    scene.hold(f"{AP} cannot be reached now" in said, f"--from {AP}, which is cut off: {said.splitlines()[0]}")
+    scene.hold(f"{AP} is unreachable" in said, f"--from {AP}, which is cut off: {said.splitlines()[0]}")
     scene.links.cut(eu, ap, cut=False)
     scene.wait(lambda: all(peer["up"] for peer in status(eu)["peers"]), f"{EU} has {AP} again", 30, tell=False)
 

@@ -20,7 +20,7 @@ def rotten_file(run: Any) -> None:
     counted(scene, eu, {"right": len(NUMBERS), "refused": 0, "wrong": 0}, "has all of it, and nobody to ask")
     disk = status(eu)["disk"]
     scene.hold(disk["files_put_aside"] == 1 and disk["bytes_put_aside"] > 100_000, f"status tells of the file that was put aside: {disk['bytes_put_aside']} bytes")
-    scene.hold(any("was put aside" in line for line in eu.complaints()), "the log has told of it")
+    scene.hold(any("was set aside" in line for line in eu.complaints()), "the log has told of it")
     scene.wait(lambda: not aside(eu).exists() and status(eu)["disk"]["put_aside"] == [], "it is removed, as nothing is missing", 20)
     meet(scene, eu, us, ap)
     scene.ends_equal("after the table's end", quietly=False)

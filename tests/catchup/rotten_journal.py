@@ -25,7 +25,7 @@ def rotten_journal(run: Any) -> None:
     told = status(eu)
     errors = told["disk"]["journal_read_errors"]
     scene.hold(errors >= files, f"{EU} starts with a journal that has rotted in {errors} places")
-    scene.hold("cannot get a part of the journal" in told["trouble"], f"{EU} says: {told['trouble']}")
+    scene.hold("cannot read a part of its journal" in told["trouble"], f"{EU} says: {told['trouble']}")
     scene.hold(scrape(eu)["lightcone_journal_read_errors_total"] == errors, "metrics say so")
     scene.wait(lambda: any("a part of the journal" in line for line in eu.complaints()), "the log tells of it", 10)
     scene.start(ap)

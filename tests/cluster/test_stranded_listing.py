@@ -61,7 +61,7 @@ def test_writes_are_listed_as_commands_in_pages_and_only_within_the_placement(cl
     us = cluster.redis("us-east")
     assert (us.lrange("t:queue", 0, -1), us.xlen("t:log"), us.get("t:count")) == (["first job"], 1, "1")
     cluster.cli("stranded", "drop", "--all")
-    assert cluster.cli("stranded", "list") == "no write is stranded\n"
+    assert cluster.cli("stranded", "list") == "no stranded writes\n"
 
 
 def test_a_list_of_21_mb_is_listed_replayed_in_order_and_dropped(cluster: Cluster) -> None:

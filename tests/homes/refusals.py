@@ -64,9 +64,9 @@ class Refusals:
             ("unknown setting", ["table", "create", "lost", "--home", HOME, "--failover", "soon"]),
             ("no region mars", ["home", "move", TABLE, "--to", "mars"]),
             ("no table", ["home", "move", "lost", "--to", HOME]),
-            ("can be reached", ["home", "take", TABLE, "--from", HOME, "--to", WEST]),
+            ("is reachable", ["home", "take", TABLE, "--from", HOME, "--to", WEST]),
             ("no table", ["home", "take", "lost", "--to", WEST]),
-            ("no stranded write is called 9-9", ["stranded", "replay", "9-9"]),
+            ("no stranded write has the id 9-9", ["stranded", "replay", "9-9"]),
             ("mars", ["rpo", "mars"]),
         ]:
             told = self.doors.cli(*words)

@@ -147,7 +147,7 @@ BASES = range(22_000, 22_300, 3 * PORTS_EACH)
 ALLOWED = "emulation_allowed = true\n"
 ONE_WAY_MS = 100
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
-VOTERS = re.compile(r"^(\S+) .*these nodes vote in the control plane now.*\{([\d, ]*)\}")
+VOTERS = re.compile(r"^(\S+) .*the control plane's voters have changed.*\{([\d, ]*)\}")
 WRONG = re.compile(r" ERROR |panicked at")
 # openraft logs this as an error when the group begins anew, or a node is asked something while it stops.
 STOPPED = "RaftInner<_>::recv_msg: error: raft stopped"

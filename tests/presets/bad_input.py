@@ -78,7 +78,7 @@ TABLES: list[tuple[tuple[str, ...], tuple[str, ...]]] = [
     (("--writers", "consensus", "--ack", "local"), ("writers=consensus",)),
     (("--ack", "all", "--ack-timeout-ms", "10"), ("ack_timeout_ms", "nearest")),
     (("--read", "bounded(50ms)"), ("bounded", "nearest")),
-    (("--placement", ""), ("names no region",)),
+    (("--placement", ""), ("no region given",)),
     (("--placement", "us-east,mars"), ("mars", "us-east")),
     (("--placement", "us-east,eu-west", "--read", "quorum(3)"), ("quorum(3)", "has 2", "quorum(2)")),
     (("--placement", "us-east", "--ack", "regions(2)"), ("regions(2)", "has 1", "regions(1)")),

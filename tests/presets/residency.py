@@ -257,7 +257,7 @@ class Narrowing(Placed):
     def during_kill(self, dead: Doors, others: list[Doors]) -> None:
         """No region could give the only one that holds a table records any more, and the dead one may need them."""
         told = others[0].cli("table", "alter", "moving", "--placement", others[0].name)
-        refused = told.code != 0 and f"region {dead.name} is away" in told.error
+        refused = told.code != 0 and f"region {dead.name} is unreachable" in told.error
         stands = others[1].table("moving")["version"]
         held = refused and stands == 1
         self.hold(held, f"narrowing to {others[0].name} while {dead.name} is dead is refused, version {stands} stands: {told}")

@@ -1,6 +1,7 @@
 """Three regions under load whose nodes are stopped and started with another program, one after the other."""
 
 import random
+import re
 import time
 import traceback
 from collections.abc import Iterator
@@ -102,7 +103,7 @@ class Rolling(Play):
         """What a node was sent and could not read, by its log."""
         told = []
         for node in self.cluster.nodes:
-            lines = [line for line in node.log.read_text(errors="replace").splitlines() if UNREADABLE in line]
+            lines = [line for line in node.log.read_text(errors="replace").splitlines() if UNREADABLE.search(line)]
             told += [Finding("unhealthy", f"{node.name} was sent what it cannot read: {line}") for line in lines[:3]]
         return told
 
@@ -117,6 +118,7 @@ class Program:
 
 # An op with tag 9 and the name of the table, docs/formats/entry.md.
 NOTE = bytes([9, len(RESTRICTED)]) + RESTRICTED.encode()
-UNREADABLE = "unreadable frame from a peer"
+# Earlier releases log "unreadable".
+UNREADABLE = re.compile("(unreadable|malformed) frame from a peer")
 # More than a writer can make while one node changes.
 STEPS_MAX = 5000

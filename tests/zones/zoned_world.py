@@ -67,7 +67,7 @@ class ZonedWorld:
             command = [self.described.lightcone, "status", "--at", f"http://127.0.0.1:{node.region.http_port}"]
             done = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
             said = done.stdout + done.stderr
-            well = done.returncode == 0 and said.splitlines()[0].endswith(": takes reads and writes")
+            well = done.returncode == 0 and said.splitlines()[0].endswith(": accepts reads and writes")
             if not well or "DIFFERS" in said or alarms(node.region.status()):
                 found.append(f"{node.name}: {said}")
         return found

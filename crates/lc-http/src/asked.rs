@@ -99,7 +99,7 @@ impl Asked {
         let Some(text) = self.parameter(name) else { return Ok(None) };
         match text.parse::<T>() {
             Ok(number) if number >= min && number <= max => Ok(Some(number)),
-            _ => Err(Problem::invalid(format!("{name}={text}: give a whole number from {min} to {max}"))),
+            _ => Err(Problem::invalid(format!("{name}={text}: must be a whole number from {min} to {max}"))),
         }
     }
 
@@ -108,7 +108,7 @@ impl Asked {
         match self.parameter(name) {
             None | Some("false") => Ok(false),
             Some("" | "true") => Ok(true),
-            Some(other) => Err(Problem::invalid(format!("{name}={other}: give true or false"))),
+            Some(other) => Err(Problem::invalid(format!("{name}={other}: must be true or false"))),
         }
     }
 
@@ -167,7 +167,7 @@ impl Asked {
             return Err(Problem::new(Kind::NOT_JSON, "send the body with 'Content-Type: application/json'"));
         }
         let body = self.read_body(bytes_max).await?;
-        let wrong = |what: &dyn std::fmt::Display| Problem::invalid(format!("the body: {what}"));
+        let wrong = |what: &dyn std::fmt::Display| Problem::invalid(format!("invalid body: {what}"));
         // The parser's message alone shows a line that seems well.
         let unread = |text: &str, error: &serde_json::Error| {
             let before = text.lines().take(error.line().saturating_sub(1)).map(|line| line.len() + 1).sum();
@@ -192,10 +192,10 @@ impl Asked {
         let mut body = self.body.take().unwrap_or_default();
         let mut read = BytesMut::new();
         while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
-            let frame = frame.map_err(|error| Problem::invalid(format!("the body broke off: {error}")))?;
+            let frame = frame.map_err(|error| Problem::invalid(format!("the body is incomplete: {error}")))?;
             let Ok(data) = frame.into_data() else { continue };
             if read.len() + data.len() > bytes_max {
-                let detail = format!("the body is above the limit of {bytes_max} bytes");
+                let detail = format!("the body exceeds the limit of {bytes_max} bytes");
                 return Err(Problem::new(Kind::TOO_LARGE, detail));
             }
             self.share.grow(data.len())?;
@@ -251,7 +251,7 @@ fn query(known: &[Parameter], text: &str) -> Result<Vec<(String, String)>, Probl
         if !known.iter().any(|known| known.name == name) {
             let known: Vec<&str> = known.iter().map(|known| known.name).collect();
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-            return Err(Problem::invalid(format!("unknown parameter '{name}'; this path knows: {known}")));
+            return Err(Problem::invalid(format!("unknown parameter '{name}'; this path accepts: {known}")));
         }
         if read.iter().any(|(other, _)| *other == name) {
             return Err(Problem::invalid(format!("parameter '{name}' is given twice")));

@@ -31,7 +31,7 @@ impl Condition {
             // RFC 9110 requires the strong comparison here, so a weak tag matches nothing.
             (Some(Tags::These(tags)), None) => Ok(Condition::OneOf(contexts(tags.into_iter().filter(|tag| !tag.weak)))),
             (None, Some(Tags::These(tags))) => Ok(Condition::NoneOf(contexts(tags.into_iter()))),
-            (Some(_), Some(_)) => Err(Problem::invalid("give If-Match or If-None-Match, not both")),
+            (Some(_), Some(_)) => Err(Problem::invalid("send If-Match or If-None-Match, not both")),
         }
     }
 
@@ -64,9 +64,10 @@ impl Condition {
     pub(crate) fn unmet(&self) -> &'static str {
         match self {
             Condition::OneOf(contexts) if contexts.is_empty() => {
-                "a weak tag (W/\"...\") never fits If-Match; something between you and the node made it weak: send the `context` of the body in quotes"
+                "a weak tag (W/\"...\") never satisfies If-Match; a proxy may have weakened the ETag, so send \
+                 the `context` from the response body in quotes"
             }
-            _ => "the record is not as the condition expects",
+            _ => "the record does not satisfy the precondition",
         }
     }
 }
@@ -102,7 +103,7 @@ struct Tag {
 impl Tags {
     /// Parses the headers of this name; several of them form one list.
     fn of(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Tags>, Problem> {
-        let wrong = || Problem::invalid(format!("{name}: give contexts in quotes, as ETag showed them, or *"));
+        let wrong = || Problem::invalid(format!("{name}: must be * or quoted contexts, as returned in ETag"));
         let (mut tags, mut star) = (Vec::new(), false);
         for value in headers.get_all(name) {
             let mut rest = value.to_str().map_err(|_| wrong())?.trim();

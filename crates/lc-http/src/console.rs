@@ -46,8 +46,10 @@ fn page(headers: &HeaderMap) -> Response {
     if accepted.into_iter().any(|kinds| kinds.contains("text/html")) {
         return PAGE.answer(headers);
     }
-    Problem::not_found("no such path: GET /v1/openapi.json describes all; browsers find the console here")
-        .into_response()
+    Problem::not_found(
+        "no such path; GET /v1/openapi.json lists all paths, and browsers get the console at this address",
+    )
+    .into_response()
 }
 
 impl File {

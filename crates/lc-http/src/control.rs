@@ -48,6 +48,6 @@ async fn obey<C: Control>(
 ) -> Result<Json<C::Done>, Problem> {
     let Json(order) = order?;
     let work = tokio::spawn(async move { control.obey(order).await });
-    let done = work.await.map_err(|error| Problem::unavailable(format!("the order failed: {error}")))??;
+    let done = work.await.map_err(|error| Problem::unavailable(format!("the command failed: {error}")))??;
     Ok(Json(done))
 }

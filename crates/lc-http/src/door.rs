@@ -202,7 +202,7 @@ impl Served {
                     }
                     Err(error) if is_of_one_connection(&error) => {}
                     Err(error) => {
-                        tracing::warn!(%error, "accept on the HTTP door");
+                        tracing::warn!(%error, "cannot accept an HTTP connection");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 },
@@ -257,7 +257,7 @@ async fn serve_connection<S>(
         .serve_connection(TokioIo::new(stream), service);
     if let Err(error) = serving.await {
         if is_unread(&error) {
-            tracing::info!(reason = %error, "an HTTP client is closed: it did not take its answer");
+            tracing::info!(reason = %error, "disconnected an HTTP client that is not reading its response");
             patience.told.iter().for_each(|inside| inside.left_unread());
         }
         tracing::debug!(%error, "an HTTP connection ended early");

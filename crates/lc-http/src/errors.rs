@@ -42,7 +42,7 @@ impl Problem {
 
     /// No table of this name is declared.
     pub(crate) fn no_such_table(name: &str) -> Problem {
-        Problem::new(Kind::NO_SUCH_TABLE, format!("no table '{name}' is declared: see GET /v1/tables"))
+        Problem::new(Kind::NO_SUCH_TABLE, format!("there is no table '{name}'; see GET /v1/tables"))
     }
 
     /// The request is wrong, and repeating it does not help.
@@ -62,17 +62,18 @@ impl Problem {
 
     /// The caller's token is only good for looking.
     pub(crate) fn read_only() -> Problem {
-        Problem::new(Kind::READ_ONLY, "this token may only read: send the node's own one to change something")
+        Problem::new(Kind::READ_ONLY, "this token is read-only; send the node's main token to make changes")
     }
 
     /// Callers without the node's token tried too often.
     pub(crate) fn too_many_tries() -> Problem {
-        Problem::new(Kind::TOO_MANY_TRIES, "too many tries by callers without the node's token: try again in a second")
+        Problem::new(Kind::TOO_MANY_TRIES, "too many attempts without the node's token; retry in a second")
     }
 
     /// The request may have been sent by a web page.
     pub(crate) fn foreign_host() -> Problem {
-        let detail = "without a token this door answers to 'localhost' and IP addresses only; set http.token_file for other names";
+        let detail = "without a token, the HTTP API accepts only 'localhost' and IP addresses as the host; set \
+            http.token_file to use other names";
         Problem::new(Kind::FOREIGN_HOST, detail)
     }
 
@@ -84,12 +85,12 @@ impl Problem {
 
     /// The path supports other methods only.
     pub(crate) fn method() -> Problem {
-        Problem::new(Kind::METHOD, "this path knows other methods: see the Allow header")
+        Problem::new(Kind::METHOD, "this path does not support the method; see the Allow header")
     }
 
     /// The answer took too long.
     pub(crate) fn slow() -> Problem {
-        Problem::new(Kind::TIMEOUT, "the node did not answer in time")
+        Problem::new(Kind::TIMEOUT, "the node did not respond in time")
     }
 
     /// The problem for an error of this fault, with the matching status and code.

@@ -51,12 +51,12 @@ impl Exchange {
 
     /// The database behind the door. Without one, the router has no path that gets here.
     pub(crate) fn database(&self) -> Result<Arc<dyn Database>, Problem> {
-        self.database.clone().ok_or_else(|| Problem::unavailable("no database stands behind this door"))
+        self.database.clone().ok_or_else(|| Problem::unavailable("this endpoint has no database"))
     }
 
     /// The node behind the door, for operators' actions.
     pub(crate) fn node(&self) -> Result<Arc<Node>, Problem> {
-        self.database()?.node().ok_or_else(|| Problem::unavailable("no node stands behind this door"))
+        self.database()?.node().ok_or_else(|| Problem::unavailable("this endpoint has no node"))
     }
 
     /// Executes a command in the request's session.
@@ -142,7 +142,9 @@ fn text(headers: &HeaderMap, name: &HeaderName) -> Result<Option<String>, Proble
     let text = value.to_str().ok().map(str::trim).filter(|text| !text.is_empty() && text.len() <= HEADER_BYTES_MAX);
     match (text, values.next()) {
         (Some(text), None) => Ok(Some(text.to_owned())),
-        _ => Err(Problem::invalid(format!("header {name}: give it once, as 1 to {HEADER_BYTES_MAX} ASCII characters"))),
+        _ => Err(Problem::invalid(format!(
+            "header {name}: must appear once, with 1 to {HEADER_BYTES_MAX} ASCII characters"
+        ))),
     }
 }
 

@@ -27,7 +27,7 @@ pub trait Inside: Send + Sync + 'static {
     /// Answers what people watch.
     fn watch(&self, request: WatchRequest) -> BoxFuture<'_, Result<serde_json::Value, Problem>> {
         let _ = request;
-        Box::pin(async { Err(Problem::not_found("nothing is watched here")) })
+        Box::pin(async { Err(Problem::not_found("monitoring is not available on this endpoint")) })
     }
 
     /// Whether links may be shaped. If not, the path for that does not exist.

@@ -66,7 +66,7 @@ impl<S> KeepAlive<S> {
             self.until = None;
             match &mut self.waits {
                 Waits::Head => {
-                    let late = "the head of a request did not come in time";
+                    let late = "timed out reading the request headers";
                     return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, late)));
                 }
                 Waits::Idle(passed) => {

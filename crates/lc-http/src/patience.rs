@@ -46,7 +46,7 @@ impl<S> Patient<S> {
 
 /// The error that ends such a connection.
 #[derive(Debug, thiserror::Error)]
-#[error("the client did not take its answer in time")]
+#[error("timed out sending the response to the client")]
 struct Unread;
 
 /// Whether an error was caused by the time limit.

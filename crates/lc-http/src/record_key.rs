@@ -54,7 +54,7 @@ fn of_table(database: &dyn Database, table: &str, key: Bytes) -> Result<Bytes, P
     // Each record has only one path. Through `default` it would seem to have that table's policy.
     match declared(database, &key) {
         Some(other) => Err(Problem::invalid(format!(
-            "key {} belongs to table '{other}': ask /v1/tables/{other}/records/...",
+            "key {} belongs to table '{other}'; use /v1/tables/{other}/records/...",
             json_bytes::show(&key)
         ))),
         None => Ok(key),

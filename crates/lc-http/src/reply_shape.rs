@@ -38,7 +38,7 @@ pub(crate) fn bytes(reply: Reply) -> Result<Bytes, Problem> {
 /// Text.
 pub(crate) fn text(reply: Reply) -> Result<String, Problem> {
     let bytes = bytes(reply)?;
-    String::from_utf8(bytes.into()).map_err(|_| Problem::new(Kind::INTERNAL, "a reply that should be text is not"))
+    String::from_utf8(bytes.into()).map_err(|_| Problem::new(Kind::INTERNAL, "expected a string in a command's reply"))
 }
 
 /// A list or set.
@@ -63,7 +63,8 @@ pub(crate) fn pairs(reply: Reply) -> Result<Vec<(Reply, Reply)>, Problem> {
             let mut items = list(other)?.into_iter();
             let mut pairs = Vec::with_capacity(items.len() / 2);
             while let Some(one) = items.next() {
-                let other = items.next().ok_or_else(|| Problem::new(Kind::INTERNAL, "half a pair in a reply"))?;
+                let other =
+                    items.next().ok_or_else(|| Problem::new(Kind::INTERNAL, "incomplete pair in a command's reply"))?;
                 pairs.push((one, other));
             }
             Ok(pairs)
@@ -81,7 +82,7 @@ pub(crate) fn page(reply: Reply) -> Result<(Option<String>, Reply), Problem> {
     let mut parts = list(reply)?.into_iter();
     match (parts.next(), parts.next(), parts.next()) {
         (Some(cursor), Some(found), None) => Ok((Some(text(cursor)?).filter(|cursor| cursor != "0"), found)),
-        _ => Err(Problem::new(Kind::INTERNAL, "a page that is not a cursor and a list")),
+        _ => Err(Problem::new(Kind::INTERNAL, "expected a cursor and a list in a command's reply")),
     }
 }
 
@@ -107,18 +108,18 @@ pub(crate) fn digits(reply: &Reply) -> Result<String, Problem> {
 fn unexpected(reply: &Reply) -> Problem {
     let shape = match reply {
         Reply::Error(error) => return Problem::from(error.clone()),
-        Reply::Word(_) => "a word",
-        Reply::Int(_) => "a whole number",
+        Reply::Word(_) => "a status",
+        Reply::Int(_) => "an integer",
         Reply::Bulk(_) => "bytes",
         Reply::Nil | Reply::NilArray => "nothing",
-        Reply::Bool(_) => "yes or no",
+        Reply::Bool(_) => "a boolean",
         Reply::Double(_) => "a float",
         Reply::Array(_) => "a list",
         Reply::Map(_) => "a map",
         Reply::Named(_) | Reply::Pairs(_) => "a list of pairs",
         Reply::Set(_) => "a set",
-        Reply::Text(_) => "a text",
+        Reply::Text(_) => "a string",
         Reply::Push(_) | Reply::Several(_) => "a subscription",
     };
-    Problem::new(Kind::INTERNAL, format!("a command answered {shape}, where the door knows no such reply"))
+    Problem::new(Kind::INTERNAL, format!("unexpected reply from a command: {shape}"))
 }

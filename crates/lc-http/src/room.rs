@@ -43,7 +43,7 @@ impl Share {
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Problem> {
         let before = self.bytes.div_ceil(UNIT_BYTES);
         let more = (self.bytes + bytes).div_ceil(UNIT_BYTES) - before;
-        let busy = || Problem::new(Kind::BUSY, "too many large bodies are on their way");
+        let busy = || Problem::new(Kind::BUSY, "too many large bodies are in transit");
         let more = u32::try_from(more).map_err(|_| busy())?;
         let added = self.units.clone().try_acquire_many_owned(more).map_err(|_| busy())?;
         self.bytes += bytes;

@@ -61,7 +61,7 @@ pub(crate) fn router(behind: Behind, token: Option<&Credential>, read_token: Opt
         route::router(routes, &behind).method_not_allowed_fallback(|| async { Problem::method() })
     };
     let guarded = behind_guard(Guard::Token)
-        .fallback(|| async { Problem::not_found("no such path: GET /v1/openapi.json describes all") });
+        .fallback(|| async { Problem::not_found("no such path; GET /v1/openapi.json lists all paths") });
     let invited =
         behind_guard(Guard::Invitation).layer(middleware::from_fn_with_state(Admission::of_invited(token), admit));
     let admission = Admission::new(token).with_read_token(read_token);

@@ -528,7 +528,7 @@ fn repairs() -> Value {
                     "why": { "type": ["string", "null"], "description": "Why the repair was abandoned. Records that were already replaced stay replaced." },
                     "seconds": { "type": "integer" },
                     "bytes": { "type": "integer", "description": "Bytes of records received." },
-                    "replaced": differences("What differed and was replaced"),
+                    "replaced": differences("The records that differed and were replaced"),
                 },
             },
             "filling": { "type": ["object", "null"], "description": "The progress of the state transfer, as in /status." },
@@ -536,7 +536,7 @@ fn repairs() -> Value {
                 "region": { "type": "string" },
                 "node_id": { "type": "integer" },
                 "at": text("The writes that both nodes had applied when the difference was detected."),
-                "found": differences("What differs; null while it is not known"),
+                "found": differences("The differences; null while unknown"),
             }))),
         })),
     })

@@ -83,5 +83,5 @@ impl Sibling {
 }
 
 fn wrong() -> Problem {
-    Problem::new(Kind::INTERNAL, "SIBLINGS answered in a shape that the door does not know")
+    Problem::new(Kind::INTERNAL, "unexpected reply from SIBLINGS")
 }

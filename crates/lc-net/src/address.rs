@@ -20,7 +20,7 @@ pub enum Address {
 
 /// The text is no address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("must be an IP address or a name, and a port, such as 203.0.113.7:7379 or oslo.example.org:7379")]
+#[error("must be an IP address or a hostname, and a port, such as 203.0.113.7:7379 or oslo.example.org:7379")]
 pub struct NoAddress;
 
 impl Address {

@@ -63,15 +63,15 @@ impl Places {
         let mut answer = self.awaited.remove(address).unwrap_or_else(|| node.names.look_up(host, port));
         let Ok(found) = timeout(node.limits.dial_timeout, &mut answer).await else {
             self.awaited.insert(address.clone(), answer);
-            return Err(failed("no answer from the resolver yet".to_owned()));
+            return Err(failed("the DNS lookup has not finished yet".to_owned()));
         };
         let found = found.map_err(|error| failed(error.to_string()))?;
         let fitting = fitting(&found, node.is_ipv6());
         if fitting.is_empty() {
             let family = if found.is_empty() {
-                "it has no address"
+                "the name has no address"
             } else {
-                "it has IPv6 addresses only, and links here listen on IPv4"
+                "the name has only IPv6 addresses, and this node's links listen on IPv4"
             };
             return Err(failed(family.to_owned()));
         }

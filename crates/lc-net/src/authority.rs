@@ -40,8 +40,8 @@ impl Authority {
         // The authority signs node certificates directly, without an intermediate one.
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().map_err(|e| not_made("make the authority's key", &e))?;
-        let certificate = params.self_signed(&key).map_err(|e| not_made("make the authority", &e))?;
+        let key = KeyPair::generate().map_err(|e| not_made("generate the CA key", &e))?;
+        let certificate = params.self_signed(&key).map_err(|e| not_made("create the CA", &e))?;
         Ok(Authority { certificate_pem: certificate.pem(), issuer: Issuer::new(params, key) })
     }
 
@@ -52,7 +52,7 @@ impl Authority {
     /// `Certificate` saying which of the two is unreadable, that the key belongs to none of the certificates, or that its
     /// certificate may not sign others.
     pub fn load(certificates_pem: &str, key_pem: &str) -> Result<Authority, Error> {
-        let what = "load the authority";
+        let what = "load the CA";
         let failed = |reason: String| Error::Certificate { what, reason };
         // The parser's own words could quote the key, so they are left out.
         let key = KeyPair::from_pem(key_pem).map_err(|_| failed("the key cannot be read".to_owned()))?;
@@ -68,7 +68,7 @@ impl Authority {
         let issuer = Issuer::from_ca_cert_der(&certificate, key).map_err(|e| not_made(what, &e))?;
         let usages = issuer.key_usages();
         if !usages.is_empty() && !usages.contains(&KeyUsagePurpose::KeyCertSign) {
-            return Err(failed("the certificate may not sign others (its key usage says so)".to_owned()));
+            return Err(failed("the certificate's key usage does not allow signing certificates".to_owned()));
         }
         Ok(Authority { certificate_pem, issuer })
     }
@@ -88,7 +88,7 @@ impl Authority {
     /// # Errors
     /// `Certificate` if the key or certificate cannot be made.
     pub fn issue(&self, name: &NodeName) -> Result<NodeCertificate, Error> {
-        let key = KeyPair::generate().map_err(|e| not_made("make the node's key", &e))?;
+        let key = KeyPair::generate().map_err(|e| not_made("generate the node's key", &e))?;
         Ok(NodeCertificate { certificate_pem: self.certify(name, None, &key)?, key_pem: key.serialize_pem() })
     }
 
@@ -113,15 +113,15 @@ impl Authority {
             let path = path.to_owned();
             move |source| Error::File { what, path, source }
         };
-        write_private(key, self.key_pem().as_bytes()).map_err(failed("write the authority's key", key))?;
-        fs::write(certificate, &self.certificate_pem).map_err(failed("write the authority's certificate", certificate))
+        write_private(key, self.key_pem().as_bytes()).map_err(failed("write the CA key", key))?;
+        fs::write(certificate, &self.certificate_pem).map_err(failed("write the CA certificate", certificate))
     }
 
     fn certify(&self, name: &NodeName, host: Option<&str>, key: &impl PublicKeyData) -> Result<String, Error> {
         let mut names = vec![name.dns_name(), name.region().to_owned()];
         // A host name below the nodes' root is left out: it would make the certificate valid for another node's links.
         names.extend(host.map(|host| host.trim_end_matches('.').to_owned()).filter(|host| !is_under_root(host)));
-        let mut params = CertificateParams::new(names).map_err(|e| not_made("name the node", &e))?;
+        let mut params = CertificateParams::new(names).map_err(|e| not_made("set the node's name", &e))?;
         params.distinguished_name.push(DnType::CommonName, name.dns_name());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(identity.name(), &oslo());
         // A node's certificate must not work as an authority.
         let upstart = Authority::load(&signed, &key.serialize_pem());
-        assert!(upstart.unwrap_err().to_string().contains("may not sign others"));
+        assert!(upstart.unwrap_err().to_string().contains("does not allow signing"));
     }
 
     #[test]

@@ -74,7 +74,7 @@ impl NodeName {
         let mut names = parsed.valid_dns_names().filter_map(NodeName::from_dns_name);
         match (names.next(), names.next()) {
             (Some(name), None) => Ok(name),
-            (None, _) => Err(broken(format!("it has no name like node-1.REGION.{ROOT}"))),
+            (None, _) => Err(broken(format!("it has no name of the form node-1.REGION.{ROOT}"))),
             (Some(one), Some(other)) => Err(broken(format!("it names two nodes, {one} and {other}"))),
         }
     }
@@ -144,7 +144,7 @@ impl Identity {
         let chain = certificates("read the node's certificate", certificate)?;
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes())
             .map_err(|e| Error::Certificate { what: "read the node's key", reason: e.to_string() })?;
-        let authorities = certificates("read the authority's certificate", authority)?;
+        let authorities = certificates("read the CA certificate", authority)?;
         let name = NodeName::of_certificate(&chain[0])?;
         let validity = Validity::of_chain(&chain)?;
         Ok(Identity { chain, key, authorities, name, validity })
@@ -158,7 +158,7 @@ impl Identity {
         Identity::from_pem(
             &read_pem("read certificate", certificate)?,
             &read_pem("read key", key)?,
-            &read_pem("read authority", authority)?,
+            &read_pem("read the CA certificate", authority)?,
         )
     }
 
@@ -190,7 +190,7 @@ impl Identity {
         let unfit = |what| move |e: webpki::Error| Error::Certificate { what, reason: e.to_string() };
         let certificate = EndEntityCert::try_from(&self.chain[0]).map_err(unfit("read the node's certificate"))?;
         let anchors: Result<Vec<_>, _> = self.authorities.iter().map(anchor_from_trusted_cert).collect();
-        let anchors = anchors.map_err(unfit("read the authority's certificate"))?;
+        let anchors = anchors.map_err(unfit("read the CA certificate"))?;
         let provider = rustls::crypto::aws_lc_rs::default_provider();
         let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
         for usage in [KeyUsage::server_auth(), KeyUsage::client_auth()] {
@@ -204,7 +204,7 @@ impl Identity {
                     None,
                     None,
                 )
-                .map_err(unfit("trace the node's certificate to the authority"))?;
+                .map_err(unfit("verify the node's certificate against the CA"))?;
         }
         Ok(())
     }
@@ -215,7 +215,8 @@ pub(crate) fn read_pem(what: &'static str, path: &Path) -> Result<String, Error>
     lc_env::read_text(path).map_err(|source| {
         let is_der = fs::read(path).is_ok_and(|bytes| bytes.starts_with(&DER));
         let convert =
-            "it is DER, not PEM: `openssl x509` or, for a key, `openssl pkey` with -inform der makes PEM of it";
+            "the file is DER, not PEM; convert it with `openssl x509 -inform der` or, for a key, `openssl pkey \
+             -inform der`";
         let source = if is_der { io::Error::new(io::ErrorKind::InvalidData, convert) } else { source };
         Error::File { what, path: path.to_owned(), source }
     })
@@ -301,7 +302,7 @@ mod tests {
         let der = super::certificates("read", &issued.certificate_pem).unwrap();
         fs::write(&certificate, &der[0]).unwrap();
         let error = Identity::load(&certificate, &key, &authority).unwrap_err().to_string();
-        assert!(error.contains("it is DER, not PEM"), "{error}");
+        assert!(error.contains("is DER, not PEM"), "{error}");
         fs::write(&certificate, issued.certificate_pem.replace("BEGIN ", "BEGIN\u{a0}")).unwrap();
         let error = Identity::load(&certificate, &key, &authority).unwrap_err().to_string();
         assert!(error.contains("line 1 has a no-break space"), "{error}");
@@ -357,7 +358,7 @@ mod tests {
         let error = Identity::from_pem(&issued.certificate_pem, "junk", &ca).unwrap_err().to_string();
         assert!(error.contains("read the node's key"), "{error}");
         let error = Identity::from_pem(&ca, &issued.key_pem, &ca).unwrap_err().to_string();
-        assert!(error.contains("no name like"), "{error}");
+        assert!(error.contains("no name of the form"), "{error}");
     }
 
     #[test]
@@ -372,7 +373,7 @@ mod tests {
         let error = check(&other.key_pem, &ours).unwrap_err().to_string();
         assert!(error.contains("use certificate and key together"), "{error}");
         let error = check(&one.key_pem, &theirs).unwrap_err().to_string();
-        assert!(error.contains("trace the node's certificate to the authority"), "{error}");
+        assert!(error.contains("verify the node's certificate against the CA"), "{error}");
     }
 
     #[test]

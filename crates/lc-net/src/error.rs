@@ -50,7 +50,7 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The certificate names another node than was expected.
-    #[error("the certificate presented is of {presented}, expected {expected}")]
+    #[error("the peer's certificate is for {presented}, expected {expected}")]
     Identity {
         /// The node that the certificate names.
         presented: NodeName,
@@ -66,7 +66,7 @@ pub enum Error {
         source: std::io::Error,
     },
     /// No answer within the dial time-out.
-    #[error("no answer from {address} within {waited_ms} ms")]
+    #[error("no response from {address} within {waited_ms} ms")]
     NoAnswer {
         /// The dialled address.
         address: SocketAddr,
@@ -74,7 +74,7 @@ pub enum Error {
         waited_ms: u128,
     },
     /// No address of a host name could be dialled.
-    #[error("cannot look up {name}: {reason}")]
+    #[error("cannot resolve {name}: {reason}")]
     Name {
         /// The host name.
         name: String,
@@ -89,7 +89,8 @@ pub enum Error {
     },
     /// A peer of an earlier release accepts links only from nodes with smaller ids.
     #[error(
-        "{peer} runs an earlier release, which has to dial this node: it does not know the address of this one, or cannot reach it"
+        "{peer} runs an earlier release, which must open the connection itself, but it does not know this \
+         node's address or cannot reach it"
     )]
     EarlierRelease {
         /// The peer.
@@ -108,19 +109,19 @@ pub enum Error {
         reason: String,
     },
     /// The peer sent bytes that are not valid frames.
-    #[error("broken frames from peer: {reason}")]
+    #[error("malformed frames from peer: {reason}")]
     Malformed {
         /// The defect.
         reason: String,
     },
     /// A newer connection of the same peer replaced this one.
-    #[error("replaced by a newer connection of the same peer")]
+    #[error("replaced by a newer connection from the same peer")]
     Replaced,
     /// Another connection linked the two nodes meanwhile.
-    #[error("linked by another connection")]
+    #[error("already linked by another connection")]
     Linked,
     /// The peer rejects this node's certificate.
-    #[error("the peer does not take this node's certificate: {reason}")]
+    #[error("the peer rejected this node's certificate: {reason}")]
     CertificateRefused {
         /// The peer's reason.
         reason: String,
@@ -132,7 +133,7 @@ pub enum Error {
         trouble: String,
     },
     /// Another process runs under the peer's id, and its link is alive.
-    #[error("{node} is connected already from {from}; two processes run under one node id: stop one of them")]
+    #[error("{node} is already connected from {from}; two processes are using the same node id, so stop one of them")]
     ConnectedAlready {
         /// The node id that both processes claim.
         node: NodeName,
@@ -140,7 +141,7 @@ pub enum Error {
         from: SocketAddr,
     },
     /// The peer has a link with another process of this node's id.
-    #[error("peer says: {reason}")]
+    #[error("peer reports: {reason}")]
     TurnedAway {
         /// The peer's reason.
         reason: String,
@@ -161,7 +162,7 @@ pub enum Error {
     #[error("the peer's address changed")]
     Moved,
     /// This node ended the link: it is closing, or the peer was removed or moved.
-    #[error("link ended by this node")]
+    #[error("link closed by this node")]
     Stopped,
     /// The operating system or a library lacks a resource.
     #[error("{what}: {source}")]
@@ -208,7 +209,7 @@ impl Error {
     /// Combines the errors of all attempts to dial a peer.
     pub(crate) fn all(mut failures: Vec<Error>) -> Error {
         match failures.len() {
-            0 => Error::Nowhere { reasons: "no address is known where it could be dialled".to_owned() },
+            0 => Error::Nowhere { reasons: "the peer's address is unknown".to_owned() },
             1 => failures.remove(0),
             _ => {
                 let reasons: Vec<String> = failures.iter().map(Error::to_string).collect();
@@ -242,14 +243,14 @@ impl From<quinn::ConnectionError> for Error {
                 };
             }
             quinn::ConnectionError::ApplicationClosed(closed) if !closed.reason.is_empty() => {
-                format!("peer says: {}", presentable(&String::from_utf8_lossy(&closed.reason)))
+                format!("peer reports: {}", presentable(&String::from_utf8_lossy(&closed.reason)))
             }
             quinn::ConnectionError::ConnectionClosed(closed)
                 if CERTIFICATE_ALERTS.contains(&u64::from(closed.error_code)) =>
             {
                 return Error::CertificateRefused { reason: presentable(&String::from_utf8_lossy(&closed.reason)) };
             }
-            quinn::ConnectionError::TimedOut => "nothing heard from the peer".to_owned(),
+            quinn::ConnectionError::TimedOut => "the peer timed out".to_owned(),
             other => presentable(&other.to_string()),
         };
         Error::Lost { reason }
@@ -307,13 +308,13 @@ pub enum SendError {
         peer: u16,
     },
     /// There is no connection at the moment; a `LinkEvent::Up` will report the next one.
-    #[error("no link to node {peer} now")]
+    #[error("the link to node {peer} is down")]
     Down {
         /// The node id asked for.
         peer: u16,
     },
     /// The peer's queue is full: send again when `Links::queued_bytes` has fallen.
-    #[error("{queued_bytes} bytes already wait for node {peer}, the bound is {limit_bytes}")]
+    #[error("{queued_bytes} bytes are already queued for node {peer}; the limit is {limit_bytes}")]
     Full {
         /// The node id asked for.
         peer: u16,
@@ -323,7 +324,7 @@ pub enum SendError {
         limit_bytes: usize,
     },
     /// The frame is larger than any peer would accept.
-    #[error("a frame of {frame_bytes} bytes, the bound is {limit_bytes}")]
+    #[error("a frame has {frame_bytes} bytes; the limit is {limit_bytes}")]
     TooLarge {
         /// The frame's length.
         frame_bytes: usize,

@@ -17,12 +17,12 @@ impl Fingerprint {
     /// # Errors
     /// `Certificate` if the text has no certificate or more than one, or if it is unreadable.
     pub fn of_certificate(pem: &str) -> Result<Fingerprint, Error> {
-        let what = "take a certificate's fingerprint";
+        let what = "compute a certificate's fingerprint";
         match certificates(what, pem)?.as_slice() {
             [certificate] => Ok(Fingerprint::of_der(certificate)),
             several => Err(Error::Certificate {
                 what,
-                reason: format!("{} certificates in the PEM text, there must be one", several.len()),
+                reason: format!("found {} certificates in the PEM text, expected one", several.len()),
             }),
         }
     }
@@ -75,7 +75,9 @@ mod tests {
         assert_eq!(of(&one), of(&format!("a comment\n{one}")));
         assert_ne!(of(&one), of(&other));
         assert_eq!(of(&one).to_string().len(), 64);
-        assert!(Fingerprint::of_certificate(&format!("{one}{other}")).unwrap_err().to_string().contains("must be one"));
+        assert!(
+            Fingerprint::of_certificate(&format!("{one}{other}")).unwrap_err().to_string().contains("expected one")
+        );
         assert!(Fingerprint::of_certificate("junk").is_err());
     }
 }

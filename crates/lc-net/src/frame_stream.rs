@@ -165,7 +165,7 @@ impl FrameDecoder {
                     let value = *value;
                     self.piece = self.begin(value)?;
                 } else if *bits as usize >= 7 * PIECE_HEAD_BYTES_MAX {
-                    return Err(Error::Malformed { reason: "the head of a piece does not end".to_owned() });
+                    return Err(Error::Malformed { reason: "unterminated fragment header".to_owned() });
                 }
             }
             Piece::Compressed { left } => {
@@ -194,16 +194,16 @@ impl FrameDecoder {
         let malformed = |reason: String| Err(Error::Malformed { reason });
         let (length, is_frame) = ((head >> 1) as usize, head & 1 == 1);
         if length == 0 {
-            return malformed("a piece of nothing".to_owned());
+            return malformed("empty fragment".to_owned());
         }
         if !is_frame {
             return Ok(Piece::Compressed { left: length });
         }
         if length > self.frame_bytes_max {
-            return malformed(format!("a frame of {length} bytes, the bound is {}", self.frame_bytes_max));
+            return malformed(format!("a frame has {length} bytes; the limit is {}", self.frame_bytes_max));
         }
         if self.partial.head_filled > 0 {
-            return malformed("a frame inside of another".to_owned());
+            return malformed("nested frame".to_owned());
         }
         // As in `Partial::begin`.
         Ok(Piece::Frame { length, body: BytesMut::with_capacity(length.min(BODY_BYTES_AT_ONCE)) })
@@ -236,7 +236,7 @@ impl FrameDecoder {
         let left = self
             .context
             .decompress_stream(&mut output, &mut input)
-            .map_err(|code| Error::Malformed { reason: format!("not decodable: {}", get_error_name(code)) })?;
+            .map_err(|code| Error::Malformed { reason: format!("cannot decode: {}", get_error_name(code)) })?;
         let (read, made) = (input.pos(), output.pos());
         self.compressed.advance(read);
         (self.plain_at, self.plain_end) = (0, made);
@@ -272,7 +272,7 @@ impl Partial {
         let length = u32::from_le_bytes(self.head) as usize;
         if length > frame_bytes_max {
             return Err(Error::Malformed {
-                reason: format!("a frame of {length} bytes, the bound is {frame_bytes_max}"),
+                reason: format!("a frame has {length} bytes; the limit is {frame_bytes_max}"),
             });
         }
         self.length = length;

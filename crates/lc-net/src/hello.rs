@@ -57,13 +57,13 @@ impl Hello {
         let refused = |reason: String| Err(Error::Refused { reason });
         if theirs.cluster_id != self.cluster_id {
             return refused(format!(
-                "{certified} is of cluster {:?}, this node of {:?}",
+                "{certified} belongs to cluster {:?}, but this node belongs to {:?}",
                 theirs.cluster_id, self.cluster_id
             ));
         }
         if theirs.node_id != u32::from(certified.node_id()) || theirs.region != certified.region() {
             return refused(format!(
-                "says it is node {} in {:?}, but the certificate is of {certified}",
+                "the peer claims to be node {} in {:?}, but its certificate is for {certified}",
                 theirs.node_id, theirs.region
             ));
         }
@@ -72,7 +72,7 @@ impl Hello {
             let older = theirs.version_max < self.version_min;
             let amends = if older { ": start it with the release that this node runs" } else { "" };
             return refused(format!(
-                "{certified} speaks link protocol {} to {}, this node {} to {}{amends}",
+                "{certified} supports link protocol {} to {}, this node {} to {}{amends}",
                 theirs.version_min, theirs.version_max, self.version_min, self.version_max
             ));
         }

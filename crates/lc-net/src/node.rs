@@ -87,8 +87,9 @@ impl Node {
     /// Checks that the protocol version of a new connection is still allowed: the bound may have risen since its hello.
     pub(crate) fn check_version(&self, version: u32) -> Result<(), Error> {
         let least = self.version_min.load(Ordering::SeqCst);
-        let reason =
-            || format!("link protocol {version} is not spoken in this cluster any more, but {least} and later");
+        let reason = || {
+            format!("link protocol {version} is no longer supported in this cluster, which requires {least} or later")
+        };
         if version < least { Err(Error::Refused { reason: reason() }) } else { Ok(()) }
     }
 

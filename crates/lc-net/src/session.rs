@@ -121,11 +121,11 @@ async fn read_hello(input: &mut RecvStream) -> Result<Hello, Error> {
     let length = u32::from_le_bytes(length) as usize;
     let refused = |reason: String| Error::Refused { reason };
     if length > HELLO_BYTES_MAX {
-        return Err(refused(format!("a hello of {length} bytes, the bound is {HELLO_BYTES_MAX}")));
+        return Err(refused(format!("a handshake message has {length} bytes; the limit is {HELLO_BYTES_MAX}")));
     }
     let mut body = vec![0; length];
     read_exact(input, &mut body).await?;
-    prost::Message::decode(&body[..]).map_err(|e| refused(format!("an unreadable hello: {e}")))
+    prost::Message::decode(&body[..]).map_err(|e| refused(format!("malformed handshake message: {e}")))
 }
 
 async fn read_exact(input: &mut RecvStream, bytes: &mut [u8]) -> Result<(), Error> {
@@ -315,7 +315,7 @@ fn bytes_per_s(connection: &Connection) -> u64 {
 }
 
 fn ended_its_stream() -> Error {
-    Error::Lost { reason: "the peer ended its stream".to_owned() }
+    Error::Lost { reason: "the peer closed its stream".to_owned() }
 }
 
 /// The peer at `address` did not answer, or not completely, within the dial time-out.

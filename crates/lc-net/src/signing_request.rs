@@ -39,7 +39,7 @@ impl SigningRequest {
         // The parser's own words could quote the key, so they are left out.
         let key = KeyPair::from_pem(key_pem).map_err(|_| not_made("the key cannot be read".to_owned()))?;
         if !key.is_compatible(&PKCS_ECDSA_P256_SHA256) {
-            return Err(not_made("the key is of another kind than ECDSA on P-256".to_owned()));
+            return Err(not_made("the key is not ECDSA on P-256".to_owned()));
         }
         SigningRequest::of_key(key)
     }
@@ -64,14 +64,14 @@ impl SigningRequest {
 }
 
 fn not_made(reason: String) -> Error {
-    Error::Certificate { what: "make a signing request", reason }
+    Error::Certificate { what: "create a signing request", reason }
 }
 
 /// The public key of a request. The request may come from anyone, so its signature and its kind of key are checked.
 pub(crate) fn public_key(request_pem: &str) -> Result<PublicKey, Error> {
     let refused = |reason: String| Error::Request { reason };
     if request_pem.len() > REQUEST_BYTES_MAX {
-        return Err(refused(format!("{} bytes, the bound is {REQUEST_BYTES_MAX}", request_pem.len())));
+        return Err(refused(format!("it has {} bytes; the limit is {REQUEST_BYTES_MAX}", request_pem.len())));
     }
     if !request_pem.trim_start().starts_with("-----BEGIN CERTIFICATE REQUEST-----") {
         return Err(refused("no CERTIFICATE REQUEST in PEM".to_owned()));
@@ -81,7 +81,7 @@ pub(crate) fn public_key(request_pem: &str) -> Result<PublicKey, Error> {
     // The algorithm comes from the signature, the point from the key itself: 4 and two coordinates of 32 bytes on P-256.
     let is_p256_point = key.der_bytes().len() == 65 && key.der_bytes().first() == Some(&4);
     if key.algorithm() != &PKCS_ECDSA_P256_SHA256 || !is_p256_point {
-        return Err(refused("its key is of another kind than ECDSA on P-256".to_owned()));
+        return Err(refused("its key is not ECDSA on P-256".to_owned()));
     }
     Ok(key)
 }
@@ -109,7 +109,7 @@ mod tests {
         assert_eq!(again.key_pem(), key);
         assert!(public_key(again.request_pem()).is_ok());
         let wide = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap().serialize_pem();
-        assert!(SigningRequest::with_key(&wide).unwrap_err().to_string().contains("another kind"));
+        assert!(SigningRequest::with_key(&wide).unwrap_err().to_string().contains("not ECDSA on P-256"));
         assert!(SigningRequest::with_key("junk").is_err());
     }
 }

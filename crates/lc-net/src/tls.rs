@@ -30,7 +30,7 @@ impl Tls {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let mut roots = RootCertStore::empty();
         for authority in &identity.authorities {
-            roots.add(authority.clone()).map_err(|e| unusable("trust the authority", &e))?;
+            roots.add(authority.clone()).map_err(|e| unusable("trust the CA", &e))?;
         }
         let roots = Arc::new(roots);
         Ok(Tls {
@@ -63,7 +63,7 @@ fn server(
         .map_err(|e| unusable("verify peers", &e))?;
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])
-        .map_err(|e| unusable("offer TLS 1.3", &e))?
+        .map_err(|e| unusable("enable TLS 1.3", &e))?
         .with_client_cert_verifier(verifier)
         .with_single_cert(identity.chain.clone(), identity.key.clone_key())
         .map_err(|e| unusable("use certificate and key together", &e))?;
@@ -80,7 +80,7 @@ fn client(
 ) -> Result<QuicClientConfig, Error> {
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])
-        .map_err(|e| unusable("offer TLS 1.3", &e))?
+        .map_err(|e| unusable("enable TLS 1.3", &e))?
         .with_root_certificates(roots)
         .with_client_auth_cert(identity.chain.clone(), identity.key.clone_key())
         .map_err(|e| unusable("use certificate and key together", &e))?;

@@ -59,7 +59,7 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: Bytes) {
             }
             told.into_iter().for_each(|(topic, name, count)| of_node.set(topic, name, count));
         }
-        Err(error) => tracing::warn!(peer, %error, "unreadable list of subscriptions from a peer, ignored"),
+        Err(error) => tracing::warn!(peer, %error, "ignored a malformed subscription list from a peer"),
     }
 }
 

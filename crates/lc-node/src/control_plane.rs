@@ -227,7 +227,7 @@ impl ControlPlane {
         };
         // An unreadable answer does not tell whether the change was decided.
         let answer = decode_answer(&answer).map_err(|error| {
-            admin::Refusal::new(admin::RefusalKind::Unknown, format!("the catalogue's answer is unreadable: {error}"))
+            admin::Refusal::new(admin::RefusalKind::Unknown, format!("cannot decode the catalogue's response: {error}"))
         })?;
         answer.map_err(admin::Refusal::of_catalogue)
     }
@@ -332,7 +332,7 @@ pub(crate) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
     } else if frame.first() == Some(&UNFOUNDED_FRAME) {
         node.control_plane.unfounded.lock().insert(from);
     } else if let Some(refusal) = node.control_plane.frame(node, from, frame) {
-        tracing::warn!(peer = from, "a node claims an id that the catalogue knows with another data directory");
+        tracing::warn!(peer = from, "a node claims an id that the catalogue has registered to another data directory");
         node.send(vec![Outgoing::metadata(NodeId(from), refusal)]);
     }
 }
@@ -344,7 +344,7 @@ async fn apply_changes(node: Arc<Node>) {
         let catalogue = published.borrow_and_update().clone();
         apply(&node, &catalogue);
         if let Err(error) = node.control_plane.group().tell_decided().await {
-            tracing::debug!(%error, "the others hear of this change with the next one");
+            tracing::debug!(%error, "cannot announce this change; other nodes will receive it with the next change");
         }
     }
 }
@@ -365,13 +365,13 @@ fn apply(node: &Node, catalogue: &Catalogue) {
         && let Some(wired) = node.links.get()
         && let Err(error) = wired.links.set_peers(known.peers.iter().map(Peer::link_address).collect())
     {
-        tracing::error!(%error, "the catalogue's nodes cannot all be linked to");
+        tracing::error!(%error, "cannot create links to all nodes in the catalogue");
     }
     level::follow(node, link_version_min(node));
     if let Some(wired) = node.links.get()
         && let Err(error) = wired.links.look_for_left(removal::lost(node, catalogue))
     {
-        tracing::warn!(%error, "nodes that left cannot all be told");
+        tracing::warn!(%error, "cannot notify all removed nodes");
     }
     if catalogue.nodes().any(|other| other.id.0 == node.config.node_id && !other.is_active()) {
         removal::remove(node, None);
@@ -394,19 +394,19 @@ fn follow_incarnation(node: &Node, catalogue: &Catalogue) {
     }
     if !has_place {
         member.wait_with_writes(Some(
-            "its data begins anew, and the catalogue has not confirmed this directory yet".to_owned(),
+            "it is being reinitialized, and the catalogue has not confirmed its data directory yet".to_owned(),
         ));
         return;
     }
     let begun = member.begin_incarnation(known.incarnation);
     match begun {
         Ok(()) => {
-            tracing::info!(incarnation = known.incarnation, "this node's data begins anew");
+            tracing::info!(incarnation = known.incarnation, "this node is reinitialized");
             member.await_records();
             let wait = why_wait_of(node, &member);
             member.wait_with_writes(wait);
         }
-        Err(error) => member.refuse_writes(format!("its new incarnation could not be written: {error}")),
+        Err(error) => member.refuse_writes(format!("cannot save its new incarnation: {error}")),
     }
 }
 
@@ -463,7 +463,7 @@ impl Machine for CatalogueMachine {
 }
 
 const COPIED: &str =
-    "its data directory is a copy, or an earlier one of this node: what it wrote since may be known to others";
+    "its data directory is a copy or an outdated version, so other nodes may have later writes from this node";
 /// The operator's ways out for such a directory.
-const AMENDS: &str = "if there is no other copy of it, start it once with `lightcone server --only-copy`; otherwise let the node's data begin anew \
-                      (lightcone region renew-node) and start it again";
+const AMENDS: &str = "if the directory has no other copy, start the node once with `lightcone server --only-copy`; otherwise \
+    reinitialize the node (lightcone region renew-node) and restart it";

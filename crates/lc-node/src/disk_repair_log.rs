@@ -20,7 +20,7 @@ pub(crate) struct DiskRepairLog {
 pub(crate) fn tell_put_aside(member: &Member, data_dir: &Path) {
     for (name, bytes) in member.put_aside() {
         let file = data_dir.join("records-aside").join(name).display().to_string();
-        tracing::error!(file, bytes, "a part of the record store could not be opened and was put aside");
+        tracing::error!(file, bytes, "a part of the record store could not be opened and was set aside");
     }
 }
 
@@ -42,7 +42,7 @@ impl DiskRepairLog {
             tracing::info!(
                 keys,
                 bytes,
-                "all records can be read again; so many keys were lost since the start, and came from other regions"
+                "all records are readable again; the keys lost since startup were recovered from other regions"
             );
             (self.doing, self.trouble) = (None, None);
             return;
@@ -53,7 +53,7 @@ impl DiskRepairLog {
             self.doing = Some(view.doing);
         }
         if let Some(why) = view.trouble.as_ref().filter(|why| self.trouble.as_ref() != Some(why)) {
-            tracing::error!("what cannot be read stays lost for now: {why}");
+            tracing::error!("cannot recover the unreadable records yet: {why}");
         }
         self.trouble = view.trouble;
     }
@@ -64,7 +64,7 @@ impl DiskRepairLog {
         }
         let files = member.snapshot().counters.files_put_aside;
         if files > 0 {
-            tracing::info!(files, "what was put aside is not needed any more and was removed");
+            tracing::info!(files, "deleted the files that were set aside, which are no longer needed");
         }
         self.nothing_aside = true;
     }
@@ -72,7 +72,7 @@ impl DiskRepairLog {
     fn look_at_journal(&mut self, member: &Member) {
         let found = member.health().journal_damage();
         if let Some(why) = found.filter(|_| self.journal_damage.as_deref() != found) {
-            tracing::error!("a part of the journal cannot be read, and others get records in its place: {why}");
+            tracing::error!("a part of the journal cannot be read, so peers will catch up by state transfer: {why}");
             self.journal_damage = Some(why.to_owned());
         }
     }

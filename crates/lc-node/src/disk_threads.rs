@@ -140,8 +140,8 @@ fn wait_for_disk(node: &Node, waits: &Waits) {
         if news {
             let why = &waits.why;
             match waits.for_room {
-                true => tracing::error!(why, "the disk is full: writes wait, reads go on"),
-                false => tracing::error!(why, "the system lacks something: writes wait, reads go on"),
+                true => tracing::error!(why, "the disk is full: writes wait, reads continue"),
+                false => tracing::error!(why, "a system resource is exhausted: writes wait, reads continue"),
             }
             durable.waits = Some(waits.clone());
         }
@@ -214,7 +214,7 @@ fn has_room_for(node: &Node, bytes: usize) -> bool {
 /// out of room has left files behind, which may be all that fills the disk, and only opening the store again removes them.
 fn flush_waits(node: &Node) {
     if let Err(error) = node.store.mend() {
-        tracing::error!(%error, "the record store is not well since the disk was full");
+        tracing::error!(%error, "the record store has not recovered from the full disk");
     }
     for _ in 0..FLUSH_WAIT_LOOKS {
         if node.stopping.load(Ordering::SeqCst) {
@@ -233,7 +233,7 @@ fn truncate_once(node: &Node) {
     let done = job.run();
     let outcome = node.member.write().finish_truncate(done);
     if let Err(error) = outcome {
-        tracing::warn!(%error, "the journal's oldest part could not be dropped; it is tried again in a while");
+        tracing::warn!(%error, "cannot delete the oldest journal segment; will retry");
         node.truncate_again_at.store(node.now().as_millis() as u64 + TRUNCATE_PAUSE_MS, Ordering::Relaxed);
     }
 }

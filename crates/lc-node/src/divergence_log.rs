@@ -48,11 +48,11 @@ impl DivergenceLog {
             return;
         }
         if let Some(what) = &self.filling {
-            tracing::info!(what, "records from other regions: this has ended");
+            tracing::info!(what, "state transfer finished");
         }
         if let Some((what, filling)) = now.as_ref().zip(filling) {
-            let from = filling.from.as_deref().unwrap_or("nobody yet");
-            tracing::info!(what, from, "records from other regions: this begins");
+            let from = filling.from.as_deref().unwrap_or("not chosen yet");
+            tracing::info!(what, from, "state transfer started");
         }
         self.filling = now;
     }
@@ -68,7 +68,7 @@ impl DivergenceLog {
         self.diverged.retain(|node, _| {
             let keep = still(node);
             if !keep {
-                tracing::info!(peer = node, "this region and that node have the same records again");
+                tracing::info!(peer = node, "this region's records match that node's records again");
             }
             keep
         });

@@ -25,21 +25,21 @@ pub enum Error {
     Group(lc_raft::Error),
     /// The log of the control plane's group is corrupt, and this node has no other copy of it.
     #[error(
-        "control plane: {0}. Move the data directory away, start with an empty one, and let the others know with \
-         `lightcone region renew-node`; in a cluster of one region restore a backup"
+        "control plane: {0}. Move the data directory away, start with an empty one, and reinitialize the node \
+         with `lightcone region renew-node`; in a single-region cluster, restore a backup"
     )]
     RottenGroup(lc_raft::Error),
     /// A file of the data directory cannot be read or written.
     #[error("data directory: {0}")]
     Disk(#[from] lc_env::Error),
     /// The file `instance` cannot be parsed.
-    #[error("data directory: the file 'instance' holds {0:?}, not 16 hexadecimal digits")]
+    #[error("data directory: the file 'instance' contains {0:?}, not 16 hexadecimal digits")]
     Instance(String),
     /// A backup cannot be restored to a data directory.
     #[error("restore: {0}")]
     Restore(String),
     /// Link shaping was requested on a node that does not allow it.
-    #[error("links can only be shaped in a development world (emulation = true)")]
+    #[error("network emulation is available only in a dev cluster (emulation_allowed = true)")]
     NoEmulation,
     /// A node that the configuration does not name.
     #[error("node {0} is not among the configured peers")]

@@ -158,7 +158,7 @@ impl Double {
         match event {
             LinkEvent::TurnedAway { peer, reason } => {
                 if self.said.insert(*peer, reason.clone()).is_none() {
-                    tracing::error!(peer, %reason, "turned away; this node decides no writes meanwhile");
+                    tracing::error!(peer, %reason, "rejected by a peer; this node executes no writes until it is accepted");
                 }
             }
             LinkEvent::Up { peer, .. } if self.said.contains_key(peer) => {
@@ -169,7 +169,7 @@ impl Double {
         let known = node.known();
         self.said.retain(|peer, _| known.peers.iter().any(|other| other.node_id == *peer));
         node.control_plane.turned_away.store(!self.said.is_empty(), Ordering::Relaxed);
-        let why = self.said.iter().next().map(|(peer, reason)| format!("{} says: {reason}", node.region_of(*peer)));
+        let why = self.said.iter().next().map(|(peer, reason)| format!("{} reports: {reason}", node.region_of(*peer)));
         let mut member = node.member.write();
         let why = why.or_else(|| control_plane::why_wait_of(node, &member));
         member.wait_with_writes(why);
@@ -199,7 +199,7 @@ fn on_event(node: &Node, event: LinkEvent) {
         // The member bounds what it keeps of a frame by itself, so the frame's room in the link's buffer is free after this.
         LinkEvent::Frame { peer, frame, unread: _unread } => {
             if let Err(error) = member.frame(node.now(), node.wall_ms(), NodeId(peer), frame, &mut frames) {
-                tracing::warn!(peer, %error, "unreadable frame from a peer, ignored");
+                tracing::warn!(peer, %error, "ignored a malformed frame from a peer");
             }
         }
     }
@@ -268,8 +268,8 @@ fn tick_once(node: &Node, apart: bool, commands: u64) -> bool {
 /// Logs when the clock moves too far from those of the peers, or comes back; returns whether it is too far.
 fn tell_of_clock(before: bool, apart: Option<&str>) -> bool {
     match apart {
-        Some(why) if !before => tracing::error!(why, "this node takes no writes now"),
-        None if before => tracing::info!("this node's clock is near those of its peers again: writes go on"),
+        Some(why) if !before => tracing::error!(why, "this node now rejects writes"),
+        None if before => tracing::info!("this node's clock agrees with its peers again; accepting writes"),
         _ => {}
     }
     apart.is_some()

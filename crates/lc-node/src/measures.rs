@@ -91,7 +91,7 @@ fn missing(policy: &Policy, regions: usize, in_reach: usize, zones: usize) -> Op
     let reads = (answers > in_reach).then(|| (format!("read={}", policy.read), answers, in_reach, "region"));
     let (dial, needed, there, what) = asks.or(reads)?;
     let (are, there) = if there == 1 { ("is", "1".to_owned()) } else { ("are", there.to_string()) };
-    Some(format!("{dial} needs {needed} {what}s, and {there} {are} in reach"))
+    Some(format!("{dial} needs {needed} {what}s, and {there} {are} reachable"))
 }
 
 #[cfg(test)]
@@ -107,12 +107,15 @@ mod tests {
         };
         assert_eq!(of([("ack", "local")], 1, 1), None);
         assert_eq!(of([("ack", "majority")], 2, 1), None);
-        assert_eq!(of([("ack", "majority")], 1, 1).as_deref(), Some("ack=majority needs 2 regions, and 1 is in reach"));
-        assert_eq!(of([("ack", "all")], 2, 1).as_deref(), Some("ack=all needs 3 regions, and 2 are in reach"));
-        assert_eq!(of([("ack", "zones(2)")], 3, 1).as_deref(), Some("ack=zones(2) needs 2 zones, and 1 is in reach"));
+        assert_eq!(
+            of([("ack", "majority")], 1, 1).as_deref(),
+            Some("ack=majority needs 2 regions, and 1 is reachable")
+        );
+        assert_eq!(of([("ack", "all")], 2, 1).as_deref(), Some("ack=all needs 3 regions, and 2 are reachable"));
+        assert_eq!(of([("ack", "zones(2)")], 3, 1).as_deref(), Some("ack=zones(2) needs 2 zones, and 1 is reachable"));
         assert_eq!(
             of([("read", "quorum(3)")], 2, 1).as_deref(),
-            Some("read=quorum(3) needs 3 regions, and 2 are in reach")
+            Some("read=quorum(3) needs 3 regions, and 2 are reachable")
         );
     }
 }

@@ -148,7 +148,7 @@ impl Node {
         for (client, told) in receivers {
             let Some(client) = self.clients.of(client) else { continue };
             if !client.inbox.put(told) && !client.killed.swap(true, Ordering::Relaxed) {
-                tracing::info!(client = client.id, "a subscriber is closed: it does not take its messages");
+                tracing::info!(client = client.id, "disconnected a subscriber that is not reading its messages");
                 self.messages.dropped.fetch_add(client.inbox.messages.lock().0.len() as u64, Ordering::Relaxed);
                 self.client_exceeded(ClientExcess::Unread);
                 client.kill.notify_one();
@@ -203,7 +203,7 @@ fn on_tally(node: &Node, peer: u16, frame: &Bytes) {
             let received = node.messages.received.lock().insert(peer, sent);
             node.messages.dropped.fetch_add(received.map_or(0, |received| received.missing(sent)), Ordering::Relaxed);
         }
-        Err(error) => tracing::warn!(peer, %error, "unreadable tally of messages from a peer, ignored"),
+        Err(error) => tracing::warn!(peer, %error, "ignored a malformed message count from a peer"),
     }
 }
 
@@ -217,7 +217,7 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
     }
     let (message, after) = match decode(frame.clone()) {
         Ok(message) => message,
-        Err(error) => return tracing::warn!(peer, %error, "unreadable message from a peer, ignored"),
+        Err(error) => return tracing::warn!(peer, %error, "ignored a malformed pub/sub message from a peer"),
     };
     if !node.tables().may_hold(&node.config.region, &message.channel) {
         return;

@@ -237,10 +237,10 @@ impl Node {
         let joined =
             tokio::task::spawn_blocking(move || threads.into_iter().for_each(|thread| drop(thread.join()))).await;
         if joined.is_err() {
-            tracing::error!("a disk thread could not be joined");
+            tracing::error!("cannot join a disk thread");
         }
         if let Err(error) = self.member.write().close() {
-            tracing::error!(%error, "the journal was not closed in order");
+            tracing::error!(%error, "the journal was not closed cleanly");
         }
     }
 
@@ -313,7 +313,7 @@ impl Node {
 
     /// The journal or the store failed: ends every wait for it with an error.
     pub(crate) fn fail(&self, why: &str) {
-        tracing::error!(why, "this node takes no more writes");
+        tracing::error!(why, "this node has stopped accepting writes");
         self.durable.send_modify(|durable| {
             durable.failed.get_or_insert_with(|| why.to_owned());
         });
@@ -334,7 +334,8 @@ fn store_options(config: &Config) -> FjallOptions {
 
 fn no_session_key() -> lc_db::Error {
     lc_db::Error::Unavailable(
-        "session tokens are signed with the cluster's key, which a majority of its nodes makes when it first meets: try again then"
+        "the key that signs session tokens does not exist yet; retry after a majority of the cluster's nodes \
+         has connected"
             .to_owned(),
     )
 }
@@ -375,11 +376,12 @@ fn settings(config: &Config, known: &Known) -> Settings {
 fn in_doubt(Waits { why, for_room }: &Waits) -> lc_db::Error {
     let ms = ROOM_PATIENCE.as_millis();
     let doubt = format!(
-        "what was written or seen here is not durable after {ms} ms; it is not undone, and becomes durable once"
+        "a write that this command made or read is not durable after {ms} ms; it is not rolled back, and \
+         becomes durable once"
     );
     match for_room {
-        true => lc_db::Error::DiskFull(format!("the disk is full ({why}): {doubt} there is room")),
-        false => lc_db::Error::Unavailable(format!("{why}: {doubt} that has passed")),
+        true => lc_db::Error::DiskFull(format!("the disk is full ({why}): {doubt} there is free space")),
+        false => lc_db::Error::Unavailable(format!("{why}: {doubt} the problem is resolved")),
     }
 }
 

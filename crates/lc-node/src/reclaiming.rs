@@ -96,12 +96,12 @@ fn work(store: &dyn Store, orders: &Receiver<u64>, busy: &AtomicBool) {
         let begun = clock.monotonic();
         match store.reclaim(room_bytes) {
             Ok(Some(0)) => {}
-            Ok(Some(bytes)) => tracing::info!(bytes, "room of removed records was given back"),
+            Ok(Some(bytes)) => tracing::info!(bytes, "reclaimed the disk space of deleted records"),
             Ok(None) => tracing::warn!(
                 room_bytes,
-                "the disk is nearly full, and what is left of the records is larger than the room to put it together anew: free some"
+                "the disk is nearly full, and compaction needs more space than is free; free up disk space"
             ),
-            Err(error) => tracing::warn!(%error, "room of removed records could not be given back; it is tried again"),
+            Err(error) => tracing::warn!(%error, "cannot reclaim the disk space of deleted records; will retry"),
         }
         // The pause keeps the compactions to a quarter of the time.
         lc_env::pause((clock.monotonic().saturating_sub(begun) * 3).clamp(PAUSE_MIN, PAUSE_MAX));

@@ -55,7 +55,7 @@ impl Node {
             Ok(Ok(answered)) => shown(answered),
             Ok(Err(error)) => refused(&error),
             Err(_) => {
-                let waits = format!("it still waits after {} s and was given up", PATIENCE.as_secs());
+                let waits = format!("the command timed out after {} s", PATIENCE.as_secs());
                 json!({ "reply": { "error": waits }, "receipt": null, "session": null })
             }
         }
@@ -84,7 +84,7 @@ impl Node {
         let known = self.known();
         let of_region = || known.peers.iter().filter(|peer| peer.region == region);
         if of_region().next().is_none() {
-            return Err(Refusal::new(RefusalKind::NotFound, format!("no other region is called {region:?}")));
+            return Err(Refusal::new(RefusalKind::NotFound, format!("there is no other region {region:?}")));
         }
         let label = match check_errand(&known.tables, words, &self.config.region, region) {
             Ok(label) => label,
@@ -92,10 +92,11 @@ impl Node {
         };
         let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
         let is_up = |node: u16| links.iter().any(|link| link.node_id == node && link.up);
-        let away = || Refusal::new(RefusalKind::Unreachable, format!("{region} cannot be reached from here"));
+        let away = || Refusal::new(RefusalKind::Unreachable, format!("{region} is unreachable from this node"));
         let peer = of_region().find(|peer| is_up(peer.node_id)).ok_or_else(away)?;
         if !self.links.get().is_some_and(|wired| wired.links.speaks(peer.node_id, Level::LISTS.0)) {
-            let text = format!("{region} runs an earlier release, which takes no commands by way of another region");
+            let text =
+                format!("{region} runs an earlier release, which does not accept commands relayed by another region");
             return Err(Refusal::new(RefusalKind::NotOffered, text));
         }
         let (number, (sender, told)) = (self.errands.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
@@ -104,7 +105,7 @@ impl Node {
         let answer = tokio::time::timeout(PATIENCE + ON_THE_WAY, told).await;
         self.errands.awaited.lock().remove(&number);
         answer.ok().and_then(Result::ok).ok_or_else(|| {
-            let text = format!("{region} did not answer in time: the command may have been carried out there");
+            let text = format!("{region} did not respond in time; the command may have been executed there");
             Refusal::new(RefusalKind::Unknown, text)
         })
     }
@@ -129,14 +130,14 @@ pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
     }
     let (number, words, asked) = match decode(frame.slice(1..)) {
         Ok(errand) => errand,
-        Err(error) => return tracing::warn!(peer, %error, "unreadable command from a peer, ignored"),
+        Err(error) => return tracing::warn!(peer, %error, "ignored a malformed command from a peer"),
     };
     let node = node.clone();
     tokio::spawn(async move {
         let is_crowded = node.errands.running.fetch_add(1, Ordering::Relaxed) >= RUNNING_MAX;
         let (answer, label) = match is_crowded {
             true => (
-                json!({ "reply": { "error": "BUSY too many commands of other regions run here; try again" } }),
+                json!({ "reply": { "error": "BUSY this node is running too many commands for other regions; retry" } }),
                 Label::Metadata,
             ),
             false => node.carry_out_for(peer, words, asked).await,
@@ -144,7 +145,7 @@ pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
         node.errands.running.fetch_sub(1, Ordering::Relaxed);
         let mut json = answer.to_string();
         if json.len() > MAX_FRAME_BYTES / 2 {
-            json = json!({ "reply": { "error": format!("the reply of {} bytes is too large to be passed on", json.len()) } })
+            json = json!({ "reply": { "error": format!("the reply of {} bytes is too large to relay", json.len()) } })
                 .to_string();
         }
         let mut frame = vec![ANSWER_FRAME];

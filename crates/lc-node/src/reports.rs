@@ -102,7 +102,7 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
     }
     match serde_json::from_slice(&frame[1..]) {
         Ok(report) => drop(node.reports.by_node.lock().insert(peer, (node.now(), report))),
-        Err(error) => tracing::warn!(peer, %error, "unreadable report from a peer, ignored"),
+        Err(error) => tracing::warn!(peer, %error, "ignored a malformed report from a peer"),
     }
 }
 

@@ -107,7 +107,7 @@ impl Draft {
         if level > Level::NEWEST {
             let (level, newest) = (level.0, Level::NEWEST.0);
             return Err(Error::Restore(format!(
-                "the backup has records of level {level}; this release reads up to {newest}"
+                "the backup has records of format level {level}; this release reads up to {newest}"
             )));
         }
         self.restoring.needs(level);
@@ -180,7 +180,7 @@ fn refuse_taken(place: &Path) -> Result<(), Error> {
         {
             None => Ok(()),
             Some(_) => Err(Error::Restore(format!(
-                "the data directory {} is not empty: a restore makes a new one; move it away first",
+                "the data directory {} is not empty; move it away first, because a restore creates a new one",
                 place.display()
             ))),
         },
@@ -190,7 +190,9 @@ fn refuse_taken(place: &Path) -> Result<(), Error> {
 }
 
 fn draft_of(place: &Path) -> Result<PathBuf, Error> {
-    let name = place.file_name().ok_or_else(|| Error::Restore(format!("{} names no directory", place.display())))?;
+    let name = place
+        .file_name()
+        .ok_or_else(|| Error::Restore(format!("{} is not a valid directory name", place.display())))?;
     let mut name = name.to_owned();
     name.push(".draft");
     Ok(parent_of(place).join(name))
@@ -206,7 +208,10 @@ fn clear(draft: &Path) -> Result<(), Error> {
         return Ok(());
     }
     if !draft.join(MARK).exists() {
-        return Err(Error::Restore(format!("{} is in the way, and no restore made it", draft.display())));
+        return Err(Error::Restore(format!(
+            "{} already exists and was not created by a restore; move it away first",
+            draft.display()
+        )));
     }
     fs::remove_dir_all(draft).map_err(on(draft))
 }
@@ -217,10 +222,10 @@ fn on(path: &Path) -> impl Fn(io::Error) -> Error {
 }
 
 fn tables_of(listed: &Value) -> Result<Tables, Error> {
-    let wrong = |what: &str| Error::Restore(format!("the backup's tables: {what}"));
+    let wrong = |what: &str| Error::Restore(format!("invalid tables in the backup: {what}"));
     let mut tables = Vec::new();
-    for listed in listed.as_array().ok_or_else(|| wrong("no list"))? {
-        let name = listed["name"].as_str().ok_or_else(|| wrong("one without a name"))?.to_owned();
+    for listed in listed.as_array().ok_or_else(|| wrong("not a list"))? {
+        let name = listed["name"].as_str().ok_or_else(|| wrong("a table has no name"))?.to_owned();
         let policy: Policy =
             serde_json::from_value(listed["policy"].clone()).map_err(|error| wrong(&format!("{name}: {error}")))?;
         let number = |member: &str| listed[member].as_u64().unwrap_or(0);
@@ -234,7 +239,7 @@ fn tables_of(listed: &Value) -> Result<Tables, Error> {
 
 /// Parses a moment from a backup's manifest.
 fn moment_of(told: &Value) -> Result<BackupMoment, Error> {
-    let wrong = || Error::Restore("the backup's manifest does not say its moments as it should".to_owned());
+    let wrong = || Error::Restore("the backup's manifest has missing or invalid times".to_owned());
     let mut moment = BackupMoment {
         digest: told["digest"].as_str().and_then(|hex| u128::from_str_radix(hex, 16).ok()).ok_or_else(wrong)?,
         keys: told["keys"].as_u64().ok_or_else(wrong)?,

@@ -393,11 +393,11 @@ impl Node {
     fn journal_status(&self, snapshot: &Snapshot) -> JournalStatus {
         let journal = &snapshot.journal;
         let kept_for = journal.kept.map(|kept| match kept {
-            Kept::Newcomers => "nobody (journal_truncate is off)".to_owned(),
-            Kept::Unflushed => "records that are not on disk yet".to_owned(),
+            Kept::Newcomers => "all nodes (journal_truncate is off)".to_owned(),
+            Kept::Unflushed => "records that are not flushed yet".to_owned(),
             Kept::Peer { node, origin, has, needs } => {
                 let region = self.region_of(node.0);
-                format!("{region} (node {}): it has {origin} up to {has}, and {needs} must be there first", node.0)
+                format!("{region} (node {}), which has {origin} up to {has} and needs {needs}", node.0)
             }
         });
         JournalStatus {
@@ -494,12 +494,15 @@ impl Node {
 /// The problem that an operator should know first.
 fn trouble(snapshot: &Snapshot, diverged: &[DivergenceStatus]) -> Option<String> {
     let health = &snapshot.health;
-    let damage = || health.journal_damage().map(|why| format!("other nodes cannot get a part of the journal: {why}"));
+    let damage = || {
+        health.journal_damage().map(|why| format!("this node cannot read a part of its journal for other nodes: {why}"))
+    };
     let other = |alarm: &&Alarm| !matches!(alarm, Alarm::Diverged { .. });
     let alarm = || health.last_alarm().filter(other).map(|alarm| format!("{alarm:?}"));
     let rotten = || health.rotten().map(str::to_owned);
     let diverged = || diverged.first().map(DivergenceStatus::text);
-    let failed = health.disk_failure().map(|error| format!("this node takes no writes: its disk has failed: {error}"));
+    let failed =
+        health.disk_failure().map(|error| format!("this node rejects writes because its disk has failed: {error}"));
     let stopped = failed.or_else(|| health.decides().err()).or_else(|| snapshot.room.refuses());
     let stranded = || health.stranded().map(str::to_owned);
     stopped.or_else(alarm).or_else(rotten).or_else(diverged).or_else(damage).or_else(stranded)

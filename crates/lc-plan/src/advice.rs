@@ -97,7 +97,7 @@ fn kept(plan: &Plan, table: &Table, distances: &Distances) -> (Choice, Vec<NotYe
         NotYet { preset: wanted.preset.name, reason: refusal.reason, why: refusal.why, nearest: nearest.name };
     let instead = Table { preset: Some(nearest), ..table.clone() };
     let mut choice = choice(plan, &instead, distances);
-    choice.why[0] = format!("nearest to {}, which this release does not keep", wanted.preset.name);
+    choice.why[0] = format!("the closest match to {}, which this release does not support", wanted.preset.name);
     (choice, vec![not_yet])
 }
 

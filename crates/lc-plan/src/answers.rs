@@ -47,8 +47,8 @@ fn latency(plan: &Plan, latencies: &[Expected], what: &str, wish_ms: f64, time: 
 
 fn loss(wish_s: f64, failover: &Failover) -> Answer {
     let wish = match wish_s {
-        0.0 => "nothing lost with a region (RPO 0)".to_owned(),
-        _ => format!("at most {} lost with a region (RPO)", seconds(wish_s)),
+        0.0 => "no writes lost in a region failure (RPO 0)".to_owned(),
+        _ => format!("at most {} of writes lost in a region failure (RPO)", seconds(wish_s)),
     };
     let is_met = failover.lost_s.is_some_and(|lost_s| lost_s <= wish_s);
     Answer { wish, is_met, forecast: failover.lost_words.clone() }
@@ -61,8 +61,8 @@ fn return_time(wish_s: f64, failover: &Failover) -> Answer {
             let mostly = longest.filter(|_| most_s > wish_s).map(|phase| format!("; longest: {}", phase.name));
             format!("{}{}", span(failover.least_s, most_s), mostly.unwrap_or_default())
         }
-        None => "not before the region is back: no other one has the table".to_owned(),
+        None => "not until the region is back: no other region stores the table".to_owned(),
     };
     let is_met = failover.most_s.is_some_and(|most_s| most_s <= wish_s);
-    Answer { wish: format!("served again within {} of a loss (RTO)", seconds(wish_s)), is_met, forecast }
+    Answer { wish: format!("recovery within {} of a region failure (RTO)", seconds(wish_s)), is_met, forecast }
 }

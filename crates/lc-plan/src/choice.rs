@@ -53,7 +53,7 @@ pub(crate) fn choice(plan: &Plan, table: &Table, distances: &Distances) -> Choic
     if !table.stays_in.is_empty() && table.stays_in.len() < plan.regions.len() {
         let placement = Placement::regions(table.stays_in.clone());
         choice.dials.placement = Some(placement.expect("the plan's regions have right names"));
-        choice.why.push(format!("its bytes stay in {}{}", list(&table.stays_in), outside(plan, table)));
+        choice.why.push(format!("its data stays in {}{}", list(&table.stays_in), outside(plan, table)));
     }
     keep_what_may_not_be_lost(plan, table, distances, &mut choice);
     read_through_a_loss(table, distances, &mut choice);
@@ -67,7 +67,7 @@ fn read_through_a_loss(table: &Table, distances: &Distances, choice: &mut Choice
     let is_bounded = matches!(policy.read, Read::Bounded(_)) && policy.writers == Writers::Any;
     if is_bounded && table.preset.is_none() && table.wishes.back_within_s.is_some() {
         choice.dials.read = Some(Read::Session);
-        choice.why.push("read=session: bounded reads would fail everywhere while a region is lost".to_owned());
+        choice.why.push("read=session: bounded reads would fail everywhere while a region is down".to_owned());
     }
 }
 
@@ -75,11 +75,15 @@ fn read_through_a_loss(table: &Table, distances: &Distances, choice: &mut Choice
 fn outside(plan: &Plan, table: &Table) -> String {
     let outside = plan.regions.iter().filter(|region| region.requests_per_s > 0.0 && !table.may_lie_in(&region.name));
     let names: Vec<&str> = outside.map(|region| region.name.as_str()).collect();
-    if names.is_empty() { String::new() } else { format!("; clients in {} have to ask there", list(&names)) }
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!("; clients in {} must connect to those regions", list(&names))
+    }
 }
 
 fn asked(plan: &Plan, table: &Table, distances: &Distances, preset: &'static Preset) -> Choice {
-    let choice = Choice::of(preset.name, "the plan asks for it");
+    let choice = Choice::of(preset.name, "the plan specifies this preset");
     let is_open = preset.policy(&distances.measured).writers == Writers::Home(Home::Unsaid);
     if is_open { choice.with_home(home(plan, table, distances)) } else { choice }
 }
@@ -90,30 +94,35 @@ fn suggested(plan: &Plan, table: &Table, distances: &Distances) -> Choice {
     let users: Vec<&str> =
         plan.regions.iter().filter(|region| region.requests_per_s > 0.0).map(|region| region.name.as_str()).collect();
     if table.exact {
-        let reason = if table.home.is_some() { "as the plan says" } else { "the nearest to most requests" };
-        let why = format!("money, stock and unique names need one region that decides: {home}, {reason}");
+        let reason = if table.home.is_some() { "as the plan specifies" } else { "which is closest to most requests" };
+        let why = format!("money, stock and unique names need a single home region: {home}, {reason}");
         return exact(table, Choice::of("active-passive", why).with_home(home));
     }
     if table.stays_in.len() == 1 {
-        return Choice::of("partitioned", "only one region may have the records").with_home(home);
+        return Choice::of("partitioned", "only one region may store the records").with_home(home);
     }
     if let ([only], true, true) = (users.as_slice(), plan.regions.len() > 1, has_no_wish(table)) {
         let why = format!(
-            "users are only in {only}, and no wish needs another region: more would cost without serving anybody"
+            "all users are in {only}, and no requirement needs another region, so more regions would only add cost"
         );
         return alone(Choice::of("crdt", why), only);
     }
     match table.written_from {
-        WrittenFrom::OneRegion => {
-            latest(table, Choice::of("active-passive", "one region writes, the others follow and read").with_home(home))
-        }
+        WrittenFrom::OneRegion => latest(
+            table,
+            Choice::of(
+                "active-passive",
+                "one region executes writes, and the other regions replicate them and serve reads",
+            )
+            .with_home(home),
+        ),
         WrittenFrom::OwnRegion => {
             let why =
                 format!("each record is written mostly from one region, which its key names: {}:{home}:42", table.name);
             latest(table, Choice::of("home-region", why))
         }
         WrittenFrom::Everywhere if table.read_latest => {
-            Choice::of("leaderless", "written from everywhere, and every read must show the latest acknowledged write")
+            Choice::of("leaderless", "every region writes, and every read must see the latest acknowledged write")
         }
         WrittenFrom::Everywhere => merged(table),
     }
@@ -130,14 +139,14 @@ fn alone(mut choice: Choice, region: &str) -> Choice {
 
 fn exact(table: &Table, mut choice: Choice) -> Choice {
     choice.dials.ack = Some(Ack::Majority);
-    choice.why.push("ack=majority: what was decided survives the loss of a region".to_owned());
+    choice.why.push("ack=majority: acknowledged writes survive a region failure".to_owned());
     latest(table, choice)
 }
 
 fn latest(table: &Table, mut choice: Choice) -> Choice {
     if table.read_latest {
         choice.dials.read = Some(Read::Strong);
-        choice.why.push("read=strong: every read shows the latest write".to_owned());
+        choice.why.push("read=strong: every read sees the latest write".to_owned());
     }
     choice
 }
@@ -146,17 +155,18 @@ fn latest(table: &Table, mut choice: Choice) -> Choice {
 fn merged(table: &Table) -> Choice {
     match table.conflicts_percent {
         Some(percent) if percent < RARE_PERCENT => {
-            let why = "of concurrent writes the newest stays, and `lightcone conflicts list` has the others";
+            let why = "the newest concurrent write wins, and `lightcone conflicts list` shows the losing writes";
             Choice::of("full-geode", format!("{} % of writes conflict: {why}", plain(percent)))
         }
         Some(percent) if percent > OFTEN_PERCENT => {
             let why =
-                "counters, sets and hashes merge by their type; for documents take the preset siblings, or a json rule";
+                "counters, sets and hashes merge by their type; for documents, use the siblings preset or a json rule";
             Choice::of("crdt", format!("{} % of writes conflict: {why}", plain(percent)))
         }
         _ => Choice::of(
             "crdt",
-            "written from everywhere: every region decides at once, and counters, sets and hashes merge by their type",
+            "every region writes: each region executes writes locally, and counters, sets and hashes merge by \
+             their type",
         ),
     }
 }
@@ -177,11 +187,13 @@ fn keep_what_may_not_be_lost(plan: &Plan, table: &Table, distances: &Distances, 
         choice.dials.ack = Some(Ack::Regions(2));
         let bound = if wish.value == 0.0 { "nothing".to_owned() } else { format!("at most {}", seconds(wish.value)) };
         let alone = seconds(lag_s);
-        choice
-            .why
-            .push(format!("ack=regions(2): {bound} may be lost with a region, and a write is alone for up to {alone}"));
+        choice.why.push(format!(
+            "ack=regions(2): the plan allows {bound} to be lost in a region failure, and a write can stay \
+                unreplicated for up to {alone}"
+        ));
         if holders.len() == 2 {
-            let stops = "with two regions each write then needs both, and none is acknowledged while one is lost: a third region lets them go on";
+            let stops = "with two regions, each write needs both, so no write is acknowledged while one is down; a third \
+                region keeps writes available";
             choice.why.push(stops.to_owned());
         }
     }
@@ -192,7 +204,7 @@ fn keep_what_may_not_be_lost(plan: &Plan, table: &Table, distances: &Distances, 
     if let Some(budget_ms) = budget.filter(|&budget_ms| is_bearable && budget_ms < slowest_ms()) {
         choice.dials.ack = Some(Ack::Local);
         choice.why.push(format!(
-            "ack=local: {} for a write leave too little time for other regions, and {} may be lost",
+            "ack=local: a write budget of {} is too short to wait for other regions, and {} may be lost",
             ms(budget_ms),
             seconds(wish.value)
         ));

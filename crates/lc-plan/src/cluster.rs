@@ -129,7 +129,7 @@ impl Cluster {
 
 fn read<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Error> {
     serde_json::from_str(text).map_err(|error| {
-        Error::Whole(format!("the node did not answer as expected ({error}); is it of another version?"))
+        Error::Whole(format!("unexpected response from the node ({error}); check that it runs a compatible version"))
     })
 }
 

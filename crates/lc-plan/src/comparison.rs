@@ -68,7 +68,7 @@ fn sizes(before: &Plan, cluster: &Cluster) -> Vec<Comparison> {
         value.map_or("unknown: too few writes yet".to_owned(), |value| format!("{}{unit}", plain(value)))
     };
     vec![
-        row("bytes of a write between regions".to_owned(), count(mean), known(cluster.entry_bytes, "")),
+        row("cross-region bytes per write".to_owned(), count(mean), known(cluster.entry_bytes, "")),
         row(
             "saved by compression".to_owned(),
             format!("{} %", plain(before.figures.compression_percent)),
@@ -81,7 +81,7 @@ fn sizes(before: &Plan, cluster: &Cluster) -> Vec<Comparison> {
 fn dials(advice: &Advice, cluster: &Cluster) -> Comparison {
     let about = format!("dials of {}", advice.table);
     let Some((_, declared)) = cluster.tables.iter().find(|(name, _)| *name == advice.table) else {
-        return row(about, format!("preset {}", advice.preset), "the table is not declared".to_owned());
+        return row(about, format!("preset {}", advice.preset), "the table does not exist".to_owned());
     };
     let recommended = &advice.policy;
     let differing = recommended.differences(declared).into_iter().filter(|dial| {

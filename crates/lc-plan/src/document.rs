@@ -60,7 +60,7 @@ pub(crate) fn parse(text: &str) -> Result<Section, Error> {
     let line_at = |byte: usize| 1 + text.bytes().take(byte).filter(|&byte| byte == b'\n').count();
     let root = DeTable::parse(&text).map_err(|error| {
         let line = line_at(error.span().map_or(0, |span| span.start));
-        Error::at(line, format!("not TOML: {}{}", error.message().trim_end(), decimal_comma(&text, line)))
+        Error::at(line, format!("invalid TOML: {}{}", error.message().trim_end(), decimal_comma(&text, line)))
     })?;
     section(String::new(), 1, root.get_ref(), &line_at)
 }
@@ -77,10 +77,10 @@ impl Section {
             return Ok(());
         };
         let near = suggestion(&entry.name, known.iter().copied());
-        let place = if self.name.is_empty() { "at the top".to_owned() } else { format!("in [{}]", self.name) };
+        let place = if self.name.is_empty() { "at the top level".to_owned() } else { format!("in [{}]", self.name) };
         Err(Error::at(
             entry.line,
-            format!("nothing is called '{}' {place}{near}\nknown: {}", entry.name, known.join(", ")),
+            format!("unknown setting '{}' {place}{near}\nknown: {}", entry.name, known.join(", ")),
         ))
     }
 
@@ -133,7 +133,7 @@ impl Section {
             Some(Entry { value: Value::Text(text), line, .. }) => {
                 Ok(Some(Given { value: text.trim().to_lowercase(), line: *line }))
             }
-            Some(entry) => Err(Error::at(entry.line, format!("{name} must be text in quotes"))),
+            Some(entry) => Err(Error::at(entry.line, format!("{name} must be a quoted string"))),
         }
     }
 
@@ -157,7 +157,7 @@ impl Section {
             (Value::Section(known), Value::Section(more)) => {
                 more.entries.into_iter().try_for_each(|entry| known.add(entry))
             }
-            _ => Err(Error::at(entry.line, format!("'{}' is there already, in line {}", entry.name, known.line))),
+            _ => Err(Error::at(entry.line, format!("'{}' is already defined in line {}", entry.name, known.line))),
         }
     }
 
@@ -171,14 +171,14 @@ impl Range {
         let (is_right, right) = match self {
             Range::Amount => (value >= 0.0, "it must not be negative".to_owned()),
             Range::Positive => (value > 0.0, "it must be more than 0".to_owned()),
-            Range::Percent => ((0.0..=100.0).contains(&value), "a share is from 0 to 100 percent".to_owned()),
+            Range::Percent => ((0.0..=100.0).contains(&value), "it must be from 0 to 100 percent".to_owned()),
             Range::Between(least, most) => {
                 ((least..=most).contains(&value), format!("it must be from {least} to {most}"))
             }
         };
         match value.is_finite() && value <= NUMBER_MAX {
             true => (!is_right).then_some(right),
-            false => Some("nobody reckons with such a number".to_owned()),
+            false => Some("the number is out of range".to_owned()),
         }
     }
 }
@@ -206,23 +206,23 @@ fn read(
     match value.get_ref() {
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
             .map(|number| Value::Number(number as f64))
-            .map_err(|_| Error::at(line, format!("{name} = {number}: nobody reckons with such a number"))),
+            .map_err(|_| Error::at(line, format!("{name} = {number}: the number is out of range"))),
         DeValue::Float(number) => float(name, line, number.as_str()).map(Value::Number),
         DeValue::Boolean(flag) => Ok(Value::Flag(*flag)),
         DeValue::String(text) => Ok(Value::Text(text.to_string())),
         DeValue::Array(items) => {
             let names = items.iter().map(|item| item.get_ref().as_str().map(|name| name.trim().to_lowercase()));
             let names: Option<Vec<String>> = names.collect();
-            names.map(Value::Names).ok_or_else(|| Error::at(line, format!("{name} must be a list of names in quotes")))
+            names.map(Value::Names).ok_or_else(|| Error::at(line, format!("{name} must be a list of quoted names")))
         }
         DeValue::Table(table) => section(name.to_owned(), line, table, line_at).map(Value::Section),
-        DeValue::Datetime(_) => Err(Error::at(line, format!("{name} must be no date"))),
+        DeValue::Datetime(_) => Err(Error::at(line, format!("{name} must not be a date"))),
     }
 }
 
 /// A fraction. One such as `5.000` has two meanings, because half of the world writes five thousand like that.
 fn float(name: &str, line: usize, text: &str) -> Result<f64, Error> {
-    let number: f64 = text.parse().map_err(|_| Error::at(line, format!("{name} = {text}: is no number")))?;
+    let number: f64 = text.parse().map_err(|_| Error::at(line, format!("{name} = {text}: not a number")))?;
     match text.strip_suffix(".000") {
         Some(whole) => Err(Error::at(line, two_meanings(name, text, whole, &format!("{whole}000")))),
         None => Ok(number),
@@ -230,7 +230,7 @@ fn float(name: &str, line: usize, text: &str) -> Result<f64, Error> {
 }
 
 fn two_meanings(name: &str, text: &str, small: &str, large: &str) -> String {
-    format!("{name} = {text} may be {small} or {large}: write one of them")
+    format!("{name} = {text} is ambiguous: write {small} or {large}")
 }
 
 /// The text with a point in each decimal number that has a comma: `price = 1,5` has one meaning, though not in TOML. Bytes keep their places.
@@ -263,7 +263,7 @@ fn is_number(whole: &str, fraction: &str) -> bool {
 fn decimal_comma(text: &str, line: usize) -> &'static str {
     let line = text.lines().nth(line - 1).unwrap_or_default().as_bytes();
     let has_one = line.windows(3).any(|part| part[0].is_ascii_digit() && part[1] == b',' && part[2].is_ascii_digit());
-    if has_one { "; decimals are written with a point here: 1.5" } else { "" }
+    if has_one { "; use a decimal point, as in 1.5" } else { "" }
 }
 
 /// More than the bytes that all disks of the world hold.

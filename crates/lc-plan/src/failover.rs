@@ -69,19 +69,19 @@ fn phases(policy: &Policy, explained: &Explanation, figures: &Figures) -> Vec<Ph
     let needs_a_person = explained.failures_write == 0 || explained.failures_read == 0;
     let mut phases = Vec::new();
     if needs_a_person {
-        phases.push(phase("somebody is called and takes the region out", PERSON_S));
+        phases.push(phase("an operator responds and removes the region", PERSON_S));
     } else if is_decided_by_one {
-        phases.push(phase("the home's loss is noticed", HOME_NOTICED_S));
+        phases.push(phase("the home's failure is detected", HOME_NOTICED_S));
     }
     // Where every region decides already, only the clients have to move.
     if is_decided_by_one {
-        phases.push(phase("another region decides", HOME_REPLACED_S));
+        phases.push(phase("the table fails over", HOME_REPLACED_S));
     }
     match figures.clients_know_regions {
-        true => phases.push(phase("clients go to the next region", CLIENTS_S)),
+        true => phases.push(phase("clients switch to the next region", CLIENTS_S)),
         false => {
             phases.push(phase("health checks fail three times", CHECKS_S));
-            phases.push(phase("DNS: old answers are forgotten", DNS_S));
+            phases.push(phase("cached DNS records expire", DNS_S));
         }
     }
     let warm_up_s = figures.warm_up_s.map_or(WARM_UP_S, |seconds| (seconds, seconds));
@@ -100,11 +100,11 @@ struct Loss {
 /// A write is lost with its region as long as no other one has it.
 fn loss(plan: &Plan, table: &Table, policy: &Policy, explained: &Explanation, distances: &Distances) -> Loss {
     if explained.regions < 2 {
-        let words = "everything: no other region holds any of it".to_owned();
+        let words = "everything: no other region stores the table".to_owned();
         return Loss { seconds: None, writes: None, words };
     }
     if explained.write_acks > 1 {
-        let words = format!("nothing: {} regions hold a write before OK", explained.write_acks);
+        let words = format!("nothing: {} regions store a write before OK", explained.write_acks);
         return Loss { seconds: Some(0.0), writes: Some(0.0), words };
     }
     let holders = plan.regions.iter().filter(|region| policy.placement.holds(&region.name));

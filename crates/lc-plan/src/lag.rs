@@ -79,7 +79,7 @@ pub(crate) fn lags(plan: &Plan, distances: &Distances) -> Vec<Lag> {
         let lag_ms = visible_after_ms(trip.ms, WORK_MS, queue_ms);
         let queue = match plan.figures.line_mbit.filter(|_| queue_ms > 0.0) {
             Some(line_mbit) => format!(
-                " + {} queue after a busy hour, as {} of {} Mbit/s fit",
+                " + {} of queueing after a peak hour, as the link carries {} of {} Mbit/s",
                 seconds(queue_ms / 1000.0),
                 tenths(line_mbit),
                 tenths(written_mbit)

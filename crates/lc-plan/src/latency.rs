@@ -166,8 +166,7 @@ pub(crate) fn budget(request_ms: f64, steps: f64) -> Budget {
     let other_ms: f64 = REQUEST_PARTS.iter().map(|(_, ms)| ms).sum();
     let step_ms = tenths((request_ms - other_ms).max(0.0) / steps);
     let parts: Vec<String> = REQUEST_PARTS.iter().map(|(name, ms)| format!("{ms} {name}")).collect();
-    let divided =
-        if steps > 1.0 { format!(", / {steps} steps one after the other = {step_ms} ms") } else { String::new() };
+    let divided = if steps > 1.0 { format!(", / {steps} sequential steps = {step_ms} ms") } else { String::new() };
     let left_ms = (request_ms - other_ms).max(0.0);
     let arithmetic = format!("{request_ms} ms - {} = {left_ms} ms for the database{divided}", parts.join(" - "));
     Budget { request_ms, other_ms, steps, step_ms, arithmetic }

@@ -143,7 +143,7 @@ fn one_region(plan: &Plan, distances: &Distances, loads: &[Load<'_>]) -> Outline
     }
     Outline {
         name: "one region",
-        arithmetic: "requests from elsewhere x value",
+        arithmetic: "remote requests x value",
         bytes_per_s,
         machines: machines(plan, plan.requests_per_s() * growth(plan)),
         read_ms: read.value(),
@@ -173,7 +173,7 @@ fn home_regions(plan: &Plan, distances: &Distances, loads: &[Load<'_>], machines
     let passed_on: f64 = loads.iter().map(|load| load.write_bytes * away).sum();
     Outline {
         name: "home regions",
-        arithmetic: "full replication + writes away from home x value",
+        arithmetic: "full replication + forwarded writes x value",
         bytes_per_s: copies(loads) + passed_on,
         machines,
         read_ms: 0.0,
@@ -188,12 +188,12 @@ fn partitioned(plan: &Plan, distances: &Distances, loads: &[Load<'_>]) -> Outlin
     let machines = loads.iter().map(|load| machines(plan, load.requests * growth(plan))).sum();
     Outline {
         name: "partitioned data",
-        arithmetic: "requests away from home x value",
+        arithmetic: "forwarded requests x value",
         bytes_per_s: loads.iter().map(|load| (load.read_bytes + load.write_bytes) * away).sum(),
         machines,
         read_ms: away * way_ms(distances, loads, |load| load.reads),
         write_ms: away * way_ms(distances, loads, |load| load.writes),
-        lost_with_region: "all of its own",
+        lost_with_region: "all of its data",
     }
 }
 
@@ -219,7 +219,7 @@ fn edge_caches(plan: &Plan, distances: &Distances, loads: &[Load<'_>]) -> Outlin
     }
     Outline {
         name: "edge caches, two regions",
-        arithmetic: "writes x entry + at caches writes and missed reads x value",
+        arithmetic: "writes x entry + writes and read misses at caches x value",
         bytes_per_s,
         machines: mains.len() as f64 * machines(plan, for_mains * growth(plan)) + for_caches,
         read_ms: read.value(),

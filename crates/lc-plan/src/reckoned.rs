@@ -19,7 +19,7 @@ pub(crate) fn figures(plan: &Plan) -> Vec<Figure> {
         number("steps", given.steps, usual.steps),
         figure("clients_know_regions", given.clients_know_regions.to_string(), !given.clients_know_regions),
         if_any("warm_up_s", given.warm_up_s, "60 to 180"),
-        if_any("line_mbit", given.line_mbit, "wide enough"),
+        if_any("line_mbit", given.line_mbit, "unlimited"),
     ];
     figures.extend(prices(&plan.prices));
     figures
@@ -72,6 +72,6 @@ mod tests {
         };
         assert_eq!(of("growth_percent"), ("30".to_owned(), "reference"));
         assert_eq!(of("wan_per_gb"), ("0.05".to_owned(), "the plan"));
-        assert_eq!(of("line_mbit"), ("wide enough".to_owned(), "reference"));
+        assert_eq!(of("line_mbit"), ("unlimited".to_owned(), "reference"));
     }
 }

@@ -19,14 +19,14 @@ pub(crate) fn check(plan: &Plan) -> Result<(), Error> {
 
 fn nothing_lost_needs_a_second_region(plan: &Plan, table: &Table) -> Result<(), Error> {
     let Some(wish) = nothing_lost(table).filter(|_| holders(plan, table).len() < 2) else { return Ok(()) };
-    let told = "nothing lost with a region needs a copy in another one";
+    let told = "surviving a region failure without data loss requires a copy in another region";
     Err(Error::at(wish.line, format!("may_lose_s = 0 contradicts {}: {told}", only_region(table))))
 }
 
 fn nobody_takes_over_for_the_only_region(plan: &Plan, table: &Table) -> Result<(), Error> {
     let alone = holders(plan, table).len() < 2;
     let Some(wish) = table.wishes.back_within_s.as_ref().filter(|_| alone) else { return Ok(()) };
-    let told = "while that region is lost, nobody else has the records";
+    let told = "while that region is down, no other region has the records";
     Err(Error::at(
         wish.line,
         format!("back_within_s = {} contradicts {}: {told}", plain(wish.value), only_region(table)),
@@ -58,9 +58,10 @@ fn a_copy_elsewhere_takes_a_round_trip(plan: &Plan, table: &Table, distances: &D
     Err(Error::at(
         write.line,
         format!(
-            "write_ms = {} contradicts may_lose_s = 0 in line {}: nothing is lost with a region only if each write waits for another one, \
-             and light needs {} from {region} to the nearest, {other}, and back\n\
-             either write_ms = {:.0} (as measured, with some room), or may_lose_s = 1 (the writes of the last second)",
+            "write_ms = {} contradicts may_lose_s = 0 in line {}: to lose nothing in a region failure, each \
+             write must wait for another region, and light needs {} from {region} to the nearest, {other}, and \
+             back\nset either write_ms = {:.0} (the measured time plus a margin) or may_lose_s = 1 (the last \
+             second of writes may be lost)",
             plain(write.value),
             lost.line,
             ms(least_ms),
@@ -87,8 +88,9 @@ fn one_decider_is_far_from_somebody(plan: &Plan, table: &Table, distances: &Dist
     Err(Error::at(
         write.line,
         format!(
-            "write_ms = {} contradicts exact = true in line {}: one region decides, and even from the most central one, {home}, light needs {} to {region} and back\n\
-             either write_ms = {:.0} (as measured, with some room), or a table without exact",
+            "write_ms = {} contradicts exact = true in line {}: one region executes all writes, and even from \
+             the most central one, {home}, light needs {} to {region} and back\n\
+             either set write_ms = {:.0} (the measured time plus a margin) or remove exact from the table",
             plain(write.value),
             table.wishes.exact_line,
             ms(least_ms),
@@ -119,7 +121,7 @@ mod tests {
     fn writes_under_10_ms_and_nothing_lost_with_a_region_contradict_each_other() {
         let error = refused("may_lose_s = 0\n\nwrite_ms = 10");
         assert!(error.starts_with("line 3: write_ms = 10 contradicts may_lose_s = 0 in line 1: "), "{error}");
-        assert!(error.contains("light needs 6") && error.contains("either write_ms = 1"), "{error}");
+        assert!(error.contains("light needs 6") && error.contains("write_ms = 1"), "{error}");
         Plan::parse(&format!("may_lose_s = 1\nwrite_ms = 10\n{REGIONS}")).expect("a second may be lost");
         Plan::parse(&format!("may_lose_s = 0\nwrite_ms = 90\n{REGIONS}")).expect("enough for the ocean");
         // Two regions of one coast are near enough.

@@ -6,7 +6,7 @@ use lc_core::Fault;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Settings that contradict each other.
-    #[error("settings of the group: {why}")]
+    #[error("invalid Raft settings: {why}")]
     Settings {
         /// The contradiction.
         why: String,
@@ -18,19 +18,19 @@ pub enum Error {
         waited_ms: u64,
     },
     /// The leader does not reach a majority. Nothing was proposed.
-    #[error("no majority of members within {waited_ms} ms; nothing was proposed")]
+    #[error("no majority of members responded within {waited_ms} ms; nothing was proposed")]
     NoQuorum {
         /// The time waited.
         waited_ms: u64,
     },
     /// The request was proposed, but it is unknown whether it was or will be decided. Read before trying again.
-    #[error("not decided within {waited_ms} ms; it may or may not be decided yet")]
+    #[error("not committed within {waited_ms} ms; the change may still be committed")]
     OutcomeUnknown {
         /// The time waited.
         waited_ms: u64,
     },
     /// The command is larger than the bound.
-    #[error("a command of {bytes} bytes; at most {bytes_max} are allowed")]
+    #[error("a command has {bytes} bytes; the limit is {bytes_max}")]
     TooLarge {
         /// The command's size.
         bytes: usize,
@@ -38,19 +38,19 @@ pub enum Error {
         bytes_max: usize,
     },
     /// Too many proposals wait for a decision, or the log could not be shortened.
-    #[error("the group is full: {why}")]
+    #[error("the Raft group is full: {why}")]
     Full {
         /// The bound that was reached.
         why: String,
     },
     /// The group will not carry out this request, now or later.
-    #[error("refused by the group: {why}")]
+    #[error("refused by the Raft group: {why}")]
     Refused {
         /// The reason.
         why: String,
     },
     /// The group stopped on this member, on purpose or because its disk failed. The member has to be restarted.
-    #[error("the group stopped on this member: {why}")]
+    #[error("the Raft group stopped on this node: {why}")]
     Stopped {
         /// The cause.
         why: String,
@@ -59,7 +59,7 @@ pub enum Error {
     #[error(transparent)]
     Disk(#[from] lc_env::Error),
     /// The log cannot be opened.
-    #[error("log of the group, in files named raft-…: {0}")]
+    #[error("Raft log (files named raft-…): {0}")]
     Journal(#[from] lc_journal::Error),
     /// The bytes on disk are corrupt.
     #[error("corrupt: {what}")]

@@ -259,7 +259,7 @@ impl Verdict {
             Verdict::Full => Error::Full { why: "the leader's log is too long".to_owned() },
             Verdict::NotLeader(_) => Error::NoLeader { waited_ms },
             Verdict::NoQuorum => Error::NoQuorum { waited_ms },
-            Verdict::Again => Error::Full { why: "another change of members is under way".to_owned() },
+            Verdict::Again => Error::Full { why: "another membership change is in progress".to_owned() },
         })
     }
 

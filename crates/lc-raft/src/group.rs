@@ -257,7 +257,7 @@ impl Group {
         if bytes > bytes_max {
             return Err(Error::TooLarge { bytes, bytes_max });
         }
-        let full = || Error::Full { why: "too many proposals are under way on this node".to_owned() };
+        let full = || Error::Full { why: "too many proposals are in progress on this node".to_owned() };
         let _share = self.member.proposals.take(bytes).ok_or_else(full)?;
         let answer = self.ask(Ask::Propose(Bytes::from(command)), self.member.settings.propose_timeout_ms).await?;
         Ok(answer.to_vec())

@@ -107,7 +107,7 @@ impl Log {
         let shared = Arc::clone(&self.shared);
         let closed = self.shared.work.run(move || shared.state.lock().journal.close_clean()).await;
         if let Ok(Err(error)) = closed {
-            tracing::warn!(%error, "the group's log was not closed cleanly");
+            tracing::warn!(%error, "the Raft log was not closed cleanly");
         }
     }
 
@@ -170,7 +170,7 @@ impl Shared {
                 true
             }
             Err(error) if error.fault() == Fault::Unavailable => {
-                tracing::warn!(%error, "the group's log waits for the disk");
+                tracing::warn!(%error, "the Raft log is waiting for the disk");
                 false
             }
             Err(error) => {
@@ -183,7 +183,7 @@ impl Shared {
 
     /// The disk failed: reports an error to all waiting appends.
     fn stop(&self, why: &str) {
-        tracing::error!(why, "the group's log failed");
+        tracing::error!(why, "the Raft log failed");
         let callbacks = self.state.lock().take_all(why);
         self.progress.modify(|progress| progress.stopped = Some(why.into()));
         complete(callbacks, || Err(io::Error::other(why.to_owned())));
@@ -196,7 +196,7 @@ impl Shared {
         let dropped = self.work.run(move || shared.state.lock().journal.truncate_before(before)).await;
         if let Ok(Err(error)) = dropped {
             // An old segment that stays does no harm, and the next truncation removes it too.
-            tracing::warn!(%error, "the group's old log stays for now");
+            tracing::warn!(%error, "cannot delete the old Raft log yet");
         }
     }
 }

@@ -142,7 +142,9 @@ impl RaftNetworkV2<Types> for Peer {
         let answer = self.ask(Request::Transfer(request), RPCTypes::TransferLeader, self.answer_timeout).await?;
         match answer {
             Answer::Transfer(true) => Ok(Ok(())),
-            Answer::Transfer(false) => Err(NetworkError::from_string("leadership was not taken").into()),
+            Answer::Transfer(false) => {
+                Err(NetworkError::from_string("the leadership transfer was not accepted").into())
+            }
             _ => Err(strange("a transfer")),
         }
     }
@@ -150,5 +152,5 @@ impl RaftNetworkV2<Types> for Peer {
 
 /// The error for a peer whose answer does not match the request.
 fn strange(asked: &str) -> Failed {
-    NetworkError::from_string(format!("the answer to {asked} is another kind of answer")).into()
+    NetworkError::from_string(format!("the response to {asked} has the wrong type")).into()
 }

@@ -44,7 +44,7 @@ impl Snapshots {
             if !error.is_worth_waiting() {
                 return Err(io::Error::other(error));
             }
-            tracing::warn!(%error, "a snapshot of the group waits for the disk");
+            tracing::warn!(%error, "a Raft snapshot is waiting for the disk");
             tokio::time::sleep(DISK_LOOK).await;
         }
         *newest = Some(snapshot);
@@ -64,7 +64,7 @@ fn read(disk: &dyn Disk) -> Result<Option<Snapshot>, Error> {
     let bytes = Bytes::from(disk.read(FILE)?);
     match decode(bytes) {
         Ok((meta, snapshot)) => Ok(Some(Snapshot { meta, snapshot })),
-        Err(error) => Err(Error::Corrupt { what: format!("snapshot of the group: {error}") }),
+        Err(error) => Err(Error::Corrupt { what: format!("Raft snapshot: {error}") }),
     }
 }
 
@@ -180,7 +180,7 @@ mod tests {
         let sum = crc32c::crc32c(&bytes).to_le_bytes();
         disk.write_atomic(FILE, &[&bytes[..], &sum].concat()).unwrap();
         let Err(error) = Snapshots::open(Arc::new(disk.clone()), DiskWork::Inline).await else { panic!("it was read") };
-        assert_eq!(error.to_string(), "corrupt: snapshot of the group: format 2; this release reads up to 1");
+        assert_eq!(error.to_string(), "corrupt: Raft snapshot: format 2; this release reads up to 1");
     }
 
     #[tokio::test]

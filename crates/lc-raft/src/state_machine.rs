@@ -94,7 +94,7 @@ impl RaftStateMachine<Types> for StateMachine {
             tracing::warn!(
                 bytes = data.len(),
                 bytes_max = self.snapshot_bytes_max,
-                "no snapshot: the machine is too large"
+                "no snapshot was taken: the state machine is too large"
             );
             return None;
         }
@@ -107,7 +107,10 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Bytes) -> io::Result<()> {
-        self.machine.get_mut().restore(&data).map_err(|why| io::Error::other(format!("restore the machine: {why}")))?;
+        self.machine
+            .get_mut()
+            .restore(&data)
+            .map_err(|why| io::Error::other(format!("restore the state machine: {why}")))?;
         // Entries that contradict the snapshot were truncated just before. If a crash restored them beside the snapshot, the log could not be opened.
         self.log.all_durable().await?;
         self.snapshots.keep(Snapshot { meta: meta.clone(), snapshot: data }).await?;

@@ -99,7 +99,7 @@ impl Directory {
             let temporary = tempfile::Builder::new()
                 .prefix("lightcone-dev-")
                 .tempdir()
-                .map_err(Error::system("make a temporary directory"))?;
+                .map_err(Error::system("create a temporary directory"))?;
             return Ok(Directory { path: temporary.path().to_owned(), _temporary: Some(temporary) });
         };
         let made = fs::create_dir_all(path).and_then(|()| path.canonicalize());
@@ -121,7 +121,8 @@ impl Directory {
                 let one_node = nodes_per_region > 1 && !written.contains(NODES_OPTION);
                 let nodes = if one_node { format!("{NODES_OPTION}1") } else { String::new() };
                 Err(Error::Usage(format!(
-                    "{} holds the world {written}: pass --regions {written}{nodes} or another --data",
+                    "{} contains a dev cluster with the regions {written}; pass --regions {written}{nodes} or \
+                     another --data",
                     self.path.display(),
                 )))
             }
@@ -154,7 +155,9 @@ mod tests {
         open().remember(&["us-east", "eu-west"], 1).expect("the same world");
         let error = open().remember(&["eu-west", "us-east"], 1).expect_err("another order").to_string();
         assert!(
-            error.contains("holds the world us-east,eu-west: pass --regions us-east,eu-west or another"),
+            error.contains(
+                "contains a dev cluster with the regions us-east,eu-west; pass --regions us-east,eu-west or another"
+            ),
             "{error}"
         );
         let error = open().remember(&["us-east", "eu-west"], 2).expect_err("more nodes").to_string();

@@ -20,10 +20,10 @@ pub enum Error {
     #[error(transparent)]
     Certificates(#[from] lc_net::Error),
     /// The RESP door did not open.
-    #[error("RESP door: {0}; stop what uses this address, or change resp.listen")]
+    #[error("RESP listener: {0}; stop the process that uses this address, or change resp.listen")]
     Resp(#[from] lc_resp::Error),
     /// The HTTP door did not open.
-    #[error("HTTP door: {0}; stop what uses this address, or change http.listen")]
+    #[error("HTTP listener: {0}; stop the process that uses this address, or change http.listen")]
     Http(#[from] lc_http::Error),
     /// An operation with a file, a process or a signal failed.
     #[error("{what}: {source}")]

@@ -96,7 +96,7 @@ fn config_action(action: &ConfigAction) -> Result<(), Error> {
                 eprintln!("warning: {trouble}");
             }
             println!("{}", memory_line(&config));
-            println!("{} is right: node {} in {}", file.display(), config.node.node_id, config.node.region);
+            println!("{} is valid: node {} in {}", file.display(), config.node.node_id, config.node.region);
         }
     }
     Ok(())
@@ -107,7 +107,8 @@ fn memory_line(config: &config::Config) -> String {
     let node = &config.node;
     let there_is = node.memory_there_is_bytes.map_or("unknown".to_owned(), |bytes| format!("{} MiB", bytes >> 20));
     format!(
-        "memory here: {there_is}; cache_bytes = {}, dirty_bytes_max = {}, resp.buffers_bytes_max = {}, http.bodies_bytes_max = {}",
+        "memory available: {there_is}; cache_bytes = {}, dirty_bytes_max = {}, resp.buffers_bytes_max = {}, \
+         http.bodies_bytes_max = {}",
         node.cache_bytes, node.dirty_bytes_max, config.resp.buffers_bytes_max, config.http.bodies_bytes_max
     )
 }

@@ -88,7 +88,7 @@ impl Kind {
     pub const REPAIR_UNDER_WAY: Kind = kind(
         StatusCode::CONFLICT,
         "repair_under_way",
-        "A repair is under way",
+        "Repair in progress",
         "This node is being repaired already: see GET /v1/repairs.",
     );
     pub const CATCHING_UP: Kind = kind(
@@ -100,7 +100,7 @@ impl Kind {
     pub const CHANGED: Kind = kind(
         StatusCode::PRECONDITION_FAILED,
         "changed",
-        "The record is not as expected",
+        "Precondition failed",
         "The If-Match or If-None-Match precondition failed. `context` and `ETag` give the record's current context.",
     );
     pub const TOO_LARGE: Kind = kind(
@@ -112,7 +112,7 @@ impl Kind {
     pub const NOT_JSON: Kind = kind(
         StatusCode::UNSUPPORTED_MEDIA_TYPE,
         "not_json",
-        "Unusable body",
+        "Unsupported body",
         "This path does not accept the body's Content-Type.",
     );
     pub const REFUSED: Kind = kind(
@@ -124,13 +124,13 @@ impl Kind {
     pub const TOO_MANY_TRIES: Kind = passing(
         StatusCode::TOO_MANY_REQUESTS,
         "too_many_tries",
-        "Too many tries",
+        "Too many attempts",
         "Callers without the node's token exceeded their shared rate limit. Wait, or send the token.",
     );
     pub const ELSEWHERE: Kind = kind(
         StatusCode::MISDIRECTED_REQUEST,
         "elsewhere",
-        "Held elsewhere",
+        "Stored in another region",
         "The table's placement excludes this region. `detail` names the regions to connect to.",
     );
     pub const NOT_YET: Kind = kind(
@@ -140,7 +140,7 @@ impl Kind {
         "This setting is not implemented yet. `detail` names the nearest setting that is.",
     );
     pub const NOT_OFFERED: Kind =
-        kind(StatusCode::NOT_IMPLEMENTED, "not_offered", "Not offered", "This node does not support the operation.");
+        kind(StatusCode::NOT_IMPLEMENTED, "not_offered", "Not supported", "This node does not support the operation.");
 }
 
 /// The request may be right, but the node or the cluster cannot carry it out, at least not at the moment.
@@ -162,7 +162,7 @@ impl Kind {
     pub const UNREACHABLE: Kind = passing(
         StatusCode::SERVICE_UNAVAILABLE,
         "unreachable",
-        "Region not reached",
+        "Region unreachable",
         "A region that the request needs is unreachable.",
     );
     pub const RETRY: Kind =
@@ -176,7 +176,7 @@ impl Kind {
     pub const NO_QUORUM: Kind = passing(
         StatusCode::SERVICE_UNAVAILABLE,
         "no_quorum",
-        "Too few regions answered",
+        "Too few regions responded",
         "Fewer regions responded than the read requires. `detail` names them.",
     );
     pub const STALE: Kind = passing(

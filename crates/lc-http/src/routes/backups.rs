@@ -86,7 +86,7 @@ async fn begin(asked: &mut Asked) -> Result<Response, Problem> {
 
 async fn rows(asked: &mut Asked) -> Result<Response, Problem> {
     let after = asked.parameter("after").unwrap_or_default();
-    let after = bytes_of(after).ok_or_else(|| Problem::invalid("after: give a row's key in hexadecimal digits"))?;
+    let after = bytes_of(after).ok_or_else(|| Problem::invalid("after: must be a row key in hexadecimal"))?;
     let id = asked.place_text("backup")?;
     let rows = asked.exchange.node()?.backup_rows(&id, after).await?;
     asked.answer_octets(rows)

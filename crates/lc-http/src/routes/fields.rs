@@ -115,7 +115,7 @@ async fn patch(asked: &mut Asked) -> Result<Response, Problem> {
     let key = full_key(asked)?;
     let fields: BTreeMap<String, Sent> = asked.record_json().await?;
     if fields.is_empty() {
-        return Err(Problem::invalid("the body names no field"));
+        return Err(Problem::invalid("the body contains no fields"));
     }
     let pairs = fields.into_iter().flat_map(|(field, Sent(value))| [said(field), value]);
     let arguments: Vec<Bytes> = std::iter::once(key).chain(pairs).collect();

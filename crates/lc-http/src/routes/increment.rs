@@ -34,11 +34,11 @@ impl Increment {
             return Ok((whole, said(by)));
         }
         if by.parse::<u64>().is_ok() {
-            return Err(Problem::invalid(format!("by {sent}: a whole number must fit 64 bits with its sign")));
+            return Err(Problem::invalid(format!("by {sent}: a whole number must fit in a signed 64-bit integer")));
         }
         match by.parse::<f64>() {
             Ok(number) if number.is_finite() => Ok((decimal, said(by))),
-            _ => Err(Problem::invalid(format!("by {sent}: must be a number, or the text of one"))),
+            _ => Err(Problem::invalid(format!("by {sent}: must be a number, or a string that contains a number"))),
         }
     }
 }

@@ -79,7 +79,7 @@ async fn health(asked: &mut Asked) -> Result<Response, Problem> {
     let outcome = match asked.parameter("for") {
         None | Some("writes") => inside.health(),
         Some("reads") => inside.serves_reads(),
-        Some(other) => return Err(Problem::invalid(format!("for={other}: give reads or writes"))),
+        Some(other) => return Err(Problem::invalid(format!("for={other}: must be reads or writes"))),
     };
     outcome.map_err(Problem::unavailable)?;
     asked.answer(StatusCode::OK, &json!({ "status": "ok" }))
@@ -97,7 +97,7 @@ async fn metrics(asked: &mut Asked) -> Result<Response, Problem> {
 async fn emulation(asked: &mut Asked) -> Result<Response, Problem> {
     let inside = asked.behind.inside.clone();
     if !inside.emulation_allowed() {
-        return Err(Problem::not_found("links can only be shaped in a development world"));
+        return Err(Problem::not_found("network emulation is available only in a dev cluster"));
     }
     let shapes: Emulation = asked.order_json().await?;
     // Check all shapes before applying the first, so that an invalid request changes nothing.

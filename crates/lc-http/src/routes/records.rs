@@ -194,12 +194,15 @@ async fn show_string(asked: &mut Asked, key: &Bytes) -> Result<Response, Problem
 
 async fn show_collection(asked: &mut Asked, key: &Bytes) -> Result<Response, Problem> {
     if asked.wants_bytes()? {
-        return Err(Problem::new(Kind::WRONG_TYPE, "only a string has bytes of its own: this record is a collection"));
+        return Err(Problem::new(
+            Kind::WRONG_TYPE,
+            "only a string can be read as raw bytes, and this record is a collection",
+        ));
     }
     let kind = reply_shape::text(asked.call("TYPE", [key.clone()]).await?)?;
     // The record may be replaced by one of another type between two commands, which is a temporary problem.
     let passing = |problem: Problem| match problem.is(Kind::WRONG_TYPE) {
-        true => Problem::new(Kind::RETRY, "the record changed its type while it was read"),
+        true => Problem::new(Kind::RETRY, "the record's type changed while it was being read"),
         false => problem,
     };
     let (kind, value) = match kind.as_str() {
@@ -224,7 +227,8 @@ async fn elements(asked: &mut Asked, key: &Bytes) -> Result<Value, Problem> {
     let length = reply_shape::int(asked.call("LLEN", [key.clone()]).await?)?;
     if length > ELEMENTS_MAX {
         let detail = format!(
-            "{length} elements, and a list is answered whole up to {ELEMENTS_MAX}: read it in parts with LRANGE"
+            "the list has {length} elements, and one response holds at most {ELEMENTS_MAX}; read it in parts \
+             with LRANGE"
         );
         return Err(Problem::new(Kind::TOO_LARGE, detail));
     }
@@ -250,8 +254,9 @@ async fn check_length(asked: &mut Asked, name: &'static str, key: &Bytes, part: 
     if length <= ELEMENTS_MAX {
         return Ok(());
     }
-    let detail =
-        format!("{length} {part}, and a record is answered whole up to {ELEMENTS_MAX}: page through .../{part}");
+    let detail = format!(
+        "the record has {length} {part}, and one response holds at most {ELEMENTS_MAX}; page through .../{part}"
+    );
     Err(Problem::new(Kind::TOO_LARGE, detail))
 }
 
@@ -266,7 +271,7 @@ fn record(asked: &Asked, kind: &str, value: Value) -> Value {
 }
 
 pub(super) fn no_such_record(asked: &Asked) -> Problem {
-    Problem::new(Kind::NO_SUCH_RECORD, format!("no record of key {}", json_bytes::show(&asked.place("key"))))
+    Problem::new(Kind::NO_SUCH_RECORD, format!("no record has the key {}", json_bytes::show(&asked.place("key"))))
 }
 
 /// Body of `PUT`.
@@ -305,7 +310,7 @@ async fn new_value(asked: &mut Asked) -> Result<NewValue, Problem> {
         return Err(Problem::new(Kind::NOT_JSON, detail));
     }
     if ttl_ms.is_some() {
-        return Err(Problem::invalid("ttl_ms stands in the body when that is JSON"));
+        return Err(Problem::invalid("with a JSON body, pass ttl_ms in the body"));
     }
     asked.record_json().await
 }
@@ -329,7 +334,7 @@ async fn unless_changed(
     let problem = match outcome {
         // The record changed between the check and the write, and may still be none of those that the client named.
         Ok(Reply::Nil | Reply::NilArray) if matches!(condition, Condition::NoneOf(_)) => {
-            return Err(Problem::new(Kind::RETRY, "the record changed while If-None-Match was judged"));
+            return Err(Problem::new(Kind::RETRY, "the record changed while If-None-Match was being evaluated"));
         }
         Ok(Reply::Nil | Reply::NilArray) => Problem::new(Kind::CHANGED, condition.unmet()),
         Err(problem) if problem.is(Kind::CHANGED) => problem,
@@ -378,7 +383,7 @@ async fn delete(asked: &mut Asked) -> Result<Response, Problem> {
         }
         Condition::Absent | Condition::NoneOf(_) => {
             return Err(Problem::invalid(
-                "If-None-Match: DELETE knows If-Match only, with the context of what shall go",
+                "If-None-Match: DELETE supports only If-Match, with the context of the values to delete",
             ));
         }
     };

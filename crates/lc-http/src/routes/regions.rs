@@ -245,7 +245,7 @@ async fn certify(asked: &mut Asked) -> Result<Response, Problem> {
 
 fn node_id(asked: &Asked) -> Result<u16, Problem> {
     let text = asked.place_text("node")?;
-    text.parse().map_err(|_| Problem::invalid("a node's id is a number: see GET /v1/regions"))
+    text.parse().map_err(|_| Problem::invalid("a node id must be a number; see GET /v1/regions"))
 }
 
 async fn invitations(asked: &mut Asked) -> Result<Response, Problem> {

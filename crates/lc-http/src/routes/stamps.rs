@@ -65,7 +65,7 @@ async fn list(asked: &mut Asked) -> Result<Response, Problem> {
 async fn rewrite(asked: &mut Asked) -> Result<Response, Problem> {
     let Rewrite { keys, ahead_ms } = asked.order_json().await?;
     if keys.is_empty() || keys.len() > LIMIT_MAX || ahead_ms > AHEAD_MS_MAX {
-        return Err(Problem::invalid(format!("1 to {LIMIT_MAX} keys, and ahead_ms of at most {AHEAD_MS_MAX}")));
+        return Err(Problem::invalid(format!("pass 1 to {LIMIT_MAX} keys, and an ahead_ms of at most {AHEAD_MS_MAX}")));
     }
     let keys: Vec<Bytes> = keys.into_iter().map(|key| key.0).collect();
     change(asked, StatusCode::OK, async move |node| node.rewrite_stamps(&keys, ahead_ms).await).await

@@ -187,7 +187,7 @@ async fn unsilence(asked: &mut Asked) -> Result<Response, Problem> {
 async fn run(asked: &mut Asked) -> Result<Response, Problem> {
     let CommandOrder { words, region, session, ack, read } = asked.record_json().await?;
     if words.is_empty() {
-        return Err(Problem::invalid("words: a command has at least its name, as in [\"GET\", \"greeting\"]"));
+        return Err(Problem::invalid("words: must contain at least the command name, as in [\"GET\", \"greeting\"]"));
     }
     let words = words.into_iter().map(|Sent(word)| word).collect();
     let (words, options) = Call { words, session, ack, read }.parse()?;

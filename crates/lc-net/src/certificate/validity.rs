@@ -19,7 +19,7 @@ impl Validity {
         let mut all = Validity { begins_ms: 0, ends_ms: u64::MAX };
         for certificate in chain {
             let (_, parsed) = x509_parser::parse_x509_certificate(certificate)
-                .map_err(|e| Error::Certificate { what: "read when a certificate ends", reason: e.to_string() })?;
+                .map_err(|e| Error::Certificate { what: "read a certificate's expiry time", reason: e.to_string() })?;
             let one = Validity::of_parsed(&parsed);
             all = Validity { begins_ms: all.begins_ms.max(one.begins_ms), ends_ms: all.ends_ms.min(one.ends_ms) };
         }
@@ -36,9 +36,9 @@ impl Validity {
     /// Why the certificates are not valid at this time, phrased to follow "the certificate"; `None` if they are.
     pub fn trouble(&self, now_ms: u64) -> Option<String> {
         if now_ms > self.ends_ms {
-            Some(format!("ended {} ago", span(now_ms - self.ends_ms)))
+            Some(format!("expired {} ago", span(now_ms - self.ends_ms)))
         } else if now_ms < self.begins_ms {
-            Some(format!("holds only in {} from now, by this node's clock", span(self.begins_ms - now_ms)))
+            Some(format!("is not valid for another {}, according to this node's clock", span(self.begins_ms - now_ms)))
         } else {
             None
         }
@@ -64,8 +64,11 @@ mod tests {
     fn a_certificate_says_how_long_ago_it_ended_and_nothing_while_it_holds() {
         let validity = Validity { begins_ms: 10 * DAY_MS, ends_ms: 100 * DAY_MS };
         assert_eq!(validity.trouble(50 * DAY_MS), None);
-        assert_eq!(validity.trouble(103 * DAY_MS).unwrap(), "ended 3 days ago");
-        assert_eq!(validity.trouble(100 * DAY_MS + 90_000).unwrap(), "ended 90 seconds ago");
-        assert_eq!(validity.trouble(9 * DAY_MS).unwrap(), "holds only in 24 hours from now, by this node's clock");
+        assert_eq!(validity.trouble(103 * DAY_MS).unwrap(), "expired 3 days ago");
+        assert_eq!(validity.trouble(100 * DAY_MS + 90_000).unwrap(), "expired 90 seconds ago");
+        assert_eq!(
+            validity.trouble(9 * DAY_MS).unwrap(),
+            "is not valid for another 24 hours, according to this node's clock"
+        );
     }
 }

@@ -74,7 +74,7 @@ fn a_frame_above_the_bound_is_refused_by_its_length_alone() {
     encoder.flush(&mut out).unwrap();
     decoder.feed(out.into());
     let error = drain(&mut decoder).unwrap_err().to_string();
-    assert!(error.contains("4294967295 bytes, the bound is 1000"), "{error}");
+    assert!(error.contains("4294967295 bytes; the limit is 1000"), "{error}");
 }
 
 #[test]
@@ -209,15 +209,15 @@ fn what_is_no_piece_is_refused() {
         decoder.feed(Bytes::copy_from_slice(bytes));
         drain(&mut decoder).unwrap_err().to_string()
     };
-    assert!(refused(&piece_with_head(&[7; 1001], true)).contains("1001 bytes, the bound is 1000"));
-    assert!(refused(&[0xff; 6]).contains("does not end"));
-    assert!(refused(&[0]).contains("of nothing") && refused(&[1]).contains("of nothing"));
+    assert!(refused(&piece_with_head(&[7; 1001], true)).contains("1001 bytes; the limit is 1000"));
+    assert!(refused(&[0xff; 6]).contains("unterminated"));
+    assert!(refused(&[0]).contains("empty fragment") && refused(&[1]).contains("empty fragment"));
     let mut encoder = FrameEncoder::new(TUNING).unwrap();
     let mut half = Vec::new();
     encoder.begin(100, &mut half).unwrap();
     encoder.flush(&mut half).unwrap();
     let inside = [piece_with_head(&half, false), piece_with_head(b"x", true)].concat();
-    assert!(refused(&inside).contains("inside of another"));
+    assert!(refused(&inside).contains("nested frame"));
 }
 
 #[test]

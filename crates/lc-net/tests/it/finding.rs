@@ -158,9 +158,9 @@ async fn a_name_is_looked_up_at_each_attempt_and_all_its_addresses_are_tried() {
     let (mut paris, mut oslo) = paris_and_oslo(&names);
     paris.seek(&oslo, &["oslo.example:7379"]);
     oslo.seek(&paris, &[]);
-    paris.says("cannot look up oslo.example: no such name").await;
+    paris.says("cannot resolve oslo.example: no such name").await;
     names.write("oslo.example", &["[::1]:9".parse().unwrap()]);
-    paris.says("cannot look up oslo.example: it has IPv6 addresses only").await;
+    paris.says("cannot resolve oslo.example: the name has only IPv6 addresses").await;
     let (_socket, silent) = nobody().await;
     names.write("oslo.example", &["[::1]:9".parse().unwrap(), silent.parse().unwrap(), oslo.at()]);
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));
@@ -226,7 +226,7 @@ async fn a_second_process_of_the_greatest_id_is_told_too() {
     oslo.seek(&paris, &[&paris.at().to_string()]);
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));
     copy.seek(&paris, &[&paris.at().to_string()]);
-    copy.says("two processes run under one node id").await;
+    copy.says("two processes are using the same node id").await;
     let told = timeout(Duration::from_secs(5), copy.events.recv()).await.unwrap();
     assert!(matches!(told, Some(LinkEvent::TurnedAway { peer: 1, .. })), "{told:?}");
     assert_eq!((paris.links.stats()[0].connects, paris.links.stats()[0].up), (1, true));
@@ -248,9 +248,9 @@ async fn a_renewed_certificate_is_shown_to_the_next_link_and_the_present_one_goe
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));
 
     let error = paris.links.renew(of(&old, 3, "rome", &both)).unwrap_err().to_string();
-    assert!(error.contains("of node 3 in rome"), "{error}");
+    assert!(error.contains("for node 3 in rome"), "{error}");
     let error = paris.links.renew(of(&new, 1, "paris", &old.certificate_pem())).unwrap_err().to_string();
-    assert!(error.contains("trace the node's certificate to the authority"), "{error}");
+    assert!(error.contains("verify the node's certificate against the CA"), "{error}");
 
     // Replace the authority without a break: first all nodes trust both, then all present certificates of the new one.
     paris.links.renew(of(&old, 1, "paris", &both)).unwrap();
@@ -305,10 +305,10 @@ async fn a_node_whose_own_certificate_has_ended_says_that_it_is_its_own() {
     let mut oslo = TestNode::start_with(good, (2, "oslo"), &names);
     paris.seek(&oslo, &[&oslo.at().to_string()]);
     oslo.seek(&paris, &[&paris.at().to_string()]);
-    paris.says("this node's own certificate ended").await;
+    paris.says("this node's own certificate expired").await;
     assert!(oslo.links.refusals().last.is_some_and(|last| last.contains("certificate expired")));
     paris.links.renew(signed(&issuer, &authority, 1, "paris", 4000)).unwrap();
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));
     let error = paris.links.renew(signed(&issuer, &authority, 1, "paris", 2001)).unwrap_err().to_string();
-    assert!(error.contains("trace the node's certificate to the authority"), "{error}");
+    assert!(error.contains("verify the node's certificate against the CA"), "{error}");
 }

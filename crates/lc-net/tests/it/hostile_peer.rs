@@ -154,14 +154,14 @@ async fn a_hello_of_another_node_than_the_certificate_is_refused() {
     let posing = Hello { node_id: 3, ..hello() };
     let (connection, _out) = world.dial_and_say(&framed(&posing.encode_to_vec())).await;
     let reason = closing_words(&connection).await;
-    assert!(reason.contains("certificate is of node 1 in paris"), "{reason}");
+    assert!(reason.contains("certificate is for node 1 in paris"), "{reason}");
 }
 
 #[tokio::test]
 async fn a_hello_that_is_none_ends_the_connection() {
     let world = world();
     for (first, told) in
-        [(framed(&[0xFF; 40]), "unreadable hello"), (u32::MAX.to_le_bytes().to_vec(), "the bound is 4096")]
+        [(framed(&[0xFF; 40]), "malformed handshake message"), (u32::MAX.to_le_bytes().to_vec(), "the limit is 4096")]
     {
         let (connection, _out) = world.dial_and_say(&first).await;
         let reason = closing_words(&connection).await;
@@ -175,7 +175,7 @@ async fn a_peer_that_says_nothing_is_let_go() {
     let clock = RealClock::new();
     let (connection, _out) = world.dial_and_say(&[]).await;
     let reason = closing_words(&connection).await;
-    assert!(reason.contains("no answer"), "{reason}");
+    assert!(reason.contains("no response"), "{reason}");
     assert!(clock.monotonic() < Duration::from_secs(5));
 }
 
@@ -188,7 +188,7 @@ async fn garbage_after_a_good_hello_takes_only_that_connection_down() {
         // The end of the stream also ends a case that is only the beginning of a valid stream.
         out.finish().unwrap();
         let reason = world.down().await;
-        assert!(reason.contains("not decodable") || reason.contains("ended its stream"), "{reason}");
+        assert!(reason.contains("cannot decode") || reason.contains("closed its stream"), "{reason}");
         closing_words(&connection).await;
     }
     let (_connection, _out, _input) = world.linked().await;

@@ -294,7 +294,7 @@ async fn a_node_that_was_signed_in_links_under_the_name_it_was_given_and_no_othe
         seed: 1,
     };
     let error = Links::start(config, sender).unwrap_err().to_string();
-    assert!(error.contains("of node 2 in oslo, expected this node, node 3 in oslo"), "{error}");
+    assert!(error.contains("for node 2 in oslo, expected this node, node 3 in oslo"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -318,11 +318,11 @@ async fn a_dialler_with_the_certificate_of_another_node_or_region_is_refused_wit
     let paris = PeerAddress { region: "paris".to_owned(), ..impostor.address() };
     oslo.links.set_peers(vec![paris]).unwrap();
     impostor.links.set_peers(vec![oslo.address()]).unwrap();
-    impostor.fails_with(9, "of node 1 in berlin, expected node 1 in paris").await;
-    oslo.refuses_with("of node 1 in berlin, expected node 1 in paris").await;
+    impostor.fails_with(9, "for node 1 in berlin, expected node 1 in paris").await;
+    oslo.refuses_with("for node 1 in berlin, expected node 1 in paris").await;
     stranger.links.set_peers(vec![oslo.address()]).unwrap();
     stranger.fails_with(9, "expected one of this node's peers").await;
-    oslo.refuses_with("of node 3 in rome").await;
+    oslo.refuses_with("for node 3 in rome").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -347,8 +347,8 @@ async fn a_peer_that_speaks_only_older_protocols_loses_its_link_until_it_speaks_
     paris.down().await;
     let told = oslo.down().await;
     assert!(told.contains("not spoken in the cluster any more"), "{told}");
-    paris.fails_with(2, "speaks link protocol").await;
-    oslo.refuses_with("speaks link protocol").await;
+    paris.fails_with(2, "supports link protocol").await;
+    oslo.refuses_with("supports link protocol").await;
     paris.links.require(newest);
     assert_eq!((paris.up_at_last().await, oslo.up_at_last().await), (2, 1));
 }
@@ -497,8 +497,8 @@ async fn a_second_process_of_one_node_is_refused_while_the_first_one_lives_and_l
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));
     let mut copy = TestNode::start(&authority, 1, "paris");
     copy.links.set_peers(vec![oslo.address()]).unwrap();
-    let why = format!("node 1 in paris is connected already from {}", paris.at());
-    let refusal = format!("{why}; two processes run under one node id: stop one of them");
+    let why = format!("node 1 in paris is already connected from {}", paris.at());
+    let refusal = format!("{why}; two processes are using the same node id, so stop one of them");
     copy.fails_with(2, &why).await;
     oslo.refuses_with(&why).await;
     sleep(Duration::from_secs(2)).await;
@@ -543,7 +543,7 @@ async fn the_process_that_was_there_first_takes_its_place_back_after_a_cut() {
     paris.down().await;
     assert_eq!(paris.up_at_last().await, 2);
     copy.down().await;
-    copy.fails_with(2, &format!("connected already from {}", paris.at())).await;
+    copy.fails_with(2, &format!("already connected from {}", paris.at())).await;
     sleep(Duration::from_secs(2)).await;
     oslo.send(1, numbered(1, 10)).await;
     assert_eq!(paris.frame().await, (2, numbered(1, 10)));
@@ -672,9 +672,9 @@ async fn a_frame_above_the_receivers_bound_closes_only_that_link() {
     assert_eq!(number(&oslo.frame().await.1), 1);
     paris.send(3, numbered(2, 5000)).await;
     let reason = oslo.down().await;
-    assert!(reason.contains("5000 bytes, the bound is 1000"), "{reason}");
+    assert!(reason.contains("5000 bytes; the limit is 1000"), "{reason}");
     let reason = paris.down().await;
-    assert!(reason.contains("5000 bytes, the bound is 1000"), "{reason}");
+    assert!(reason.contains("5000 bytes; the limit is 1000"), "{reason}");
     assert_eq!((oslo.up().await, paris.up().await), (1, 3));
     // Tokyo's links were not affected.
     tokyo.send(3, numbered(3, 10)).await;
@@ -781,7 +781,7 @@ async fn peers_can_be_removed_and_come_back() {
     paris.links.set_peers(Vec::new()).unwrap();
     paris.down().await;
     let reason = oslo.down().await;
-    assert!(reason.contains("link ended"), "{reason}");
+    assert!(reason.contains("link closed"), "{reason}");
     assert_eq!(paris.links.send(2, Bytes::new()), Err(SendError::UnknownPeer { peer: 2 }));
     paris.links.set_peers(vec![oslo.address()]).unwrap();
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));

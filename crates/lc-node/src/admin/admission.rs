@@ -68,14 +68,15 @@ impl Node {
         let (authority, fingerprint) = self.authority()?;
         let invitation = Invitation::parse(&join.token)?;
         if !invitation.is_of(&fingerprint) {
-            let text = "this token is for another cluster: its authority is a different one";
+            let text = "this token is for another cluster: it names a different CA";
             return Err(Refusal::new(RefusalKind::Token, text));
         }
         let address: Address =
             join.link_address.parse().map_err(|error| Refusal::invalid(format!("link_address: {error}")))?;
         let link_address = self.address_for_all(&address).await.map_err(|error| {
             Refusal::invalid(format!(
-                "link_address: nodes of an earlier release need an IP address, and {address} has none here: {error}"
+                "link_address: nodes of an earlier release need an IP address, and {address} cannot be \
+                 resolved here: {error}"
             ))
         })?;
         let (place, instance) = (join.latitude.zip(join.longitude), instance(&join.instance)?);
@@ -129,7 +130,8 @@ impl Node {
     /// The authority and its certificate's fingerprint, on nodes that have the authority's key.
     fn authority(&self) -> Result<(Authority, Fingerprint), Refusal> {
         let Some(key_file) = &self.config.authority_key_file else {
-            let text = "this node does not have the authority's key ([link] authority_key_file): ask one that has";
+            let text = "this node does not have the CA key ([link] authority_key_file); send the request to a node that \
+                has it";
             return Err(Refusal::new(RefusalKind::NotOffered, text));
         };
         let (certificate, key) = (read_file(&self.config.link.authority_file)?, read_file(key_file)?);
@@ -170,8 +172,7 @@ fn read_file(file: &Path) -> Result<String, Refusal> {
 
 fn instance(text: &str) -> Result<u64, Refusal> {
     let digits = text.get(..16).unwrap_or(text);
-    u64::from_str_radix(digits, 16)
-        .map_err(|_| Refusal::invalid("instance: must be at least one and at most 32 hexadecimal digits"))
+    u64::from_str_radix(digits, 16).map_err(|_| Refusal::invalid("instance: must be 1 to 32 hexadecimal digits"))
 }
 
 fn a_day() -> u64 {

@@ -89,7 +89,8 @@ impl Node {
     pub async fn backup_entries(&self, id: &str, from: u64) -> Result<Bytes, Refusal> {
         let running = self.running(id)?;
         let end = running.state.lock().end.clone();
-        let end = end.ok_or_else(|| Refusal::invalid("ask first where the backup ends: POST /v1/backups/{id}/end"))?;
+        let end =
+            end.ok_or_else(|| Refusal::invalid("request the backup's end position first: POST /v1/backups/{id}/end"))?;
         let mut from = Position(from).max(running.position);
         let mut out = Vec::new();
         // A stretch of the journal may hold no wanted entry, so go on until one is found.
@@ -118,7 +119,7 @@ impl Node {
         let now = self.now();
         let mut running = self.backups.running.lock();
         if running.as_ref().is_some_and(|running| now.saturating_sub(running.state.lock().asked) > IDLE_MAX) {
-            tracing::warn!("a backup was given up: nobody asked for its next piece");
+            tracing::warn!("aborted a backup because its client stopped reading it");
             *running = None;
         }
     }
@@ -128,7 +129,10 @@ impl Node {
         let running = self.backups.running.lock();
         let busy = running.as_ref().filter(|running| now.saturating_sub(running.state.lock().asked) < BUSY);
         busy.map_or(Ok(()), |running| {
-            Err(Refusal::new(RefusalKind::Conflict, format!("backup {} is under way; one at a time", running.id)))
+            Err(Refusal::new(
+                RefusalKind::Conflict,
+                format!("backup {} is in progress; only one backup can run at a time", running.id),
+            ))
         })
     }
 
@@ -138,7 +142,7 @@ impl Node {
         let start = self.now();
         while !self.member.read().is_flushed_as_asked() {
             if self.now().saturating_sub(start) > FLUSH_MAX || self.stopping.load(Ordering::Relaxed) {
-                return Err(Refusal::unavailable("the record store could not be brought up to date in time"));
+                return Err(Refusal::unavailable("timed out flushing the record store"));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -152,9 +156,9 @@ impl Node {
         let rows_removed = member.snapshot().counters.rows_removed_elsewhere;
         let increment = after.map(|(vector, version)| {
             if version != placement_version {
-                return Err("placements have changed since".to_owned());
+                return Err("placements have changed since the previous backup".to_owned());
             }
-            let lost = || "the journal does not have all entries since any more".to_owned();
+            let lost = || "the journal no longer has all entries since the previous backup".to_owned();
             member.journal_after(&vector).map(|position| (vector, position)).ok_or_else(lost)
         });
         let (rows, begin, position, why_full) = match increment {
@@ -181,10 +185,7 @@ impl Node {
     fn running(&self, id: &str) -> Result<Arc<Running>, Refusal> {
         let running = self.backups.running.lock().clone().filter(|running| running.id == id);
         let running = running.ok_or_else(|| {
-            Refusal::new(
-                RefusalKind::NotFound,
-                "no such backup: it ended, or nobody asked for it too long; begin again",
-            )
+            Refusal::new(RefusalKind::NotFound, "no such backup: it has finished or timed out; start a new backup")
         })?;
         running.state.lock().asked = self.now();
         Ok(running)
@@ -237,14 +238,18 @@ fn stretch(
 
 fn wanted(body: &Value) -> Result<Option<(VersionVector, u64)>, Refusal> {
     let Some(after) = body.get("after").filter(|after| !after.is_null()) else { return Ok(None) };
-    let wrong = || Refusal::invalid("after: an object of replica numbers and sequences, as a backup's end says it");
+    let wrong = || {
+        Refusal::invalid(
+            "after: must be an object that maps replicas to sequence numbers, as returned at the end of a backup",
+        )
+    };
     let mut vector = VersionVector::new();
     for (replica, seq) in after.as_object().ok_or_else(wrong)? {
         let replica = replica.parse().map_err(|_| wrong())?;
         vector.raise(ReplicaId(replica), seq.as_u64().filter(|seq| *seq > 0).ok_or_else(wrong)?);
     }
     let version = body.get("placement_version").and_then(Value::as_u64);
-    Ok(Some((vector, version.ok_or_else(|| Refusal::invalid("placement_version: say it along with after"))?)))
+    Ok(Some((vector, version.ok_or_else(|| Refusal::invalid("placement_version: required when after is given"))?)))
 }
 
 fn moment(moment: &BackupMoment) -> Value {
@@ -262,9 +267,9 @@ fn moment(moment: &BackupMoment) -> Value {
 fn again(error: lc_member::Error) -> Refusal {
     match error {
         lc_member::Error::Journal(lc_journal::Error::Gone { .. }) => {
-            Refusal::new(RefusalKind::Conflict, "the journal was truncated meanwhile: begin again")
+            Refusal::new(RefusalKind::Conflict, "the journal was truncated during the backup; start a new backup")
         }
-        error => Refusal::unavailable(format!("{error}: begin again")),
+        error => Refusal::unavailable(format!("{error}; start a new backup")),
     }
 }
 
@@ -273,7 +278,8 @@ fn refuse_while_filled(member: &lc_member::Member) -> Result<(), Refusal> {
         false => Ok(()),
         true => Err(Refusal::new(
             RefusalKind::Conflict,
-            "this region is getting records from others that it missed: begin again when that is done, or ask another region",
+            "this region is catching up by state transfer; retry when the transfer is complete, or back up \
+             another region",
         )),
     }
 }
@@ -281,7 +287,7 @@ fn refuse_while_filled(member: &lc_member::Member) -> Result<(), Refusal> {
 fn moving() -> Refusal {
     Refusal::new(
         RefusalKind::Conflict,
-        "a table's placement has just changed and rows are still being removed here: begin again in a moment",
+        "a table's placement has just changed and this node is still removing its rows; retry shortly",
     )
 }
 

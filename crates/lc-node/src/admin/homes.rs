@@ -14,22 +14,23 @@ impl Node {
     /// Lets a region decide a table's writes in place of a lost one. `body`: `{"to", "from"?, "accept_loss"?}`.
     pub async fn take_home(&self, name: &str, body: &Value) -> Result<Value, Refusal> {
         let text = |field: &str| body[field].as_str().map(str::to_owned);
-        let to = text("to").ok_or_else(|| Refusal::invalid("to: name the region that is to decide from now on"))?;
+        let to = text("to").ok_or_else(|| Refusal::invalid("to: required; name the new home region"))?;
         let accept_loss = body["accept_loss"].as_bool().unwrap_or(false);
         let tables = self.tables();
         let table = tables.named(name).filter(|table| table.name == name);
         let table =
-            table.ok_or_else(|| Refusal::new(RefusalKind::NoSuchTable, format!("no table is called {name:?}")))?;
+            table.ok_or_else(|| Refusal::new(RefusalKind::NoSuchTable, format!("there is no table {name:?}")))?;
         let from = match text("from") {
             Some(from) => from,
             None => home_of(table)?,
         };
         let Some((region, of)) = tables.homes().node_in(name, &from) else {
-            return Err(Refusal::new(RefusalKind::NotFound, format!("no region is called {from:?}")));
+            return Err(Refusal::new(RefusalKind::NotFound, format!("there is no region {from:?}")));
         };
         if self.is_linked(of) && !self.cannot_write(of) {
             let why = format!(
-                "{region} can be reached, and may go on deciding: `lightcone home move {name} --to {to}` loses nothing"
+                "{region} is reachable and may still be executing writes; `lightcone home move {name} --to \
+                 {to}` moves the home without losing writes"
             );
             return Err(Refusal::new(RefusalKind::Conflict, why));
         }
@@ -81,10 +82,10 @@ fn home_of(table: &Table) -> Result<String, Refusal> {
     match &table.policy.writers {
         Writers::Home(Home::Region(name)) => Ok(name.clone()),
         Writers::Home(_) => Err(Refusal::invalid(format!(
-            "several regions decide writes of table {:?}: name the lost one, too (from)",
+            "table {:?} has several home regions; also name the failed region (from)",
             table.name
         ))),
-        _ => Err(Refusal::invalid(format!("table {:?} has no home: every region decides its writes", table.name))),
+        _ => Err(Refusal::invalid(format!("table {:?} has no home: every region executes its writes", table.name))),
     }
 }
 

@@ -42,19 +42,24 @@ impl Invitation {
     pub fn parse(text: &str) -> Result<Invitation, Refusal> {
         let text = text.trim();
         let wrong = |why: String| {
-            let text = format!("--token: {why}; copy what `lightcone region invite` printed");
+            let text = format!("--token: {why}; copy the token that `lightcone region invite` printed");
             Refusal::new(RefusalKind::Token, text)
         };
         if text.len() != TEXT_CHARS {
-            return Err(wrong(format!("{} characters, a token has {TEXT_CHARS}", text.chars().count())));
+            return Err(wrong(format!("it has {} characters, but a token has {TEXT_CHARS}", text.chars().count())));
         }
         let digits: Option<Vec<u8>> =
             text.chars().map(|c| c.to_digit(16).and_then(|digit| u8::try_from(digit).ok())).collect();
-        let digits = digits.ok_or_else(|| wrong("a token has only 0-9 and a-f".to_owned()))?;
+        let digits = digits.ok_or_else(|| wrong("a token contains only 0-9 and a-f".to_owned()))?;
         let mut bytes = digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]);
         match bytes.next() {
             Some(VERSION) => {}
-            version => return Err(wrong(format!("version {}, this program reads {VERSION}", version.unwrap_or(0)))),
+            version => {
+                return Err(wrong(format!(
+                    "it has version {}, but this program reads {VERSION}",
+                    version.unwrap_or(0)
+                )));
+            }
         }
         let mut invitation = Invitation { authority: [0; AUTHORITY_BYTES], secret: [0; SECRET_BYTES] };
         for (into, byte) in invitation.authority.iter_mut().chain(&mut invitation.secret).zip(bytes) {
@@ -149,10 +154,10 @@ mod tests {
     fn a_token_that_was_not_copied_whole_says_so_without_being_repeated() {
         let text = Invitation::new(&authority(), [7; 32]).text();
         for (wrong, said) in [
-            (String::new(), "0 characters, a token has 98"),
-            (text[1..].to_owned(), "97 characters, a token has 98"),
-            (format!("{}g", &text[1..]), "a token has only 0-9 and a-f"),
-            (format!("02{}", &text[2..]), "version 2, this program reads 1"),
+            (String::new(), "0 characters, but a token has 98"),
+            (text[1..].to_owned(), "97 characters, but a token has 98"),
+            (format!("{}g", &text[1..]), "a token contains only 0-9 and a-f"),
+            (format!("02{}", &text[2..]), "it has version 2, but this program reads 1"),
             ("é".repeat(49), "only 0-9 and a-f"),
         ] {
             let error = Invitation::parse(&wrong).expect_err(&wrong).to_string();

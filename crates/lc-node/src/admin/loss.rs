@@ -59,11 +59,11 @@ impl Node {
         });
         let Some(cluster) = cluster else { return Ok(answer) };
         if cluster != name {
-            return Err(Refusal::invalid(format!("this cluster has another name than {cluster:?}; nothing was done")));
+            return Err(Refusal::invalid(format!("this cluster is not named {cluster:?}; nothing was changed")));
         }
-        tracing::warn!(region, "the control plane is begun anew, because most of its nodes are lost");
+        tracing::warn!(region, "reinitializing the control plane, because a majority of its nodes has failed");
         let begun = self.control_plane.begin_anew().await;
-        begun.map_err(|error| Refusal::unavailable(format!("the control plane could not be begun anew: {error}")))?;
+        begun.map_err(|error| Refusal::unavailable(format!("cannot reinitialize the control plane: {error}")))?;
         self.lead().await?;
         let removed = match node {
             Some(node) => self.remove_node(node).await.map(|_| json!([node])),
@@ -82,7 +82,7 @@ impl Node {
         let conflict = |why: String| Err(Refusal::new(RefusalKind::Conflict, why));
         let catalogue = self.control_plane.catalogue();
         if let Some(why) = self.control_plane.removal.why() {
-            return conflict(format!("this node cannot speak for the cluster: {why}"));
+            return conflict(format!("this node cannot act for the cluster: {why}"));
         }
         if catalogue.cluster().is_none() {
             return Err(Refusal::of_catalogue(Refused::NotFounded));
@@ -98,10 +98,12 @@ impl Node {
         }
         match lost.node {
             None if region == self.config.region => {
-                return conflict(format!("region {region} is this node's own: ask a node of a region that is left"));
+                return conflict(format!(
+                    "this node is in region {region}; send the request to a node in a surviving region"
+                ));
             }
             Some(node) if node == self.config.node_id => {
-                return conflict(format!("node {node} is this one: ask a node that is left"));
+                return conflict(format!("this node is node {node}; send the request to a surviving node"));
             }
             _ => {}
         }
@@ -110,17 +112,18 @@ impl Node {
         let reached = voters.iter().filter(|voter| is_up(**voter)).count();
         if reached > voters.len() / 2 {
             return conflict(format!(
-                "{reached} of the {} nodes that vote can be reached, which is a majority: remove the {} without --without-majority",
+                "{reached} of the {} voting nodes are reachable, which is a majority; remove the {} without \
+                 --without-majority",
                 voters.len(),
                 if lost.node.is_some() { "node" } else { "region" }
             ));
         }
         match peers.iter().find(|peer| peer.up && lost.has(peer)) {
             Some(peer) if lost.node.is_some() => {
-                conflict(format!("node {} is not lost: it can be reached; stop it first", peer.node_id))
+                conflict(format!("node {} is still reachable; stop it first", peer.node_id))
             }
             Some(peer) => conflict(format!(
-                "region {region} is not lost: node {} there can be reached; stop it first",
+                "region {region} has not failed: its node {} is still reachable; stop it first",
                 peer.node_id
             )),
             None => Ok(()),
@@ -132,7 +135,8 @@ impl Node {
         let up: Vec<&PeerStatus> = peers.iter().filter(|peer| peer.up).collect();
         if let Some(old) = up.iter().find(|peer| peer.link_version < LINK_VERSION) {
             let why = format!(
-                "node {} in {} runs an earlier release, which could not follow: upgrade it first",
+                "node {} in {} runs an earlier release, which cannot follow a reinitialized control plane; \
+                 upgrade it first",
                 old.node_id, old.region
             );
             return Err(Refusal::unavailable(why));
@@ -142,17 +146,20 @@ impl Node {
         let own = group.last_entry().await.unwrap_or_default();
         for (node, word) in self.control_plane.ask_kin(self, &asked).await {
             let at = format!("node {node} in {}", self.region_of(node));
-            let word =
-                word.ok_or_else(|| Refusal::unavailable(format!("{at} did not say in time what it knows; try again")))?;
+            let word = word.ok_or_else(|| {
+                Refusal::unavailable(format!("{at} did not report its catalogue state in time; retry"))
+            })?;
             let why = match word.kinship(&group) {
                 Kinship::Same if word.last > own => {
-                    format!("{at} knows more of the catalogue than this one: ask that one, with --at")
+                    format!("{at} has a newer catalogue than this node; send the request there with --at")
                 }
                 Kinship::Same | Kinship::Earlier => continue,
                 Kinship::Later => {
-                    format!("the control plane was begun anew already, at {at}; this node follows in a moment")
+                    format!("the control plane was already reinitialized at {at}; this node will follow it shortly")
                 }
-                Kinship::Apart => format!("{at} is of another control plane, which was begun anew without this node"),
+                Kinship::Apart => {
+                    format!("{at} belongs to another control plane, which was reinitialized without this node")
+                }
             };
             return Err(Refusal::new(RefusalKind::Conflict, why));
         }
@@ -163,22 +170,21 @@ impl Node {
     fn may_be_lost(&self, part: &Lost<'_>, peers: &[PeerStatus]) -> Vec<String> {
         let nodes = || peers.iter().filter(|peer| part.has(peer));
         let heard = match nodes().filter_map(|peer| peer.silent_ms).min() {
-            Some(ms) => format!("it was last heard {} s ago", ms / 1000),
-            None => "it was not heard since this node started".to_owned(),
+            Some(ms) => format!("its last message arrived {} s ago", ms / 1000),
+            None => "no message has arrived from it since this node started".to_owned(),
         };
         let (name, others) = (part.name(), if part.node.is_some() { "node" } else { "region" });
         let mut lost = vec![format!("writes that {name} has acknowledged and no other {others} has; {heard}")];
         let has_neighbour = part.node.is_some() && self.has_node_beside(part);
         let alone = if has_neighbour { Vec::new() } else { self.held_alone(part.region) };
         if !alone.is_empty() {
-            lost.push(format!("all records of tables that lie in {} alone: {}", part.region, alone.join(", ")));
+            lost.push(format!("all records of tables that are stored only in {}: {}", part.region, alone.join(", ")));
         }
         let status = self.control_plane.status();
         // Each of two voters takes part in every decision. A node that does not vote takes part in none.
         if status.voters.len() > 2 || !status.is_voter {
             lost.push(
-                "changes of tables, regions and nodes that were decided without this node and have not reached it"
-                    .to_owned(),
+                "changes to tables, regions and nodes that were committed but have not reached this node".to_owned(),
             );
         }
         let is_there =
@@ -188,12 +194,13 @@ impl Node {
         away.dedup();
         if !away.is_empty() {
             lost.push(format!(
-                "nothing of {}, which cannot be reached either: it stays a part of the cluster, and is removed the ordinary way afterwards if it is lost too",
+                "nothing from {}, which is also unreachable: it stays in the cluster, and can be removed \
+                 normally afterwards if it has failed too",
                 away.join(", ")
             ));
         }
         let off = if part.node.is_some() { "it is" } else { "its nodes are" };
-        lost.push(format!("if {name} is only cut off, what is written there from now on: make sure that {off} off"));
+        lost.push(format!("any further writes to {name}, if it is only partitioned; make sure that {off} stopped"));
         lost
     }
 
@@ -219,7 +226,8 @@ impl Node {
         while self.control_plane.status().leader != Some(self.config.node_id) {
             if self.now() > until {
                 return Err(Refusal::unavailable(
-                    "the control plane has begun anew, but this node does not lead it yet: try `lightcone region remove` in a moment",
+                    "the control plane was reinitialized, but this node is not its leader yet; retry \
+                     `lightcone region remove` shortly",
                 ));
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -242,20 +250,20 @@ impl Wish<'_> {
     fn of(wish: &Value) -> Result<Wish<'_>, Refusal> {
         let wish = wish
             .as_object()
-            .ok_or_else(|| Refusal::invalid("an object is wanted: {\"cluster\"?, \"anew_in\"?, \"node\"?}"))?;
+            .ok_or_else(|| Refusal::invalid("the body must be an object: {\"cluster\"?, \"anew_in\"?, \"node\"?}"))?;
         if let Some(name) = wish.keys().find(|name| !["cluster", "anew_in", "node"].contains(&name.as_str())) {
-            return Err(Refusal::invalid(format!("{name}: not known; cluster, anew_in and node are")));
+            return Err(Refusal::invalid(format!("{name}: unknown field; the fields are cluster, anew_in and node")));
         }
         let text = |name: &str| match wish.get(name) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.as_str())),
-            Some(_) => Err(Refusal::invalid(format!("{name}: a text is wanted"))),
+            Some(_) => Err(Refusal::invalid(format!("{name}: must be a string"))),
         };
         let node = match wish.get("node") {
             None | Some(Value::Null) => None,
             Some(id) => {
                 let id = id.as_u64().and_then(|id| u16::try_from(id).ok());
-                Some(id.ok_or_else(|| Refusal::invalid("node: the id of a node is wanted, as a number"))?)
+                Some(id.ok_or_else(|| Refusal::invalid("node: must be a node id, as a number"))?)
             }
         };
         Ok(Wish { cluster: text("cluster")?, anew_in: text("anew_in")?, node })

@@ -107,9 +107,9 @@ impl Node {
         Refusal::new(
             RefusalKind::Conflict,
             format!(
-                "{who} away, or still getting what others have: where a table lies changes only once every region is ready, so that nothing \
-                 is lost that only one of them has. Wait until it is back (lightcone status), or take a region that is lost out of the \
-                 cluster first (lightcone region remove {one})"
+                "{who} unreachable or still catching up. A table's placement changes only when every region is \
+                 ready, so that no unreplicated write is lost. Wait until all regions are ready (lightcone \
+                 status), or remove a failed region first (lightcone region remove {one})"
             ),
         )
     }

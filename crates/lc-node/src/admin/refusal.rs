@@ -69,7 +69,7 @@ impl Refusal {
             lc_raft::Error::TooLarge { .. } | lc_raft::Error::Refused { .. } => RefusalKind::Invalid,
             _ => RefusalKind::Unavailable,
         };
-        Refusal::new(kind, format!("the catalogue: {error}; tables go on as they are"))
+        Refusal::new(kind, format!("catalogue: {error}; tables continue to serve requests with their current dials"))
     }
 
     pub(crate) fn of_catalogue(refused: Refused) -> Refusal {

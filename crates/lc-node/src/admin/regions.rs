@@ -115,7 +115,7 @@ impl Node {
         let change = Change::Invite { token_hash, region, node: None, expires_ms };
         match self.propose(change).await?.outcome {
             Outcome::Invited { node, .. } => Ok(Invited { node_id: node.0, id: token_hash.id(), expires_ms }),
-            other => Err(Refusal::unavailable(format!("the catalogue answered an invitation with {other:?}"))),
+            other => Err(Refusal::unavailable(format!("unexpected catalogue response to an invitation: {other:?}"))),
         }
     }
 
@@ -131,7 +131,7 @@ impl Node {
     /// Withdraws an unused invitation.
     pub async fn uninvite(&self, id: &str) -> Result<Value, Refusal> {
         let known = self.control_plane.catalogue().invitation_of_id(id).map(|invitation| invitation.token_hash);
-        let unknown = || Refusal::new(RefusalKind::NotFound, format!("no invitation {id} is remembered here"));
+        let unknown = || Refusal::new(RefusalKind::NotFound, format!("this node knows no invitation {id}"));
         let token_hash = known.ok_or_else(unknown)?;
         self.propose(Change::RevokeInvitation { token_hash }).await?;
         let catalogue = self.control_plane.catalogue();
@@ -148,7 +148,7 @@ impl Node {
     pub(super) async fn admit(&self, newcomer: &Newcomer) -> Result<Admitted, Refusal> {
         match self.propose(newcomer.change()).await?.outcome {
             Outcome::Joined { node, region } => Ok(Admitted { node_id: node.0, region }),
-            other => Err(Refusal::unavailable(format!("the catalogue answered a newcomer with {other:?}"))),
+            other => Err(Refusal::unavailable(format!("unexpected catalogue response to a join: {other:?}"))),
         }
     }
 
@@ -187,7 +187,7 @@ impl Node {
         match self.propose(change).await {
             Ok(answer) if matches!(answer.outcome, Outcome::Removed { .. }) => Ok(()),
             Ok(answer) => {
-                Err(Refusal::unavailable(format!("the catalogue answered a removal with {:?}", answer.outcome)))
+                Err(Refusal::unavailable(format!("unexpected catalogue response to a removal: {:?}", answer.outcome)))
             }
             Err(refusal) => {
                 let are_gone = |catalogue: &Catalogue| !nodes.iter().any(|node| is_there(catalogue, node));
@@ -216,7 +216,9 @@ impl Node {
             Outcome::Renewed { incarnation, .. } => {
                 Ok(json!({ "node_id": node_id, "region": region, "incarnation": incarnation }))
             }
-            other => Err(Refusal::unavailable(format!("the catalogue answered a renewal with {other:?}"))),
+            other => {
+                Err(Refusal::unavailable(format!("unexpected catalogue response to a reinitialization: {other:?}")))
+            }
         }
     }
 
@@ -228,7 +230,7 @@ impl Node {
         RealRandom.fill(&mut secret);
         match self.propose(Change::RotateSessionKey { secret: Secret::new(secret), replaces }).await?.outcome {
             Outcome::Rotated { key_id } => Ok(json!({ "key_id": key_id })),
-            other => Err(Refusal::unavailable(format!("the catalogue answered a rotation with {other:?}"))),
+            other => Err(Refusal::unavailable(format!("unexpected catalogue response to a key rotation: {other:?}"))),
         }
     }
 

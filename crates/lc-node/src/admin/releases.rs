@@ -33,7 +33,9 @@ impl Node {
             return Ok(());
         }
         let (what, nodes) = (new.what, behind.join(", "));
-        let why = format!("{what} once every node runs a release that knows how; of these that is not known: {nodes}");
+        let why = format!(
+            "{what} once every node runs a release that supports it; these nodes have not confirmed that: {nodes}"
+        );
         Err(Refusal::new(RefusalKind::Unavailable, why))
     }
 
@@ -49,7 +51,7 @@ impl Node {
 
     fn new_in(&self, change: &Change) -> Option<New> {
         if let Change::LoseRegion { region, .. } = change {
-            let what = "what a lost region alone held can begin anew";
+            let what = "tables that only a failed region stored can be reinitialized";
             return Some(New { what, link_version: 4, lost: Some(region.clone()) });
         }
         let what = match change.level() {

@@ -19,14 +19,17 @@ impl Node {
         let peer = match from {
             Some(region) => self.peer_in(region)?,
             None => self.member.read().nearest_holder().ok_or_else(|| {
-                unreachable_now("no region that has every table of this one can be reached now; `from` names one that has some of them")
+                unreachable_now(
+                    "no reachable region stores all tables of this region; use `from` to name a region that stores \
+                    some of them",
+                )
             })?,
         };
         let begun = self.member.write().begin_repair(self.now(), peer);
         begun.map_err(|refused| refusal(&self.region_of(peer.0), &refused))?;
         tracing::info!(
             from = self.region_of(peer.0),
-            "a repair begins: what differs is replaced by what that region has"
+            "repair started: records that differ will be replaced with that region's records"
         );
         Ok(self.repairs())
     }
@@ -35,7 +38,7 @@ impl Node {
     fn peer_in(&self, region: &str) -> Result<NodeId, Refusal> {
         if region == self.config.region {
             return Err(Refusal::invalid(format!(
-                "from: {region} is this node's own region; it names the region whose records are taken"
+                "from: {region} is this node's own region; name the region to copy records from"
             )));
         }
         let known = self.known();
@@ -47,7 +50,7 @@ impl Node {
             let others: Vec<&str> = known.peers.iter().map(|peer| peer.region.as_str()).collect();
             Refusal::new(
                 RefusalKind::NotFound,
-                format!("from: no region '{region}' is known here; there are {}", others.join(", ")),
+                format!("from: unknown region '{region}'; the regions are {}", others.join(", ")),
             )
         })
     }
@@ -57,7 +60,7 @@ fn refusal(region: &str, refused: &RepairRefused) -> Refusal {
     match refused {
         RepairRefused::UnderWay => Refusal::new(RefusalKind::UnderWay, refused.to_string()),
         RepairRefused::CatchingUp => Refusal::new(RefusalKind::CatchingUp, refused.to_string()),
-        RepairRefused::Unreachable => unreachable_now(format!("{region} cannot be reached now")),
+        RepairRefused::Unreachable => unreachable_now(format!("{region} is unreachable")),
         RepairRefused::Arriving(_) => Refusal::new(RefusalKind::Conflict, format!("{region}: {refused}")),
         RepairRefused::NotWell(why) => Refusal::unavailable(why.clone()),
     }

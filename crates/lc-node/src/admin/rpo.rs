@@ -27,7 +27,7 @@ impl Node {
         let catalogue = self.control_plane.catalogue();
         let names: Vec<String> = catalogue.regions().map(|region| region.name.clone()).collect();
         if let Some(region) = region.filter(|region| !names.iter().any(|name| name == region)) {
-            let why = format!("no region is called {region:?}; there are {}", names.join(", "));
+            let why = format!("there is no region {region:?}; the regions are {}", names.join(", "));
             return Err(Refusal::new(RefusalKind::NotFound, why));
         }
         let keys_max = if keys { KEYS_MAX } else { 0 };

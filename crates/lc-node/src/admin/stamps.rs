@@ -23,7 +23,7 @@ impl Node {
         limit: usize,
     ) -> Result<Value, Refusal> {
         if let Some(table) = table.filter(|table| !self.has_table(table) && *table != lc_policy::DEFAULT_TABLE) {
-            return Err(Refusal::new(super::RefusalKind::NoSuchTable, format!("no table '{table}' is declared")));
+            return Err(Refusal::new(super::RefusalKind::NoSuchTable, format!("there is no table '{table}'")));
         }
         let mut from = after.map(row_of).transpose()?;
         let (now_ms, than) = self.later_than(ahead_ms);
@@ -117,7 +117,7 @@ fn text_of(row: &[u8]) -> String {
 }
 
 fn row_of(cursor: &str) -> Result<Vec<u8>, Refusal> {
-    let wrong = || Refusal::invalid("after: no cursor of this list; `next` of a page is one");
+    let wrong = || Refusal::invalid("after: invalid cursor; pass `next` of the previous page");
     let digits: Vec<u8> = cursor
         .chars()
         .map(|digit| digit.to_digit(16).and_then(|digit| u8::try_from(digit).ok()))

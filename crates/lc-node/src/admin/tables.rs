@@ -96,7 +96,7 @@ impl Node {
     /// Declares a table; `dry_run` only reports what would happen.
     pub async fn create_table(&self, body: &Value, dry_run: bool) -> Result<Value, Refusal> {
         let mut body = Body::of(body)?;
-        let name = body.text("name")?.ok_or_else(|| Refusal::invalid("name: a new table needs one"))?;
+        let name = body.text("name")?.ok_or_else(|| Refusal::invalid("name: required for a new table"))?;
         let preset = body.text("preset")?;
         let note = body.text("note")?.unwrap_or_default();
         let collapse = body.flag("collapse")?;
@@ -386,7 +386,7 @@ impl Body {
         match self.0.remove(name) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
-            Some(other) => Err(Refusal::invalid(format!("{name}: must be text, not {other}"))),
+            Some(other) => Err(Refusal::invalid(format!("{name}: must be a string, not {other}"))),
         }
     }
 
@@ -440,8 +440,9 @@ fn refuse_collapse(name: &str, counts: Collapse) -> Result<(), Refusal> {
     Err(Refusal::new(
         RefusalKind::Conflict,
         format!(
-            "table {name:?}: {keys} keys hold {values} values beside the one that would stay and {increments} increments, and \
-             {collections} are collections: agree with \"collapse\": true, or alter the table's merge first"
+            "table {name:?}: this change would collapse {keys} keys with {values} extra concurrent values and \
+             {increments} increments, and {collections} collections; confirm with \"collapse\": true, or alter \
+             the table's merge first"
         ),
     ))
 }
@@ -463,7 +464,7 @@ fn version_of(answer: &Answer) -> u64 {
 }
 
 fn no_such_table(name: &str) -> Refusal {
-    Refusal::new(RefusalKind::NoSuchTable, format!("no table is called {name:?}: create it first"))
+    Refusal::new(RefusalKind::NoSuchTable, format!("there is no table {name:?}; create it first"))
 }
 
 /// Keys scanned before other requests have their turn.

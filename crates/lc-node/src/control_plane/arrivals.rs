@@ -58,10 +58,13 @@ async fn propose(node: Arc<Node>, table: String, placement_version: u64) -> Stri
         Ok(answer) => {
             node.control_plane.wait_for(answer.version).await;
             if answer.changed {
-                tracing::info!(table, "its records are here: this region holds it once all its nodes have them");
+                tracing::info!(
+                    table,
+                    "received the table's records; this region joins the placement once all its nodes have them"
+                );
             }
         }
-        Err(refusal) => tracing::debug!(table, %refusal, "that its records are here is not known to the others yet"),
+        Err(refusal) => tracing::debug!(table, %refusal, "cannot report yet that the table's records have arrived"),
     }
     table
 }

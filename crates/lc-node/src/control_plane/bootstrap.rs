@@ -71,7 +71,7 @@ async fn enter_group(node: &Node, told: &mut Option<String>) {
             Ok(true) => return,
             Ok(false) if control_plane.newcomer.founds && unfounded > members.len() / 2 => {
                 if let Err(error) = control_plane.group().bootstrap(&members).await {
-                    tracing::error!(%error, "the control plane's group did not begin");
+                    tracing::error!(%error, "cannot bootstrap the control plane's Raft group");
                 }
                 return;
             }
@@ -80,7 +80,7 @@ async fn enter_group(node: &Node, told: &mut Option<String>) {
                 ask_to_register(node);
             }
             Err(error) => {
-                tracing::error!(%error, "the control plane's group did not begin");
+                tracing::error!(%error, "cannot bootstrap the control plane's Raft group");
                 return;
             }
         }
@@ -108,14 +108,14 @@ async fn register(node: &Node) -> bool {
             true
         }
         Err(refusal) if refusal.is_final() => {
-            tracing::error!(%refusal, "the catalogue does not take this node");
+            tracing::error!(%refusal, "the catalogue rejected this node");
             let is_copy = is_anothers(&control_plane.catalogue(), node.config.node_id, control_plane.instance());
             let amends = if is_copy { format!("; {AMENDS}") } else { String::new() };
             node.member.write().refuse_writes(format!("{refusal}{amends}"));
             true
         }
         Err(refusal) => {
-            tracing::debug!(%refusal, "not in the catalogue yet");
+            tracing::debug!(%refusal, "not registered in the catalogue yet");
             ask_to_register(node);
             false
         }
@@ -157,7 +157,7 @@ pub(super) fn on_register(node: &Node, from: u16, frame: &Bytes) {
     tokio::spawn(async move {
         let change = Change::RegisterNode(claim);
         if let Err(refusal) = node.control_plane.propose(node.wall_ms(), node.actor(), change).await {
-            tracing::info!(from, %refusal, "a node whose data begins anew is not registered yet");
+            tracing::info!(from, %refusal, "a reinitialized node is not registered yet");
         }
     });
 }
@@ -169,7 +169,8 @@ pub(super) fn on_refusal(node: &Node, from: u16, frame: &Bytes) {
         return;
     }
     let why = format!(
-        "{} says that node id {} belongs to another data directory than this one ({:016x}): start the one that has it; {AMENDS}",
+        "{} reports that node id {} belongs to a different data directory than this one ({:016x}); start the \
+         node on that directory; {AMENDS}",
         node.region_of(from),
         node.config.node_id,
         node.control_plane.instance()
@@ -179,13 +180,13 @@ pub(super) fn on_refusal(node: &Node, from: u16, frame: &Bytes) {
     let waits = control_plane.catalogue().cluster().is_none() && !control_plane.founds_alone(&node.config);
     if waits && node.member.read().last_dot().seq == 0 {
         if control_plane.newcomer.object(why.clone()) {
-            tracing::warn!(why, "this node takes no writes yet");
+            tracing::warn!(why, "this node does not accept writes yet");
         }
         return;
     }
     // The refusal answers every frame that this node sends; handling it once is enough.
     if !node.refused.swap(true, Ordering::Relaxed) {
-        tracing::error!(why, "this node takes no writes");
+        tracing::error!(why, "this node rejects writes");
         node.member.write().refuse_writes(why);
     }
 }

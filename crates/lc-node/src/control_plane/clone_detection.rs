@@ -116,7 +116,7 @@ fn said(node: &Node) -> Said {
 }
 
 fn wait(node: &Node, why: &'static str) {
-    tracing::warn!(why, "this node takes no writes yet");
+    tracing::warn!(why, "this node does not accept writes yet");
     set_doubt(node, Some(why));
 }
 
@@ -124,9 +124,9 @@ fn wait(node: &Node, why: &'static str) {
 fn go_on(node: &Node) {
     let control_plane = &node.control_plane;
     if let Err(error) = instance::settle(control_plane.disk.as_ref(), &node.config.data_dir, control_plane.instance()) {
-        tracing::warn!(%error, "it is not noted where the data directory lies now: the next start asks again");
+        tracing::warn!(%error, "cannot record the data directory's new location; the check will be repeated at the next start");
     }
-    tracing::info!("nobody in reach has more of this node's writes than its data directory: writes go on");
+    tracing::info!("no reachable node has writes from this node that its data directory lacks; accepting writes");
     set_doubt(node, None);
 }
 
@@ -136,13 +136,14 @@ fn set_apart(node: &Node, peer: NodeId) {
     let number = RealRandom.u64();
     if let Err(error) = instance::settle(control_plane.disk.as_ref(), &node.config.data_dir, number) {
         // Tried again at the next step. If the number were used without being stored, the next start would draw yet another one.
-        tracing::warn!(%error, "the data directory is not marked as another one yet");
+        tracing::warn!(%error, "cannot mark the data directory as a copy yet");
         return;
     }
     let region = node.region_of(peer.0);
     tracing::error!(
         region,
-        "has writes of this node that its data directory has not: somebody wrote with another copy, or this is an old one"
+        "a peer has writes from this node that its data directory lacks: another copy of the directory was \
+         used, or this copy is outdated"
     );
     control_plane.links.instance.store(number, Ordering::Relaxed);
     set_doubt(node, None);
@@ -157,11 +158,11 @@ fn set_doubt(node: &Node, why: Option<&'static str>) {
 }
 
 /// The reason for refusing writes while peers are asked.
-pub(super) const ASKING: &str = "its data directory lies elsewhere than before, as after a reboot, or as a clone of its volume would: the other regions \
-                                 are asked whether they have more of its writes";
-const NOBODY: &str = "its data directory lies elsewhere than before, as after a reboot, or as a clone of its volume would, and no other region is \
-                      in reach to say whether a clone has written since. It goes on by itself once one is; or, if there is no other copy of the directory, \
-                      start it once with `lightcone server --only-copy`";
+pub(super) const ASKING: &str = "its data directory's location has changed, as happens after a reboot or when a volume is cloned; checking \
+    whether other regions have later writes from this node";
+const NOBODY: &str = "its data directory's location has changed, as happens after a reboot or when a volume is cloned, and no other \
+    region is reachable to confirm that no clone has written since. Writes resume when a region is reachable; or, \
+    if the directory has no other copy, start the node once with `lightcone server --only-copy`";
 const PAUSE: Duration = Duration::from_millis(50);
 /// An unreachable peer is waited for this long: time for two attempts to link.
 const PATIENCE: Duration = Duration::from_secs(10);

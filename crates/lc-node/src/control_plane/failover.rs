@@ -48,7 +48,7 @@ async fn elect(node: Arc<Node>) {
         if now >= again_at && silence >= LEADER_LOST + TURN * before {
             again_at = now + TURN;
             if let Err(error) = group.elect_soon().await {
-                tracing::debug!(%error, "no election");
+                tracing::debug!(%error, "cannot start an election");
             }
         }
     }
@@ -67,7 +67,7 @@ async fn propose(node: &Node, step: FailoverStep) {
             tracing::warn!(
                 region = node.region_of(of.0),
                 node = of.0,
-                "is lost, as most regions see it: its writes are not taken until another node decides for it"
+                "a majority considers this primary failed; fencing it until the failover is complete"
             );
             let has = SealedAt { last: (replica.0, last), version };
             Change::Seal { node: me, of, round, has }
@@ -85,16 +85,20 @@ async fn propose(node: &Node, step: FailoverStep) {
                     tracing::warn!(
                         lost = node.region_of(of.0),
                         tables = tables.join(", "),
-                        "another node decides these tables now"
+                        "failover complete: these tables have a new primary"
                     );
                 }
                 (FailoverStep::Reopen { of, .. }, _) if answer.changed => {
-                    tracing::info!(region = node.region_of(of.0), node = of.0, "is there again and keeps its place");
+                    tracing::info!(
+                        region = node.region_of(of.0),
+                        node = of.0,
+                        "the primary is reachable again; failover cancelled"
+                    );
                 }
                 _ => {}
             }
         }
-        Err(refusal) => tracing::debug!(%refusal, ?step, "not recorded yet"),
+        Err(refusal) => tracing::debug!(%refusal, ?step, "not committed to the catalogue yet"),
     }
 }
 

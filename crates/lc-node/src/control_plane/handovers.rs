@@ -39,7 +39,7 @@ async fn propose(node: &Node, step: PrimaryStep) -> bool {
     let answer = match proposed {
         Ok(answer) => answer,
         Err(refusal) => {
-            tracing::debug!(%refusal, ?step, "not recorded yet");
+            tracing::debug!(%refusal, ?step, "not committed to the catalogue yet");
             return false;
         }
     };

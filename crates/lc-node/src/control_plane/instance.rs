@@ -37,7 +37,7 @@ impl Directory {
                         // Earlier releases did not store the file's birth time. Without it copies are recognized less reliably, which is no reason to refuse
                         // the start.
                         if let Err(error) = note_birth(disk, here) {
-                            tracing::info!(%error, "it is not noted when the file `place` was made");
+                            tracing::info!(%error, "cannot record the creation time of the file `place`");
                         }
                         return Ok(Directory { number, moved: false });
                     }
@@ -51,7 +51,9 @@ impl Directory {
                 }
                 None => {}
             }
-            tracing::warn!("this data directory is a copy of one that was elsewhere: it is another data directory");
+            tracing::warn!(
+                "this data directory was copied from another location, so it is treated as a different data directory"
+            );
         }
         let number = RealRandom.u64();
         settle(disk, path, number)?;

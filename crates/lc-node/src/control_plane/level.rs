@@ -49,7 +49,7 @@ pub(super) fn noted(member: &mut Member, tables: &Arc<Tables>) -> Arc<Tables> {
     match member.raise_level(tables.level()) {
         Ok(()) => tables.clone(),
         Err(error) => {
-            tracing::error!(%error, "what is new in this release is not written before the next change of the catalogue");
+            tracing::error!(%error, "cannot raise the format level; new formats stay disabled until the next catalogue change");
             Arc::new(tables.as_ref().clone().at_level(member.identity().level))
         }
     }
@@ -63,13 +63,10 @@ async fn propose(node: &Node, level: Level) {
         match node.control_plane.propose(node.right_ms(), node.actor(), change).await {
             Ok(answer) if answer.changed => {
                 node.control_plane.wait_for(answer.version).await;
-                tracing::info!(
-                    level = level.0,
-                    "every node runs this release or a later one: what is new in it may be written"
-                );
+                tracing::info!(level = level.0, "every node runs this release or a later one; new formats are enabled");
             }
             Ok(_) => {}
-            Err(refusal) => tracing::debug!(%refusal, "the cluster's level does not rise yet"),
+            Err(refusal) => tracing::debug!(%refusal, "cannot raise the cluster's format level yet"),
         }
     }
     follow(node, link_version_min(node));

@@ -84,7 +84,7 @@ pub(super) fn meet(node: &Node, node_id: u16, region: &str, from: SocketAddr) {
     }
     let mut met = control_plane.newcomer.met.lock();
     if met.iter().all(|peer| peer.node_id != node_id) {
-        tracing::info!(peer = node_id, region, %from, "a node of the cluster has dialled this new one");
+        tracing::info!(peer = node_id, region, %from, "a node of the cluster has connected to this new node");
         met.push(Peer { node_id, region: region.to_owned(), zone: None, addresses: vec![from.into()] });
         drop(met);
         // Makes the node link with it.
@@ -102,7 +102,7 @@ pub(super) fn tell_why(node: &Node, last: &mut Option<String>) {
     member.wait_with_writes(why.clone());
     drop(member);
     if let Some(why) = why.as_ref().filter(|_| why != *last) {
-        tracing::info!(why, "this node takes no writes yet");
+        tracing::info!(why, "this node does not accept writes yet");
     }
     *last = why;
 }
@@ -116,6 +116,7 @@ pub(super) fn why(node: &Node) -> String {
     if node.control_plane.newcomer.founds || links.iter().any(|link| link.up) { UNCONFIRMED } else { NOBODY }.to_owned()
 }
 
-const UNCONFIRMED: &str = "its data directory is new, and the catalogue has not confirmed yet that its id is free; that takes a majority of the nodes, once";
-const NOBODY: &str =
-    "its data directory is new, and no other node of its cluster is in reach: it waits for one that knows it";
+const UNCONFIRMED: &str = "its data directory is new, and the catalogue has not confirmed yet that its id is unused; this one-time check \
+    needs a majority of the nodes";
+const NOBODY: &str = "its data directory is new, and no other node of its cluster is reachable; waiting for a node that knows \
+     this node";

@@ -198,10 +198,10 @@ fn on_beginning(node: &Node, from: u16, beginning: Bytes) {
         match control_plane.change_group(follow).await {
             Ok(()) => tracing::warn!(
                 region,
-                "the control plane was begun anew there, because most nodes are lost: this node follows"
+                "a peer reinitialized the control plane after a majority of nodes failed; this node follows it"
             ),
             Err(error) => {
-                tracing::error!(%error, region, "the control plane was begun anew there, and this node cannot follow")
+                tracing::error!(%error, region, "a peer reinitialized the control plane, and this node cannot follow it")
             }
         }
     });

@@ -22,7 +22,7 @@ pub(super) async fn tell(node: Arc<Node>) {
         if let Some(change) = word(&node, &catalogue, preparing)
             && let Err(refusal) = node.control_plane.propose(node.right_ms(), node.actor(), change).await
         {
-            tracing::debug!(%refusal, "that this node is ready for another placement is not known to the others yet");
+            tracing::debug!(%refusal, "cannot report yet that this node is ready for a placement change");
         }
         tokio::time::sleep(PAUSE).await;
     }

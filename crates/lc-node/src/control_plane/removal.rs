@@ -88,9 +88,9 @@ impl Removal {
 impl Notice {
     fn why(&self) -> String {
         let regions: Vec<&str> = self.from.values().map(|word| word.region.as_str()).collect();
-        let who = if regions.is_empty() { String::new() } else { format!(" (told by {})", regions.join(", ")) };
+        let who = if regions.is_empty() { String::new() } else { format!(" (reported by {})", regions.join(", ")) };
         format!(
-            "it was removed from the cluster{who}; to take part again its region is invited anew, with an empty data directory"
+            "it was removed from the cluster{who}; to rejoin, invite its region again and use an empty data directory"
         )
     }
 
@@ -173,7 +173,7 @@ pub(super) fn remove(node: &Node, said: Option<(u16, &str)>) {
     let was_known = removal.is_known();
     let Some(notice) = removal.hear(word) else { return };
     if let Err(error) = node.control_plane.disk.write_atomic(FILE, notice.text().as_bytes()) {
-        tracing::warn!(%error, "that this node was removed is not written down; it will be told again");
+        tracing::warn!(%error, "cannot record that this node was removed; its peers will report the removal again");
     }
     if !was_known {
         retire(node, notice.why());
@@ -182,7 +182,7 @@ pub(super) fn remove(node: &Node, said: Option<(u16, &str)>) {
 
 /// Refuses writes from now on. The journal is not truncated any more: it may hold the only copy of some writes, and it does not grow.
 pub(super) fn retire(node: &Node, why: String) {
-    tracing::error!(why, "this node takes no writes");
+    tracing::error!(why, "this node rejects writes");
     node.truncate_again_at.store(u64::MAX, Ordering::Relaxed);
     node.member.write().refuse_writes(why);
 }
@@ -247,8 +247,8 @@ pub(super) fn part(node: &Node, from: u16) {
     let region = node.control_plane.catalogue().node(NodeId(from)).map(|other| other.region.clone());
     let region = region.unwrap_or_else(|| format!("node {from}"));
     let why = format!(
-        "there are two clusters of this name: {region} goes on without this node, by a control plane that was begun anew. Keep one of the two, \
-         stop the nodes of the other, and invite their regions anew"
+        "there are two clusters with this name: {region} continues without this node, under a reinitialized \
+         control plane. Keep one cluster, stop the nodes of the other, and invite their regions again"
     );
     let removal = &node.control_plane.removal;
     if removal.apart(node.now()).as_ref() != Some(&why) {
@@ -308,7 +308,7 @@ mod tests {
         let notice = removal.hear(Some((3, Word { region: "oslo".to_owned(), has: None }))).unwrap();
         assert_eq!(notice.text(), "lightcone 1\ntold-by 1 us-east {r1:40 r2:17}\ntold-by 3 oslo\n");
         assert_eq!(Notice::parse(&notice.text()), notice);
-        assert!(notice.why().contains("(told by us-east, oslo)"), "{}", notice.why());
+        assert!(notice.why().contains("(reported by us-east, oslo)"), "{}", notice.why());
     }
 
     /// A node of the removed region answered "not decided" after five seconds, because the others had stopped talking to it.

@@ -91,7 +91,7 @@ impl Electorate {
         let members: BTreeSet<u16> = status.voters.union(&status.learners).copied().collect();
         for &newcomer in seated.difference(&members) {
             if let Err(error) = node.control_plane.group().add_learner(newcomer).await {
-                tracing::info!(newcomer, %error, "does not get the catalogue yet");
+                tracing::info!(newcomer, %error, "cannot replicate the catalogue to this node yet");
             }
         }
         let voters = choose(&catalogue, &status.voters, &Reach::of(&status, led_for), status.me);
@@ -106,11 +106,11 @@ impl Electorate {
     async fn elect(&mut self, node: &Node, voters: BTreeSet<u16>) {
         match node.control_plane.group().set_voters(voters.clone()).await {
             Ok(()) => {
-                tracing::info!(?voters, "these nodes vote in the control plane now");
+                tracing::info!(?voters, "the control plane's voters have changed");
                 self.failed = None;
             }
             Err(error) if self.failed.as_ref() != Some(&voters) => {
-                tracing::info!(?voters, %error, "these nodes do not vote in the control plane yet");
+                tracing::info!(?voters, %error, "cannot make these nodes voters of the control plane yet");
                 self.failed = Some(voters);
             }
             Err(_) => {}
@@ -124,8 +124,8 @@ impl Electorate {
             return;
         }
         match group.remove_member(leaver).await {
-            Ok(()) => tracing::info!(leaver, "is out of the control plane"),
-            Err(error) => tracing::info!(leaver, %error, "is not out of the control plane yet"),
+            Ok(()) => tracing::info!(leaver, "removed a node from the control plane"),
+            Err(error) => tracing::info!(leaver, %error, "cannot remove a node from the control plane yet"),
         }
     }
 }

@@ -29,7 +29,7 @@ pub(super) async fn look(node: Arc<Node>) {
                 let fits = |at: &&SocketAddr| at.is_ipv4() || node.config.link.listen.is_ipv6();
                 node.control_plane.whereabouts.found.send_replace(found.iter().find(fits).copied());
             }
-            Err(error) => tracing::warn!(name = host, %error, "this node's own name cannot be looked up"),
+            Err(error) => tracing::warn!(name = host, %error, "cannot resolve this node's own hostname"),
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -91,9 +91,9 @@ impl Node {
             return Ok(address.to_string());
         }
         let found = tokio::time::timeout(SETTLED_MAX, SystemNames.look_up(host, *port)).await;
-        let found = found.map_err(|_| "the resolver does not answer".to_owned())?.map_err(|error| error.to_string())?;
+        let found = found.map_err(|_| "the DNS lookup timed out".to_owned())?.map_err(|error| error.to_string())?;
         let at = found.iter().find(|at| at.is_ipv4()).or(found.first());
-        at.map(SocketAddr::to_string).ok_or_else(|| "it has no address".to_owned())
+        at.map(SocketAddr::to_string).ok_or_else(|| "the name has no address".to_owned())
     }
 }
 

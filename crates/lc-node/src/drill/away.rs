@@ -111,12 +111,12 @@ fn enter(node: &Node, phase: Phase) {
         return;
     }
     match phase {
-        Phase::Here => tracing::info!("the drill is over: this node answers clients again"),
-        Phase::Quiet => tracing::warn!("a drill begins: this node answers no clients, as if it were lost"),
-        Phase::Away => tracing::warn!("a drill: this node sends and takes nothing, as if it were lost"),
+        Phase::Here => tracing::info!("drill finished: this node serves clients again"),
+        Phase::Quiet => tracing::warn!("drill started: this node stops serving clients, to simulate a failure"),
+        Phase::Away => tracing::warn!("drill: this node drops all traffic, to simulate a failure"),
     }
     let why = (phase != Phase::Here)
-        .then(|| "a drill: this region acts as if it were lost, and returns by itself".to_owned());
+        .then(|| "a drill is simulating a failure of this region, which will return automatically".to_owned());
     node.member.write().refuse_clients(why);
     node.activity.stir(node.now());
 }

@@ -16,29 +16,33 @@ use crate::admin::{Refusal, RefusalKind};
 impl Node {
     /// Begins a drill, or only checks whether it could begin. `body`: `{"region", "for_ms"?, "dry_run"?, "accept_stop"?}`.
     pub async fn begin_drill(self: &Arc<Node>, body: &Value) -> Result<Value, Refusal> {
-        let region =
-            body["region"].as_str().ok_or_else(|| Refusal::invalid("region: name the one that is to act as lost"))?;
+        let region = body["region"]
+            .as_str()
+            .ok_or_else(|| Refusal::invalid("region: required; name the region whose failure is simulated"))?;
         let for_ms = body["for_ms"].as_u64().unwrap_or(USUAL_MS);
         if !(SHORTEST_MS..=LONGEST_MS).contains(&for_ms) {
-            return Err(Refusal::invalid(format!("for_ms={for_ms}: from {SHORTEST_MS} to {LONGEST_MS}")));
+            return Err(Refusal::invalid(format!("for_ms={for_ms}: must be from {SHORTEST_MS} to {LONGEST_MS}")));
         }
         let [dry_run, accept_stop] = ["dry_run", "accept_stop"].map(|flag| body[flag].as_bool().unwrap_or(false));
         let mut plan = plan(self, region, for_ms, accept_stop)?;
         plan.drill.would_have_lost = self.rpo(Some(region), false).await?["regions"][0].clone();
         if self.drills.away.is_led_elsewhere(self.now()) {
-            return Err(Refusal::new(RefusalKind::Conflict, "another node leads a drill: wait until it is over"));
+            return Err(Refusal::new(
+                RefusalKind::Conflict,
+                "another node is running a drill; wait until it has finished",
+            ));
         }
         if !dry_run {
             away::tell_of_lead(self, LEAD_TOLD_FOR);
             let mut led = self.drills.led.lock();
             if led.as_ref().is_some_and(|drill| drill.ended_ms.is_none()) {
-                return Err(Refusal::new(RefusalKind::Conflict, "a drill is running already"));
+                return Err(Refusal::new(RefusalKind::Conflict, "a drill is already running"));
             }
             plan.drill.state = State::Running;
             plan.drill.began_ms = Some(self.right_ms());
             *led = Some(plan.drill.clone());
             drop(led);
-            tracing::warn!(region, "a drill begins");
+            tracing::warn!(region, "drill started");
             tokio::spawn(lead(self.clone(), plan));
             tokio::spawn(tell_of_lead(self.clone()));
             return Ok(self.drill());
@@ -103,7 +107,7 @@ async fn lead(node: Arc<Node>, plan: Plan) {
     if empty(&node, &region, &nodes).await {
         be_away(&node, &region, &nodes, lasts, &planned, &probes).await;
     }
-    node.drill_step("calls the region back");
+    node.drill_step("bringing the region back");
     let called = node.now();
     let is_back = all(&node, &nodes, Phase::Here, RETURN).await && hears_again(&node, &nodes).await;
     node.note_drill(|drill| {
@@ -131,14 +135,14 @@ async fn lead(node: Arc<Node>, plan: Plan) {
         finish(drill);
         drill.ended_ms = Some(node.right_ms());
     });
-    tracing::warn!(region, "the drill is over");
+    tracing::warn!(region, "drill finished");
 }
 
 /// Lets the region answer no clients, and waits until others have all that it has. Returns whether they do.
 async fn empty(node: &Arc<Node>, region: &str, nodes: &[u16]) -> bool {
-    node.drill_step("the region answers no clients any more; the others get all that it has");
+    node.drill_step("the region has stopped serving clients and is replicating its remaining writes");
     if !all(node, nodes, Phase::Quiet, EMPTIED_WITHIN + RETURN).await {
-        node.stop_drill("not every node of the region has answered");
+        node.stop_drill("some nodes of the region did not respond");
         return false;
     }
     let began = node.now();
@@ -149,7 +153,7 @@ async fn empty(node: &Arc<Node>, region: &str, nodes: &[u16]) -> bool {
             return true;
         }
         if node.now().saturating_sub(began) > EMPTIED_WITHIN {
-            node.stop_drill("the region still had writes that no other has: nothing was risked");
+            node.stop_drill("the region still had unreplicated writes, so the drill was cancelled");
         }
         tokio::time::sleep(LOOK).await;
     }
@@ -166,9 +170,9 @@ async fn be_away(
     probes: &[Arc<Probe>],
 ) {
     if !all(node, nodes, Phase::Away, lasts + RETURN).await {
-        return node.stop_drill("not every node of the region has answered");
+        return node.stop_drill("some nodes of the region did not respond");
     }
-    node.drill_step("the region is away, as if it were lost");
+    node.drill_step("the region is isolated, to simulate a failure");
     let gone = node.now();
     probes.iter().for_each(|probe| probe.region_went(gone));
     let mut away = Duration::ZERO;
@@ -200,7 +204,7 @@ async fn be_away(
         };
         let waits = node.drills.led.lock().as_ref().is_some_and(|drill| drill.tables.iter().zip(probes).any(waits));
         if away > GIVEN_UP_AFTER && waits {
-            node.stop_drill("no other region took over in time, so the region was called back");
+            node.stop_drill("the failover did not complete in time, so the region was brought back");
         }
     }
 }
@@ -245,14 +249,14 @@ async fn give_back(node: &Arc<Node>, planned: &Planned, region: &str) -> bool {
         }
         node.note_drill(|drill| {
             if drill.state == State::Running {
-                drill.step = format!("{region} gets the decision on {} back", planned.table);
+                drill.step = format!("moving the home of {} back to {region}", planned.table);
             }
         });
         let back = json!({ "writers": planned.writers, "note": "after a drill" });
         let refused = node.alter_table(&planned.table, &back, false).await.err();
         if node.now().saturating_sub(began) > RETURN {
             if let Some(refusal) = refused {
-                tracing::error!(table = planned.table, %refusal, "another region still decides after the drill: `lightcone home move`");
+                tracing::error!(table = planned.table, %refusal, "a table has not failed back after the drill; run `lightcone home move`");
             }
             return is_decided_in(&node.tables(), &planned.key, region);
         }
@@ -268,25 +272,28 @@ fn finish(drill: &mut Drill) {
         match (of.promised_ms, of.first_write_ms) {
             (Some(promised), Some(first)) if first > promised => {
                 missed.push(format!(
-                    "{table}: the first write elsewhere took {first} ms, and {promised} ms are promised"
+                    "{table}: the first write after failover took {first} ms, but the target is {promised} ms"
                 ));
             }
-            (Some(_), None) if drill.away_ms.is_some() => missed.push(format!("{table}: no other region took over")),
+            (Some(_), None) if drill.away_ms.is_some() => missed.push(format!("{table}: the table did not fail over")),
             _ => {}
         }
         match of.lost {
             Some(0) => {}
             Some(lost) => missed.push(format!("{table}: {lost} acknowledged writes are missing")),
-            None => missed.push(format!("{table}: its counter could not be read in the end")),
+            None => missed.push(format!("{table}: its test counter could not be read after the drill")),
         }
         if !of.is_back {
-            missed.push(format!("{table}: {} does not decide again: `lightcone home move {table}`", drill.region));
+            missed.push(format!(
+                "{table}: the table has not failed back to {}; run `lightcone home move {table}`",
+                drill.region
+            ));
         }
     }
     drill.missed = missed;
     if drill.state == State::Running {
         drill.state = State::Done;
-        drill.step = format!("{} decides as before", drill.region);
+        drill.step = format!("{} executes writes as before", drill.region);
     }
 }
 

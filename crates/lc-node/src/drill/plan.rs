@@ -34,22 +34,27 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
     let tables = node.tables();
     let names: Vec<&str> = catalogue.regions().map(|region| region.name.as_str()).collect();
     if !names.contains(&region) {
-        let why = format!("no region is called {region:?}; there are {}", names.join(", "));
+        let why = format!("there is no region {region:?}; the regions are {}", names.join(", "));
         return Err(Refusal::new(RefusalKind::NotFound, why));
     }
     if region == node.config.region {
-        return Err(Refusal::invalid(format!("{region} is to act as lost: ask a node of another region")));
+        return Err(Refusal::invalid(format!(
+            "the drill would isolate {region}; send the request to a node in another region"
+        )));
     }
     if names.len() < REGIONS_TO_TAKE_OVER {
-        return Err(conflict(format!("{} regions are too few: most must be left, so three are needed", names.len())));
+        return Err(conflict(format!(
+            "the cluster has {} regions, but a drill needs at least three so that a majority remains",
+            names.len()
+        )));
     }
     if tables.level() < Level::TAKEOVERS {
-        return Err(conflict("not every node runs a release that knows drills".to_owned()));
+        return Err(conflict("some nodes run a release that does not support drills".to_owned()));
     }
     let away = catalogue.active_nodes().filter(|other| !node.is_linked(other.id));
     let away: Vec<String> = away.map(|other| format!("{} (node {})", other.region, other.id.0)).collect();
     if !away.is_empty() {
-        return Err(conflict(format!("a drill begins with every node in reach; missing: {}", away.join(", "))));
+        return Err(conflict(format!("a drill requires every node to be reachable; unreachable: {}", away.join(", "))));
     }
     let decided: Vec<(&Arc<Table>, String)> = tables
         .iter()
@@ -61,8 +66,8 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
     let stops = decided.iter().filter(|(table, _)| !goes_on(table)).map(|(table, _)| why_it_stops(table));
     let stops = stops.collect::<Vec<_>>().join(", ");
     if !accept_stop && !stops.is_empty() {
-        let remedy = "change these dials, or accept that (accept_stop)";
-        return Err(conflict(format!("writes would stop for the time: {stops}; {remedy}")));
+        let remedy = "change these dials, or accept the outage (accept_stop)";
+        return Err(conflict(format!("writes would stop during the drill: {stops}; {remedy}")));
     }
     let of_table = |(table, _): &(&Arc<Table>, String)| OfTable {
         table: table.name.clone(),
@@ -73,7 +78,7 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
     let drill = Drill {
         region: region.to_owned(),
         state: State::Planned,
-        step: format!("{region} can act as lost: the others can take over"),
+        step: format!("a drill of {region} can run: its tables can fail over to other regions"),
         began_ms: None,
         ended_ms: None,
         for_ms,

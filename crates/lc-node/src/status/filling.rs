@@ -149,16 +149,22 @@ impl DivergenceStatus {
     pub fn text(&self) -> String {
         let DivergenceStatus { region, .. } = self;
         let what = match &self.found {
-            None => "has other records".to_owned(),
+            None => "has different records".to_owned(),
             Some(DifferencesStatus { records, tables, examples, more, .. }) => {
                 let least = if *more { "at least " } else { "" };
                 let tables: Vec<&str> = tables.keys().map(String::as_str).collect();
                 let example = examples.first().map_or(String::new(), |key| format!(", such as {key}"));
-                let records =
-                    if *records == 1 { "one other record".to_owned() } else { format!("{records} other records") };
+                let records = if *records == 1 {
+                    "one different record".to_owned()
+                } else {
+                    format!("{records} different records")
+                };
                 format!("has {least}{records} in {}{example}", tables.join(", "))
             }
         };
-        format!("{region} has applied the same and {what}; `lightcone repair` replaces a region's by another's")
+        format!(
+            "{region} has applied the same writes but {what}; run `lightcone repair` in the region whose records \
+            are wrong"
+        )
     }
 }

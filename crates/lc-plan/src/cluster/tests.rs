@@ -58,7 +58,7 @@ fn its_plan_can_be_read_and_measurements_replace_the_reference_figures() {
     };
     assert_eq!(row("round trip us-east - eu-west").1, "90 ms");
     assert_eq!(row("lag us-east - eu-west").1, "at most 130 ms");
-    assert_eq!(row("bytes of a write between regions"), ("540".to_owned(), "300".to_owned()));
+    assert_eq!(row("cross-region bytes per write"), ("540".to_owned(), "300".to_owned()));
     // Only three regions can replace a lost home, so the recommendation says manual.
     assert_eq!(row("dials of orders"), ("failover=manual".to_owned(), "failover=auto".to_owned()));
 }
@@ -73,5 +73,5 @@ fn a_region_elsewhere_keeps_its_coordinates() {
 fn something_that_is_no_node_is_told_to_be_none() {
     let answers = Answers { before: "{}", after: "{}", between_s: 1.0, regions: "{}", tables: "{}" };
     let error = Cluster::of(answers).expect_err("no node").to_string();
-    assert!(error.starts_with("the node did not answer as expected (missing field"), "{error}");
+    assert!(error.starts_with("unexpected response from the node (missing field"), "{error}");
 }

@@ -11,8 +11,10 @@ impl Cluster {
     /// The plan that the cluster would have been made for: its regions with their present load, and its tables with what their dials say.
     pub fn plan_text(&self) -> Result<String, Error> {
         let mut text = format!(
-            "# A plan for a running cluster, as {} measured it. Requests are the writes of that moment, one in ten requests being a write:\n\
-             # give those of a busy hour. `lightcone plan --example` explains every line.\n\nwrites_percent = 10\n",
+            "# A plan for a running cluster, as measured by {}. Request rates assume that the measured writes \
+             are a tenth of all requests.\n\
+             # Replace them with peak-hour rates. `lightcone plan --example` explains every setting.\n\n\
+             writes_percent = 10\n",
             self.asked
         );
         for region in &self.regions {
@@ -45,7 +47,7 @@ fn location(region: &lc_policy::Region) -> Result<String, Error> {
     match region.latitude.zip(region.longitude) {
         Some((latitude, longitude)) => Ok(format!("latitude = {latitude}\nlongitude = {longitude}\n")),
         None => Err(Error::Whole(format!(
-            "nobody knows where the region '{}' is: set latitude and longitude in the node.toml of its nodes",
+            "the location of region '{}' is unknown; set latitude and longitude in the node.toml of its nodes",
             region.name
         ))),
     }

@@ -17,10 +17,10 @@ fn a_number_is_the_same_with_a_comma_or_a_point() {
 
 #[test]
 fn a_number_with_two_meanings_is_refused_with_both() {
-    assert_eq!(number("\nprice = 1,500"), Err("line 2: price = 1,500 may be 1.500 or 1500: write one of them".into()));
-    assert_eq!(number("price = 5.000"), Err("line 1: price = 5.000 may be 5 or 5000: write one of them".into()));
+    assert_eq!(number("\nprice = 1,500"), Err("line 2: price = 1,500 is ambiguous: write 1.500 or 1500".into()));
+    assert_eq!(number("price = 5.000"), Err("line 1: price = 5.000 is ambiguous: write 5 or 5000".into()));
     let inside = number("a = { price = 1,5 }").expect_err("two values");
-    assert!(inside.starts_with("line 1: not TOML: ") && inside.ends_with("with a point here: 1.5"), "{inside}");
+    assert!(inside.starts_with("line 1: invalid TOML: ") && inside.ends_with("a decimal point, as in 1.5"), "{inside}");
 }
 
 #[test]
@@ -28,11 +28,11 @@ fn a_wrong_value_is_told_with_its_line_and_what_would_be_right() {
     for (text, why) in [
         ("price = -1", "line 1: price = -1: it must not be negative"),
         ("price = \"1\"", "line 1: price must be a number, without quotes"),
-        ("price = 1\nPrice = 2", "line 2: 'price' is there already, in line 1"),
-        ("price = inf", "line 1: price = inf: nobody reckons with such a number"),
-        ("price = nan", "line 1: price = NaN: nobody reckons with such a number"),
-        ("price = 99999999999999999999", "line 1: price = 99999999999999999999: nobody reckons with such a number"),
-        ("price = 2026-01-01", "line 1: price must be no date"),
+        ("price = 1\nPrice = 2", "line 2: 'price' is already defined in line 1"),
+        ("price = inf", "line 1: price = inf: the number is out of range"),
+        ("price = nan", "line 1: price = NaN: the number is out of range"),
+        ("price = 99999999999999999999", "line 1: price = 99999999999999999999: the number is out of range"),
+        ("price = 2026-01-01", "line 1: price must not be a date"),
     ] {
         assert_eq!(number(text), Err(why.to_owned()), "{text}");
     }
@@ -41,7 +41,7 @@ fn a_wrong_value_is_told_with_its_line_and_what_would_be_right() {
     let error = prices.only(&["wan_per_gb", "machine"]).expect_err("unknown").to_string();
     assert_eq!(
         error,
-        "line 2: nothing is called 'wan_per_tb' in [prices]; did you mean 'wan_per_gb'?\nknown: wan_per_gb, machine"
+        "line 2: unknown setting 'wan_per_tb' in [prices]; did you mean 'wan_per_gb'?\nknown: wan_per_gb, machine"
     );
 }
 
@@ -52,5 +52,5 @@ fn sections_whose_names_differ_by_letter_case_are_one() {
     let names: Vec<&str> = regions.sections().expect("sections").iter().map(|region| region.name.as_str()).collect();
     assert_eq!(names, ["us-east", "eu-west"]);
     let twice = parse("[regions.oslo]\nusers = 1\n[Regions.Oslo]\nusers = 2\n").expect_err("twice").to_string();
-    assert_eq!(twice, "line 4: 'users' is there already, in line 2");
+    assert_eq!(twice, "line 4: 'users' is already defined in line 2");
 }

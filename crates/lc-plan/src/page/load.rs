@@ -6,8 +6,9 @@ use crate::figures::{bytes, count, dollars, ms, span};
 
 /// The need of each region while another one is lost.
 pub(super) fn capacity(forecast: &Forecast) -> Section {
-    let title = "Capacity with any one region lost";
-    let mut section = Section::new(title, ["region", "needs requests/s", "has", "missing", "machines", "arithmetic"]);
+    let title = "Capacity with any one region down";
+    let mut section =
+        Section::new(title, ["region", "required requests/s", "has", "missing", "machines", "arithmetic"]);
     for each in &forecast.capacities {
         let known = |number: Option<f64>| number.map_or("-".to_owned(), count);
         section.row([
@@ -24,7 +25,7 @@ pub(super) fn capacity(forecast: &Forecast) -> Section {
 
 /// The phases of each table's way back, and its loss.
 pub(super) fn failover(forecast: &Forecast) -> Section {
-    let mut section = Section::new("Loss of a region, in time", ["table", "phase", "takes"]);
+    let mut section = Section::new("Region failure timeline", ["table", "phase", "duration"]);
     for advice in &forecast.tables {
         let failover = &advice.failover;
         let mut name = failover.table.clone();
@@ -35,16 +36,16 @@ pub(super) fn failover(forecast: &Forecast) -> Section {
             Some(most_s) => span(failover.least_s, most_s),
             None => "until the region is back".to_owned(),
         };
-        section.row([name, "served again (RTO)".to_owned(), all]);
-        section.row([String::new(), "lost (RPO)".to_owned(), failover.lost_words.clone()]);
+        section.row([name, "recovery time (RTO)".to_owned(), all]);
+        section.row([String::new(), "data loss (RPO)".to_owned(), failover.lost_words.clone()]);
     }
     section
 }
 
 /// The same load under each pattern.
 pub(super) fn patterns(forecast: &Forecast) -> Section {
-    let headings = ["pattern", "WAN", "machines", "price", "read", "write", "lost with a region", "WAN is"];
-    let mut section = Section::new("Cost per month, and what else it would cost", headings);
+    let headings = ["pattern", "WAN", "machines", "price", "read", "write", "lost in a region failure", "WAN formula"];
+    let mut section = Section::new("Cost per month, compared with alternatives", headings);
     for pattern in &forecast.patterns {
         section.row([
             pattern.name.to_owned(),
@@ -59,9 +60,9 @@ pub(super) fn patterns(forecast: &Forecast) -> Section {
     }
     if let Some(outage) = &forecast.outage {
         let verdict = if outage.pays {
-            "further regions pay for themselves"
+            "additional regions pay for themselves"
         } else {
-            "further regions do NOT pay for themselves"
+            "additional regions do NOT pay for themselves"
         };
         section.notes.push(format!("{verdict}: {}", outage.arithmetic));
     }
@@ -70,7 +71,7 @@ pub(super) fn patterns(forecast: &Forecast) -> Section {
 
 /// The figures behind all of it.
 pub(super) fn figures(forecast: &Forecast) -> Section {
-    let mut section = Section::new("Reckoned with: [figures] and [prices] of the plan", ["setting", "value", "from"]);
+    let mut section = Section::new("Assumptions: [figures] and [prices] of the plan", ["setting", "value", "from"]);
     for figure in &forecast.figures {
         section.row([figure.setting.to_owned(), figure.value.clone(), figure.source.to_owned()]);
     }

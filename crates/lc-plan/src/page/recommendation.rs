@@ -17,7 +17,7 @@ pub(super) fn tables(forecast: &Forecast) -> Section {
 
 /// Each wish with its answer.
 pub(super) fn wishes(forecast: &Forecast) -> Section {
-    let mut section = Section::new("Your wishes", ["table", "wish", "kept", "forecast"]);
+    let mut section = Section::new("Your requirements", ["table", "requirement", "met", "forecast"]);
     for advice in &forecast.tables {
         for answer in &advice.answers {
             let kept = if answer.is_met { "yes" } else { "NO" };
@@ -29,7 +29,7 @@ pub(super) fn wishes(forecast: &Forecast) -> Section {
 
 /// Presets that this release refuses.
 pub(super) fn not_yet(forecast: &Forecast) -> Section {
-    let mut section = Section::new("Not yet", ["table", "preset", "nearest that works", "because"]);
+    let mut section = Section::new("Not supported yet", ["table", "preset", "closest supported", "because"]);
     for advice in &forecast.tables {
         for refused in &advice.not_yet {
             let reason = refused.reason.trim_start_matches("not yet: ").to_owned();

@@ -8,7 +8,7 @@ use crate::{Forecast, Level, Quorum};
 
 /// The forecast beside the measurements of a running cluster.
 pub(super) fn comparison(forecast: &Forecast) -> Section {
-    let mut section = Section::new("Forecast beside what came", ["", "forecast", "measured"]);
+    let mut section = Section::new("Forecast and measurements", ["", "forecast", "measured"]);
     for each in &forecast.comparisons {
         section.row([each.about.clone(), each.forecast.clone(), each.measured.clone()]);
     }
@@ -33,7 +33,9 @@ pub(super) fn latency(forecast: &Forecast) -> Section {
         });
         section.rows.push(std::iter::once(format!("{}={}", setting.dial, setting.setting)).chain(cells).collect());
     }
-    section.notes.push("in brackets: light alone. A home elsewhere adds the round trip to it.".to_owned());
+    section
+        .notes
+        .push("in brackets: the speed-of-light minimum. A remote home adds the round trip to that region.".to_owned());
     let count = regions.len();
     section.notes.extend(forecast.fits.iter().map(|fit| fitting(fit, count)));
     section
@@ -71,7 +73,7 @@ pub(super) fn round_trips(forecast: &Forecast) -> Section {
 /// A row for each W and a column for each R; of many regions only the choices that matter.
 pub(super) fn quorums(forecast: &Forecast) -> Section {
     let count = forecast.quorums.first().map_or(0, |choice| choice.regions);
-    let title = format!("Quorums of {count} regions: a read meets every acknowledged write if W + R > {count}");
+    let title = format!("Quorums of {count} regions: a read sees every acknowledged write if W + R > {count}");
     match forecast.quorums.len() {
         0 | 1 => Section::default(),
         choices if choices == count * count => square(title, count, &forecast.quorums),
@@ -109,13 +111,15 @@ fn sum(choice: &Quorum) -> String {
 }
 
 fn losses(count: usize) -> String {
-    if count == 1 { "1 loss".to_owned() } else { format!("{count} losses") }
+    if count == 1 { "1 failure".to_owned() } else { format!("{count} failures") }
 }
 
 /// The time until a write shows in another region.
 pub(super) fn lags(forecast: &Forecast) -> Section {
-    let mut section =
-        Section::new("Replication lag: a write shows elsewhere after", ["between", "and", "lag", "arithmetic", ""]);
+    let mut section = Section::new(
+        "Replication lag: time until a write is visible in other regions",
+        ["between", "and", "lag", "arithmetic", ""],
+    );
     for lag in &forecast.lags {
         let level = match lag.level {
             Level::Fine => "",

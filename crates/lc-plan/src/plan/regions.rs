@@ -10,8 +10,7 @@ use crate::{Error, Place, region_names};
 pub(super) fn read(section: Option<&Section>, figures: &Figures) -> Result<Vec<Region>, Error> {
     let sections = section.map(Section::sections).transpose()?.unwrap_or_default();
     if sections.is_empty() {
-        let missing =
-            "the plan has no regions: add one by a section such as [regions.us-east] with requests_per_s = 1000";
+        let missing = "the plan has no regions; add a section such as [regions.us-east] with requests_per_s = 1000";
         return Err(match section {
             Some(section) => Error::at(section.line, missing),
             None => Error::Whole(missing.to_owned()),
@@ -26,7 +25,7 @@ pub(super) fn read(section: Option<&Section>, figures: &Figures) -> Result<Vec<R
         regions[at].lost_to = lost_to(section, &regions)?;
     }
     if regions.iter().all(|region| region.requests_per_s == 0.0) && !sections.iter().any(|section| says_load(section)) {
-        let missing = "no region says how much is asked there: add requests_per_s = 1000, or users = 10000";
+        let missing = "no region has any load; add requests_per_s = 1000, or users = 10000";
         return Err(Error::at(sections[0].line, missing));
     }
     Ok(regions)
@@ -43,7 +42,7 @@ fn region(section: &Section, figures: &Figures) -> Result<Region, Error> {
     let users = section.number("users", Range::Amount)?;
     let requests_per_s = match (requests, users) {
         (Some(_), Some(users)) => {
-            let both = "users and requests_per_s say the same twice: keep one of them";
+            let both = "users and requests_per_s both set the load; keep one of them";
             return Err(Error::at(users.line, both));
         }
         (Some(requests), None) => requests.value,
@@ -63,8 +62,8 @@ fn location(section: &Section) -> Result<(Option<Place>, f64, f64), Error> {
     let longitude = section.number("longitude", Range::Between(-180.0, 180.0))?;
     match (latitude, longitude) {
         (Some(latitude), Some(longitude)) => Ok((None, latitude.value, longitude.value)),
-        (Some(half), None) => Err(Error::at(half.line, "latitude needs its longitude")),
-        (None, Some(half)) => Err(Error::at(half.line, "longitude needs its latitude")),
+        (Some(half), None) => Err(Error::at(half.line, "latitude requires longitude")),
+        (None, Some(half)) => Err(Error::at(half.line, "longitude requires latitude")),
         (None, None) => {
             let place = Place::of_region(&section.name).map_err(|_| unknown(section))?;
             let (latitude, longitude) = (place.latitude, place.longitude);
@@ -77,7 +76,7 @@ fn unknown(section: &Section) -> Error {
     let names = region_names();
     let near = suggestion(&section.name, names.iter().map(String::as_str));
     let what = format!(
-        "nobody knows where the region '{}' is{near}\nadd latitude and longitude, or take one of: {}",
+        "the location of region '{}' is unknown{near}\nadd latitude and longitude, or use one of: {}",
         section.name,
         names.join(", ")
     );
@@ -94,7 +93,7 @@ fn check_name(section: &Section) -> Result<(), Error> {
     match fits {
         true => Ok(()),
         false => {
-            let right = format!("the region '{name}' needs a name of letters, digits and -, at most {NAME_BYTES_MAX}");
+            let right = format!("invalid region name '{name}': use at most {NAME_BYTES_MAX} letters, digits and -");
             Err(Error::at(section.line, right))
         }
     }
@@ -111,9 +110,10 @@ fn lost_to(section: &Section, regions: &[Region]) -> Result<Vec<(String, f64)>, 
     let sum: f64 = given.iter().map(|(_, percent)| percent).sum();
     match (sum - 100.0).abs() < 0.01 {
         true => Ok(given),
-        false => {
-            Err(Error::at(shares.line, format!("the shares of lost_to are {sum} percent in all, they must be 100")))
-        }
+        false => Err(Error::at(
+            shares.line,
+            format!("the shares of lost_to add up to {sum} percent, but must add up to 100"),
+        )),
     }
 }
 

@@ -32,11 +32,17 @@ fn share_requests(sections: &[&Section], tables: &mut [Table]) -> Result<(), Err
     let sum: f64 = said.iter().flatten().map(|given| given.value).sum();
     let last = said.iter().flatten().last().map_or(1, |given| given.line);
     if sum > 100.001 {
-        return Err(Error::at(last, format!("requests_percent of all tables is {sum} in all, more than 100")));
+        return Err(Error::at(
+            last,
+            format!("requests_percent of all tables adds up to {sum}, which is more than 100"),
+        ));
     }
     let silent = said.iter().filter(|given| given.is_none()).count();
     if silent == 0 && sum < 99.999 {
-        return Err(Error::at(last, format!("requests_percent of all tables is {sum} in all, it must be 100")));
+        return Err(Error::at(
+            last,
+            format!("requests_percent of all tables adds up to {sum}, but must add up to 100"),
+        ));
     }
     for (table, given) in tables.iter_mut().zip(said) {
         table.requests_percent = given.map_or((100.0 - sum) / silent.max(1) as f64, |given| given.value);
@@ -98,7 +104,7 @@ fn holders(given: &Given<Vec<String>>, regions: &[Region]) -> Result<Vec<String>
         return Err(Error::at(given.line, what));
     }
     if given.value.is_empty() {
-        return Err(Error::at(given.line, "stays_in names no region, so nobody could keep the records"));
+        return Err(Error::at(given.line, "stays_in names no region, so no region could store the records"));
     }
     let meant = regions.iter().filter(|region| given.value.iter().any(|word| is_meant(region, word)));
     Ok(meant.map(|region| region.name.clone()).collect())
@@ -114,7 +120,7 @@ fn home(section: &Section, regions: &[Region], stays_in: &[String]) -> Result<Op
         false => {
             let near = suggestion(&given.value, holders.iter().copied());
             let what = format!(
-                "home: no region '{}' holds the table{near}\nregions that do: {}",
+                "home: the table is not stored in a region '{}'{near}\nregions that store it: {}",
                 given.value,
                 holders.join(", ")
             );
@@ -140,7 +146,7 @@ fn written_from(section: &Section, top: &Section) -> Result<WrittenFrom, Error> 
         _ => {
             let near = suggestion(&value, ["everywhere", "own-region", "one-region"]);
             let settings = "everywhere (several regions write the same record), own-region (each record has a region that mostly writes it), one-region";
-            Err(Error::at(line, format!("written_from = '{value}': no such setting{near}\nsettings: {settings}")))
+            Err(Error::at(line, format!("written_from = '{value}': unknown value{near}\nvalues: {settings}")))
         }
     }
 }
@@ -155,7 +161,8 @@ fn check_name(section: &Section) -> Result<(), Error> {
         true => Ok(()),
         false => {
             let right = format!(
-                "the table '{name}' needs a name of letters, digits, - _ and ., at most {NAME_BYTES_MAX}, a letter first"
+                "invalid table name '{name}': use at most {NAME_BYTES_MAX} letters, digits, - _ and ., \
+                 starting with a letter"
             );
             Err(Error::at(section.line, right))
         }

@@ -42,22 +42,25 @@ fn letter_case_line_ends_and_decimal_commas_change_nothing() {
 #[test]
 fn each_wrong_line_is_named_with_what_would_be_right() {
     for (text, start) in [
-        ("", "the plan has no regions: add one by a section such as [regions.us-east]"),
+        ("", "the plan has no regions; add a section such as [regions.us-east]"),
         ("\n[regions]\n", "line 2: the plan has no regions"),
-        ("[regions.us-east]\n", "line 1: no region says how much is asked there"),
-        ("[regions.us-aest]\nusers = 1", "line 1: nobody knows where the region 'us-aest' is; did you mean 'us-east'?"),
-        ("[regions.mars]\nusers = 1\nlatitude = 4", "line 3: latitude needs its longitude"),
+        ("[regions.us-east]\n", "line 1: no region has any load"),
+        (
+            "[regions.us-aest]\nusers = 1",
+            "line 1: the location of region 'us-aest' is unknown; did you mean 'us-east'?",
+        ),
+        ("[regions.mars]\nusers = 1\nlatitude = 4", "line 3: latitude requires longitude"),
         ("[regions.mars]\nusers = 1\nlatitude = 94\nlongitude = 1", "line 3: latitude = 94: it must be from -90 to 90"),
         ("[regions.us-east]\nrequests_per_s = -5", "line 2: requests_per_s = -5: it must not be negative"),
-        ("[regions.us-east]\nrequests_per_s = 5\nusers = 5", "line 3: users and requests_per_s say the same twice"),
+        ("[regions.us-east]\nrequests_per_s = 5\nusers = 5", "line 3: users and requests_per_s both set the load"),
         (
             "writes_percent = 120\n[regions.us-east]\nusers = 1",
-            "line 1: writes_percent = 120: a share is from 0 to 100 percent",
+            "line 1: writes_percent = 120: it must be from 0 to 100 percent",
         ),
         ("[regions]\nus-east = 5", "line 2: 'us-east' must be a section of its own: [regions.us-east]"),
         ("regions = 5", "line 1: regions must be a section: [regions]"),
-        ("[region.us-east]\nusers = 5", "line 1: nothing is called 'region' at the top; did you mean 'regions'?"),
-        ("[regions.us-east\nusers = 5", "line 1: not TOML: "),
+        ("[region.us-east]\nusers = 5", "line 1: unknown setting 'region' at the top level; did you mean 'regions'?"),
+        ("[regions.us-east\nusers = 5", "line 1: invalid TOML: "),
     ] {
         let error = refused(text);
         assert!(error.starts_with(start), "{text}: {error}");
@@ -69,27 +72,27 @@ fn each_wrong_table_is_named_with_what_would_be_right() {
     for (table, start) in [
         (
             "[tables.a]\nrequests_percent = 70\n[tables.b]\nrequests_percent = 40",
-            "line 8: requests_percent of all tables is 110 in all, more than 100",
+            "line 8: requests_percent of all tables adds up to 110, which is more than 100",
         ),
-        ("[tables.a]\nrequests_percent = 70", "line 6: requests_percent of all tables is 70 in all, it must be 100"),
+        (
+            "[tables.a]\nrequests_percent = 70",
+            "line 6: requests_percent of all tables adds up to 70, but must add up to 100",
+        ),
         ("[tables.a]\nstays_in = \"asia\"", "line 6: stays_in: the plan has no region or jurisdiction 'asia'"),
         ("[tables.a]\nstays_in = []", "line 6: stays_in names no region"),
         (
             "[tables.a]\nhome = \"eu-wets\"",
-            "line 6: home: no region 'eu-wets' holds the table; did you mean 'eu-west'?",
+            "line 6: home: the table is not stored in a region 'eu-wets'; did you mean 'eu-west'?",
         ),
         ("[tables.a]\npreset = \"leaderles\"", "line 6: unknown preset 'leaderles'; did you mean 'leaderless'?"),
-        (
-            "[tables.a]\nwritten_from = \"mars\"",
-            "line 6: written_from = 'mars': no such setting\nsettings: everywhere ",
-        ),
+        ("[tables.a]\nwritten_from = \"mars\"", "line 6: written_from = 'mars': unknown value\nvalues: everywhere "),
         ("[tables.a]\nexact = 1", "line 6: exact must be true or false"),
-        ("[tables.7]", "line 5: the table '7' needs a name of letters"),
+        ("[tables.7]", "line 5: invalid table name '7'"),
         ("[figures]\nsteps = 0", "line 6: steps = 0: it must be from 1 to 10000"),
     ] {
         let error = refused(&format!("{SHORT}{table}"));
         assert!(error.starts_with(start), "{table}: {error}");
     }
     let shares = "[regions.us-east]\nusers = 1\nlost_to = { eu-west = 70 }\n[regions.eu-west]\n";
-    assert_eq!(refused(shares), "line 3: the shares of lost_to are 70 percent in all, they must be 100");
+    assert_eq!(refused(shares), "line 3: the shares of lost_to add up to 70 percent, but must add up to 100");
 }

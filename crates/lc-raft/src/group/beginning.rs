@@ -125,7 +125,7 @@ pub(super) async fn begin_anew(
     let whole = Arc::clone(&disk);
     let Home { disk: old, lineage } = in_turn(settings, move || Home::find(whole)).await?;
     if lineage.len() as u64 >= BEGINNINGS_MAX {
-        return Err(Error::Refused { why: format!("it was begun anew {BEGINNINGS_MAX} times already") });
+        return Err(Error::Refused { why: format!("it was already reinitialized {BEGINNINGS_MAX} times") });
     }
     let last = replay(settings, old, machine.as_mut()).await?;
     let lineage: Lineage = lineage.into_iter().chain([id]).collect();
@@ -160,28 +160,30 @@ async fn replay(settings: &Settings, disk: Arc<dyn Disk>, machine: &mut dyn Mach
     for entry in entries.map_err(|error| Error::Stopped { why: error.to_string() })? {
         let index = entry.log_id.index;
         if last.is_some_and(|last| index != last + 1) {
-            return Err(Error::Corrupt { what: format!("entry {index} of the group's log follows its snapshot") });
+            return Err(Error::Corrupt {
+                what: format!("entry {index} of the Raft log does not directly follow the snapshot"),
+            });
         }
         if let EntryPayload::Normal(command) = entry.payload {
             machine.apply(index, &command.0);
         }
         last = Some(index);
     }
-    last.ok_or_else(|| Error::Refused { why: "no group has begun here".to_owned() })
+    last.ok_or_else(|| Error::Refused { why: "this node has no Raft group yet".to_owned() })
 }
 
 /// Moves this member to the group that a peer began anew; `beginning` comes from that peer's [`crate::Group::beginning`]. Decisions that it does not contain
 /// are lost. The member must not be running.
 pub(super) async fn follow(settings: &Settings, disk: Arc<dyn Disk>, beginning: Bytes) -> Result<(), Error> {
     in_turn(settings, move || {
-        let none = || Error::Refused { why: "these bytes begin no group anew".to_owned() };
+        let none = || Error::Refused { why: "the data does not describe a reinitialized group".to_owned() };
         let theirs = Beginning::decode(beginning.clone()).map_err(corrupt)?.ok_or_else(none)?;
         let ours = Beginning::read(disk.as_ref())?.map(|ours| ours.lineage).unwrap_or_default();
         if ours == theirs.lineage {
             return Ok(());
         }
         if !theirs.lineage.starts_with(&ours) {
-            return Err(Error::Refused { why: "that group was not begun anew from this one".to_owned() });
+            return Err(Error::Refused { why: "that group was not reinitialized from this group".to_owned() });
         }
         Ok(disk.write_atomic(FILE, &beginning)?)
     })
@@ -194,7 +196,7 @@ pub(super) fn bytes(disk: &dyn Disk) -> Result<Option<Bytes>, Error> {
 }
 
 fn corrupt(error: Malformed) -> Error {
-    Error::Corrupt { what: format!("snapshot of the group: {error}") }
+    Error::Corrupt { what: format!("Raft snapshot: {error}") }
 }
 
 /// Has the name of an ordinary snapshot: a release that does not know new beginnings then refuses to start, instead of continuing in the old group.

@@ -94,7 +94,7 @@ impl Member {
     async fn propose_here(&self, command: Bytes) -> Result<Verdict, Error> {
         if command.len() > self.settings.command_bytes_max {
             return Ok(Verdict::Refused(format!(
-                "the leader takes commands of {} bytes",
+                "the leader accepts commands of at most {} bytes",
                 self.settings.command_bytes_max
             )));
         }
@@ -128,7 +128,9 @@ impl Member {
             }
         }
         if !self.answers(node).await? {
-            return Ok(Verdict::Refused(format!("member {node} does not answer yet; it learns, and does not vote")));
+            return Ok(Verdict::Refused(format!(
+                "member {node} is not responding yet; it stays a learner and does not vote"
+            )));
         }
         let lag_max = self.settings.snapshot_after_entries;
         self.wait_for_learner(node, None, |has, last| has.is_none_or(|has| last.saturating_sub(has) <= lag_max))

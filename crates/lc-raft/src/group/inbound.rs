@@ -56,7 +56,7 @@ pub(super) fn take(member: &Arc<Member>, from: u16, frame: Bytes) {
 /// came, and are answered while the next ones come.
 fn begin(member: &Arc<Member>, from: u16, name: u64, request: Request, bytes: usize) {
     if !is_sound(member, from, &request) {
-        tracing::debug!(from, "request dropped: it contradicts itself");
+        tracing::debug!(from, "dropped an inconsistent request");
         return;
     }
     // A request beyond the bound is dropped as if the frame were lost; the peer asks again.

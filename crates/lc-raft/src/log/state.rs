@@ -165,7 +165,7 @@ impl State {
         if let Some((_, last)) = self.entries.back()
             && last.log_id.index + 1 != index
         {
-            return Err(format!("entry {index} of the group's log follows entry {}", last.log_id.index));
+            return Err(format!("entry {index} of the Raft log follows entry {}", last.log_id.index));
         }
         self.entry_bytes += codec::entry_bytes(&entry);
         self.entries.push_back((position, entry));
@@ -210,7 +210,7 @@ fn read_all(journal: &Journal) -> Result<Vec<(Position, Record)>, Error> {
                 ControlFlow::Continue(())
             }
             Err(error) => {
-                broken = Some(format!("record at {} of the group's log: {error}", record.position));
+                broken = Some(format!("record at {} of the Raft log: {error}", record.position));
                 ControlFlow::Break(())
             }
         })?;

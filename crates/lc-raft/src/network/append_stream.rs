@@ -120,7 +120,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> AppendStream<S> {
     fn conflict(&self, place: usize) -> Option<Outcome> {
         let prev = self.sent[place].prev;
         if place > 0 || prev <= self.agreed {
-            return Some(Err(NetworkError::from_string("an append was lost or overtaken on the way").into()));
+            return Some(Err(NetworkError::from_string("an append was lost or reordered").into()));
         }
         prev.map(|prev| Ok(Err(StreamAppendError::Conflict(prev))))
     }

@@ -168,7 +168,7 @@ fn a_leader_that_dies_is_replaced_within_seconds() {
     replaced_ms.sort_unstable();
     decided_ms.sort_unstable();
     println!(
-        "150 ms there and back: after a leader's death, another one {replaced_ms:?} ms, a client's next answer {decided_ms:?} ms"
+        "150 ms per round trip: after a leader's death, another one {replaced_ms:?} ms, a client's next answer {decided_ms:?} ms"
     );
     assert!(replaced_ms[10] < 4500, "half of the times");
 }

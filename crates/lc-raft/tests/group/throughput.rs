@@ -38,7 +38,7 @@ fn appends_follow_each_other_without_waiting_for_answers() {
         let at_leader = decided(&world, leader, 300).await;
         let at_follower = decided(&world, world.follower(), 300).await;
         println!(
-            "150 ms there and back: {} a second at the leader, {} through a follower",
+            "150 ms per round trip: {} a second at the leader, {} through a follower",
             at_leader / 4,
             at_follower / 4
         );

@@ -13,7 +13,7 @@ pub(super) fn findings(reading: &Reading) -> Vec<Finding> {
 }
 
 fn own_disk(reading: &Reading) -> Option<Finding> {
-    let text = format!("the disk of {} takes no writes: {}", reading.data_dir, reading.disk_failure.as_ref()?);
+    let text = format!("the disk of {} rejects writes: {}", reading.data_dir, reading.disk_failure.as_ref()?);
     let action = "check the disk; after an error, repair or replace it and restart the node: docs/operate/disk.md";
     Some(Finding::new(Kind::Disk, Severity::Critical, "", text, action))
 }
@@ -29,7 +29,7 @@ fn no_writes(reading: &Reading) -> Option<Finding> {
 /// A node with a broken disk may be unable to report it.
 fn disks_of_peers(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     reading.broken_disks.iter().map(|disk| {
-        let text = format!("node {} of {} takes no writes: {}", disk.node, disk.region, disk.fault);
+        let text = format!("node {} of {} rejects writes: {}", disk.node, disk.region, disk.fault);
         let action = "`lightcone status` on that node has the details: docs/operate/disk.md";
         Finding::new(Kind::Disk, Severity::Critical, &format!("{}/{}", disk.region, disk.node), text, action)
     })
@@ -88,7 +88,7 @@ mod tests {
         assert_eq!(ids(&refuses), [("no-writes".to_owned(), 20_000)]);
         let failed = Reading { disk_failure: Some("sync: I/O error".into()), ..refuses.clone() };
         assert_eq!(ids(&failed), [("disk".to_owned(), 0)]);
-        assert_eq!(findings(&failed)[0].text, "the disk of /data takes no writes: sync: I/O error");
+        assert_eq!(findings(&failed)[0].text, "the disk of /data rejects writes: sync: I/O error");
         assert_eq!(ids(&Reading { disk_refuses: Some("full".into()), ..refuses }), []);
         let disk = BrokenDisk { node: 2, region: "oslo".into(), fault: "its disk has failed".into() };
         assert_eq!(ids(&Reading { broken_disks: vec![disk], ..Reading::default() }), [("disk:oslo/2".to_owned(), 0)]);

@@ -88,14 +88,15 @@ impl NodeDoor {
         if error.contains('\n') {
             return Error::Asked(error.to_owned());
         }
-        let for_all = if self.option == "--at" { ", LIGHTCONE_AT one for all commands" } else { "" };
+        let for_all = if self.option == "--at" { ", or set LIGHTCONE_AT for all commands" } else { "" };
         let mut text = format!(
-            "{error}\nis the node up? `lightcone fault list` shows a dev world's regions and ports; {} names another node{for_all}",
+            "{error}\nis the node running? `lightcone fault list` shows the regions and ports of a dev \
+             cluster; select another node with {}{for_all}",
             self.option
         );
         if self.shown() == DEFAULT_AT {
-            text += "\na node on a machine of its own is asked by a shell that has read its `operator.sh`: `. /var/lib/lightcone/node/operator.sh`, \
-                     or wherever the node's directory is";
+            text += "\nto connect to a standalone node, source the `operator.sh` in its directory, for example `. \
+                /var/lib/lightcone/node/operator.sh`";
         }
         Error::Asked(text)
     }
@@ -136,7 +137,10 @@ impl Body {
     pub fn list(&self, name: &str) -> Result<Vec<Value>, Error> {
         match self.json()?.get_mut(name).map(Value::take) {
             Some(Value::Array(items)) => Ok(items),
-            _ => Err(Error::Asked(format!("{} did not answer with {name}; is it of another version?", self.from))),
+            _ => Err(Error::Asked(format!(
+                "the response from {} has no {name}; check that the node runs a compatible version",
+                self.from
+            ))),
         }
     }
 }
@@ -150,11 +154,12 @@ pub fn first_line(path: &Path) -> Result<String, Error> {
 fn wrong_token(file: &Path, node: &str) -> String {
     let line = lc_env::read_first_line(file).unwrap_or_default();
     if line.trim().is_empty() {
-        return "the file's first line is empty; it must be the node's token".to_owned();
+        return "the file's first line is empty; it must contain the node's token".to_owned();
     }
     lc_env::unseen_character(&line).unwrap_or_else(|| {
         format!(
-            "this is not the token of {node}; `http.token_file` in that node's node.toml names the file that has it"
+            "{node} rejected the token; the correct token is in the file that `http.token_file` names in that \
+             node's node.toml"
         )
     })
 }
@@ -171,16 +176,16 @@ fn refusal(answer: &Answer, next: NextSteps<'_>) -> Error {
 /// Next steps that do not depend on the request.
 const USUAL_NEXT_STEPS: NextSteps<'static> = &[
     ("unauthorized", "pass --token-file FILE, a file whose first line is the node's token"),
-    ("foreign_host", "name the node by its IP address, or set http.token_file in its node.toml"),
-    ("no_such_table", "`lightcone table list` shows the tables that are declared"),
-    ("conflict", "somebody else was first: look again, then decide; nothing was changed"),
+    ("foreign_host", "address the node by its IP address, or set http.token_file in its node.toml"),
+    ("no_such_table", "`lightcone table list` shows the existing tables"),
+    ("conflict", "a concurrent change was applied first and nothing was changed; check the current state, then retry"),
     ("refused", "nothing was changed"),
     ("not_yet", "nothing was changed"),
-    ("unavailable", "try again in a moment; `lightcone status` shows which regions this node reaches"),
-    ("retry", "try again in a moment"),
-    ("busy", "try again in a moment"),
-    ("timeout", "it may still have been done: look before you ask again"),
-    ("stopped", "ask another node with --at"),
+    ("unavailable", "retry shortly; `lightcone status` shows which regions this node can reach"),
+    ("retry", "retry shortly"),
+    ("busy", "retry shortly"),
+    ("timeout", "the request may have been applied; check before you retry"),
+    ("stopped", "connect to another node with --at"),
 ];
 
 /// Time limit for an answer. A change of the catalogue may need a few elections at the longest distances.
@@ -226,12 +231,12 @@ mod tests {
             let error = door.refusal(&answer, &[]).to_string();
             error.strip_prefix(&format!("{}: ", file.display())).expect("the file").to_owned()
         };
-        assert_eq!(told(""), "the file's first line is empty; it must be the node's token");
+        assert_eq!(told(""), "the file's first line is empty; it must contain the node's token");
         assert_eq!(
             told("s3cret\u{a0}\n"),
             "line 1 has a no-break space (U+00A0): type a blank in its place, or nothing"
         );
-        assert!(told("s3cret\n").starts_with("this is not the token of http://127.0.0.1:1; "));
+        assert!(told("s3cret\n").starts_with("http://127.0.0.1:1 rejected the token; "));
     }
 
     #[test]
@@ -250,7 +255,7 @@ mod tests {
         let body = |text: &str| Body { text: text.to_owned(), from: "http://node".to_owned() };
         assert_eq!(body(r#"{"tables":[1]}"#).list("tables").expect("a list"), [1]);
         let error = body("[]").list("tables").expect_err("no list").to_string();
-        assert_eq!(error, "http://node did not answer with tables; is it of another version?");
+        assert_eq!(error, "the response from http://node has no tables; check that the node runs a compatible version");
         assert_eq!(body(r#"{"cluster":"shop"}"#).in_cluster("done".to_owned()), "cluster shop: done");
         assert_eq!(body("[]").in_cluster("listed".to_owned()), "listed");
         assert!(body("<html>").json().expect_err("no JSON").to_string().contains("is it a Lightcone node?"));

@@ -35,15 +35,15 @@ fn changed(answer: &Value) -> String {
     let id = shown(&answer["id"]);
     match answer["silenced_until_ms"].as_u64() {
         Some(until_ms) => format!("{id} is silenced until {} UTC\n", &utc(until_ms)[..MINUTE]),
-        None => format!("{id} is told of again\n"),
+        None => format!("{id} is no longer silenced\n"),
     }
 }
 
 fn text(alarms: &[Value], bold: bool) -> String {
     if alarms.is_empty() {
-        return "no alarm: nothing here needs a person\n".to_owned();
+        return "no active alarms\n".to_owned();
     }
-    let mut table = TextTable::new(["alarm", "how soon", "since (UTC)", "what"]);
+    let mut table = TextTable::new(["alarm", "severity", "since (UTC)", "description"]);
     for alarm in alarms {
         let how_soon = match (alarm["silenced_until_ms"].as_u64(), alarm["state"].as_str()) {
             (Some(_), _) => "silenced".to_owned(),
@@ -67,7 +67,7 @@ const MINUTE: usize = 16;
 pub fn headline(alarms: &Value, now_ms: u64) -> String {
     let told = alarms.as_array().into_iter().flatten().filter(|alarm| alarm["silenced_until_ms"].is_null());
     let told: Vec<&Value> = told.collect();
-    let Some(first) = told.first() else { return "no alarm".to_owned() };
+    let Some(first) = told.first() else { return "no alarms".to_owned() };
     let since = first["since_ms"].as_u64().map_or(0, |ms| now_ms.saturating_sub(ms) / 1000);
     let more = if told.len() > 1 { format!("; {} more: lightcone alarms", told.len() - 1) } else { String::new() };
     let (severity, text) = (shown(&first["severity"]).to_uppercase(), printable(&shown(&first["text"])));
@@ -83,18 +83,18 @@ mod tests {
     #[test]
     fn alarms_are_listed_with_the_next_step() {
         let alarms = json!([
-            { "id": "region-lost:oslo", "severity": "critical", "state": "firing", "since_ms": 1_766_300_000_000_u64, "text": "oslo cannot be reached from here", "action": "see rpo", "silenced_until_ms": null },
+            { "id": "region-lost:oslo", "severity": "critical", "state": "firing", "since_ms": 1_766_300_000_000_u64, "text": "oslo is unreachable from this node", "action": "see rpo", "silenced_until_ms": null },
             { "id": "disk", "severity": "warning", "state": "firing", "since_ms": 1_766_300_000_000_u64, "text": "200 MB are free", "action": "make room", "silenced_until_ms": 5 },
         ]);
         let right = "\
-alarm             how soon  since (UTC)       what
-region-lost:oslo  critical  2025-12-21 06:53  oslo cannot be reached from here
+alarm             severity  since (UTC)       description
+region-lost:oslo  critical  2025-12-21 06:53  oslo is unreachable from this node
 disk              silenced  2025-12-21 06:53  200 MB are free
 
 region-lost:oslo: see rpo
 ";
         assert_eq!(text(alarms.as_array().expect("a list"), false), right);
-        assert_eq!(headline(&alarms, 1_766_300_070_000), "CRITICAL for 70 s: oslo cannot be reached from here");
-        assert_eq!((text(&[], false).lines().count(), headline(&json!([]), 0).as_str()), (1, "no alarm"));
+        assert_eq!(headline(&alarms, 1_766_300_070_000), "CRITICAL for 70 s: oslo is unreachable from this node");
+        assert_eq!((text(&[], false).lines().count(), headline(&json!([]), 0).as_str()), (1, "no alarms"));
     }
 }

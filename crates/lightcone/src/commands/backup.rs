@@ -35,7 +35,7 @@ pub async fn run(options: BackupOptions) -> Result<(), Error> {
         done => done,
     };
     terminal::print(&done.ok_or_else(|| {
-        Error::Asked("the node's journal does not lead to where the node is; begin again in a moment".to_owned())
+        Error::Asked("the node's journal has a gap before its current position; retry the backup shortly".to_owned())
     })?)
 }
 
@@ -72,7 +72,7 @@ async fn clear_interrupted(door: &NodeDoor, to: &Path) -> Result<(), Error> {
             // Errors are ignored: the draft may come from another node, or from long ago.
             let _ = door.ask("DELETE", &format!("/v1/backups/{}", segment(&id)), None, NEXT_STEPS).await;
         }
-        fs::remove_dir_all(to.join(left)).map_err(Error::system(format!("remove {left}, which was interrupted")))?;
+        fs::remove_dir_all(to.join(left)).map_err(Error::system(format!("remove the interrupted backup {left}")))?;
     }
     Ok(())
 }
@@ -97,7 +97,7 @@ async fn begin(
 ) -> Result<(Begun, Option<Parent>), Error> {
     let of_region = parent.filter(|parent| parent.manifest.region == options.region);
     if parent.is_some() && of_region.is_none() {
-        return Err(Error::Usage(format!("{} holds backups of another region", options.to.display())));
+        return Err(Error::Usage(format!("{} contains backups of another region", options.to.display())));
     }
     let body = match of_region {
         Some(parent) => json!({
@@ -112,7 +112,7 @@ async fn begin(
     if begun.told["region"] != options.region.as_str() {
         let _ = door.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
         return Err(Error::Usage(format!(
-            "{} is a node of {}, not of {}; --at names another node",
+            "{} is a node of {}, not of {}; select another node with --at",
             door.shown(),
             begun.told["region"].as_str().unwrap_or("another region"),
             options.region
@@ -174,7 +174,7 @@ async fn rows(door: &NodeDoor, begun: &Begun, writer: &mut Writer, progress: &mu
         for item in items(&bytes, 0) {
             match item.map_err(|error| broken(&error.to_string()))? {
                 Item::Row(key, _) => after = hex(&key),
-                Item::Entry(..) => return Err(broken("an entry among the rows")),
+                Item::Entry(..) => return Err(broken("unexpected entry among the rows")),
             }
             rows += 1;
         }
@@ -200,7 +200,7 @@ async fn entries(
         }
         for item in items(&bytes, 0) {
             let Item::Entry(next, entry) = item.map_err(|error| broken(&error.to_string()))? else {
-                return Err(broken("a row among the entries"));
+                return Err(broken("unexpected row among the entries"));
             };
             let (replica, seq) = dot_of(&entry).map_err(|error| broken(&error.to_string()))?;
             let known = vector[replica.0.to_string()].as_u64().unwrap_or(0);
@@ -213,7 +213,7 @@ async fn entries(
 }
 
 fn broken(why: &str) -> Error {
-    Error::Asked(format!("what the node sent is not what a backup is made of: {why}"))
+    Error::Asked(format!("the node sent invalid backup data: {why}"))
 }
 
 /// The directory of an incomplete backup.
@@ -225,12 +225,12 @@ struct Draft {
 impl Draft {
     /// Creates the directory.
     fn make(to: &Path, name: &str, id: &str) -> Result<Draft, Error> {
-        let failed = |dir: &Path| Error::system(format!("make {}", dir.display()));
+        let failed = |dir: &Path| Error::system(format!("create {}", dir.display()));
         let dir = to.join(format!("{name}{DRAFT}"));
         for left in names(to)?.iter().filter(|left| left.strip_suffix(DRAFT).is_some_and(|name| number(name).is_some()))
         {
             fs::remove_dir_all(to.join(left))
-                .map_err(Error::system(format!("remove {left}, which was interrupted")))?;
+                .map_err(Error::system(format!("remove the interrupted backup {left}")))?;
         }
         let mut builder = fs::DirBuilder::new();
         builder.recursive(true).mode(0o700).create(&dir).map_err(failed(&dir))?;
@@ -274,12 +274,14 @@ fn told_text(dir: &Path, manifest: &Manifest, why_full: Option<&str>, measured: 
     let without = match elsewhere {
         [] => String::new(),
         names => format!(
-            "not in it, because {region} does not hold them: {}; back up a region that does\n",
+            "not included, because {region} does not store them: {}; back up a region that does\n",
             names.join(", ")
         ),
     };
     format!(
-        "{why}{} is a whole backup ({kind}) of {region}: {} keys at {}\n{rows} rows, {entries} entries, {measured}\n{without}",
+        "{why}{} is a complete backup ({kind}) of {region}: {} keys at {}\n\
+         {rows} rows, {entries} entries, {measured}\n\
+         {without}",
         dir.display(),
         end["keys"],
         end["vector"],
@@ -287,10 +289,10 @@ fn told_text(dir: &Path, manifest: &Manifest, why_full: Option<&str>, measured: 
 }
 
 /// The reason for a full backup if the entries since the last one do not lead to the region's records.
-const NOT_IN_THE_JOURNAL: &str = "records have come to the region by other ways than its journal";
+const NOT_IN_THE_JOURNAL: &str = "the region has received records that are not in its journal";
 const NEXT_STEPS: NextSteps<'static> = &[
-    ("conflict", "nothing was written that counts as a backup; try again in a moment"),
-    ("not_found", "nothing was written that counts as a backup; begin again"),
+    ("conflict", "no backup was created; retry shortly"),
+    ("not_found", "no backup was created; run the backup again"),
 ];
 /// The file with the node's id for the running backup.
 const ID_FILE: &str = "under-way";

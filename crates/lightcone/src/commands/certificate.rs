@@ -60,7 +60,8 @@ async fn renew(options: &CertificateOptions, config: &Config, new_key: bool) -> 
     let own = NodeName::new(&node.region, node.node_id)?;
     if *identity.name() != own {
         return Err(Error::Asked(format!(
-            "the certificate that was signed is for {}, and this is {own}: is --at a node of cluster {}? nothing was changed",
+            "the signed certificate is for {}, but this is {own}; check that --at names a node of cluster {}. \
+             Nothing was changed",
             identity.name(),
             node.cluster
         )));
@@ -80,7 +81,7 @@ async fn renew(options: &CertificateOptions, config: &Config, new_key: bool) -> 
             json!({ "node_id": node.node_id, "region": node.region, "cluster": node.cluster, "certificate_file": link.certificate_file, "new_key": new_key })
         ),
         false => format!(
-            "cluster {}: {own} has a new certificate{}, in {file}; if the node runs, it shows it within seconds\n",
+            "cluster {}: {own} has a new certificate{}, in {file}; a running node loads it within seconds\n",
             node.cluster,
             if new_key { " and a new key" } else { "" }
         ),
@@ -89,8 +90,10 @@ async fn renew(options: &CertificateOptions, config: &Config, new_key: bool) -> 
 
 fn with_present_key(link: &LinkConfig) -> Result<SigningRequest, Error> {
     let file = link.key_file.display();
-    let key = read(&link.key_file).map_err(|error| Error::Usage(format!("{error}; --new-key makes one")))?;
-    SigningRequest::with_key(&key).map_err(|error| Error::Usage(format!("{file}: {error}; --new-key makes one")))
+    let key =
+        read(&link.key_file).map_err(|error| Error::Usage(format!("{error}; pass --new-key to generate a key")))?;
+    SigningRequest::with_key(&key)
+        .map_err(|error| Error::Usage(format!("{file}: {error}; pass --new-key to generate a key")))
 }
 
 /// Signs at a node that has the authority's key.
@@ -111,21 +114,21 @@ async fn ask(options: &CertificateOptions, node_id: u16, request: &SigningReques
     let path = format!("/v1/nodes/{node_id}/certificates");
     let body = door.ask("POST", &path, Some(&json!({ "csr": request.request_pem() })), NEXT_STEPS).await?;
     Signed::deserialize(body.json()?)
-        .map_err(|error| Error::Asked(format!("{} answered without a certificate: {error}", door.shown())))
+        .map_err(|error| Error::Asked(format!("the response from {} has no certificate: {error}", door.shown())))
 }
 
 fn key_file(config: &Config) -> Result<&PathBuf, Error> {
     config.node.authority_key_file.as_ref().ok_or_else(|| {
         Error::Usage(
-            "this node does not have the authority's key ([link] authority_key_file): do this at one that has"
+            "this node does not have the CA key ([link] authority_key_file); run this command on a node that has it"
                 .to_owned(),
         )
     })
 }
 
 const NEXT_STEPS: NextSteps<'static> = &[
-    ("not_offered", "name a node with --at that has the authority's key ([link] authority_key_file)"),
-    ("not_found", "name a node of this node's cluster with --at, and of this release or a later one"),
+    ("not_offered", "use --at to select a node that has the CA key ([link] authority_key_file)"),
+    ("not_found", "use --at to select a node of the same cluster that runs this release or a later one"),
 ];
 
 #[cfg(test)]

@@ -68,9 +68,14 @@ fn any_name() -> String {
 
 fn text(path: &Path, member: &Member<'_>, settings: &Settings, asked: &NewNodeOptions) -> String {
     let (Member { region, cluster, .. }, path, host) = (member, path.display(), settings.host());
-    let mut text = format!("cluster {cluster} has its first node, {FIRST_NODE} in {region}. In {path}:\n\n");
+    let mut text =
+        format!("created cluster {cluster} with its first node, {FIRST_NODE} in {region}. Files in {path}:\n\n");
     let secrets = [
-        (true, AUTHORITY_KEY, "signs other nodes in. Whoever has it can be any node: keep a copy in a safe place"),
+        (
+            true,
+            AUTHORITY_KEY,
+            "the CA key, which signs node certificates. It can impersonate any node: keep a copy in a safe place",
+        ),
         (settings.http_is_open(), HTTP_TOKEN, "for operators and Prometheus"),
         (settings.resp_is_open(), RESP_PASSWORD, "for Redis clients"),
         (true, "node.toml", "the node's settings"),
@@ -81,20 +86,22 @@ fn text(path: &Path, member: &Member<'_>, settings: &Settings, asked: &NewNodeOp
     }
     let _ = write!(
         text,
-        "\n1. Start it, as a service:\n\n    cp {path}/lightcone.service /etc/systemd/system/ && systemctl enable --now lightcone\n\n   \
-         or here and now:\n\n    lightcone server --config {path}/node.toml\n\n\
-         2. Let `lightcone` ask this node, in each shell where you need it:\n\n    . {path}/operator.sh\n    lightcone status\n\n\
-         3. Invite a node in another region; the answer is the command for its machine:\n\n    lightcone region invite REGION\n"
+        "\n1. Start the node as a service:\n\n    cp {path}/lightcone.service /etc/systemd/system/ && \
+         systemctl enable --now lightcone\n\n   or in the foreground:\n\n    lightcone server --config \
+         {path}/node.toml\n\n2. Point the CLI at this node, in each shell that you use:\n\n    . \
+         {path}/operator.sh\n    lightcone status\n\n\
+         3. Invite a node in another region. This prints the command to run on its machine:\n\n    lightcone \
+         region invite REGION\n"
     );
     if settings.http_is_open() {
         let _ = writeln!(
             text,
-            "\nOther machines reach this one as {host}: {} (UDP) and {} (TCP).",
+            "\nOther machines reach this node at {host}: {} (UDP) and {} (TCP).",
             asked.link_address,
             settings.url()
         );
     } else {
-        let _ = writeln!(text, "\nOther machines cannot join here, because --http is open to this one only.");
+        let _ = writeln!(text, "\nOther machines cannot join through this node, because --http is a loopback address.");
     }
     text
 }
@@ -117,7 +124,8 @@ fn json(path: &Path, member: &Member<'_>, settings: &Settings) -> String {
 }
 
 const FIRST_NODE: u16 = 1;
-const BEGINS_TEXT: &str = "The node that starts here begins the cluster. The file goes once it has.\n";
+const BEGINS_TEXT: &str =
+    "The node that starts in this directory bootstraps the cluster, and then deletes this file.\n";
 const HTTP_PORT: u16 = 8379;
 
 #[cfg(test)]
@@ -179,12 +187,12 @@ mod tests {
         let world = tempfile::tempdir().expect("a directory");
         let text = begin(&world.path().join("oslo"), &[]).expect("made");
         let path = world.path().canonicalize().expect("there").join("oslo");
-        assert!(text.starts_with("cluster lightcone-"), "{text}");
+        assert!(text.starts_with("created cluster lightcone-"), "{text}");
         for line in [
             format!("    lightcone server --config {}/node.toml", path.display()),
             format!("    . {}/operator.sh", path.display()),
             "    lightcone region invite REGION".to_owned(),
-            "Other machines cannot join here, because --http is open to this one only.".to_owned(),
+            "Other machines cannot join through this node, because --http is a loopback address.".to_owned(),
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
         }
@@ -196,11 +204,11 @@ mod tests {
         let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = taken.local_addr().expect("bound").to_string();
         let error = begin(&world.path().join("oslo"), &["--resp", &port]).expect_err("taken").to_string();
-        assert!(error.contains("--resp") && error.contains("cannot listen there"), "{error}");
+        assert!(error.contains("--resp") && error.contains("cannot listen on this address"), "{error}");
         assert_eq!(fs::read_dir(world.path()).expect("a directory").count(), 0);
         fs::write(world.path().join("precious"), "data").expect("written");
         let error = begin(world.path(), &[]).expect_err("full").to_string();
-        assert!(error.contains("there is something in this directory"), "{error}");
+        assert!(error.contains("the directory is not empty"), "{error}");
         assert_eq!(fs::read_dir(world.path()).expect("a directory").count(), 1);
     }
 }

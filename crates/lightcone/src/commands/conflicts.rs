@@ -33,7 +33,7 @@ async fn list(ledger: &mut Ledger<'_>, options: &ConflictsOptions) -> Result<(),
     let newest = newest(ledger, options.limit as usize).await?;
     let mut rows = Rows { json: options.door.json, bold: terminal::bold(), widths: Vec::new() };
     match newest.is_empty() && !options.door.json {
-        true => terminal::print("no conflicts are kept\n")?,
+        true => terminal::print("the conflict ledger is empty\n")?,
         false => terminal::print(&rows.text(&newest))?,
     }
     if !options.follow {
@@ -44,7 +44,7 @@ async fn list(ledger: &mut Ledger<'_>, options: &ConflictsOptions) -> Result<(),
         match ledger.rest().await {
             Ok(losses) => terminal::print(&rows.text(&losses))?,
             // The node may be restarting. No conflict is missed meanwhile, because the cursor stays.
-            Err(error) => eprintln!("lightcone: {error}\ntrying again"),
+            Err(error) => eprintln!("lightcone: {error}\nretrying"),
         }
     }
 }
@@ -66,7 +66,8 @@ async fn show(ledger: &mut Ledger<'_>, id: &str, json: bool) -> Result<String, E
         }
     }
     Err(Error::Asked(format!(
-        "no conflict {id} is kept here: `lightcone conflicts` lists those that are; old ones go when the table's bounds are reached"
+        "conflict {id} is not in this node's ledger; `lightcone conflicts` lists the ledger, which evicts old \
+         conflicts at the table's limits"
     )))
 }
 
@@ -79,7 +80,7 @@ async fn restore(door: &NodeDoor, id: &str, json: bool) -> Result<String, Error>
     let answer = body.json()?;
     let of = |name: &str| answer.get(name).filter(|value| !value.is_null()).map(|value| format!(" {}", shown(value)));
     let what = of("key").map(|key| format!(" of{key}{}", of("field").unwrap_or_default())).unwrap_or_default();
-    Ok(body.in_cluster(format!("the value{what} that lost is written again, as a new write\n")))
+    Ok(body.in_cluster(format!("restored the losing value{what} as a new write\n")))
 }
 
 /// Prints conflicts as rows of one table, across several batches, or as lines of JSON.
@@ -101,7 +102,10 @@ impl Rows {
 }
 
 const NEXT_STEPS: NextSteps<'static> = &[
-    ("not_found", "`lightcone conflicts` lists those that are kept; another region's node may still have it"),
+    (
+        "not_found",
+        "`lightcone conflicts` lists this node's ledger; a node in another region may still have the conflict",
+    ),
     ("invalid_request", "`lightcone conflicts` lists the ids"),
 ];
 

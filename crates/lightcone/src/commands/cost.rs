@@ -27,7 +27,7 @@ pub async fn run(options: CostOptions) -> Result<(), Error> {
 fn text(cost: &Value, price: f64, bold: bool) -> String {
     let money = |bytes: f64| format!("{:.2}", bytes / 1e9 * price);
     let mut tables =
-        TextTable::new(["table", "writes", "sent", "per write", "money", "per million writes", "budget used"]);
+        TextTable::new(["table", "writes", "sent", "per write", "cost", "per million writes", "budget used"]);
     let mut rows: Vec<&Value> = cost["tables"].as_array().into_iter().flatten().collect();
     rows.sort_by_key(|table| std::cmp::Reverse(table["bytes"].as_u64()));
     for table in rows {
@@ -44,12 +44,14 @@ fn text(cost: &Value, price: f64, bold: bool) -> String {
             budget.map_or_else(|| "-".to_owned(), |budget| format!("{:.0} %", 100.0 * sent / budget.max(1.0))),
         ]);
     }
-    let mut links = TextTable::new(["to", "node", "sent since its start"]);
+    let mut links = TextTable::new(["to", "node", "sent since startup"]);
     for link in cost["links"].as_array().into_iter().flatten() {
         links.row([shown(&link["to"]), shown(&link["node"]), bytes(&link["bytes"])]);
     }
     format!(
-        "{} (node {}) in {}, at {price} a GB. Bytes of tables are estimates before compression.\n\n{}\nOn the wire, after compression:\n{}",
+        "{} (node {}) in {}, at {price} per GB. Bytes per table are estimates before compression.\n\n\
+         {}\nOn the wire, after compression:\n\
+         {}",
         shown(&cost["region"]),
         shown(&cost["node"]),
         shown(&cost["month"]),
@@ -75,14 +77,14 @@ mod tests {
             "links": [{ "to": "rome", "node": 2, "bytes": 1_500_000 }],
         });
         let right = "\
-oslo (node 1) in 2026-12, at 0.05 a GB. Bytes of tables are estimates before compression.
+oslo (node 1) in 2026-12, at 0.05 per GB. Bytes per table are estimates before compression.
 
-table    writes  sent     per write  money  per million writes  budget used
+table    writes  sent     per write  cost  per million writes  budget used
 orders  1000000  2.0 GB      2000 B   0.10                0.10  50 %
 users        10  1.0 kB       100 B   0.00                0.01  -
 
 On the wire, after compression:
-to    node  sent since its start
+to    node  sent since startup
 rome     2  1.5 MB
 ";
         let page = text(&cost, 0.05, false);

@@ -38,7 +38,7 @@ pub async fn run(options: DrillOptions) -> Result<(), Error> {
     terminal::print(&if options.door.json { format!("{drill}\n") } else { text(&drill, terminal::bold()) })?;
     let missed = drill["missed"].as_array().map_or(0, Vec::len);
     let is_kept = missed == 0 && drill["state"] != "stopped";
-    if is_kept { Ok(()) } else { Err(Error::Asked("the drill did not go as promised: see its report".to_owned())) }
+    if is_kept { Ok(()) } else { Err(Error::Asked("the drill missed its targets; see the report".to_owned())) }
 }
 
 /// The door of the node that leads the drill. A node of the region that is to be lost cannot; in the dev world the next region's door is known.
@@ -61,7 +61,7 @@ async fn follow(door: &NodeDoor, mut drill: Value) -> Result<Value, Error> {
         tokio::select! {
             () = tokio::time::sleep(LOOK) => {}
             _ = tokio::signal::ctrl_c() => {
-                eprintln!("calls the region back");
+                eprintln!("bringing the region back");
                 // It may have returned just now.
                 let _ = door.ask("DELETE", "/v1/drill", None, &[]).await;
             }
@@ -92,7 +92,7 @@ fn text(drill: &Value, bold: bool) -> String {
     }
     text += &format!("\n{}\n", printable(&would_have_lost(drill)));
     for missed in missed(drill) {
-        text += &format!("not as promised: {}\n", printable(&missed));
+        text += &format!("target missed: {}\n", printable(&missed));
     }
     text
 }
@@ -103,7 +103,7 @@ fn page(drill: &Value) -> String {
     let rule = |count: usize| format!("|{}\n", "---|".repeat(count));
     let mut page = format!("# {}\n\n{}.\n\n", title(drill), shown(&drill["step"]));
     if let Some(began) = drill["began_ms"].as_u64() {
-        page += &format!("Began {} UTC.\n\n| | measured |\n{}", utc(began), rule(2));
+        page += &format!("Started {} UTC.\n\n| | measured |\n{}", utc(began), rule(2));
         times(drill).iter().for_each(|row| page += &line(row));
     }
     if !tables(drill).is_empty() {
@@ -112,30 +112,30 @@ fn page(drill: &Value) -> String {
     }
     page += &format!("\n{}\n", would_have_lost(drill));
     for missed in missed(drill) {
-        page += &format!("\n**Not as promised:** {missed}\n");
+        page += &format!("\n**Target missed:** {missed}\n");
     }
     page
 }
 
 fn title(drill: &Value) -> String {
     let away = drill["for_ms"].as_u64().unwrap_or_default();
-    format!("Loss of {} for {}, tried", shown(&drill["region"]), seconds(away))
+    format!("Drill: outage of {} for {}", shown(&drill["region"]), seconds(away))
 }
 
 fn times(drill: &Value) -> Vec<[String; 2]> {
     let times = [
-        ("the others agreed that it was lost after", &drill["detected_ms"]),
-        ("away for", &drill["away_ms"]),
-        ("back after the order to return in", &drill["returned_ms"]),
+        ("time to detect the failure", &drill["detected_ms"]),
+        ("outage duration", &drill["away_ms"]),
+        ("time to rejoin", &drill["returned_ms"]),
     ];
     times.map(|(what, ms)| [what.to_owned(), time(ms)]).into()
 }
 
 const HEADINGS: [&str; 10] = [
     "table",
-    "decided by",
-    "first write elsewhere",
-    "promised",
+    "failed over to",
+    "first write after failover",
+    "target",
     "longest pause",
     "writes",
     "refused",
@@ -182,10 +182,13 @@ fn would_have_lost(drill: &Value) -> String {
     };
     let of_tables: Vec<String> = of_tables.map(of_table).collect();
     match (drill["would_have_lost"]["writes"].as_u64(), of_tables.is_empty()) {
-        (None, _) => format!("Nobody knows how many writes a real loss of {region} would have taken along."),
-        (_, true) => format!("A real loss of {region} at the beginning would have taken no write along."),
+        (None, _) => format!("The number of writes that a real failure of {region} would have lost is unknown."),
+        (_, true) => format!("A real failure of {region} at the start of the drill would have lost no writes."),
         _ => {
-            format!("A real loss of {region} at the beginning would have taken writes along: {}.", of_tables.join(", "))
+            format!(
+                "Writes that a real failure of {region} at the start of the drill would have lost: {}.",
+                of_tables.join(", ")
+            )
         }
     }
 }
@@ -199,7 +202,7 @@ fn seconds(ms: u64) -> String {
 }
 
 const LOOK: Duration = Duration::from_millis(300);
-const NEXT_STEPS: NextSteps<'static> = &[("conflict", "nothing has begun")];
+const NEXT_STEPS: NextSteps<'static> = &[("conflict", "the drill was not started")];
 /// The second region of the dev world.
 const NEXT_AT: &str = "http://127.0.0.1:8002";
 
@@ -212,7 +215,7 @@ mod tests {
     #[test]
     fn a_report_sets_measured_beside_promised() {
         let drill = json!({
-            "region": "oslo", "state": "done", "step": "oslo decides as before", "began_ms": 1_000, "for_ms": 60_000, "away_ms": 60_010,
+            "region": "oslo", "state": "done", "step": "oslo executes writes as before", "began_ms": 1_000, "for_ms": 60_000, "away_ms": 60_010,
             "detected_ms": 1_100, "returned_ms": 450, "would_have_lost": { "writes": 3, "tables": [{ "table": "orders", "writes": 3 }] },
             "tables": [{
                 "table": "orders", "takes_over": true, "decided_by": "rome", "first_write_ms": 1_640, "promised_ms": 3_000, "longest_pause_ms": 2_050,
@@ -221,18 +224,18 @@ mod tests {
             "missed": ["orders: 1 acknowledged write is missing"],
         });
         let right = "\
-Loss of oslo for 60.0 s, tried: oslo decides as before
+Drill: outage of oslo for 60.0 s: oslo executes writes as before
 
-                                          measured
-the others agreed that it was lost after     1.1 s
-away for                                    60.0 s
-back after the order to return in            0.4 s
+                            measured
+time to detect the failure     1.1 s
+outage duration               60.0 s
+time to rejoin                 0.4 s
 
-table   decided by  first write elsewhere  promised  longest pause  writes  refused  unknown  lost  stale reads
-orders  rome                        1.6 s     3.0 s          2.0 s     900        0        1     0    12 of 900
+table   failed over to  first write after failover  target  longest pause  writes  refused  unknown  lost  stale reads
+orders  rome                                 1.6 s   3.0 s          2.0 s     900        0        1     0    12 of 900
 
-A real loss of oslo at the beginning would have taken writes along: 3 of orders.
-not as promised: orders: 1 acknowledged write is missing
+Writes that a real failure of oslo at the start of the drill would have lost: 3 of orders.
+target missed: orders: 1 acknowledged write is missing
 ";
         assert_eq!(text(&drill, false), right);
         assert!(page(&drill).contains("| orders | rome | 1.6 s | 3.0 s |"));

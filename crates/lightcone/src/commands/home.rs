@@ -24,9 +24,10 @@ pub async fn run(options: HomeOptions) -> Result<(), Error> {
     };
     let body = door.ask("POST", &path, Some(&order), NEXT_STEPS).await?;
     let answer = body.json()?;
-    let lost = answer["instead_of"].as_str().unwrap_or("the lost region").to_owned();
+    let lost = answer["instead_of"].as_str().unwrap_or("the failed region").to_owned();
     let text = format!(
-        "{to} decides writes of table {table} in place of {lost}; `lightcone stranded list` shows what only {lost} had, once it is back\n"
+        "table {table} failed over to {to} from {lost}; when {lost} is back, `lightcone stranded list` shows \
+         its unreplicated writes\n"
     );
     terminal::print(&if options.door.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
 }
@@ -34,10 +35,11 @@ pub async fn run(options: HomeOptions) -> Result<(), Error> {
 const NEXT_STEPS: NextSteps<'static> = &[
     (
         "policy_refused",
-        "wait until the missing nodes answer, or accept that acknowledged writes may be lost (--accept-loss)",
+        "wait until the missing nodes respond, or accept that acknowledged writes may be lost (--accept-loss)",
     ),
     (
         "unavailable",
-        "where half of the regions or more are lost for good, those that are left decide after `lightcone region remove REGION --without-majority`",
+        "if half of the regions or more have failed permanently, run `lightcone region remove REGION \
+         --without-majority` so that the remaining regions can continue",
     ),
 ];

@@ -72,8 +72,9 @@ fn unnamed(settings: &Settings, certificate: &str) -> Result<Option<String>, Err
     let is_named = CertificateFacts::of_each(certificate)?.iter().any(|facts| facts.names.contains(&host));
     Ok((is_open && !is_named).then(|| {
         format!(
-            "warning: the certificate does not name {host}, so clients on other machines will not trust it: another node has the same host, \
-             or the node at --to is of an earlier release; in the latter case run `lightcone certificate renew` once it is not"
+            "warning: the certificate does not name {host}, so clients on other machines will not trust it. \
+             Either another node has the same host, or the node at --to runs an earlier release; in that case, \
+             upgrade it and run `lightcone certificate renew`"
         )
     }))
 }
@@ -100,20 +101,27 @@ fn instance(request: &SigningRequest) -> String {
 /// Extends an error after the admission: the cluster then has a node that does not exist.
 fn after_admission(error: Error) -> Error {
     Error::Asked(format!(
-        "{error}\nthe cluster has admitted this node and the token is used up, but nothing was written here: \
-         `lightcone region list` shows its id; take it out with `lightcone region remove-node ID`, then invite it again"
+        "{error}\nthe cluster admitted this node and the token is used up, but no files were written here. \
+         Find the node's id with `lightcone region list`, remove it with `lightcone region remove-node ID`, \
+         then invite it again"
     ))
 }
 
 const NEXT_STEPS: NextSteps<'static> = &[
-    ("bad_token", "ask for a new token: `lightcone region invite REGION`, on a node of the cluster"),
-    ("invalid_request", "ask for a new token: `lightcone region invite REGION`, on a node of the cluster"),
-    ("not_found", "ask for a new token: `lightcone region invite REGION`, on a node of the cluster"),
-    ("conflict", "ask for a new token: `lightcone region invite REGION`, on a node of the cluster"),
-    ("already_exists", "`lightcone region list` shows who is there; the token was not used"),
-    ("too_many_tries", "somebody tries tokens there: wait a moment, or show the door's own token with --token-file"),
-    ("timeout", "the node may have been admitted: `lightcone region list` tells; the token is then used up"),
-    ("not_offered", "ask a node that has the authority's key ([link] authority_key_file)"),
+    ("bad_token", "create a new token with `lightcone region invite REGION` on a node of the cluster"),
+    ("invalid_request", "create a new token with `lightcone region invite REGION` on a node of the cluster"),
+    ("not_found", "create a new token with `lightcone region invite REGION` on a node of the cluster"),
+    ("conflict", "create a new token with `lightcone region invite REGION` on a node of the cluster"),
+    ("already_exists", "`lightcone region list` shows the existing nodes; the token was not used"),
+    (
+        "too_many_tries",
+        "the node is rate-limiting join attempts; retry shortly, or pass its HTTP token with --token-file",
+    ),
+    (
+        "timeout",
+        "the node may have been admitted, in which case the token is used up; check with `lightcone region list`",
+    ),
+    ("not_offered", "join through a node that has the CA key ([link] authority_key_file)"),
 ];
 
 #[cfg(test)]

@@ -88,8 +88,8 @@ fn shown(section: &Section, bold: bool) -> String {
     text
 }
 
-const NO_PLAN: &str = "name a plan: `lightcone plan --example > plan.toml` prints one to begin with, `lightcone plan plan.toml` reckons with it; \
-                       --from-cluster takes a running cluster instead";
+const NO_PLAN: &str = "no plan file given; create one with `lightcone plan --example > plan.toml` and evaluate it with `lightcone \
+    plan plan.toml`, or pass --from-cluster to use a running cluster";
 
 #[cfg(test)]
 mod tests;

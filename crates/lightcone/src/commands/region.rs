@@ -43,7 +43,7 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         RegionAction::Uninvite { invitation } => {
             let path = format!("/v1/invitations/{}", segment(invitation));
             let body = door.ask("DELETE", &path, None, NEXT_STEPS_INVITATION).await?;
-            (body, format!("invitation {invitation} is taken back: its token lets nobody in\n"))
+            (body, format!("invitation {invitation} is revoked; its token is no longer valid\n"))
         }
         RegionAction::RemoveNode { node, without_majority: true, cluster } => {
             let region = region_of(&door, *node).await?;
@@ -60,7 +60,8 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
             (
                 body,
                 format!(
-                    "node {node} begins anew as incarnation {incarnation}; start it on the data directory that it shall have\n"
+                    "node {node} is reinitialized as incarnation {incarnation}; start it on the data directory \
+                     that it should use\n"
                 ),
             )
         }
@@ -124,7 +125,7 @@ async fn lose(door: &NodeDoor, lost: &Lost<'_>, cluster: Option<&str>) -> Result
     eprint!("{}", losses(lost, &asked));
     let named = match cluster {
         Some(named) => named.to_owned(),
-        None => terminal::ask(&format!("Type the cluster's name ({}) to go on: ", shown(&asked["cluster"])))?,
+        None => terminal::ask(&format!("Type the cluster's name ({}) to continue: ", shown(&asked["cluster"])))?,
     };
     wish["cluster"] = json!(named);
     let body = door.ask("POST", &path, Some(&wish), NEXT_STEPS_LOSS).await?;
@@ -132,17 +133,18 @@ async fn lose(door: &NodeDoor, lost: &Lost<'_>, cluster: Option<&str>) -> Result
     if answer["removed"] != true {
         let why = shown(&answer["in_the_way"]);
         return Err(Error::Asked(format!(
-            "the control plane has begun anew and decides again, but {} is still part of the cluster: {why}\n\
-             change that, then `{}`",
+            "the control plane was reinitialized and is available again, but {} is still part of the cluster: \
+             {why}\nfix that, then run `{}`",
             lost.name(),
             lost.removal()
         )));
     }
-    let refused = if lost.node.is_some() { "it is refused if it comes" } else { "its nodes are refused if they come" };
+    let refused =
+        if lost.node.is_some() { "it is rejected if it comes" } else { "its nodes are rejected if they come" };
     Ok((
         body,
         format!(
-            "the control plane has begun anew, and {} is no longer part of the cluster; {refused} back\n",
+            "the control plane was reinitialized, and {} is no longer part of the cluster; {refused} back\n",
             lost.name()
         ),
     ))
@@ -153,13 +155,13 @@ fn losses(lost: &Lost<'_>, asked: &Value) -> String {
         Some(_) => (lost.name(), "node"),
         None => (lost.region.to_owned(), "region"),
     };
-    let mut text = format!("Removing {name} without a majority. This may be lost:\n");
+    let mut text = format!("Removing {name} without a majority. The following may be lost:\n");
     for loss in asked["may_be_lost"].as_array().into_iter().flatten() {
         text += &format!("  - {}\n", shown(loss));
     }
     if !asked["in_the_way"].is_null() {
         text += &format!(
-            "The {part} cannot go at once, only the control plane begins anew: {}\n",
+            "The {part} cannot be removed yet, so only the control plane will be reinitialized: {}\n",
             shown(&asked["in_the_way"])
         );
     }
@@ -196,8 +198,9 @@ fn beside(region: &Value) -> String {
         return String::new();
     }
     format!(
-        "\nRegion {} exists, with {}: this will be another node of it. If the new machine can fail by itself, as in another building or availability zone, \
-         add --zone NAME, with a name of its own.\n",
+        "\nRegion {} already exists, with {}, so the new node will be added to it. If the new machine can fail \
+         independently, for example in another building or availability zone, add --zone NAME with a new zone \
+         name.\n",
         shown(&region["name"]),
         nodes.join(", ")
     )
@@ -210,7 +213,9 @@ pub fn overlap_lost(tables: &Value, region: &str) -> String {
         return String::new();
     }
     let mut text = format!(
-        "\nWith {region}, a read of these tables may miss an acknowledged write, because W + R no longer exceeds N. This puts them right after the join:\n\n"
+        "\nOnce {region} has joined, reads of these tables may miss an acknowledged write, because W + R no \
+         longer exceeds N. To fix that, run after the join:\n\n\
+         "
     );
     for table in tables {
         let (name, read) = (shown(&table["table"]), shown(&table["read"]));
@@ -221,7 +226,7 @@ pub fn overlap_lost(tables: &Value, region: &str) -> String {
 }
 
 fn list(regions: &[Value], bold: bool) -> String {
-    let mut table = TextTable::new(["region", "node", "link address", "state", "zone", "stands at", "jurisdictions"]);
+    let mut table = TextTable::new(["region", "node", "link address", "state", "zone", "location", "jurisdictions"]);
     for region in regions {
         let nodes = region["nodes"].as_array().map(Vec::as_slice).unwrap_or_default();
         let nobody = [Value::Null];
@@ -259,7 +264,7 @@ fn jurisdictions(region: &Value) -> String {
 }
 
 fn invitations(invitations: &[Value], bold: bool) -> String {
-    let mut table = TextTable::new(["invitation", "region", "node", "state", "made (UTC)", "ends (UTC)"]);
+    let mut table = TextTable::new(["invitation", "region", "node", "state", "created (UTC)", "expires (UTC)"]);
     for invitation in invitations {
         let time = |name: &str| invitation[name].as_u64().map_or(UNKNOWN.to_owned(), utc::utc);
         table.row([
@@ -276,22 +281,26 @@ fn invitations(invitations: &[Value], bold: bool) -> String {
 
 /// The token, and the command that uses it.
 fn invitation(answer: &Value, region: &str, door: &DoorOptions) -> Result<String, Error> {
-    let token = answer["token"]
-        .as_str()
-        .ok_or_else(|| Error::Asked("the node answered without a token; is it of another version?".to_owned()))?;
+    let token = answer["token"].as_str().ok_or_else(|| {
+        Error::Asked("the node's response has no token; check that it runs a compatible version".to_owned())
+    })?;
     let good_for = answer["expires_s"].as_u64().map_or(String::new(), |s| format!(" within {}", duration(s)));
     let authority = match &door.authority {
         Some(file) if !knows(token, file) => format!(" --authority {}", file.display()),
         _ => String::new(),
     };
     let undo = answer["id"].as_str().map_or(String::new(), |id| {
-        format!("\nTo take it back before it is used:\n\n    lightcone region uninvite {id}\n")
+        format!("\nTo revoke the invitation before it is used:\n\n    lightcone region uninvite {id}\n")
     });
     Ok(format!(
-        "One node can join as region {region}, once{good_for}. Whoever has the token can: keep it secret.\n\n    {token}\n\n\
-         On the new machine:\n\n    lightcone join --to {}{authority} --token {token} --data DIR --link-address IP:PORT\n\n\
-         DIR: where its configuration and data will lie. IP:PORT: where the other nodes reach it (UDP); a name does, too.\n\
-         For clients and operators on other machines, add --resp 0.0.0.0:6379 --http 0.0.0.0:8379.\n{undo}",
+        "This token lets one node join as region {region}, once{good_for}. Anyone who has the token can use \
+         it, so keep it secret.\n\n    {token}\n\n\
+         On the new machine:\n\n    lightcone join --to {}{authority} --token {token} --data DIR \
+         --link-address IP:PORT\n\n\
+         DIR is the directory for its configuration and data. IP:PORT is the address at which other nodes \
+         reach it (UDP); a hostname also works.\n\
+         For clients and operators on other machines, add --resp 0.0.0.0:6379 --http 0.0.0.0:8379.\n\
+         {undo}",
         door.at
     ))
 }
@@ -314,22 +323,23 @@ fn duration(s: u64) -> String {
 }
 
 const NEXT_STEPS_INVITATION: NextSteps<'static> = &[
-    ("not_found", "`lightcone region invitations` shows those that are remembered"),
+    ("not_found", "`lightcone region invitations` lists the known invitations"),
     ("conflict", "`lightcone region list` shows the node"),
 ];
-const WITNESS: &str = "
-With two regions, tables and regions cannot be changed while one of them is away. Invite a third one as well. It may be small: as a witness it votes, and holds no
-table whose placement leaves it out (`lightcone table alter NAME --placement REGION,REGION`, `default` too).
-";
+const WITNESS: &str = "\nWith two regions, tables and regions cannot be changed while either region is down. Invite a third region \
+    as well. It can be a small\n\
+    witness, which votes but stores no table whose placement excludes it (`lightcone table alter NAME --placement \
+    REGION,REGION`, also for `default`).\n\
+    ";
 const NEXT_STEPS_LOSS: NextSteps<'static> = &[
     ("not_found", "`lightcone region list` shows the regions"),
-    ("conflict", "nothing was changed; `lightcone status` shows which regions this node reaches"),
+    ("conflict", "nothing was changed; `lightcone status` shows which regions this node can reach"),
 ];
 const NEXT_STEPS: NextSteps<'static> = &[
     ("not_found", "`lightcone region list` shows the regions and nodes"),
     ("already_exists", "`lightcone region list` shows the regions; remove it first, or choose another name"),
-    ("not_offered", "ask a node that has the authority's key ([link] authority_key_file) with --at"),
-    ("conflict", "`lightcone table list` shows which tables count on the region"),
+    ("not_offered", "use --at to select a node that has the CA key ([link] authority_key_file)"),
+    ("conflict", "`lightcone table list` shows which tables depend on the region"),
 ];
 
 #[cfg(test)]
@@ -360,7 +370,7 @@ mod tests {
             ] }),
         ];
         let expected = "\
-region   node  link address   state          zone  stands at       jurisdictions
+region   node  link address   state          zone  location        jurisdictions
 us-east     1  10.0.0.1:7379  -              -     37.4 N, 79.8 W  us
 us-east     4  10.0.0.4:7379  -              -     37.4 N, 79.8 W  us
 oslo        -  -              -              -     unknown         unknown
@@ -383,12 +393,12 @@ rome        3  10.0.0.3:7379  never started  -     unknown         unknown
         ] });
         let (text, asked) = answer(&["invitations"], 200, listed).await;
         let expected = "\
-invitation        region  node  state       made (UTC)               ends (UTC)
+invitation        region  node  state       created (UTC)            expires (UTC)
 0123456789abcdef  oslo       4  taken back  1970-01-01 00:00:00.000  1970-01-02 00:00:00.000
 ";
         assert_eq!((text.expect("a list").as_str(), asked.as_str()), (expected, "GET /v1/invitations"));
         let (text, asked) = answer(&["uninvite", "0123456789abcdef"], 200, json!({})).await;
-        assert_eq!(text.expect("done"), "invitation 0123456789abcdef is taken back: its token lets nobody in\n");
+        assert_eq!(text.expect("done"), "invitation 0123456789abcdef is revoked; its token is no longer valid\n");
         assert_eq!(asked, "DELETE /v1/invitations/0123456789abcdef");
         let (status, used) = problem(409, "conflict", "it was used, by who is now node 4");
         let (error, _) = answer(&["uninvite", "ab/cd"], status, used).await;
@@ -457,7 +467,7 @@ invitation        region  node  state       made (UTC)               ends (UTC)
         let (text, _) = answer(&["invite", "oslo"], 200, json!({ "token": "01ab", "regions": regions })).await;
         let text = text.expect("a token");
         assert!(
-            text.contains("Region oslo exists, with node 1 in zone a, node 5: this will be another node"),
+            text.contains("Region oslo already exists, with node 1 in zone a, node 5, so the new node will be added"),
             "{text}"
         );
         assert!(text.contains("--zone NAME"), "{text}");
@@ -469,7 +479,7 @@ invitation        region  node  state       made (UTC)               ends (UTC)
             [(json!([{ "name": "rome" }]), true), (json!([{ "name": "rome" }, { "name": "lima" }]), false)]
         {
             let (text, _) = answer(&["invite", "oslo"], 200, json!({ "token": "01ab", "regions": regions })).await;
-            assert_eq!(text.expect("a token").contains("as a witness"), advised);
+            assert_eq!(text.expect("a token").contains("witness, which votes"), advised);
         }
     }
 
@@ -488,7 +498,7 @@ invitation        region  node  state       made (UTC)               ends (UTC)
         let options = options(&["invite", "oslo", "--at", "https://10.0.0.1:8001", "--authority", "ca.pem"]);
         let answer = json!({ "token": "01ab", "expires_s": 3600 });
         let text = invitation(&answer, "oslo", &options.door).expect("a token");
-        assert!(text.starts_with("One node can join as region oslo, once within 60 min."), "{text}");
+        assert!(text.starts_with("This token lets one node join as region oslo, once within 60 min."), "{text}");
         let command = "    lightcone join --to https://10.0.0.1:8001 --authority ca.pem --token 01ab --data DIR --link-address IP:PORT\n";
         assert!(text.contains(command), "{text}");
         assert!(!text.contains("uninvite"), "{text}");

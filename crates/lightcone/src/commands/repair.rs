@@ -33,7 +33,8 @@ pub async fn run(options: RepairOptions) -> Result<(), Error> {
     terminal::print(&if options.door.json { format!("{}\n", body.text) } else { page })?;
     match told["repair"]["state"].as_str() {
         Some("given_up") if !options.show => Err(Error::Asked(format!(
-            "the repair was given up: {}; what it had replaced until then stays, and another one begins anew",
+            "the repair was aborted: {}; records that it already replaced stay replaced, and the next repair \
+             starts from the beginning",
             told["repair"]["why"].as_str().map_or(UNKNOWN.to_owned(), printable)
         ))),
         _ => Ok(()),
@@ -56,9 +57,7 @@ async fn wait(door: &NodeDoor, quiet: bool) -> Result<Body, Error> {
             Some("replacing" | "counting") => {}
             Some(_) => return Ok(body),
             None => {
-                return Err(Error::Asked(
-                    "the node knows of no repair any more: it was started anew meanwhile; begin again".to_owned(),
-                ));
+                return Err(Error::Asked("the node restarted during the repair; run the repair again".to_owned()));
             }
         }
         let line = progress(&now);
@@ -71,9 +70,9 @@ async fn wait(door: &NodeDoor, quiet: bool) -> Result<Body, Error> {
 
 fn progress(now: &Value) -> String {
     match (now["repair"]["state"].as_str(), now["filling"]["kind"].as_str()) {
-        (Some("counting"), _) => "all is replaced; the digest is made anew".to_owned(),
+        (Some("counting"), _) => "all differing records are replaced; recomputing the digest".to_owned(),
         (_, Some("repair")) => how_far(&now["filling"]),
-        _ => "what was replaced is written to the disk".to_owned(),
+        _ => "writing the replaced records to disk".to_owned(),
     }
 }
 
@@ -83,17 +82,17 @@ fn ended(repair: &Value) -> String {
         Some("done") => {
             let replaced = &repair["replaced"];
             let what = match replaced["records"].as_u64() {
-                Some(0) => "nothing differed".to_owned(),
+                Some(0) => "no differences found".to_owned(),
                 _ => format!("{} replaced", differences(replaced)),
             };
             format!(
-                "repaired from {from} in {}: {what}; {} came\n",
+                "repaired from {from} in {}: {what}; {} received\n",
                 duration(&repair["seconds"]),
                 bytes(&repair["bytes"])
             )
         }
         Some("given_up") => format!("{} replaced from {from} before it ended\n", differences(&repair["replaced"])),
-        _ => format!("a repair from {from} has begun; `lightcone repair --show` says how far it is\n"),
+        _ => format!("started a repair from {from}; `lightcone repair --show` shows its progress\n"),
     }
 }
 
@@ -104,15 +103,15 @@ fn overview(told: &Value) -> String {
         let _ = writeln!(text, "differs from {}: {}", shown(&region["region"]), differences(&region["found"]));
     }
     if text.is_empty() {
-        text.push_str("no region in reach is known to have other records\n");
+        text.push_str("no reachable region is known to have different records\n");
     }
     match told["repair"]["state"].as_str() {
         None => text.push_str("no repair since the node was started\n"),
         Some("replacing" | "counting") => {
-            let _ = writeln!(text, "a repair from {}: {}", shown(&told["repair"]["from"]), progress(told));
+            let _ = writeln!(text, "repair from {} in progress: {}", shown(&told["repair"]["from"]), progress(told));
         }
         Some(_) => {
-            let _ = write!(text, "the last repair: {}", ended(&told["repair"]));
+            let _ = write!(text, "last repair: {}", ended(&told["repair"]));
         }
     }
     text
@@ -120,10 +119,10 @@ fn overview(told: &Value) -> String {
 
 const NEXT_STEPS: NextSteps<'static> = &[
     ("not_found", "`lightcone region list` shows the regions"),
-    ("repair_under_way", "`lightcone repair --show` says how far it is"),
-    ("catching_up", "`lightcone status` says how far it is"),
-    ("unreachable", "`lightcone status` shows which regions this node reaches; --from names another"),
-    ("conflict", "wait until the table has arrived there, or name another region with --from"),
+    ("repair_under_way", "`lightcone repair --show` shows its progress"),
+    ("catching_up", "`lightcone status` shows its progress"),
+    ("unreachable", "`lightcone status` shows which regions this node can reach; select another region with --from"),
+    ("conflict", "wait until that region has received the table, or select another region with --from"),
 ];
 
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -141,26 +140,26 @@ mod tests {
         let done = json!({ "from": "oslo", "state": "done", "seconds": 3, "bytes": 480, "replaced": replaced });
         assert_eq!(
             ended(&done),
-            "repaired from oslo in 3 s: 2 records in users, such as users:1 replaced; 480 B came\n"
+            "repaired from oslo in 3 s: 2 records in users, such as users:1 replaced; 480 B received\n"
         );
         let nothing =
             json!({ "from": "oslo", "state": "done", "seconds": 0, "bytes": 0, "replaced": { "records": 0 } });
-        assert_eq!(ended(&nothing), "repaired from oslo in 0 s: nothing differed; 0 B came\n");
+        assert_eq!(ended(&nothing), "repaired from oslo in 0 s: no differences found; 0 B received\n");
     }
 
     #[test]
     fn what_goes_on_is_told_as_far_as_it_is_known() {
         let filling = json!({ "kind": "repair", "from": "oslo", "bytes": 10, "share_left": 0.5 });
         let told = json!({ "repair": { "from": "oslo", "state": "replacing" }, "filling": filling, "diverged": [] });
-        assert_eq!(progress(&told), "from oslo, 10 B so far, 50 % still to come");
+        assert_eq!(progress(&told), "from oslo, 10 B so far, 50 % remaining");
         assert_eq!(
             overview(&told),
-            "no region in reach is known to have other records\na repair from oslo: from oslo, 10 B so far, 50 % still to come\n"
+            "no reachable region is known to have different records\nrepair from oslo in progress: from oslo, 10 B so far, 50 % remaining\n"
         );
         let told = json!({ "repair": null, "filling": null, "diverged": [{ "region": "rome", "found": null }] });
         assert_eq!(
             overview(&told),
-            "differs from rome: what differs is not known yet\nno repair since the node was started\n"
+            "differs from rome: the differences are not known yet\nno repair since the node was started\n"
         );
     }
 }

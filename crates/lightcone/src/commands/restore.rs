@@ -47,13 +47,16 @@ pub fn run(options: &RestoreOptions) -> Result<(), Error> {
 /// The chain of backups to restore, beginning with the full one.
 fn chain(from: &Path) -> Result<Vec<Backup>, Error> {
     let newest = newest(from)?.ok_or_else(|| {
-        Error::Usage(format!("{} holds no whole backup; one that ends in .draft was interrupted", from.display()))
+        Error::Usage(format!(
+            "{} contains no complete backup; a directory that ends in .draft is an interrupted backup",
+            from.display()
+        ))
     })?;
     let chain = newest.chain()?;
     let whole = chain.windows(2).all(|pair| pair[0].manifest.end["vector"] == pair[1].manifest.begin["vector"]);
     match chain[0].manifest.kind == "full" && whole {
         true => Ok(chain),
-        false => Err(Error::Usage(format!("{}: its increments do not follow each other", from.display()))),
+        false => Err(Error::Usage(format!("{}: the incremental backups are not consecutive", from.display()))),
     }
 }
 
@@ -73,7 +76,7 @@ fn filled(
 fn take(draft: &mut Draft, backup: &Backup) -> Result<(), Error> {
     let manifest = &backup.manifest;
     let (mut rows, mut entries) = (0, 0);
-    let out_of_order = || Error::Usage(format!("{}: rows after entries", backup.dir.display()));
+    let out_of_order = || Error::Usage(format!("{}: unexpected rows after entries", backup.dir.display()));
     for file in &manifest.files {
         data_files::read(&backup.dir, file, &mut |item| match item {
             Item::Row(..) if entries > 0 || manifest.kind != "full" => Err(out_of_order()),
@@ -95,7 +98,7 @@ fn take(draft: &mut Draft, backup: &Backup) -> Result<(), Error> {
     }
     if (rows, entries) != (manifest.rows, manifest.entries) {
         return Err(Error::Usage(format!(
-            "{}: {rows} rows and {entries} entries, and the manifest says {} and {}",
+            "{}: found {rows} rows and {entries} entries, but the manifest lists {} and {}",
             backup.dir.display(),
             manifest.rows,
             manifest.entries
@@ -122,20 +125,24 @@ fn refuse_lacking(lacking: &[Lacking], made_in: &str, region: &str, options: &Re
     }
     let why = |lost: &&Lacking| match lost.is_in_backup {
         true => {
-            format!("table {}: it may be in {} only, and this node stands for {region}", lost.table, lost.placement)
+            format!(
+                "table {}: its placement allows only {}, and this node is restored as {region}",
+                lost.table, lost.placement
+            )
         }
         false => format!(
-            "table {}: it is placed in {}, so a backup of {made_in} has nothing of it",
+            "table {}: it is placed in {}, so a backup of {made_in} does not contain it",
             lost.table, lost.placement
         ),
     };
     let (lines, names): (Vec<String>, Vec<&str>) = unnamed.iter().map(|lost| (why(lost), lost.table.as_str())).unzip();
     let next = match unnamed.iter().any(|lost| lost.is_in_backup) {
-        true => "if this region stands in for another one, name it: --in-place-of REGION",
-        false => "a backup of a region that holds it has it",
+        true => "if this region replaces another region, pass --in-place-of REGION",
+        false => "restore from a backup of a region that stores the table",
     };
     Err(Error::Usage(format!(
-        "nothing is restored, because all keys of these tables would be missing here\n  {}\n{next}\nif they may be missing: --may-leave-out {}",
+        "nothing was restored, because all keys of these tables would be missing here\n  {}\n\
+         {next}\nto restore without them, pass --may-leave-out {}",
         lines.join("\n  "),
         names.join(" --may-leave-out ")
     )))
@@ -143,7 +150,7 @@ fn refuse_lacking(lacking: &[Lacking], made_in: &str, region: &str, options: &Re
 
 fn text(told: &Value, restored: &Restored, options: &RestoreOptions) -> String {
     let mut text = format!(
-        "{} is made: {} keys at {}, digest {}\nnode {} of {} begins with incarnation {}\n",
+        "restored {}: {} keys at {}, digest {}\nnode {} of {} starts with incarnation {}\n",
         told["data_dir"].as_str().unwrap_or_default(),
         restored.keys,
         told["vector"],
@@ -154,16 +161,17 @@ fn text(told: &Value, restored: &Restored, options: &RestoreOptions) -> String {
     );
     if !restored.left_out.is_empty() {
         text.push_str(&format!(
-            "left out, because --table does not name them, they must not be in this region or are not in the backup: {}\n",
+            "tables left out (not named by --table, not placed in this region, or not in the backup): {}\n",
             restored.left_out.join(", ")
         ));
     }
     if !restored.has_ledger {
-        text.push_str("left out with them: the ledger of writes that lost (`lightcone conflicts` begins empty)\n");
+        text.push_str("also left out: the conflict ledger (`lightcone conflicts` starts empty)\n");
     }
     text.push_str(&format!(
-        "next: restore every other region from the same backup, start all nodes, then, before clients are let in:\n  \
-         lightcone restore-tables --from {}\n",
+        "next: restore every other region from the same backup and start all nodes. Then, before clients \
+         connect, run:\n  lightcone restore-tables --from {}\n\
+         ",
         options.from.display()
     ));
     text
@@ -172,7 +180,7 @@ fn text(told: &Value, restored: &Restored, options: &RestoreOptions) -> String {
 /// Declares those tables of a backup that are not declared yet.
 pub async fn declare_tables(options: RestoreTablesOptions) -> Result<(), Error> {
     let backup = newest(&options.from)?
-        .ok_or_else(|| Error::Usage(format!("{} holds no whole backup", options.from.display())))?;
+        .ok_or_else(|| Error::Usage(format!("{} contains no complete backup", options.from.display())))?;
     let door = NodeDoor::open(&options.door)?;
     let mut refused = Vec::new();
     for table in backup.manifest.tables.as_array().into_iter().flatten() {
@@ -182,18 +190,17 @@ pub async fn declare_tables(options: RestoreTablesOptions) -> Result<(), Error> 
             continue;
         }
         let outcome =
-            if options.dry_run { Ok("would be declared".to_owned()) } else { declare(&door, name, table).await };
+            if options.dry_run { Ok("would be created".to_owned()) } else { declare(&door, name, table).await };
         match outcome {
             Ok(done) => terminal::print(&format!("table {name}: {done}\n"))?,
-            Err(error) => {
-                refused.push(format!("table {name}: {error}\n  placement there: {}", table["policy"]["placement"]))
-            }
+            Err(error) => refused
+                .push(format!("table {name}: {error}\n  placement in the backup: {}", table["policy"]["placement"])),
         }
     }
     match refused.is_empty() {
         true => Ok(()),
         false => Err(Error::Asked(format!(
-            "{}\ndeclare these yourself: a placement names regions, and those of the backup need not be here",
+            "{}\ncreate these tables manually: their placements may name regions that this cluster does not have",
             refused.join("\n")
         ))),
     }
@@ -202,21 +209,21 @@ pub async fn declare_tables(options: RestoreTablesOptions) -> Result<(), Error> 
 async fn declare(door: &NodeDoor, name: &str, table: &Value) -> Result<String, Error> {
     let mut body = table["policy"].clone();
     let (verb, path, done) = match name {
-        DEFAULT => ("PATCH", "/v1/tables/default", "its dials are set"),
+        DEFAULT => ("PATCH", "/v1/tables/default", "dials updated"),
         _ => {
             body["name"] = json!(name);
             body["restored"] = json!(true);
-            ("POST", "/v1/tables", "declared")
+            ("POST", "/v1/tables", "created")
         }
     };
     match door.ask(verb, path, Some(&body), &[("already_exists", ALREADY)]).await {
         Ok(body) => {
             Ok(done.to_owned() + &body.cluster().map_or(String::new(), |cluster| format!(" in cluster {cluster}")))
         }
-        Err(error) if error.to_string().ends_with(ALREADY) => Ok("is there already, and stays as it is".to_owned()),
+        Err(error) if error.to_string().ends_with(ALREADY) => Ok("already exists and was not changed".to_owned()),
         Err(error) => Err(error),
     }
 }
 
 const DEFAULT: &str = "default";
-const ALREADY: &str = "it stays as it is";
+const ALREADY: &str = "the table was not changed";

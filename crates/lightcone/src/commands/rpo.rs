@@ -23,12 +23,12 @@ pub async fn run(options: RpoOptions) -> Result<(), Error> {
 }
 
 fn text(regions: &[Value], bold: bool) -> String {
-    let mut table = TextTable::new(["lost with", "writes", "tables", "keys", "oldest", "known"]);
+    let mut table = TextTable::new(["failed region", "writes", "tables", "keys", "oldest", "known"]);
     for region in regions {
         let tables = region["tables"].as_array().map(Vec::as_slice).unwrap_or_default();
         let name = |table: &Value| {
             // No other region has the table.
-            let part = if table["whole_table"] == true { " (all of it)" } else { "" };
+            let part = if table["whole_table"] == true { " (entire table)" } else { "" };
             format!("{}{part}", shown(&table["table"]))
         };
         let names = tables.iter().map(name).collect::<Vec<_>>().join(", ");
@@ -40,8 +40,8 @@ fn text(regions: &[Value], bold: bool) -> String {
         };
         let known = match (region["known"] == true, ago(region, "said_ms")) {
             (true, _) => "now".to_owned(),
-            (false, Some(ago)) => format!("{ago} ago: it does not answer"),
-            (false, None) => "never: it does not answer".to_owned(),
+            (false, Some(ago)) => format!("{ago} ago (unreachable)"),
+            (false, None) => "never (unreachable)".to_owned(),
         };
         let oldest = ago(region, "oldest_ms").unwrap_or_else(|| "-".to_owned());
         table.row([
@@ -84,9 +84,9 @@ mod tests {
             }),
         ];
         let right = "\
-lost with  writes  tables           keys  oldest  known
-oslo            0  own (all of it)     0       -  now
-rome            3  orders              2    20 s  20 s ago: it does not answer
+failed region  writes  tables              keys  oldest  known
+oslo                0  own (entire table)     0       -  now
+rome                3  orders                 2    20 s  20 s ago (unreachable)
 orders:1
 orders:2
 ";

@@ -22,12 +22,14 @@ async fn said(options: &SessionOptions) -> Result<String, Error> {
     }
     let id = shown(&body.json()?["key_id"]);
     Ok(body.in_cluster(format!(
-        "key {id} signs session tokens now. Those of the key before it hold until the next rotation; older ones do not.\n"
+        "key {id} now signs session tokens. Tokens signed with the previous key stay valid until the next \
+         rotation; older tokens are invalid.\n\
+         "
     )))
 }
 
 const NEXT_STEPS: NextSteps<'static> =
-    &[("conflict", "somebody else rotated it just now; rotate again only if you want two rotations")];
+    &[("conflict", "the key was just rotated by another request; retry only if you want a second rotation")];
 
 #[cfg(test)]
 mod tests {
@@ -51,11 +53,11 @@ mod tests {
         let text = said(&options(&door.url())).await.expect("rotated");
         assert_eq!(
             text,
-            "cluster shop: key 2 signs session tokens now. Those of the key before it hold until the next rotation; older ones do not.\n"
+            "cluster shop: key 2 now signs session tokens. Tokens signed with the previous key stay valid until the next rotation; older tokens are invalid.\n"
         );
         assert_eq!(door.asked(), [("POST /v1/session-keys".to_owned(), Value::Null)]);
         let door = TestDoor::open(|_, _| problem(409, "conflict", "the session key is number 3, not 2")).await;
         let error = said(&options(&door.url())).await.expect_err("another was first").to_string();
-        assert!(error.contains("number 3, not 2\nsomebody else rotated it just now"), "{error}");
+        assert!(error.contains("number 3, not 2\nthe key was just rotated by another request"), "{error}");
     }
 }

@@ -43,7 +43,7 @@ async fn list(door: &NodeDoor, options: &StampsOptions) -> Result<String, Error>
         return Ok(stamps.iter().map(|stamp| format!("{stamp}\n")).collect());
     }
     let mut text = match stamps.is_empty() {
-        true => format!("no value is stamped more than {} ms ahead\n", options.ahead),
+        true => format!("no value has a timestamp more than {} ms ahead\n", options.ahead),
         false => table(&stamps).text(terminal::bold()),
     };
     text.push_str(&of_the_node(node_ahead_ms, options.ahead));
@@ -109,9 +109,9 @@ impl Rewritten {
     fn text(&self) -> String {
         let values = if self.values == 1 { "value" } else { "values" };
         let cluster = self.cluster.as_ref().map_or(String::new(), |cluster| format!("cluster {cluster}: "));
-        let mut text = format!("{cluster}{} {values} written anew\n", self.values);
+        let mut text = format!("{cluster}{} {values} rewritten\n", self.values);
         for key in &self.hidden {
-            text.push_str(&format!("{}: left, a value of another type hides it\n", bytes(key)));
+            text.push_str(&format!("{}: skipped, because a value of another type hides it\n", bytes(key)));
         }
         text + &of_the_node(self.node_ahead_ms, self.ahead_ms)
     }
@@ -123,7 +123,9 @@ fn of_the_node(node_ahead_ms: u64, ahead_ms: u64) -> String {
         return String::new();
     }
     format!(
-        "this node has seen stamps {node_ahead_ms} ms ahead: until then its ordinary writes are stamped later than those\n"
+        "this node has seen timestamps {node_ahead_ms} ms ahead; until its clock catches up, its ordinary \
+         writes get even later timestamps\n\
+         "
     )
 }
 
@@ -145,14 +147,14 @@ async fn page(door: &NodeDoor, options: &StampsOptions, after: &mut Option<Strin
     let next = answer["next"].as_str().map(str::to_owned);
     // A cursor that does not advance would return the same page for ever.
     if next.is_some() && next == *after {
-        return Err(Error::Asked(format!("{} does not say where its next page begins", door.shown())));
+        return Err(Error::Asked(format!("the response from {} has no cursor for the next page", door.shown())));
     }
     *after = next;
     Ok(Some(Page { stamps, node_ahead_ms: answer["node_ahead_ms"].as_u64().unwrap_or_default() }))
 }
 
 fn table(stamps: &[Value]) -> TextTable {
-    let mut table = TextTable::new(["table/key/field", "type", "stamped (UTC)", "ahead", "by"]);
+    let mut table = TextTable::new(["table/key/field", "type", "timestamp (UTC)", "ahead", "by"]);
     for stamp in stamps {
         let field = Some(&stamp["field"]).filter(|field| !field.is_null()).map(bytes);
         let parts = [Some(shown(&stamp["table"])), Some(bytes(&stamp["key"])), field];

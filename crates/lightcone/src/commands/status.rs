@@ -24,9 +24,9 @@ pub async fn run(options: StatusOptions) -> Result<(), Error> {
 /// The status as text. Every missing or null value is shown as unknown, never as 0.
 fn text(status: &Value, bold: bool) -> String {
     let health = match (status["takes_writes"].as_bool(), status["trouble"].as_str()) {
-        (Some(true), None | Some("")) => "takes reads and writes".to_owned(),
-        (Some(true), Some(trouble)) => format!("takes reads and writes, but: {trouble}"),
-        (_, trouble) => format!("takes no writes: {}", trouble.unwrap_or(UNKNOWN)),
+        (Some(true), None | Some("")) => "accepts reads and writes".to_owned(),
+        (Some(true), Some(trouble)) => format!("accepts reads and writes, but: {trouble}"),
+        (_, trouble) => format!("rejects writes: {}", trouble.unwrap_or(UNKNOWN)),
     };
     let mut out = format!(
         "{} (node {}, replica {}) of {}, up {}: {health}\n",
@@ -76,10 +76,10 @@ fn text(status: &Value, bold: bool) -> String {
 fn journal(status: &Value) -> String {
     let mut text = bytes(&status["journal_bytes"]);
     if status["journal"]["oldest_s"].is_u64() {
-        let _ = write!(text, ", the last {}", duration(&status["journal"]["oldest_s"]));
+        let _ = write!(text, ", covering the last {}", duration(&status["journal"]["oldest_s"]));
     }
     if let Some(kept_for) = status["journal"]["kept_for"].as_str() {
-        let _ = write!(text, ", kept for {}", printable(kept_for));
+        let _ = write!(text, ", retained for {}", printable(kept_for));
     }
     text
 }
@@ -92,8 +92,11 @@ fn room(disk: &Value) -> String {
 fn certificates(files: &Value) -> Option<(&'static str, String)> {
     let ends = |file: &Value| {
         let days = file["days_left"].as_f64().filter(|days| *days < DAYS_LEFT_SHOWN)?;
-        let left =
-            if days < 0.0 { format!("ended {:.0} days ago", -days) } else { format!("{:.0} days left", days.floor()) };
+        let left = if days < 0.0 {
+            format!("expired {:.0} days ago", -days)
+        } else {
+            format!("{:.0} days left", days.floor())
+        };
         Some(format!("{}: {left}", shown(&file["name"])))
     };
     let ends: Vec<String> = files.as_array()?.iter().filter_map(ends).collect();
@@ -105,7 +108,8 @@ fn not_taken(files: &Value, out: &mut String) {
     for file in files.as_array().map(Vec::as_slice).unwrap_or_default() {
         if let Some(why) = file["not_taken"].as_str() {
             let name = shown(&file["name"]);
-            let _ = writeln!(out, "  NOT USED the new {name}, the one before is in force: {}", printable(why));
+            let _ =
+                writeln!(out, "  NOT LOADED the new {name}; the previous version is still in use: {}", printable(why));
         }
     }
 }
@@ -115,8 +119,8 @@ fn arriving(filling: &Value) -> Option<(&'static str, String)> {
     let name = match filling["kind"].as_str()? {
         "catch_up" => "catch-up",
         "repair" => "repair",
-        "comparison" => "compares",
-        "mend" => "mends",
+        "comparison" => "compare",
+        "mend" => "recovery",
         _ => "arriving",
     };
     Some((name, how_far(filling)))
@@ -129,18 +133,18 @@ pub fn how_far(filling: &Value) -> String {
     let percent = |share: f64| format!("{:.0} %", 100.0 * share);
     match (filling["share_left"].as_f64(), filling["share_looked"].as_f64()) {
         (Some(left), _) => {
-            let _ = write!(text, ", {} still to come", percent(left));
+            let _ = write!(text, ", {} remaining", percent(left));
         }
         (None, Some(looked)) => {
-            let _ = write!(text, ", {} of the records here compared", percent(looked));
+            let _ = write!(text, ", {} of the local records compared", percent(looked));
         }
-        (None, None) => text.push_str(", waits to know what differs"),
+        (None, None) => text.push_str(", waiting for the comparison"),
     }
     if filling["bytes_per_second"].is_u64() {
         let _ = write!(text, ", {}/s", bytes(&filling["bytes_per_second"]));
     }
     if filling["seconds_left"].is_u64() {
-        let _ = write!(text, ", about {} to go", duration(&filling["seconds_left"]));
+        let _ = write!(text, ", about {} left", duration(&filling["seconds_left"]));
     }
     text
 }
@@ -152,7 +156,7 @@ fn differing(status: &Value, out: &mut String) {
         let found = differences(&region["found"]);
         let _ = writeln!(
             out,
-            "  DIFFERS  {} (node {}) has applied the same and has other records: {found}",
+            "  DIFFERS  {} (node {}) has applied the same writes but has different records: {found}",
             shown(&region["region"]),
             shown(&region["node_id"])
         );
@@ -162,7 +166,8 @@ fn differing(status: &Value, out: &mut String) {
         let alike = |alike: bool| peers.iter().filter(|peer| peer["agrees"].as_bool() == Some(alike)).count();
         let _ = writeln!(
             out,
-            "           of the regions in reach {} have what this one has, {} have not; in the one that is wrong: `lightcone repair --from REGION`",
+            "           reachable regions: {} match this node, {} do not; in the region that is wrong, run \
+             `lightcone repair --from REGION`",
             alike(true),
             alike(false)
         );
@@ -171,7 +176,7 @@ fn differing(status: &Value, out: &mut String) {
 
 /// The number of differing records, their tables, and an example.
 pub fn differences(found: &Value) -> String {
-    let Some(records) = found["records"].as_u64() else { return "what differs is not known yet".to_owned() };
+    let Some(records) = found["records"].as_u64() else { return "the differences are not known yet".to_owned() };
     let least = if found["more"].as_bool() == Some(true) { "at least " } else { "" };
     let tables: Vec<String> =
         found["tables"].as_object().into_iter().flatten().map(|(name, _)| printable(name)).collect();
@@ -239,12 +244,12 @@ fn peer_table(peers: &[Value]) -> TextTable {
 fn clock(clock: &Value) -> String {
     let mut text = match (clock["trouble"].as_str(), clock["apart_count"].as_u64()) {
         (Some(trouble), _) if !trouble.is_empty() => printable(trouble),
-        (Some(_), Some(0)) => "not apart".to_owned(),
-        (Some(_), Some(count)) => format!("not apart now; {count} times since the start"),
+        (Some(_), Some(0)) => "in sync".to_owned(),
+        (Some(_), Some(count)) => format!("in sync now; out of sync {count} times since startup"),
         _ => UNKNOWN.to_owned(),
     };
     if let Some(ms) = clock["stamps_ahead_ms"].as_u64().filter(|ms| *ms > STAMPS_AHEAD_SHOWN_MS) {
-        let _ = write!(text, "; stamps {ms} ms ahead of it were seen (`lightcone stamps`)");
+        let _ = write!(text, "; timestamps {ms} ms ahead of this clock were seen (`lightcone stamps`)");
     }
     text
 }
@@ -256,10 +261,10 @@ fn homes(homes: &Value) -> Option<(&'static str, String)> {
         false => "this node has no lease: it executes only writes of tables with failover=manual".to_owned(),
     };
     if let Some(lost) = homes["lost"].as_array().filter(|lost| !lost.is_empty()) {
-        text += &format!("; lost: {}", lost.iter().map(shown).collect::<Vec<_>>().join(", "));
+        text += &format!("; failed: {}", lost.iter().map(shown).collect::<Vec<_>>().join(", "));
     }
     if let Some(count @ 1..) = homes["take_overs"].as_u64() {
-        text += &format!("; {count} taken over so far");
+        text += &format!("; failovers so far: {count}");
     }
     Some(("homes", text))
 }
@@ -277,7 +282,7 @@ fn catalogue(control_plane: &Value) -> String {
     let leader =
         control_plane["leader"].as_str().map_or("no leader known".to_owned(), |leader| format!("led by {leader}"));
     match control_plane["trouble"].as_str() {
-        Some(trouble) if !trouble.is_empty() => format!("stopped here: {trouble}"),
+        Some(trouble) if !trouble.is_empty() => format!("stopped on this node: {trouble}"),
         _ => format!("catalogue version {}, {leader}", shown(&control_plane["catalogue_version"])),
     }
 }
@@ -320,7 +325,7 @@ mod tests {
         let status = json!({
             "cluster": "dev", "region": "us-east", "node_id": 1, "replica": "r1", "uptime_s": 75, "takes_writes": true, "trouble": "",
             "keys": 3, "clients": 2, "journal_bytes": 1_500_000, "store_bytes": 12, "applied": { "r1": 4, "r2": 1 }, "durable": {}, "digest": "00ff",
-            "journal": { "oldest_s": 90, "kept_for": "eu-west (node 2): it has r1 up to 2, and 4 must be there first" }, "disk": { "free_bytes": 2_000_000 },
+            "journal": { "oldest_s": 90, "kept_for": "eu-west (node 2), which has r1 up to 2 and needs 4" }, "disk": { "free_bytes": 2_000_000 },
             "control_plane": { "leader": "eu-west", "voters": [], "catalogue_version": 4, "trouble": "" },
             "clock": { "trouble": "", "apart_count": 0, "stamps_ahead_ms": 60_000 },
             "homes": { "may_decide": true, "lost": ["oslo (node 4)"], "take_overs": 1, "writes_stranded": 0 },
@@ -331,18 +336,18 @@ mod tests {
             ],
         });
         let expected = "\
-us-east (node 1, replica r1) of dev, up 75 s: takes reads and writes
+us-east (node 1, replica r1) of dev, up 75 s: accepts reads and writes
   keys     3
   clients  2
-  journal  1.5 MB, the last 90 s, kept for eu-west (node 2): it has r1 up to 2, and 4 must be there first
+  journal  1.5 MB, covering the last 90 s, retained for eu-west (node 2), which has r1 up to 2 and needs 4
   records  12 B
   disk     2.0 MB free
   applied  r1:4 r2:1
   durable  nothing yet
   digest   00ff
   tables   catalogue version 4, led by eu-west
-  clock    not apart; stamps 60000 ms ahead of it were seen (`lightcone stamps`)
-  homes    this node holds its lease; lost: oslo (node 4); 1 taken over so far
+  clock    in sync; timestamps 60000 ms ahead of this clock were seen (`lightcone stamps`)
+  homes    this node holds its lease; failed: oslo (node 4); failovers so far: 1
 
 peer     node  link  RTT ms   heard      stale ms  lag entries  sent     received  queued   clock ms  has
 eu-west     2  up    82.0     0.1 s ago  210                 2  10 B     2.0 kB    0 B      +12 ±42   r1:2
@@ -357,7 +362,7 @@ links refused: 3, the last from 10.0.0.9:7379: node 2 in eu-west is connected al
     fn records_that_arrive_and_records_that_differ_are_told_with_what_is_known_of_them() {
         let begins =
             json!({ "kind": "catch_up", "from": "eu-west", "bytes": 0, "share_looked": 0.4, "share_left": null });
-        assert_eq!(super::how_far(&begins), "from eu-west, 0 B so far, 40 % of the records here compared");
+        assert_eq!(super::how_far(&begins), "from eu-west, 0 B so far, 40 % of the local records compared");
         let goes_on = json!({ "kind": "table", "table": "users", "from": "eu-west", "bytes": 12_400_000, "share_looked": null, "share_left": 0.31, "bytes_per_second": 2_000_000, "seconds_left": 4 });
         let status = json!({
             "filling": goes_on,
@@ -365,12 +370,11 @@ links refused: 3, the last from 10.0.0.9:7379: node 2 in eu-west is connected al
             "peers": [{ "region": "oslo", "agrees": false }, { "region": "rome", "agrees": true }],
         });
         let page = text(&status, false);
-        let line =
-            "  arriving table users from eu-west, 12.4 MB so far, 31 % still to come, 2.0 MB/s, about 4 s to go\n";
+        let line = "  arriving table users from eu-west, 12.4 MB so far, 31 % remaining, 2.0 MB/s, about 4 s left\n";
         assert!(page.contains(line), "{page}");
-        let line = "  DIFFERS  oslo (node 2) has applied the same and has other records: at least 2 records in users, such as users:1\n";
+        let line = "  DIFFERS  oslo (node 2) has applied the same writes but has different records: at least 2 records in users, such as users:1\n";
         assert!(page.contains(line), "{page}");
-        assert!(page.contains("1 have what this one has, 1 have not"), "{page}");
+        assert!(page.contains("1 match this node, 1 do not"), "{page}");
     }
 
     #[test]
@@ -383,11 +387,10 @@ links refused: 3, the last from 10.0.0.9:7379: node 2 in eu-west is connected al
         ] });
         let page = text(&status, false);
         assert!(
-            page.contains("  files    resp certificate: 12 days left, http certificate: ended 3 days ago\n"),
+            page.contains("  files    resp certificate: 12 days left, http certificate: expired 3 days ago\n"),
             "{page}"
         );
-        let line =
-            "  NOT USED the new resp certificate, the one before is in force: certificate: read key: nothing there\n";
+        let line = "  NOT LOADED the new resp certificate; the previous version is still in use: certificate: read key: nothing there\n";
         assert!(page.contains(line), "{page}");
     }
 
@@ -395,7 +398,7 @@ links refused: 3, the last from 10.0.0.9:7379: node 2 in eu-west is connected al
     fn a_node_in_trouble_says_so_first() {
         let status = json!({ "region": "us-east", "takes_writes": false, "trouble": "the journal failed" });
         assert!(text(&status, false).starts_with(
-            "us-east (node unknown, replica unknown) of unknown, up unknown: takes no writes: the journal failed\n"
+            "us-east (node unknown, replica unknown) of unknown, up unknown: rejects writes: the journal failed\n"
         ));
     }
 }

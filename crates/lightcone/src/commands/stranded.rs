@@ -73,7 +73,9 @@ async fn each_page(
     loop {
         let page: Value = serde_json::from_slice(&bytes).unwrap_or_default();
         let Some(writes) = page["writes"].as_array() else {
-            return Err(Error::Asked("the response is no list of stranded writes; is it a Lightcone node?".to_owned()));
+            return Err(Error::Asked(
+                "the response is not a list of stranded writes; is it a Lightcone node?".to_owned(),
+            ));
         };
         visit(writes)?;
         let Some(next) = page["next"].as_str() else {
@@ -152,7 +154,7 @@ async fn settle(
     let elsewhere = each_page(door, table, &mut choose).await?;
     if let Some(unknown) = wanted.iter().find(|id| chosen.iter().all(|(_, found)| found != *id)) {
         return Err(Error::Usage(format!(
-            "no stranded write is called {unknown}: `lightcone stranded list` names them"
+            "no stranded write has the id {unknown}; `lightcone stranded list` shows the ids"
         )));
     }
     let is_careful = matches!(options.action, StrandedAction::Replay { over: false, .. });
@@ -209,17 +211,21 @@ fn outcome(done: &Value) -> &'static str {
         None => "dropped",
         Some(_) if left_out.is_empty() => "replayed",
         Some(_) if left_out.iter().any(is_positional) => {
-            "not replayed, as it changes existing elements of a list or stream: repeat it by hand, then `stranded drop` it"
+            "not replayed, because it changes existing elements of a list or stream; repeat it manually, then \
+             discard it with `stranded drop`"
         }
-        Some(_) => "not replayed, as later values stand there: --over replaces them, `stranded drop` forgets the write",
+        Some(_) => {
+            "not replayed, because its keys have newer values; pass --over to overwrite them, or discard the write \
+            with `stranded drop`"
+        }
     }
 }
 
 /// Says that the list is empty, and which tables it leaves out.
 fn footer(count: usize, elsewhere: &[Value]) -> String {
     let mut text = match (count, elsewhere) {
-        (0, []) => "no write is stranded\n".to_owned(),
-        (0, _) => "no write is stranded in the tables of this region\n".to_owned(),
+        (0, []) => "no stranded writes\n".to_owned(),
+        (0, _) => "no stranded writes in the tables of this region\n".to_owned(),
         _ => String::new(),
     };
     for table in elsewhere {
@@ -265,10 +271,11 @@ const JSON_START: &str = "{\"writes\":[";
 fn summary(count: usize, unsure: usize, complete: bool) -> String {
     let mut text = format!("{count} operations that no other region is known to have");
     if unsure > 0 {
-        text += &format!("; of {unsure} not every region has said that it lacks them");
+        text += &format!("; for {unsure} of them, some regions have not confirmed that they are missing");
     }
     if !complete {
-        text += "\nthe journal does not go back far enough to show all: `lightcone backup` takes the records as they are here";
+        text += "\nthe list is incomplete because older journal entries were deleted; `lightcone backup` saves this \
+            node's current records";
     }
     text
 }
@@ -308,7 +315,7 @@ mod tests {
         assert!(lines.next().is_some_and(|line| line.contains("\"dot\":\"2-9\"") && line.contains("orders:n")));
         assert_eq!(
             said,
-            "3 operations that no other region is known to have; of 1 not every region has said that it lacks them"
+            "3 operations that no other region is known to have; for 1 of them, some regions have not confirmed that they are missing"
         );
         let asked: Vec<String> = door.asked().into_iter().map(|(asked, _)| asked).collect();
         assert_eq!(asked, ["GET /v1/stranded", "GET /v1/stranded?after=77", "GET /v1/stranded-writes?limit=10000"]);
@@ -316,6 +323,6 @@ mod tests {
 
     #[test]
     fn a_journal_that_begins_too_late_is_said() {
-        assert!(summary(0, 0, false).contains("does not go back far enough"));
+        assert!(summary(0, 0, false).contains("the list is incomplete"));
     }
 }

@@ -53,7 +53,7 @@ async fn said(options: TableOptions, bold: bool) -> Result<String, Error> {
         }
         TableAction::Drop { name } => {
             let body = door.ask("DELETE", &path(&name), None, &[]).await?;
-            (body, format!("table {name} is no longer declared; its keys stay and belong to 'default' now\n"))
+            (body, format!("table {name} was dropped; its keys are kept and now belong to 'default'\n"))
         }
         TableAction::History { name } => {
             let body = door.ask("GET", &format!("{}/history", path(&name)), None, &[]).await?;
@@ -81,10 +81,10 @@ async fn create(door: &NodeDoor, name: &str, wish: &Value, dry_run: bool, bold: 
     let text = match dry_run {
         true => {
             let page = explanation::text(&answer, bold);
-            format!("table {name} would be declared; nothing was changed\n\n{page}{moved}")
+            format!("table {name} would be created; nothing was changed\n\n{page}{moved}")
         }
         false => {
-            format!("table {name} is declared; `lightcone table show {name}` tells what it promises and costs\n{moved}")
+            format!("table {name} was created; `lightcone table show {name}` shows its guarantees and costs\n{moved}")
         }
     };
     Ok((body, text))
@@ -106,12 +106,12 @@ impl Change {
         let collapse = match dials::collapsed(&answer) {
             None => "it would collapse nothing".to_owned(),
             Some(counts) => {
-                format!("it would collapse {counts}: to agree to that, add --collapse")
+                format!("it would collapse {counts}; to confirm, add --collapse")
             }
         };
         let page = explanation::text(&answer, bold);
         let moved = moved_lines(&self.name, &answer, true);
-        let would = if answer["would_change"] == false { "has these dials already" } else { "would be changed" };
+        let would = if answer["would_change"] == false { "already has these dials" } else { "would be changed" };
         let text = format!("table {} {would}; nothing was changed\n\n{page}{moved}\n{collapse}\n", self.name);
         Ok((body, text))
     }
@@ -122,8 +122,9 @@ impl Change {
             && let Some(counts) = dials::collapsed(&self.dry_run(door).await?.json()?)
         {
             return Err(Error::Usage(format!(
-                "this change would collapse {counts}: of concurrent values one stays, the others go to the conflict ledger\n\
-                 nothing was changed; to agree to that, add --collapse"
+                "this change would collapse {counts}: each key keeps one of its concurrent values, and the \
+                 rest go to the conflict ledger\n\
+                 nothing was changed; to confirm, add --collapse"
             )));
         }
         let body = door.ask("PATCH", &path(&self.name), Some(&self.wish()?), ALTER_NEXT_STEPS).await?;
@@ -131,14 +132,14 @@ impl Change {
         let version = answer.get("version").map(|version| format!(", version {}", shown(version))).unwrap_or_default();
         // Nodes of earlier releases do not tell this.
         if answer["changed"] == false {
-            return Ok((body, format!("table {} has these dials already{version}; nothing was changed\n", self.name)));
+            return Ok((body, format!("table {} already has these dials{version}; nothing was changed\n", self.name)));
         }
         let collapsed = dials::collapsed(&answer).map(|counts| format!("; it collapses {counts}")).unwrap_or_default();
         let (name, summary) = (&self.name, explanation::summary(&answer));
         let moved = moved_lines(name, &answer, false);
-        let more = format!("`lightcone table show {name}` has its dials, and all that they promise and cost");
+        let more = format!("`lightcone table show {name}` shows its dials, guarantees and costs");
         let ended = temporary::ended(&answer);
-        let text = format!("table {name} is changed{version}{collapsed}\n{ended}{summary}{more}\n{moved}");
+        let text = format!("table {name} was changed{version}{collapsed}\n{ended}{summary}{more}\n{moved}");
         Ok((body, text))
     }
 
@@ -151,7 +152,8 @@ impl Change {
         let policy = Policy::of(&self.dials)?;
         if policy.is_empty() {
             return Err(Error::Usage(format!(
-                "nothing to change: name at least one dial, such as --ack majority; `lightcone table show {}` tells how they stand",
+                "nothing to change: pass at least one dial, such as --ack majority; `lightcone table show {}` \
+                 shows the current dials",
                 self.name
             )));
         }
@@ -175,7 +177,8 @@ fn moved_lines(name: &str, answer: &Value, dry_run: bool) -> String {
             true => writeln!(lines, "\nits records would be copied to {arriving}"),
             false => writeln!(
                 lines,
-                "\nits records are being copied to {arriving}: `lightcone table show {name}` tells when they are there"
+                "\nits records are being copied to {arriving}; `lightcone table show {name}` shows when the \
+                 copy is complete"
             ),
         };
     }
@@ -187,16 +190,17 @@ fn path(table: &str) -> String {
 }
 
 const CREATE_NEXT_STEPS: NextSteps<'static> = &[
-    ("already_exists", "change its dials with `lightcone table alter`; `lightcone table show` tells how they stand"),
-    ("refused", "nothing was changed; `lightcone table presets` shows settings that go together"),
-    ("not_offered", "nothing was changed; name a node of that region with --at"),
+    ("already_exists", "change its dials with `lightcone table alter`; `lightcone table show` shows the current dials"),
+    ("refused", "nothing was changed; `lightcone table presets` shows valid combinations of dials"),
+    ("not_offered", "nothing was changed; select a node of that region with --at"),
 ];
 const ALTER_NEXT_STEPS: NextSteps<'static> = &[
     (
         "conflict",
-        "nothing was changed; `lightcone table show` tells how it is now, `lightcone table history` who was first",
+        "nothing was changed; `lightcone table show` shows the current dials, and `lightcone table history` \
+         shows the concurrent change",
     ),
-    ("not_offered", "nothing was changed; name a node of that region with --at"),
+    ("not_offered", "nothing was changed; select a node of that region with --at"),
 ];
 
 #[cfg(test)]

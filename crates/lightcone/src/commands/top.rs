@@ -31,7 +31,7 @@ pub async fn run(options: TopOptions) -> Result<(), Error> {
         if once {
             return terminal::print(&page);
         }
-        terminal::print(&format!("{CLEAR}{page}\nCtrl-C ends.\n"))?;
+        terminal::print(&format!("{CLEAR}{page}\nPress Ctrl-C to quit.\n"))?;
         before = tables;
     }
 }
@@ -90,10 +90,10 @@ fn regions(overview: &Value) -> TextTable {
     for region in overview["regions"].as_array().into_iter().flatten() {
         for node in region["nodes"].as_array().into_iter().flatten() {
             let state = match (node["reachable"] == true, node["takes_writes"].as_bool()) {
-                (false, _) => "cannot be reached".to_owned(),
-                (true, Some(true)) => "takes writes".to_owned(),
-                (true, Some(false)) => format!("takes no writes: {}", shown(&node["trouble"])),
-                (true, None) => "in reach".to_owned(),
+                (false, _) => "unreachable".to_owned(),
+                (true, Some(true)) => "accepts writes".to_owned(),
+                (true, Some(false)) => format!("rejects writes: {}", shown(&node["trouble"])),
+                (true, None) => "reachable".to_owned(),
             };
             table.row([shown(&region["name"]), shown(&node["node"]), shown(&node["zone"]), state]);
         }
@@ -102,7 +102,7 @@ fn regions(overview: &Value) -> TextTable {
 }
 
 fn links(overview: &Value) -> TextTable {
-    let mut table = TextTable::new(["from", "to", "round trip", "light needs", "late by", "not confirmed"]);
+    let mut table = TextTable::new(["from", "to", "round trip", "light minimum", "lag", "unconfirmed"]);
     let ms = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0} ms"));
     for link in overview["links"].as_array().into_iter().flatten().filter(|link| link["from"] != link["to"]) {
         let round_trip = if link["up"] == true { ms(&link["rtt_ms"]) } else { "down".to_owned() };
@@ -136,7 +136,7 @@ mod tests {
         let overview = json!({
             "cluster": "shop", "region": "oslo", "node": 1, "now_ms": 60_000, "keys": 7, "clients": 2,
             "rates": { "commands_per_s": 120, "writes_per_s": 3, "conflicts_per_s": null, "wan_bytes_per_s": 5120 },
-            "alarms": [{ "severity": "critical", "text": "rome cannot be reached from here", "since_ms": 50_000, "silenced_until_ms": null }],
+            "alarms": [{ "severity": "critical", "text": "rome is unreachable from this node", "since_ms": 50_000, "silenced_until_ms": null }],
             "regions": [
                 { "name": "oslo", "nodes": [{ "node": 1, "zone": "a", "reachable": true, "takes_writes": true }] },
                 { "name": "rome", "nodes": [{ "node": 2, "zone": "node-2", "reachable": false, "takes_writes": null }] },
@@ -144,15 +144,15 @@ mod tests {
             "links": [{ "from": "oslo", "to": "rome", "up": false, "rtt_ms": null, "floor_ms": 20.1, "lag_ms": 10_000, "unconfirmed": 4 }],
         });
         let right = "\
-shop seen from oslo (node 1): CRITICAL for 10 s: rome cannot be reached from here
+shop seen from oslo (node 1): CRITICAL for 10 s: rome is unreachable from this node
 120 commands/s, 3 writes/s, - conflicts/s, 5.1 kB/s to other regions; 2 clients, 7 keys
 
 region  node  zone    state
-oslo       1  a       takes writes
-rome       2  node-2  cannot be reached
+oslo       1  a       accepts writes
+rome       2  node-2  unreachable
 
-from  to    round trip  light needs   late by  not confirmed
-oslo  rome  down              20 ms  10000 ms              4
+from  to    round trip  light minimum       lag  unconfirmed
+oslo  rome  down                20 ms  10000 ms            4
 
 table   writes/s here
 orders              3

@@ -31,7 +31,7 @@ async fn heal(control: &Control, order: Order, no_wait: bool) -> Result<(), Erro
     let done = control.order(&order).await?;
     let world: WorldView = serde_json::from_str(&control.ask("GET", "/world", None).await?).map_err(unreadable)?;
     if !no_wait && !agreement::reached(&world).await {
-        eprintln!("the regions still send each other what they missed: `lightcone status` shows how far they are");
+        eprintln!("the regions are still catching up; `lightcone status` shows their progress");
     }
     println!("{done}");
     Ok(())
@@ -101,7 +101,7 @@ impl Control {
     async fn ask(&self, method: &str, path: &str, body: Option<&str>) -> Result<String, Error> {
         let answer = Target::local(self.port).ask(method, path, body, PATIENCE).await.map_err(|error| {
             Error::Asked(format!(
-                "{error}\nno dev world on this port: start one with `lightcone dev`, or name its --control-port"
+                "{error}\nno dev cluster on this port; start one with `lightcone dev`, or pass its --control-port"
             ))
         })?;
         answer.ok()
@@ -109,7 +109,7 @@ impl Control {
 }
 
 fn unreadable(error: serde_json::Error) -> Error {
-    Error::Asked(format!("the dev world's answer cannot be read ({error}); is it of another version?"))
+    Error::Asked(format!("invalid response from the dev cluster ({error}); check that it runs the same version"))
 }
 
 /// Time limit for an answer: a starting region may replay a long journal before it is healthy.

@@ -201,7 +201,7 @@ fn places(regions: &[String], nodes_per_region: u16) -> Result<Vec<Place>, Error
         let place = Place::of_region(region)?;
         if let Some(other) = places.iter().find(|other| other.measured_at == place.measured_at) {
             return Err(Error::Usage(format!(
-                "--regions: '{}' and '{region}' are the same place, {}",
+                "--regions: '{}' and '{region}' have the same location, {}",
                 other.region, place.measured_at
             )));
         }
@@ -209,11 +209,16 @@ fn places(regions: &[String], nodes_per_region: u16) -> Result<Vec<Place>, Error
     }
     let nodes = places.len() * usize::from(nodes_per_region);
     if !(1..=NODES_MAX).contains(&places.len()) {
-        return Err(Error::Usage(format!("--regions: {} regions; one world has 1 to {NODES_MAX}", places.len())));
+        return Err(Error::Usage(format!(
+            "--regions: {} regions given; a dev cluster has 1 to {NODES_MAX}",
+            places.len()
+        )));
     }
     match nodes {
         0..=NODES_MAX => Ok(places),
-        _ => Err(Error::Usage(format!("--nodes-per-region: {nodes} nodes in all; one world has at most {NODES_MAX}"))),
+        _ => Err(Error::Usage(format!(
+            "--nodes-per-region: {nodes} nodes in total; a dev cluster has at most {NODES_MAX}"
+        ))),
     }
 }
 
@@ -228,7 +233,9 @@ fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<V
             let beyond = k + n * PORTS_BETWEEN_NODES;
             base.checked_add(beyond).ok_or_else(|| {
                 let of = format!("{door} of {}", node_name(&place.region, number));
-                Error::Usage(format!("{option} {base}: no port {base} + {beyond} for {of}; pass a smaller one"))
+                Error::Usage(format!(
+                    "{option} {base}: port {base} + {beyond} for {of} is out of range; pass a smaller base port"
+                ))
             })
         };
         // No region's name has a dot, so this is no other region's directory.
@@ -274,11 +281,13 @@ fn claim(options: &DevOptions, members: &[Member]) -> Result<Claimed, Error> {
 fn take(port: u16, of: &str, option: &str) -> Result<TcpListener, Error> {
     let what = match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
         Ok(listener) if port != 0 => return Ok(listener),
-        Ok(_) => "port 0 is none".to_owned(),
-        Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => "it is taken".to_owned(),
+        Ok(_) => "port 0 is not allowed".to_owned(),
+        Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => "already in use".to_owned(),
         Err(error) => error.to_string(),
     };
-    Err(Error::Usage(format!("port {port} (for {of}): {what}; stop what uses it, or pass another {option}")))
+    Err(Error::Usage(format!(
+        "port {port} (for {of}): {what}; stop the process that uses it, or pass another {option}"
+    )))
 }
 
 /// UDP ports that are free at the moment. They are not kept occupied: each node takes its port a moment later.
@@ -415,7 +424,7 @@ mod tests {
     fn a_world_has_no_more_nodes_than_there_are_ids() {
         let regions = "us-east,eu-west,ap-northeast,us-west,east-us-2,uk-south,japan-west,korea-central";
         let refused = refused(&with_ports(27_500, &["--nodes-per-region", "9", "--regions", regions]));
-        assert_eq!(refused, "--nodes-per-region: 72 nodes in all; one world has at most 63");
+        assert_eq!(refused, "--nodes-per-region: 72 nodes in total; a dev cluster has at most 63");
     }
 
     #[test]
@@ -424,12 +433,12 @@ mod tests {
         let _other = TcpListener::bind("127.0.0.1:27172").expect("free for this test");
         assert_eq!(
             refused(&options),
-            "port 27172 (for HTTP of ap-northeast): it is taken; stop what uses it, or pass another --http-base"
+            "port 27172 (for HTTP of ap-northeast): already in use; stop the process that uses it, or pass another --http-base"
         );
         let overlapping = DevOptions { http_base: 27_191, ..with_ports(27_190, &[]) };
-        assert!(refused(&overlapping).contains("port 27191 (for RESP of eu-west): it is taken"));
+        assert!(refused(&overlapping).contains("port 27191 (for RESP of eu-west): already in use"));
         let high = DevOptions { resp_base: 65_534, ..with_ports(27_220, &[]) };
-        assert!(refused(&high).contains("--resp-base 65534: no port 65534 + 2"), "{}", refused(&high));
+        assert!(refused(&high).contains("--resp-base 65534: port 65534 + 2"), "{}", refused(&high));
     }
 
     #[test]
@@ -439,7 +448,7 @@ mod tests {
                 .starts_with("no region 'mars'\nregions: us-east, ")
         );
         let twice = refused(&with_ports(27_280, &["--regions", "us-east,east-us"]));
-        assert_eq!(twice, "--regions: 'us-east' and 'east-us' are the same place, East US");
+        assert_eq!(twice, "--regions: 'us-east' and 'east-us' have the same location, East US");
     }
 
     #[test]

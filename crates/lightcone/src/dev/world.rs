@@ -35,11 +35,11 @@ enum Process {
 impl World {
     /// Writes certificates and configurations. Starts nothing.
     pub fn prepare(plan: Plan, faults: Faults) -> Result<World, Error> {
-        let executable = std::env::current_exe().map_err(Error::system("find this program's file"))?;
+        let executable = std::env::current_exe().map_err(Error::system("find the path of this program"))?;
         let authority = authority(&plan.directory)?;
         for member in &plan.members {
             fs::create_dir_all(&member.directory)
-                .map_err(Error::system(format!("make {}", member.directory.display())))?;
+                .map_err(Error::system(format!("create {}", member.directory.display())))?;
             let issued = authority.issue(&NodeName::new(&member.place.region, member.node_id)?)?;
             issued.write(&member.directory.join("node.pem"), &member.directory.join("node.key"))?;
         }
@@ -72,7 +72,7 @@ impl World {
         };
         tokio::time::timeout(START_MAX, linked).await.map_err(|_| {
             Error::Asked(format!(
-                "the nodes run but their links are not up after {} s; see node.log in {}",
+                "the nodes are running but their links are not up after {} s; see node.log in {}",
                 START_MAX.as_secs(),
                 self.plan.directory.display()
             ))
@@ -99,7 +99,7 @@ impl World {
                 let (a, b) = (self.nodes(&a)?, self.other(&a, &b)?);
                 bounded("rtt-ms", rtt_ms, RTT_MS_MAX)?;
                 let links = self.faults.slow(&a, &b, rtt_ms);
-                let takes = |verb: &str| format!("{verb} {rtt_ms} ms there and back");
+                let takes = |verb: &str| format!("{verb} {rtt_ms} ms per round trip");
                 self.tell(&links, &takes("takes"), &takes("take")).await
             }
             Order::Loss { a, b, percent } => {
@@ -142,7 +142,7 @@ impl World {
                 *process = Process::Ended;
                 let name = member.name();
                 lines.push(format!(
-                    "{name} ended ({status}); see {}; `lightcone fault start {name}` starts it again",
+                    "{name} exited ({status}); see {}; restart it with `lightcone fault start {name}`",
                     log_file(member).display()
                 ));
             }
@@ -250,7 +250,9 @@ impl World {
         let mut nodes = self.nodes(name)?;
         nodes.retain(|&at| matches!(self.processes[at], Process::Running(_)));
         if nodes.is_empty() {
-            return Err(Problem::invalid(format!("{name} does not run; `lightcone fault start {name}` starts it")));
+            return Err(Problem::invalid(format!(
+                "{name} is not running; start it with `lightcone fault start {name}`"
+            )));
         }
         let failed = |error| Problem::unavailable(format!("kill {name}: {error}"));
         let mut dying = Vec::new();
@@ -264,7 +266,7 @@ impl World {
         for mut child in dying {
             child.wait().await.map_err(failed)?;
         }
-        Ok(format!("{name} is killed"))
+        Ok(format!("{name} was killed"))
     }
 
     async fn start(&mut self, name: &str) -> Result<String, Problem> {
@@ -272,7 +274,7 @@ impl World {
         self.ended();
         nodes.retain(|&at| !matches!(self.processes[at], Process::Running(_)));
         if nodes.is_empty() {
-            return Err(Problem::invalid(format!("{name} runs already")));
+            return Err(Problem::invalid(format!("{name} is already running")));
         }
         let failed = |error: Error| Problem::unavailable(error.to_string());
         for &at in &nodes {
@@ -281,7 +283,7 @@ impl World {
         for at in nodes {
             self.healthy(at).await.map_err(failed)?;
         }
-        Ok(format!("{name} runs"))
+        Ok(format!("{name} is running"))
     }
 
     /// Sends the current state of these links to the nodes at both ends. A node that is not running learns it when it starts.
@@ -295,7 +297,7 @@ impl World {
             }
         }
         Ok(match self.plan.link_names(links).as_slice() {
-            [] => "nothing was wrong".to_owned(),
+            [] => "no faults to heal".to_owned(),
             [link] => format!("{link} {one}"),
             links => format!("{} {many}", links.join(", ")),
         })
@@ -307,7 +309,10 @@ impl World {
         let told = Target::local(member.http_port).ask("POST", "/emulation", Some(&body), ANSWER_MAX).await;
         let told = told.and_then(|answer| answer.ok());
         told.map(drop).map_err(|error| {
-            Problem::unavailable(format!("{} was not told: {error}; give the order again", member.name()))
+            Problem::unavailable(format!(
+                "{} did not receive the change: {error}; run the command again",
+                member.name()
+            ))
         })
     }
 
@@ -319,7 +324,7 @@ impl World {
         }
         let (regions, nodes) = (self.plan.regions(), self.plan.nodes());
         let suggestion = suggestion(name, regions.iter().copied().chain(nodes.iter().map(String::as_str)));
-        let mut text = format!("no region '{name}' in this world{suggestion}\nregions: {}", regions.join(", "));
+        let mut text = format!("no region '{name}' in this dev cluster{suggestion}\nregions: {}", regions.join(", "));
         if !nodes.is_empty() {
             text.push_str(&format!("\nnodes: {}", nodes.join(", ")));
         }
@@ -329,11 +334,13 @@ impl World {
     /// The nodes at the other end of a link that begins at `a`.
     fn other(&self, a: &str, b: &str) -> Result<Vec<usize>, Problem> {
         if a == b {
-            return Err(Problem::invalid(format!("'{a}' twice: a link has two ends")));
+            return Err(Problem::invalid(format!("'{a}' is given twice; a link needs two different ends")));
         }
         let (near, far) = (self.nodes(a)?, self.nodes(b)?);
         if far.iter().any(|node| near.contains(node)) {
-            return Err(Problem::invalid(format!("'{a}' and '{b}' have a node in common: a link has two ends")));
+            return Err(Problem::invalid(format!(
+                "'{a}' and '{b}' have a node in common; a link needs two different ends"
+            )));
         }
         Ok(far)
     }

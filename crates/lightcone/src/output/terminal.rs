@@ -28,12 +28,12 @@ pub fn print(text: &str) -> Result<(), Error> {
 pub fn ask(question: &str) -> Result<String, Error> {
     if !io::stdin().is_terminal() {
         return Err(Error::Asked(
-            "nobody is at the terminal to be asked: pass --cluster NAME; nothing was done".to_owned(),
+            "cannot ask for confirmation without a terminal; pass --cluster NAME. Nothing was changed".to_owned(),
         ));
     }
     eprint!("{question}");
     let mut line = String::new();
-    io::stdin().lock().read_line(&mut line).map_err(Error::system("read the answer"))?;
+    io::stdin().lock().read_line(&mut line).map_err(Error::system("read the confirmation"))?;
     Ok(line.trim().to_owned())
 }
 

@@ -97,7 +97,7 @@ impl Watcher {
             News::Begins(alarm) => {
                 tracing::warn!(id = alarm.id, severity = ?alarm.severity, text = alarm.text, "alarm")
             }
-            News::Ends(alarm) => tracing::info!(id = alarm.id, text = alarm.text, "the alarm is over"),
+            News::Ends(alarm) => tracing::info!(id = alarm.id, text = alarm.text, "alarm resolved"),
         }
         if let Some(webhook) = &self.webhook {
             webhook.tell(&self.node, &news);
@@ -113,7 +113,7 @@ impl Watcher {
         };
         let written = tokio::task::spawn_blocking(move || write(&directory, row, &kept)).await;
         if let Ok(Err(error)) = written {
-            tracing::debug!(%error, "figures are not kept");
+            tracing::debug!(%error, "cannot save the metric history");
         }
     }
 
@@ -133,7 +133,7 @@ impl Watcher {
     /// Tells of an alarm again.
     pub async fn unsilence(&self, id: &str) -> Result<Value, Problem> {
         if !self.state.lock().watch.unsilence(id) {
-            return Err(Problem::not_found(format!("no alarm {id} is silenced here")));
+            return Err(Problem::not_found(format!("alarm {id} is not silenced on this node")));
         }
         self.keep().await;
         Ok(json!({ "id": id, "silenced_until_ms": null }))

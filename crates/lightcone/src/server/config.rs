@@ -261,7 +261,7 @@ fn budgets(file: &File) -> Result<Vec<Budget>, Error> {
     for reading in file.sections("budgets") {
         let budget = Budget { table: reading.text("table")?, bytes_per_month: reading.whole("bytes_per_month")? };
         if budgets.iter().any(|other| other.table == budget.table) {
-            return Err(reading.together("table", "this table has a budget already"));
+            return Err(reading.together("table", "this table already has a budget"));
         }
         budgets.push(budget);
     }
@@ -316,7 +316,8 @@ fn guard_buffers(reading: &Reading<'_>, resp: &RespConfig, bounds: &lc_db::Bound
     if resp.buffers_bytes_max >= least {
         return Ok(());
     }
-    let what = format!("request_bytes_max, limits.reply_bytes_max and 4 MiB must fit; set it to {least} or more");
+    let what =
+        format!("must be at least request_bytes_max + limits.reply_bytes_max + 4 MiB; set it to {least} or more");
     Err(reading.together("buffers_bytes_max", what))
 }
 
@@ -329,8 +330,8 @@ fn coordinates(top: &Reading<'_>) -> Result<Option<(f64, f64)>, Error> {
     match (top.number_if_any("latitude")?, top.number_if_any("longitude")?) {
         (Some(latitude), Some(longitude)) => Ok(Some((latitude, longitude))),
         (None, None) => Ok(None),
-        (Some(_), None) => Err(top.together("latitude", "needs longitude beside it")),
-        (None, Some(_)) => Err(top.together("longitude", "needs latitude beside it")),
+        (Some(_), None) => Err(top.together("latitude", "requires longitude")),
+        (None, Some(_)) => Err(top.together("longitude", "requires latitude")),
     }
 }
 
@@ -344,8 +345,8 @@ fn jurisdictions(top: &Reading<'_>) -> Result<Vec<String>, Error> {
     let Some(text) = top.text_if_any("jurisdictions")? else { return Ok(Vec::new()) };
     let mut names: Vec<String> = text.split(',').map(|name| name.trim().to_owned()).collect();
     if let Some(wrong) = names.iter().find(|name| !is_label(name)) {
-        let right = "names between commas, each 1 to 40 of a-z, 0-9 and '-', such as \"eu, de\"";
-        return Err(top.together("jurisdictions", format!("'{wrong}' is no name; write {right}")));
+        let right = "comma-separated names, each 1 to 40 of a-z, 0-9 and '-', such as \"eu, de\"";
+        return Err(top.together("jurisdictions", format!("'{wrong}' is not a valid name; use {right}")));
     }
     names.sort();
     names.dedup();
@@ -375,7 +376,7 @@ fn peers(file: &File, own: u16) -> Result<Vec<Peer>, Error> {
             addresses: vec![reading.host("address")?],
         };
         if peer.node_id == own || peers.iter().any(|other| other.node_id == peer.node_id) {
-            return Err(reading.together("node_id", "another node has this number; each needs its own"));
+            return Err(reading.together("node_id", "another node has this id; node ids must be unique"));
         }
         if peers.iter().any(|other| other.addresses == peer.addresses) {
             return Err(reading.together("address", "another peer has this address"));
@@ -389,18 +390,20 @@ fn shapes(file: &File, allowed: bool, peers: &[Peer]) -> Result<Vec<(u16, LinkSh
     let mut shapes = Vec::new();
     for reading in file.sections("emulation") {
         if !allowed {
-            return Err(file
-                .section("")
-                .together("emulation_allowed", "[[emulation]] is for development; set this to true or leave it out"));
+            return Err(file.section("").together(
+                "emulation_allowed",
+                "[[emulation]] is for development only; set this to true or remove the section",
+            ));
         }
         let peer = reading.whole("peer")? as u16;
         let Some(known) = peers.iter().find(|known| known.node_id == peer) else {
-            return Err(reading.together("peer", "no [[peers]] has this node_id"));
+            return Err(reading.together("peer", "no [[peers]] entry has this node_id"));
         };
         if known.addresses.iter().any(|address| address.ip().is_none()) {
-            return Err(
-                reading.together("peer", "the way to a peer can be shaped if its address is an IP address, not a name")
-            );
+            return Err(reading.together(
+                "peer",
+                "network emulation requires the peer's address to be an IP address, not a hostname",
+            ));
         }
         let shape = LinkShape {
             one_way: milliseconds(reading.number("one_way_ms")?),
@@ -453,10 +456,12 @@ fn http(http: &Reading<'_>, memory: Memory) -> Result<HttpConfig, Error> {
         tls: tls(http, None)?,
     };
     if config.token.is_none() && config.read_token.is_some() {
-        return Err(http.together("read_token_file", "needs token_file beside it"));
+        return Err(http.together("read_token_file", "requires token_file"));
     }
     if config.read_token.is_some() && config.read_token == config.token {
-        return Err(http.together("read_token_file", "has the same token as token_file; each needs its own"));
+        return Err(
+            http.together("read_token_file", "contains the same token as token_file; the two tokens must differ")
+        );
     }
     if !config.listen.ip().is_loopback() {
         let lacks =
@@ -487,18 +492,18 @@ fn lacking(wanted: &[(bool, &'static str)]) -> String {
 }
 
 fn beyond_loopback(section: &str, lacks: &str) -> String {
-    format!("others than this machine could connect; add {lacks} to [{section}], or listen on 127.0.0.1")
+    format!("other machines could connect to this address; add {lacks} to [{section}], or listen on 127.0.0.1")
 }
 
 fn tls(reading: &Reading<'_>, client_authority: Option<PathBuf>) -> Result<Option<TlsFiles>, Error> {
     match (reading.path_if_any("certificate_file")?, reading.path_if_any("key_file")?) {
         (Some(certificate), Some(key)) => Ok(Some(TlsFiles { certificate, key, client_authority })),
         (None, None) if client_authority.is_some() => {
-            Err(reading.together("client_authority_file", "needs certificate_file and key_file beside it"))
+            Err(reading.together("client_authority_file", "requires certificate_file and key_file"))
         }
         (None, None) => Ok(None),
-        (Some(_), None) => Err(reading.together("certificate_file", "needs key_file beside it")),
-        (None, Some(_)) => Err(reading.together("key_file", "needs certificate_file beside it")),
+        (Some(_), None) => Err(reading.together("certificate_file", "requires key_file")),
+        (None, Some(_)) => Err(reading.together("key_file", "requires certificate_file")),
     }
 }
 
@@ -529,7 +534,7 @@ pub fn read_secret(path: &Path) -> Result<String, NoSecret> {
     open_to_others(path, &metadata).map_or(Ok(()), |what| Err(NoSecret::Unfit(what)))?;
     match lc_env::read_first_line(path).map_err(NoSecret::Unreadable)? {
         secret if secret.is_empty() => {
-            Err(NoSecret::Unfit("the file's first line is empty; it must hold the secret".to_owned()))
+            Err(NoSecret::Unfit("the file's first line is empty; it must contain the secret".to_owned()))
         }
         secret => Ok(secret),
     }
@@ -551,7 +556,9 @@ fn authority_key(link: &Reading<'_>) -> Result<Option<PathBuf>, Error> {
 fn open_to_others(path: &Path, metadata: &fs::Metadata) -> Option<String> {
     let mode = metadata.permissions().mode();
     let open = mode & 0o077 != 0;
-    open.then(|| format!("others can read this file (mode {:04o}); run: chmod 600 {}", mode & 0o7777, path.display()))
+    open.then(|| {
+        format!("other users can read this file (mode {:04o}); run: chmod 600 {}", mode & 0o7777, path.display())
+    })
 }
 
 fn milliseconds(ms: f64) -> Duration {

@@ -19,7 +19,7 @@ pub use own_lines::tell_of_start;
 pub fn start(filter: &str) -> Result<(), Error> {
     let filter = std::env::var("LIGHTCONE_LOG").unwrap_or_else(|_| filter.to_owned());
     let parsed: Targets = filter.parse().map_err(|error| {
-        Error::Usage(format!("log filter \"{filter}\": {error}; right would be \"info\" or \"info,lc_net=debug\""))
+        Error::Usage(format!("log filter \"{filter}\": {error}; valid examples are \"info\" and \"info,lc_net=debug\""))
     })?;
     let parsed = without_foreign_chatter(parsed);
     let is_coloured = io::stderr().is_terminal() && terminal::is_styled(|name| std::env::var_os(name));
@@ -55,7 +55,7 @@ pub fn stop_on_panic() {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |what| {
         report(what);
-        tracing::error!(%what, "broken invariant: this node stops");
+        tracing::error!(%what, "invariant violated; stopping the node");
         process::abort();
     }));
 }

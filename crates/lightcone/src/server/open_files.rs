@@ -25,8 +25,9 @@ pub fn fit(config: &mut Config) -> Result<(), Error> {
     let (clients_max, connections_max) = (config.resp.clients_max, config.http.connections_max);
     let shares = shares(open_files_max, clients_max, connections_max).ok_or_else(|| {
         Error::Usage(format!(
-            "this process may have {open_files_max} files and sockets open, and a node needs {OPEN_FILES_MIN} at least: raise the hard limit \
-             (`ulimit -Hn`, LimitNOFILE= of a systemd unit, --ulimit nofile= of a container)"
+            "the open file limit of this process is {open_files_max}, but a node needs at least \
+             {OPEN_FILES_MIN}; raise the hard limit (`ulimit -Hn`, LimitNOFILE= in a systemd unit, or --ulimit \
+             nofile= for a container)"
         ))
     })?;
     config.node.table_files_max = shares.tables;
@@ -37,7 +38,7 @@ pub fn fit(config: &mut Config) -> Result<(), Error> {
             open_files_max,
             clients_max = shares.clients,
             configured = clients_max,
-            "fewer Redis clients than resp.clients_max can connect: raise the hard limit of open files"
+            "the open file limit allows fewer Redis clients than resp.clients_max; raise the hard limit"
         );
     }
     Ok(())

@@ -11,7 +11,7 @@ pub fn tell() {
     if let Some(place) = std::env::var_os("NOTIFY_SOCKET")
         && let Err(error) = tell_at(&place)
     {
-        tracing::warn!(%error, ?place, "the service manager cannot be told that the node is ready");
+        tracing::warn!(%error, ?place, "cannot notify the service manager that the node is ready");
     }
 }
 

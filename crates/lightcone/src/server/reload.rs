@@ -88,7 +88,7 @@ impl Reloads {
             let reloads = self.clone();
             // Runs on a blocking thread, because a file may lie on an unresponsive network disk.
             if let Err(error) = tokio::task::spawn_blocking(move || reloads.look(asked)).await {
-                tracing::error!(%error, "files could not be read again");
+                tracing::error!(%error, "cannot reload certificates and secrets");
             }
         }
     }
@@ -99,17 +99,21 @@ impl Reloads {
             let name = watched.source.name();
             let outcome = match watched.look(asked) {
                 Outcome::Unchanged => "unchanged",
-                Outcome::Taken => "read anew",
+                Outcome::Taken => "reloaded",
                 Outcome::NotTaken(why) => {
-                    tracing::error!(what = name, why, "new files are not used; what was read before stays in force");
-                    "NOT read anew"
+                    tracing::error!(
+                        what = name,
+                        why,
+                        "cannot load the changed files; the previous version is still in use"
+                    );
+                    "NOT reloaded"
                 }
             };
             // Writing to a String cannot fail.
             let _ = write!(told, "{}{name} {outcome}", if told.is_empty() { "" } else { ", " });
         }
         if asked {
-            tracing::info!("SIGHUP: {told}; node.toml itself is read at the start only");
+            tracing::info!("SIGHUP: {told}; node.toml is read only at startup");
         }
     }
 
@@ -136,11 +140,12 @@ impl Reloads {
             Sample { name, part: "", help, kind: SampleKind::Gauge, labels, value }
         };
         let days = status.iter().filter_map(|file| {
-            let help = "Days until the certificate ends; below 0: it has ended.";
+            let help = "Days until the certificate expires. Negative if it has expired.";
             file.days_left.map(|days| sample("lightcone_certificate_days_left", help, file, days))
         });
         let not_taken = status.iter().map(|file| {
-            let help = "1 while a changed certificate or secret cannot be used and the one before is in force.";
+            let help =
+                "1 while a changed certificate or secret cannot be loaded and the previous version is still in use.";
             sample("lightcone_file_not_taken", help, file, f64::from(u8::from(file.not_taken.is_some())))
         });
         days.chain(not_taken).collect()
@@ -169,7 +174,7 @@ impl Watched {
             Ok(()) if first => Outcome::Unchanged,
             Ok(()) => {
                 let days = self.source.ends_ms().map(|ends_ms| days_between(wall_ms(), ends_ms));
-                tracing::info!(what = self.source.name(), days_left = days.map(f64::floor), "read anew");
+                tracing::info!(what = self.source.name(), days_left = days.map(f64::floor), "reloaded");
                 Outcome::Taken
             }
         }
@@ -192,7 +197,7 @@ pub const ALERTS: &[(&str, Alert)] = &[
             severity: Severity::Critical,
             condition: "{} < 14",
             lasts: "0m",
-            text: "has a certificate that ends within two weeks",
+            text: "has a certificate that expires within two weeks",
         },
     ),
     (
@@ -201,7 +206,7 @@ pub const ALERTS: &[(&str, Alert)] = &[
             severity: Severity::Warning,
             condition: "{} == 1",
             lasts: "5m",
-            text: "cannot use a changed certificate or secret",
+            text: "cannot load a changed certificate or secret",
         },
     ),
 ];

@@ -44,7 +44,7 @@ impl Exporter {
             if let Err(error) = &sent
                 && !was_refused
             {
-                tracing::warn!(%error, "the collector takes no traces");
+                tracing::warn!(%error, "cannot send traces to the collector");
             }
             was_refused = sent.is_err();
             batch.clear();

@@ -133,10 +133,10 @@ fn regions_take_writes_through_a_cut_and_a_kill_and_agree() {
     assert!(world.must(&["list"]).contains("us-east - eu-west       cut"), "{}", world.must(&["list"]));
 
     // A region that is killed during the cut comes back with the cut in force from its first packet.
-    assert_eq!(world.must(&["kill", "us-east"]), "us-east is killed");
+    assert_eq!(world.must(&["kill", "us-east"]), "us-east was killed");
     assert!(world.ask(0, "PING").is_err());
-    assert!(world.refused(&["kill", "us-east"]).contains("`lightcone fault start us-east` starts it"));
-    assert_eq!(world.must(&["start", "us-east"]), "us-east runs");
+    assert!(world.refused(&["kill", "us-east"]).contains("start it with `lightcone fault start us-east`"));
+    assert_eq!(world.must(&["start", "us-east"]), "us-east is running");
     assert_eq!(world.ask(0, "GET visits").expect("an answer"), "$1 1");
     lc_env::pause(Duration::from_millis(500));
     assert_eq!(world.ask(0, "GET visits").expect("an answer"), "$1 1");
@@ -155,22 +155,22 @@ fn a_copied_directory_started_beside_the_first_one_gets_no_link_and_takes_no_wri
     let world = DevWorld::start(dir.path());
     assert_eq!(world.ask(0, "SET greeting hello").expect("an answer"), "+OK");
     world.comes_to(1, "GET greeting", "$5 hello");
-    assert_eq!(world.must(&["kill", "us-east"]), "us-east is killed");
+    assert_eq!(world.must(&["kill", "us-east"]), "us-east was killed");
     let [resp, http, link] = [7, 8, 9].map(|more| world.base + more);
     let copy = dir.path().join("us-east-copy");
     copy_all(&dir.path().join("us-east"), &copy);
-    assert_eq!(world.must(&["start", "us-east"]), "us-east runs");
+    assert_eq!(world.must(&["start", "us-east"]), "us-east is running");
     world.comes_to(1, "GET greeting", "$5 hello");
     move_to(&copy.join("node.toml"), &[("resp", resp), ("http", http), ("link", link)]);
     let _second = Second::start(&copy.join("node.toml"), &[]);
     let trouble = |http: u16| status(http)["trouble"].as_str().unwrap_or_default().to_owned();
     let told = (0..200).any(|_| {
         pause();
-        trouble(http).contains("node 1 in us-east is connected already from 127.0.0.1:")
+        trouble(http).contains("node 1 in us-east is already connected from 127.0.0.1:")
     });
     assert!(told, "{}", trouble(http));
     let refused = ask_at(resp, "SET greeting theirs").expect("an answer");
-    assert!(refused.starts_with("-UNAVAILABLE") && refused.contains("connected already"), "{refused}");
+    assert!(refused.starts_with("-UNAVAILABLE") && refused.contains("already connected"), "{refused}");
     // The first node is not affected.
     assert_eq!(trouble(world.base + 3), "");
     assert_eq!(world.ask(0, "SET greeting ours").expect("an answer"), "+OK");
@@ -246,24 +246,24 @@ fn wrong_orders_say_what_would_be_right() {
     let world = DevWorld::start(dir.path());
     assert_eq!(
         world.refused(&["cut", "us-aest"]),
-        "lightcone: no region 'us-aest' in this world; did you mean 'us-east'?\nregions: us-east, eu-west, ap-northeast"
+        "lightcone: no region 'us-aest' in this dev cluster; did you mean 'us-east'?\nregions: us-east, eu-west, ap-northeast"
     );
     assert_eq!(
         world.refused(&["slow", "us-east", "us-east", "--rtt-ms", "1"]),
-        "lightcone: 'us-east' twice: a link has two ends"
+        "lightcone: 'us-east' is given twice; a link needs two different ends"
     );
     assert_eq!(
         world.refused(&["loss", "us-east", "eu-west", "--percent", "101"]),
         "lightcone: percent 101: must be from 0 to 100"
     );
-    assert_eq!(world.must(&["heal"]), "nothing was wrong");
+    assert_eq!(world.must(&["heal"]), "no faults to heal");
     let second = Command::new(LIGHTCONE)
         .args(["dev", "--control-port", &(world.base + 6).to_string()])
         .output()
         .expect("the binary runs");
     assert_eq!(second.status.code(), Some(2));
     let said = String::from_utf8_lossy(&second.stderr).into_owned();
-    assert!(said.contains(&format!("port {} (for orders): it is taken", world.base + 6)), "{said}");
+    assert!(said.contains(&format!("port {} (for orders): already in use", world.base + 6)), "{said}");
 }
 
 #[test]

@@ -119,9 +119,9 @@ fn a_region_lost_with_the_majority_is_removed_and_refused_when_it_comes_back() {
     let remove = ["region", "remove", "eu-west", "--without-majority", "--cluster"];
     let removal = |cluster| world.operate(0, &[&remove[..], &[cluster]].concat());
     // A region counts as lost only after several seconds of silence.
-    let (_, said) = comes_to("another name", || removal("another"), |(_, said)| !said.contains("can be reached"));
+    let (_, said) = comes_to("another name", || removal("another"), |(_, said)| !said.contains(" reachable"));
     assert!(said.contains("writes that eu-west has acknowledged and no other region has"), "{said}");
-    assert!(said.contains("another name") && said.contains("nothing was done"), "{said}");
+    assert!(said.contains("is not named") && said.contains("nothing was changed"), "{said}");
     let (done, said) = removal("dev");
     assert!(done && said.contains("eu-west is no longer part of the cluster"), "{said}");
     let (done, said) = world.operate(0, &["table", "create", "carts"]);

@@ -52,9 +52,11 @@ fn the_example_runs_as_it_is_printed() {
     let file = Saved::new(example.as_bytes());
     let page = printed(&[file.path()]);
     assert!(page.starts_with("Recommended\n"), "{page}");
-    for line in
-        ["  lightcone table create carts --preset crdt\n", "\nYour wishes\n", "\nCapacity with any one region lost\n"]
-    {
+    for line in [
+        "  lightcone table create carts --preset crdt\n",
+        "\nYour requirements\n",
+        "\nCapacity with any one region down\n",
+    ] {
         assert!(page.contains(line), "{page}");
     }
     assert!(!page.contains(" NO "), "every wish of the example is to be expected: {page}");
@@ -95,16 +97,16 @@ fn bad_input_is_refused_with_its_line() {
     assert!(of("").starts_with("lightcone: FILE: the plan has no regions"));
     assert!(
         of("[regions.atlantis]\nusers = 1\n")
-            .starts_with("lightcone: FILE: line 1: nobody knows where the region 'atlantis' is")
+            .starts_with("lightcone: FILE: line 1: the location of region 'atlantis' is unknown")
     );
     assert!(
         of(&format!("writes_percent = 101\n{regions}"))
-            .contains("line 1: writes_percent = 101: a share is from 0 to 100")
+            .contains("line 1: writes_percent = 101: it must be from 0 to 100")
     );
     let wish = of(&format!("write_ms = 10\nmay_lose_s = 0\n{regions}"));
     assert!(wish.contains("line 1: write_ms = 10 contradicts may_lose_s = 0 in line 2"), "{wish}");
     let quotes = of("[regions.us-east]\nusers = 1\n[tables.a]\npreset = \u{201c}crdt\u{201d}\n");
-    assert!(quotes.contains("line 4: not TOML") && quotes.contains("a typographic quote (U+201C)"), "{quotes}");
+    assert!(quotes.contains("line 4: invalid TOML") && quotes.contains("a typographic quote (U+201C)"), "{quotes}");
     assert!(refused(&["no-such-file.toml"]).contains("read no-such-file.toml: "));
     assert!(refused(&[]).contains("lightcone plan --example > plan.toml"));
     let code_page = Saved::new(b"# Z\xfcrich\n");

@@ -278,7 +278,7 @@ fn a_configuration_can_be_checked_without_starting() {
     let config = place.with_tls();
     let output = run(&["config", "check", &config.to_string_lossy()]);
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success() && said.ends_with("is right: node 1 in oslo\n"), "{output:?}");
+    assert!(output.status.success() && said.ends_with("is valid: node 1 in oslo\n"), "{output:?}");
 }
 
 /// Waits until the catalogue is founded.
@@ -314,14 +314,14 @@ async fn an_invitation_alone_lets_a_node_in_and_each_wrong_one_says_why_at_once(
     ] {
         let output = place.join(&token, "kyiv");
         let error = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(!output.status.success() && error.contains(said) && error.contains("ask for a new token"), "{error}");
+        assert!(!output.status.success() && error.contains(said) && error.contains("create a new token"), "{error}");
         assert!(!place.file("kyiv").exists());
     }
     let config = fs::read_to_string(place.file("node.toml")).expect("text");
     let link = config.lines().find_map(|line| line.strip_prefix("listen = ")).expect("the link").trim_matches('"');
     let output = place.join_at(&good_token, "kyiv", link);
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(error.contains("listen there"), "its own machine finds that out first: {error}");
+    assert!(error.contains("listen on this address"), "its own machine finds that out first: {error}");
     let output = place.join(&good_token, "kyiv");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(place.file("kyiv").join("node.key").exists());

@@ -24,7 +24,7 @@ pub(crate) struct Witness {
 impl Node {
     /// Stranded writes from a position in the journal on, in journal order. `next` is where the next page begins, null at the end.
     pub async fn stranded(&self, after: Option<&str>) -> Result<Value, Refusal> {
-        let wrong = || Refusal::invalid("after: `next` of the page before");
+        let wrong = || Refusal::invalid("after: invalid cursor; pass `next` of the previous page");
         let after = after.map(|after| after.parse().map_err(|_| wrong())).transpose()?;
         let elsewhere = self.elsewhere();
         let (job, from, end, is_whole) = {
@@ -48,7 +48,7 @@ impl Node {
             next.map(|next| (writes, next))
         });
         let read = read.await.map_err(|error| Refusal::unavailable(error.to_string()))?;
-        let (writes, next) = read.map_err(|error| Refusal::unavailable(format!("the journal: {error}")))?;
+        let (writes, next) = read.map_err(|error| Refusal::unavailable(format!("journal: {error}")))?;
         let next = (next > from && next < end).then(|| next.0.to_string());
         Ok(json!({ "writes": writes, "next": next, "complete": is_whole }))
     }

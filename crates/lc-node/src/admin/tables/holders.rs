@@ -70,12 +70,13 @@ impl Move<'_> {
             return Ok(());
         }
         let able = named(topology, able).join(", ");
-        let what = format!("table {:?}: {here} does not hold its records, or would not any more", self.table);
+        let what = format!("table {:?}: {here} does not store its records, or would stop storing them", self.table);
         let instead = match able.is_empty() {
             true => "change its merge first, and its placement afterwards".to_owned(),
-            false => format!("ask a node of {able}"),
+            false => format!("send the request to a node in {able}"),
         };
-        let text = format!("{what}, so what a change of merge collapses cannot be counted here: {instead}");
+        let text =
+            format!("{what}, so this node cannot count the values that the new merge rule would collapse; {instead}");
         Err(Refusal::new(RefusalKind::NotOffered, text))
     }
 }
@@ -142,7 +143,7 @@ mod tests {
         for outside in ["lima", "rome"] {
             let refusal = narrowing.refuse_to_collapse_outside(outside, &topology()).expect_err("outside");
             assert_eq!(refusal.kind, RefusalKind::NotOffered);
-            assert!(refusal.text.ends_with("cannot be counted here: ask a node of kyiv, oslo"), "{refusal}");
+            assert!(refusal.text.ends_with("would collapse; send the request to a node in kyiv, oslo"), "{refusal}");
         }
     }
 

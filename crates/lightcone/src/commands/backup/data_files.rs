@@ -53,7 +53,7 @@ impl Writer {
         let name = format!("data-{:05}.lcb", self.done.len() + 1);
         // The files contain clients' records, so only their owner may read them.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(self.dir.join(&name));
-        let file = file.map_err(Error::system(format!("make {}", self.dir.join(&name).display())))?;
+        let file = file.map_err(Error::system(format!("create {}", self.dir.join(&name).display())))?;
         self.open = Some(Open { file, name, bytes: 0, sum: Sha256::new() });
         self.append(&HEADER)
     }
@@ -78,9 +78,9 @@ impl Writer {
 pub fn read(dir: &Path, file: &DataFile, visit: &mut dyn FnMut(Item) -> Result<(), Error>) -> Result<(), Error> {
     let path = dir.join(&file.name);
     let bytes = Bytes::from(fs::read(&path).map_err(Error::system(format!("read {}", path.display())))?);
-    let damaged = |why: String| Error::Usage(format!("{} is damaged: {why}; nothing was restored", path.display()));
+    let damaged = |why: String| Error::Usage(format!("{} is corrupt: {why}; nothing was restored", path.display()));
     if !bytes.starts_with(&HEADER[..MAGIC_BYTES]) {
-        return Err(damaged("its first bytes are not those of a backup".to_owned()));
+        return Err(damaged("it does not start with a backup header".to_owned()));
     }
     if !bytes.starts_with(&HEADER) {
         let found = bytes.get(MAGIC_BYTES..HEADER.len()).and_then(|version| version.try_into().ok());
@@ -89,7 +89,7 @@ pub fn read(dir: &Path, file: &DataFile, visit: &mut dyn FnMut(Item) -> Result<(
     }
     if bytes.len() as u64 != file.bytes || hex(&Sha256::digest(&bytes)) != file.sha256 {
         let at = items(&bytes, HEADER.len()).find_map(Result::err).map_or_else(
-            || format!("it has {} bytes, and {} were written", bytes.len(), file.bytes),
+            || format!("it has {} bytes, but {} were written", bytes.len(), file.bytes),
             |damaged| damaged.to_string(),
         );
         return Err(damaged(at));
@@ -144,6 +144,6 @@ mod tests {
             Ok(())
         });
         let error = error.expect_err("damaged").to_string();
-        assert!(error.contains("data-00002.lcb is damaged: the record at byte 8388") && shown == 0, "{error}");
+        assert!(error.contains("data-00002.lcb is corrupt: the record at byte 8388") && shown == 0, "{error}");
     }
 }

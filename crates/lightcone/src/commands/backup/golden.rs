@@ -45,7 +45,7 @@ fn a_later_format_is_called_by_its_number() {
     assert_ne!(manifest, later);
     std::fs::write(dir.path().join("manifest.json"), later).expect("written");
     let said = Backup::open(dir.path()).expect_err("a later one").to_string();
-    assert!(said.contains("format 3 is not known here; this program reads up to 2"), "{said}");
+    assert!(said.contains("format 3 is not supported; this program reads up to 2"), "{said}");
 
     let mut writer = Writer::new(dir.path());
     writer.write(&[]).expect("room for it");

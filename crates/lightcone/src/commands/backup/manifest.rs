@@ -88,7 +88,7 @@ impl Backup {
         let path = dir.join(MANIFEST);
         let bytes = fs::read(&path).map_err(|error| {
             Error::Usage(format!(
-                "{}: {error}; a backup without its manifest was interrupted and holds nothing",
+                "{}: {error}; a backup without a manifest was interrupted and cannot be restored",
                 path.display()
             ))
         })?;
@@ -96,7 +96,7 @@ impl Backup {
         let value: Value = serde_json::from_slice(&bytes).map_err(|error| wrong(error.to_string()))?;
         if !value["format"].as_u64().is_some_and(|format| (1..=u64::from(FORMAT_MAX)).contains(&format)) {
             let format = &value["format"];
-            return Err(wrong(format!("format {format} is not known here; this program reads up to {FORMAT_MAX}")));
+            return Err(wrong(format!("format {format} is not supported; this program reads up to {FORMAT_MAX}")));
         }
         let manifest = serde_json::from_value(value).map_err(|error| wrong(error.to_string()))?;
         Ok(Backup { dir: dir.to_owned(), manifest, sha256: hex(&Sha256::digest(&bytes)) })
@@ -115,7 +115,7 @@ impl Backup {
             let found = Backup::open(&last.dir.with_file_name(&parent.name))?;
             if found.sha256 != parent.manifest_sha256 || chain.len() > CHAIN_MAX {
                 return Err(Error::Usage(format!(
-                    "{} follows another {} than the one that is there",
+                    "{} is based on a different {} than the one in this directory",
                     last.dir.display(),
                     parent.name
                 )));

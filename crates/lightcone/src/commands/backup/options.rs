@@ -70,6 +70,6 @@ fn rate(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         // A piece is about 4 MiB, and a node that hears nothing for two minutes gives the backup up.
         Ok(number) if number.is_finite() && number >= 0.1 => Ok(number),
-        _ => Err("give a number from 0.1 on".to_owned()),
+        _ => Err("must be a number, at least 0.1".to_owned()),
     }
 }

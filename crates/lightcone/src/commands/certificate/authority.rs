@@ -18,7 +18,8 @@ pub fn add(cluster: &str, link: &LinkConfig, key_file: &Path, json: bool) -> Res
     let next = next_key(key_file);
     if next.exists() {
         return Err(Error::Usage(format!(
-            "{} is there: a new authority was added before; renew every node, then `lightcone certificate switch-authority`",
+            "{} exists, so a new CA was already added; renew every node's certificate, then run `lightcone \
+             certificate switch-authority`",
             next.display()
         )));
     }
@@ -27,7 +28,12 @@ pub fn add(cluster: &str, link: &LinkConfig, key_file: &Path, json: bool) -> Res
     // Trust comes first. If the command is interrupted in between, an authority without a key is trusted, and the next attempt adds another.
     replace(&link.authority_file, &format!("{}\n{}", trusted.trim_end(), authority.certificate_pem()))?;
     write_like(key_file, &next, &authority.key_pem())?;
-    Ok(done(json, "added", "a new authority is trusted here beside the old one, and signs nobody yet", SWITCH))
+    Ok(done(
+        json,
+        "added",
+        "this node now trusts a new CA as well as the old one; the new CA does not sign certificates yet",
+        SWITCH,
+    ))
 }
 
 /// Lets the added authority sign from now on.
@@ -35,40 +41,40 @@ pub fn switch(link: &LinkConfig, key_file: &Path, json: bool) -> Result<String, 
     let next = next_key(key_file);
     if !next.exists() {
         return Err(Error::Usage(format!(
-            "no authority was added ({} is not there): begin with `lightcone certificate add-authority`",
+            "no new CA was added ({} does not exist); run `lightcone certificate add-authority` first",
             next.display()
         )));
     }
     Authority::load(&read(&link.authority_file)?, &read(&next)?)?;
     fs::rename(&next, key_file).map_err(Error::system(format!("replace {}", key_file.display())))?;
     sync_parent(key_file)?;
-    Ok(done(json, "switched", "the new authority signs from now on", DROP))
+    Ok(done(json, "switched", "the new CA now signs certificates", DROP))
 }
 
 /// Ends the trust in all authorities except the one that signs.
 pub fn drop_old(link: &LinkConfig, key_file: &Path, json: bool) -> Result<String, Error> {
     if next_key(key_file).exists() {
         return Err(Error::Usage(
-            "the new authority does not sign yet: first `lightcone certificate switch-authority`, then renew every node"
+            "the new CA does not sign certificates yet; run `lightcone certificate switch-authority` first, \
+             then renew every node's certificate"
                 .to_owned(),
         ));
     }
     let trusted = read(&link.authority_file)?;
     let authority = Authority::load(&trusted, &read(key_file)?)?.certificate_pem();
     if CertificateFacts::of_each(&trusted)?.len() == 1 {
-        return Err(Error::Usage(
-            "one authority is trusted here, and it is the one that signs: there is nothing to drop".to_owned(),
-        ));
+        return Err(Error::Usage("this node trusts only the signing CA, so there is nothing to drop".to_owned()));
     }
     let own = Identity::from_pem(&read(&link.certificate_file)?, &read(&link.key_file)?, &authority)?;
     own.check(RealClock::default().wall_ms()).map_err(|_| {
         Error::Usage(
-            "this node still shows a certificate of the old authority: first `lightcone certificate renew`, here and at every other node"
+            "this node's certificate is still signed by the old CA; run `lightcone certificate renew` on every \
+             node first"
                 .to_owned(),
         )
     })?;
     replace(&link.authority_file, &authority)?;
-    Ok(done(json, "dropped", "the old authority is no longer trusted here", END))
+    Ok(done(json, "dropped", "this node no longer trusts the old CA", END))
 }
 
 fn done(json: bool, state: &str, what: &str, next: &str) -> String {
@@ -82,6 +88,9 @@ fn next_key(key_file: &Path) -> PathBuf {
     name.into()
 }
 
-const SWITCH: &str = "next: `lightcone certificate renew` at every other node, so that all trust it; then `lightcone certificate switch-authority` here";
-const DROP: &str = "next: `lightcone certificate renew` here and at every other node; then `lightcone certificate drop-authority` here";
-const END: &str = "next: `lightcone certificate renew` at every other node, which then trust it no longer either";
+const SWITCH: &str = "next: run `lightcone certificate renew` on every other node, so that all nodes trust the new CA; then run \
+    `lightcone certificate switch-authority` here";
+const DROP: &str = "next: run `lightcone certificate renew` here and on every other node; then run `lightcone certificate \
+    drop-authority` here";
+const END: &str =
+    "next: run `lightcone certificate renew` on every other node, so that they also stop trusting the old CA";

@@ -28,9 +28,9 @@ pub fn certificates(config: &Config, json: bool) -> Result<String, Error> {
         });
         return Ok(format!("{}\n", json!({ "certificates": shown.collect::<Vec<_>>() })));
     }
-    let mut table = TextTable::new(["file", "of", "good for", "signed by", "holds", "SHA-256"]);
+    let mut table = TextTable::new(["file", "subject", "valid for", "signed by", "names", "SHA-256"]);
     for (file, facts) in &found {
-        let names = if facts.is_authority { "signing nodes".to_owned() } else { facts.names.join(", ") };
+        let names = if facts.is_authority { "signing node certificates".to_owned() } else { facts.names.join(", ") };
         table.row([
             file.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             printable(&facts.subject),

@@ -59,7 +59,7 @@ async fn a_node_with_the_authority_s_key_renews_itself_with_its_old_key_or_a_new
     run(dir.path(), &["renew", "--new-key"]).await.expect("renewed");
     assert!(text(dir.path(), "node.key") != key && is_trusted(dir.path(), &authority.certificate_pem()));
     fs::remove_file(dir.path().join("node.key")).expect("there");
-    assert!(run(dir.path(), &["renew"]).await.expect_err("no key").contains("--new-key makes one"));
+    assert!(run(dir.path(), &["renew"]).await.expect_err("no key").contains("pass --new-key"));
     run(dir.path(), &["renew", "--new-key"]).await.expect("renewed");
     assert!(is_trusted(dir.path(), &authority.certificate_pem()));
     let shown = run(dir.path(), &["show"]).await.expect("shown");
@@ -71,20 +71,20 @@ async fn another_authority_takes_over_while_every_node_stays_trusted() {
     let old = Authority::generate("shop").expect("made");
     let dir = node(&old, true);
     let early = run(dir.path(), &["switch-authority"]).await.expect_err("nothing was added");
-    assert!(early.contains("begin with `lightcone certificate add-authority`"), "{early}");
+    assert!(early.contains("run `lightcone certificate add-authority` first"), "{early}");
     assert!(run(dir.path(), &["drop-authority"]).await.expect_err("one alone").contains("nothing to drop"));
 
     run(dir.path(), &["add-authority"]).await.expect("added");
     let both = text(dir.path(), "authority.pem");
     assert_eq!(CertificateFacts::of_each(&both).expect("readable").len(), 2);
-    assert!(run(dir.path(), &["add-authority"]).await.expect_err("twice").contains("was added before"));
+    assert!(run(dir.path(), &["add-authority"]).await.expect_err("twice").contains("was already added"));
     run(dir.path(), &["renew"]).await.expect("renewed");
     assert!(is_trusted(dir.path(), &old.certificate_pem()), "the old one signs still");
-    assert!(run(dir.path(), &["drop-authority"]).await.expect_err("early").contains("does not sign yet"));
+    assert!(run(dir.path(), &["drop-authority"]).await.expect_err("early").contains("does not sign certificates yet"));
 
     run(dir.path(), &["switch-authority"]).await.expect("switched");
     assert!(is_trusted(dir.path(), &both), "nothing has changed for this node");
-    assert!(run(dir.path(), &["drop-authority"]).await.expect_err("early").contains("of the old authority"));
+    assert!(run(dir.path(), &["drop-authority"]).await.expect_err("early").contains("by the old CA"));
     run(dir.path(), &["renew"]).await.expect("renewed");
     assert!(is_trusted(dir.path(), &both) && !is_trusted(dir.path(), &old.certificate_pem()));
 
@@ -113,7 +113,9 @@ async fn a_node_without_that_key_asks_one_that_has_it_and_believes_only_what_fit
     run(dir.path(), &["renew", "--at", &door.url()]).await.expect("renewed");
     assert!(text(dir.path(), "node.pem") != before && is_trusted(dir.path(), &trusted));
     assert!(!door.asked()[0].1.to_string().contains("PRIVATE"));
-    assert!(run(dir.path(), &["add-authority"]).await.expect_err("no key").contains("do this at one that has"));
+    assert!(
+        run(dir.path(), &["add-authority"]).await.expect_err("no key").contains("run this command on a node that has")
+    );
 
     let present = text(dir.path(), "node.pem");
     let stranger = Authority::generate("shop").expect("made");

@@ -33,7 +33,10 @@ impl<'a> Ledger<'a> {
         if let Some(after) = next.or(behind) {
             // A cursor that does not advance would return the same page for ever.
             if !losses.is_empty() && self.after.as_ref() == Some(&after) {
-                return Err(Error::Asked(format!("{} does not say where its next page begins", self.door.shown())));
+                return Err(Error::Asked(format!(
+                    "the response from {} has no cursor for the next page",
+                    self.door.shown()
+                )));
             }
             self.after = Some(after);
         }

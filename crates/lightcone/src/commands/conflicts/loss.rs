@@ -26,7 +26,7 @@ pub fn row(loss: &Value) -> [String; 7] {
 /// A conflict in full, with the possible next steps.
 pub fn text(loss: &Value) -> String {
     let mut text = format!(
-        "{}  {}\n  noted      {}\n  rule       {}\n  clock gap  {}\n",
+        "{}  {}\n  recorded   {}\n  rule       {}\n  clock gap  {}\n",
         shown(&loss["id"]),
         place(loss),
         when(&loss["noted_ms"]),
@@ -36,7 +36,7 @@ pub fn text(loss: &Value) -> String {
     for side in ["winner", "loser"] {
         let kept = &loss[side];
         let whole = match (kept["value_bytes"].as_u64(), kept["value"].as_str()) {
-            (Some(bytes), Some(text)) if text.len() as u64 != bytes => format!("; the beginning of {bytes} bytes"),
+            (Some(bytes), Some(text)) if text.len() as u64 != bytes => format!("; truncated from {bytes} bytes"),
             _ => String::new(),
         };
         text.push_str(&format!(
@@ -47,7 +47,7 @@ pub fn text(loss: &Value) -> String {
             value(&kept["value"])
         ));
     }
-    text.push_str(&format!("\nTo write the loser's value again: lightcone conflicts restore {}\n", shown(&loss["id"])));
+    text.push_str(&format!("\nTo restore the losing value: lightcone conflicts restore {}\n", shown(&loss["id"])));
     text
 }
 

@@ -66,7 +66,7 @@ async fn a_ledger_whose_cursor_stands_still_does_not_go_round() {
     let words = ["--at".to_owned(), door.url()];
     let asked = NodeDoor::open(&options(&[&words[0], &words[1]]).door).expect("a right URL");
     let error = newest(&mut Ledger::new(&asked, None), 10).await.expect_err("a broken node").to_string();
-    assert!(error.ends_with("does not say where its next page begins"), "{error}");
+    assert!(error.ends_with("has no cursor for the next page"), "{error}");
 }
 
 #[test]
@@ -92,7 +92,7 @@ async fn one_loss_is_shown_whole_and_put_back() {
     let text = show(&mut Ledger::new(&asked, None), "1-3-9f3a77c1", false).await.expect("kept");
     let expected = "\
 1-3-9f3a77c1  carts/carts:3
-  noted      2009-02-13 23:31:30.003
+  recorded   2009-02-13 23:31:30.003
   rule       lww
   clock gap  12 ms
 
@@ -102,13 +102,13 @@ winner: write 2:7 in eu-west, 2009-02-13 23:31:30.012
 loser: write 1:3 in r1, 2009-02-13 23:31:30.000
   base64:/w==
 
-To write the loser's value again: lightcone conflicts restore 1-3-9f3a77c1
+To restore the losing value: lightcone conflicts restore 1-3-9f3a77c1
 ";
     assert_eq!(text, expected);
     let text = restore(&asked, "1-3-9f3a77c1", false).await.expect("kept");
-    assert_eq!(text, "the value of carts:3 that lost is written again, as a new write\n");
+    assert_eq!(text, "restored the losing value of carts:3 as a new write\n");
     let error = show(&mut Ledger::new(&asked, None), "1-9-00000000", false).await.expect_err("gone").to_string();
-    assert!(error.starts_with("no conflict 1-9-00000000 is kept here"), "{error}");
+    assert!(error.starts_with("conflict 1-9-00000000 is not in this node's ledger"), "{error}");
     let error = restore(&asked, "1/9", false).await.expect_err("gone").to_string();
     assert!(error.starts_with("no conflict of this id is kept\n`lightcone conflicts` lists"), "{error}");
 }

@@ -57,7 +57,7 @@ impl Admitted {
     pub fn read(answer: &Value, from: &str) -> Result<Admitted, Error> {
         let strange = |error: String| {
             let text =
-                format!("{from} did not answer as a node that admits another ({error}); is it of another version?");
+                format!("{from} sent an invalid join response ({error}); check that it runs a compatible version");
             Error::Asked(text)
         };
         let admitted = Admitted::deserialize(answer).map_err(|error| strange(error.to_string()))?;
@@ -73,15 +73,15 @@ impl Admitted {
         let authority = Fingerprint::of_certificate(&self.authority)?;
         if !invitation.is_of(&authority) {
             return Err(Error::Asked(format!(
-                "who answers shows the authority {authority}, the token is for {}...: \
-                 it is another cluster, or somebody in between; nothing it said was believed",
+                "the server presented the CA {authority}, but the token is for {}...; it belongs to another \
+                 cluster, or the connection was intercepted. Its response was ignored",
                 invitation.authority()
             )));
         }
         let identity = Identity::from_pem(&self.certificate, &request.key_pem(), &self.authority)?;
         let name = NodeName::new(&self.region, self.node_id)?;
         if *identity.name() != name {
-            return Err(Error::Asked(format!("the certificate is for {}, but this is to be {name}", identity.name())));
+            return Err(Error::Asked(format!("the certificate is for {}, but this node is {name}", identity.name())));
         }
         identity.check(now_ms)?;
         Ok(())
@@ -111,9 +111,10 @@ impl Admitted {
         let path = path.display();
         let _ = write!(
             text,
-            "Its configuration, certificate and key lie in {path}; look at node.toml, then start it, as a service:\n\n    \
-             cp {path}/lightcone.service /etc/systemd/system/ && systemctl enable --now lightcone\n\nor here and now:\n\n    \
-             lightcone server --config {path}/node.toml\n"
+            "The node's configuration, certificate and key are in {path}. Review node.toml, then start the \
+             node as a service:\n\n    cp {path}/lightcone.service /etc/systemd/system/ && systemctl enable \
+             --now lightcone\n\nor in the foreground:\n\n    lightcone server --config {path}/node.toml\n\
+             "
         );
         text + &overlap_lost(&self.overlap_lost, &self.region)
     }
@@ -130,7 +131,9 @@ impl Admitted {
             return String::new();
         }
         format!(
-            "Region {} exists: this is another node of it, beside {}. It gets the region's records first; until then it refuses clients, and /health says so.\n",
+            "Region {} already exists, so this node joins {} there. It first copies the region's records; \
+             until then it refuses clients, and /health reports that.\n\
+             ",
             self.region,
             nodes.join(", ")
         )

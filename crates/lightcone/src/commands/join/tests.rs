@@ -91,24 +91,27 @@ async fn a_node_that_joins_has_everything_to_start_with_and_its_key_never_left()
 async fn an_answer_that_is_not_of_the_cluster_that_invited_is_not_believed() {
     let authority = Arc::new(Authority::generate("test").expect("made"));
     let stranger = Authority::generate("test").expect("made");
-    let (strange, other_name) = (stranger.certificate_pem(), "node 4 in oslo, but this is to be node 5 in oslo");
+    let (strange, other_name) = (stranger.certificate_pem(), "node 4 in oslo, but this node is node 5 in oslo");
     let set = |name: &'static str, to: Value| move |answer: &mut Value| answer[name] = to.clone();
     let world = tempfile::tempdir().expect("a directory");
     let data = world.path().join("oslo");
     let token = invited_by(&authority);
     for (door, said) in [
-        (admitting(&authority, set("authority", json!(strange))).await, "another cluster, or somebody in between"),
+        (
+            admitting(&authority, set("authority", json!(strange))).await,
+            "another cluster, or the connection was intercepted",
+        ),
         (admitting(&authority, set("node_id", json!(5))).await, other_name),
-        (admitting(&authority, set("cluster", json!("x\"\ndata_dir = \"/"))).await, "which is no name"),
+        (admitting(&authority, set("cluster", json!("x\"\ndata_dir = \"/"))).await, "sent the invalid name"),
         (admitting(&authority, set("certificate", json!("junk"))).await, "read the node's certificate"),
         (
             admitting(&authority, set("peers", json!([{ "node_id": 4, "region": "a", "address": "1.2.3.4:5" }]))).await,
-            "another node has this number",
+            "another node has this id",
         ),
-        (admitting(&authority, set("peers", json!(3))).await, "is it of another version?"),
+        (admitting(&authority, set("peers", json!(3))).await, "runs a compatible version"),
     ] {
         let error = join(&options(&door.url(), &token, &data, &[])).await.expect_err(said).to_string();
-        assert!(error.contains(said) && error.contains("nothing was written here"), "{error}");
+        assert!(error.contains(said) && error.contains("no files were written here"), "{error}");
         assert_eq!(entries(world.path()), 0, "{said}");
     }
     // A certificate with the right name for another key.
@@ -139,7 +142,7 @@ async fn a_token_that_is_used_expired_or_foreign_says_so_and_leaves_nothing() {
         let error = join(&options(&door.url(), &token, &data, &[])).await.expect_err(detail).to_string();
         assert_eq!(
             error,
-            format!("{detail}\nask for a new token: `lightcone region invite REGION`, on a node of the cluster")
+            format!("{detail}\ncreate a new token with `lightcone region invite REGION` on a node of the cluster")
         );
         assert_eq!(entries(world.path()), 0);
     }
@@ -162,14 +165,14 @@ async fn what_this_machine_can_refuse_does_not_cost_the_token() {
         JoinOptions { node: NewNodeOptions { link_address: address.parse().expect("one"), ..options.node }, ..options }
     };
     for (options, said) in [
-        (with(&taken, &token, &[]), "there is something in this directory"),
-        (with(&data, &token[2..], &[]), "96 characters, a token has 98"),
+        (with(&taken, &token, &[]), "the directory is not empty"),
+        (with(&data, &token[2..], &[]), "96 characters, but a token has 98"),
         (with(&data, "@/nowhere/token", &[]), "read /nowhere/token"),
-        (with(&data, &token, &["--jurisdictions", "EU"]), "'EU' is no name"),
+        (with(&data, &token, &["--jurisdictions", "EU"]), "'EU' is not a valid name"),
         (with(&data, &token, &["--latitude", "95", "--longitude", "0"]), "must be a number from -90 to 90"),
-        (with(&data, &token, &["--link-listen", &busy]), "cannot listen there"),
-        (address("0.0.0.0:7379"), "other nodes cannot reach that"),
-        (address("192.0.2.1:7379"), "cannot listen there"),
+        (with(&data, &token, &["--link-listen", &busy]), "cannot listen on this address"),
+        (address("0.0.0.0:7379"), "other nodes cannot reach this address"),
+        (address("192.0.2.1:7379"), "cannot listen on this address"),
     ] {
         let error = join(&options).await.expect_err(said).to_string();
         assert!(error.contains(said), "{error}");
@@ -177,7 +180,7 @@ async fn what_this_machine_can_refuse_does_not_cost_the_token() {
     let nobody = options("http://127.0.0.1:1", &token, &data, &[]);
     let error = join(&nobody).await.expect_err("nobody there").to_string();
     assert!(
-        error.contains("POST http://127.0.0.1:1/v1/join: ") && error.contains("--to names another node"),
+        error.contains("POST http://127.0.0.1:1/v1/join: ") && error.contains("select another node with --to"),
         "{error}"
     );
     assert!(door.asked().is_empty() && entries(world.path()) == 1 && entries(&taken) == 1);

@@ -20,18 +20,18 @@ impl NewDirectory {
     /// Checks that `path` does not exist or is empty, and that a directory can be created there.
     pub fn prepare(path: &Path) -> Result<NewDirectory, Error> {
         let taken = |what: &str| {
-            Error::Usage(format!("--data {}: {what}; name one that is empty or not there yet", path.display()))
+            Error::Usage(format!("--data {}: {what}; use a directory that is empty or does not exist", path.display()))
         };
         match fs::read_dir(path) {
             Ok(mut entries) => match entries.next() {
                 None => {}
-                Some(_) => return Err(taken("there is something in this directory")),
+                Some(_) => return Err(taken("the directory is not empty")),
             },
             Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(taken("this is a file")),
+            Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(taken("the path is a file")),
             Err(error) => return Err(unusable(path)(error)),
         }
-        let name = path.file_name().ok_or_else(|| taken("this is no name of a directory"))?;
+        let name = path.file_name().ok_or_else(|| taken("the path is not a valid directory name"))?;
         let parent = match path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
@@ -79,7 +79,7 @@ fn sync(directory: &Path) -> io::Result<()> {
 }
 
 fn unusable(path: &Path) -> impl FnOnce(io::Error) -> Error {
-    Error::system(format!("make the directory --data {}", path.display()))
+    Error::system(format!("create the directory --data {}", path.display()))
 }
 
 #[cfg(test)]
@@ -127,8 +127,8 @@ mod tests {
         fs::write(full.join("precious"), "data").expect("written");
         fs::write(&file, "data").expect("written");
         let refused = |path| NewDirectory::prepare(path).expect_err("taken").to_string();
-        assert!(refused(&full).contains("there is something in this directory; name one"), "{}", refused(&full));
-        assert!(refused(&file).contains("this is a file"), "{}", refused(&file));
+        assert!(refused(&full).contains("the directory is not empty; use a directory"), "{}", refused(&full));
+        assert!(refused(&file).contains("the path is a file"), "{}", refused(&file));
         assert!(refused(&world.path().join("no/node")).contains("No such file"));
         // Another process created the directory first.
         let path = world.path().join("node");

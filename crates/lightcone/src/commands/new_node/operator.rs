@@ -6,7 +6,7 @@ use super::settings::{HTTP_TOKEN, Settings};
 
 /// The script, to be read with `.`; `path` is the node's directory.
 pub fn script(path: &Path, settings: &Settings) -> String {
-    let mut text = "# Read this in a shell, and `lightcone` asks this node: . operator.sh\n".to_owned();
+    let mut text = "# Source this file to point `lightcone` at this node: . operator.sh\n".to_owned();
     let mut set = |name: &str, value: &str| text += &format!("export {name}={}\n", quoted(value));
     set("LIGHTCONE_AT", &settings.url());
     if settings.http_is_open() {

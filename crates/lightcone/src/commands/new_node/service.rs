@@ -9,9 +9,9 @@ use crate::Error;
 
 /// The unit for a node whose directory will be at `path`. The service runs as the user who creates that directory.
 pub fn unit(path: &Path, member: &Member<'_>) -> Result<String, Error> {
-    let program = std::env::current_exe().map_err(Error::system("find out where this program lies"))?;
+    let program = std::env::current_exe().map_err(Error::system("find the path of this program"))?;
     // This process writes the files, so they belong to its user.
-    let owner = fs::metadata("/proc/self").map_err(Error::system("find out who runs this program"))?.uid();
+    let owner = fs::metadata("/proc/self").map_err(Error::system("find the current user"))?.uid();
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
     Ok(text(path, &program, &user(owner, &users), member))
 }
@@ -30,20 +30,20 @@ After=network-online.target time-sync.target
 Type=notify
 User={user}
 ExecStart={command}
-# Reads certificates and secrets again.
+# Reloads certificates and secrets.
 ExecReload=/bin/kill -HUP $MAINPID
 Restart=on-failure
 RestartSec=5
-# The configuration is wrong, which trying again does not mend.
+# Status 2 means an invalid configuration, which a restart cannot fix.
 RestartPreventExitStatus=2
-# After a crash a long journal is read first.
+# Replaying a long journal after a crash can take a while.
 TimeoutStartSec=infinity
 TimeoutStopSec=90
 # 10,000 Redis clients, 10,000 HTTP connections, and files.
 LimitNOFILE=65536
 NoNewPrivileges=yes
 ProtectSystem=strict
-# All that the node writes to; data_dir has to lie here.
+# The only writable path; data_dir must be inside it.
 ReadWritePaths={directory}
 
 [Install]

@@ -42,8 +42,8 @@ impl Settings {
         let address = options.link_address.clone();
         if !address.is_reachable() {
             return Err(Error::Usage(format!(
-                "--link-address {address}: other nodes cannot reach that; give this machine's IP address or name, and a port, \
-                 and --link-listen to listen elsewhere"
+                "--link-address {address}: other nodes cannot reach this address; pass this machine's IP \
+                 address or hostname and a port, and use --link-listen to listen on a different address"
             )));
         }
         let settings = Settings {
@@ -68,8 +68,8 @@ impl Settings {
         let address = self.link;
         UdpSocket::bind(address).map(drop).map_err(|error| {
             Error::Usage(format!(
-                "--link-address {address}: this machine cannot listen there ({error}); \
-                 behind address translation, add --link-listen IP:PORT with an address of this machine"
+                "--link-address {address}: this machine cannot listen on this address ({error}); behind NAT, \
+                 add --link-listen IP:PORT with a local address"
             ))
         })
     }
@@ -80,7 +80,8 @@ impl Settings {
         doors.into_iter().try_for_each(|(option, address)| {
             TcpListener::bind(address).map(drop).map_err(|error| {
                 Error::Usage(format!(
-                    "{option} {address}: this machine cannot listen there ({error}); stop what uses it, or pass another {option}"
+                    "{option} {address}: this machine cannot listen on this address ({error}); stop the \
+                     process that uses it, or pass another {option}"
                 ))
             })
         })
@@ -122,7 +123,7 @@ impl Settings {
             [member.region, member.cluster].into_iter().chain(member.peers.iter().map(|(_, region, _)| *region));
         for name in names {
             if !config::is_label(name) {
-                return Err(Error::Asked(format!("{from} answered with {name:?}, which is no name")));
+                return Err(Error::Asked(format!("{from} sent the invalid name {name:?}")));
             }
         }
         let head = match member.joined {

@@ -36,5 +36,5 @@ async fn a_cluster_is_asked_for_its_regions_tables_and_twice_for_its_status() {
 async fn something_that_is_no_node_is_told_by_its_answer() {
     let door = TestDoor::open(|_, _| (200, json!({ "hello": 1 }))).await;
     let error = ask(&["--from-cluster", "--sample-s", "1", "--at", &door.url()]).await.expect_err("no node");
-    assert!(error.starts_with("the node did not answer as expected"), "{error}");
+    assert!(error.starts_with("unexpected response from the node"), "{error}");
 }

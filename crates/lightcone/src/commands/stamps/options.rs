@@ -44,7 +44,7 @@ pub(crate) fn duration_ms(text: &str) -> Result<u64, String> {
     let (number, unit) = text.split_at(at);
     let unit_ms = UNITS.iter().find(|(name, _)| *name == unit).map(|(_, ms)| *ms);
     let ms = unit_ms.and_then(|unit_ms| number.parse::<u64>().ok()?.checked_mul(unit_ms));
-    ms.ok_or_else(|| "a whole number with its unit, such as 500ms, 1s, 2m or 3h".to_owned())
+    ms.ok_or_else(|| "must be a whole number with a unit, such as 500ms, 1s, 2m or 3h".to_owned())
 }
 
 const UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];

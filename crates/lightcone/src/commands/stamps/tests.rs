@@ -51,7 +51,7 @@ async fn all_pages_are_listed_for_people() {
     let (door, asked, options) = node(&["--ahead", "2s", "--table", "carts"]).await;
     let text = list(&asked, &options).await.expect("a list");
     let expected = "\
-table/key/field    type    stamped (UTC)            ahead  by
+table/key/field    type    timestamp (UTC)            ahead  by
 carts/a/colour     hash    2027-01-15 09:00:00.000  60 min  eu-west (r2)
 carts/b            string  2027-01-15 09:00:00.000  60 min  eu-west (r2)
 carts/base64:/w==  string  2027-01-15 09:00:00.000  60 min  eu-west (r2)
@@ -74,7 +74,7 @@ async fn keys_are_rewritten_and_what_hides_or_drags_is_said() {
     let outcome = rewrite(&asked, vec![json!("a"), json!("b")], 1000).await.expect("rewritten");
     assert_eq!(
         outcome.text(),
-        "1 value written anew\nb: left, a value of another type hides it\nthis node has seen stamps 3600000 ms ahead: until then its ordinary writes are stamped later than those\n"
+        "1 value rewritten\nb: skipped, because a value of another type hides it\nthis node has seen timestamps 3600000 ms ahead; until its clock catches up, its ordinary writes get even later timestamps\n"
     );
     assert_eq!(door.asked()[0].1, json!({ "keys": ["a", "b"], "ahead_ms": 1000 }));
 }

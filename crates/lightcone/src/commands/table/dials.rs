@@ -113,11 +113,11 @@ pub fn removed(answer: &Value) -> Option<String> {
 fn from_file(path: &Path) -> Result<Map<String, Value>, Error> {
     let text = lc_env::read_text(path).map_err(Error::system(format!("read --policy {}", path.display())))?;
     let wrong = |what: String| Error::Usage(format!("{}: {what}", path.display()));
-    let not_toml = |error: toml::de::Error| wrong(format!("not TOML: {}", syntax_error(&error, &text)));
+    let not_toml = |error: toml::de::Error| wrong(format!("invalid TOML: {}", syntax_error(&error, &text)));
     let table: toml::Table = text.parse().map_err(not_toml)?;
     if table.is_empty() {
         // An interrupted copy leaves an empty file, which must not mean the default dials.
-        return Err(wrong("it names no dial; a line would be ack = \"majority\"".to_owned()));
+        return Err(wrong("the file sets no dial; add a line such as ack = \"majority\"".to_owned()));
     }
     let mut policy = Map::new();
     for (name, value) in &table {
@@ -126,7 +126,7 @@ fn from_file(path: &Path) -> Result<Map<String, Value>, Error> {
             let all = known().collect::<Vec<_>>().join(", ");
             return Err(wrong(format!("unknown dial '{name}'{}\ndials: {all}", suggestion(name, known()))));
         }
-        let right = || wrong(format!("{name} = {value}: must be text in quotes, a whole number, or a list of names"));
+        let right = || wrong(format!("{name} = {value}: must be a quoted string, a whole number, or a list of names"));
         policy.insert(name.clone(), as_json(value).ok_or_else(right)?);
     }
     Ok(policy)
@@ -148,7 +148,7 @@ fn placement(text: &str) -> Result<Value, Error> {
     match names.as_slice() {
         ["everywhere"] => Ok(json!("everywhere")),
         names if names.iter().any(|name| name.is_empty()) => Err(Error::Usage(format!(
-            "--placement '{text}': names no region; write everywhere, or regions between commas"
+            "--placement '{text}': no region given; pass everywhere, or a comma-separated list of regions"
         ))),
         names => Ok(json!(names)),
     }
@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(placed("oslo"), Ok(json!({ "placement": ["oslo"] })));
         assert_eq!(placed("[oslo, paris]"), Ok(json!({ "placement": ["oslo", "paris"] })));
         for text in ["", ",", "oslo,,paris"] {
-            assert!(placed(text).expect_err(text).contains("names no region"));
+            assert!(placed(text).expect_err(text).contains("no region given"));
         }
     }
 
@@ -229,14 +229,14 @@ mod tests {
         let file = dir.path().join("policy.toml");
         for (text, said) in [
             ("wirters = \"any\"", "unknown dial 'wirters'; did you mean 'writers'?\ndials: preset, writers, ack"),
-            ("ack = true", "ack = true: must be text in quotes, a whole number, or a list of names"),
+            ("ack = true", "ack = true: must be a quoted string, a whole number, or a list of names"),
             ("wait_ms = -1", "wait_ms = -1: must be"),
             ("placement = [1]", "placement = [1]: must be"),
-            ("ack =", "not TOML"),
+            ("ack =", "invalid TOML"),
             ("ack\u{a0}= \"all\"", "line 1 has a no-break space"),
             ("ack = \u{201c}all\u{201d}", "line 1 has a typographic quote"),
-            ("", "it names no dial"),
-            ("# ack = \"all\"\n", "it names no dial"),
+            ("", "the file sets no dial"),
+            ("# ack = \"all\"\n", "the file sets no dial"),
         ] {
             fs::write(&file, text).expect("written");
             let error = policy(DialOptions { policy: Some(file.clone()), ..Default::default() }).expect_err(text);

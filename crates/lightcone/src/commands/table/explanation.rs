@@ -81,8 +81,8 @@ fn for_people(value: &Value) -> Value {
 /// The regions that are receiving the table's records, and those that will remove theirs afterwards.
 fn moving(table: &Value) -> impl Iterator<Item = (String, String)> {
     let about = |name: &str, words: &str| Some((name.to_owned(), format!("{} ({words})", named(table, name)?)));
-    let arriving = about("arriving", "records are being copied; counts once they are here");
-    arriving.into_iter().chain(about("leaving", "removes its copies once those have arrived"))
+    let arriving = about("arriving", "records are being copied; joins the placement when the copy is complete");
+    arriving.into_iter().chain(about("leaving", "removes its copies when the new regions have the records"))
 }
 
 fn title(table: &Value) -> String {
@@ -107,7 +107,7 @@ impl Page {
         let short: Vec<_> = short.into_iter().map(|(name, text)| (name.to_owned(), text)).collect();
         if !short.is_empty() {
             self.facts(1, &short);
-            warnings(table).iter().for_each(|warning| self.line(1, &format!("mind: {warning}")));
+            warnings(table).iter().for_each(|warning| self.line(1, &format!("warning: {warning}")));
         }
         !short.is_empty()
     }
@@ -210,40 +210,40 @@ fn spoken(name: &str) -> String {
 }
 
 /// Further sections of a node's answer about a table, in this order.
-const SECTIONS: [(&str, &str); 2] = [("explanation", "All that this promises"), ("measured", "Measured")];
+const SECTIONS: [(&str, &str); 2] = [("explanation", "Guarantees"), ("measured", "Measured")];
 
 /// Names of members in reading order, with their headings.
 const KNOWN: &[(&str, &str)] = &[
     ("pacelc", "PACELC"),
-    ("decides", "decided by"),
-    ("decider", "decided by"),
+    ("decides", "writes executed by"),
+    ("decider", "writes executed by"),
     ("regions", "regions (N)"),
-    ("not_held_in", "not held in"),
-    ("write_acks", "acks of a write (W)"),
-    ("read_answers", "answers of a read (R)"),
+    ("not_held_in", "not stored in"),
+    ("write_acks", "acks per write (W)"),
+    ("read_answers", "responses per read (R)"),
     ("overlap", "W + R > N"),
     ("quorum", "W + R > N"),
-    ("sees_every_write", "a read sees every write that was acknowledged"),
+    ("sees_every_write", "reads see every acknowledged write"),
     ("write_waits", "a write waits for"),
     ("read_waits", "a read waits for"),
-    ("failures_write", "regions that may be lost, writing"),
-    ("failures_read", "regions that may be lost, reading"),
-    ("rpo", "lost with a region now"),
-    ("rpo_machine", "lost with one machine"),
-    ("rpo_ms", "lost with a region now, ms"),
+    ("failures_write", "region failures that writes tolerate"),
+    ("failures_read", "region failures that reads tolerate"),
+    ("rpo", "lost if a region fails now"),
+    ("rpo_machine", "lost if one machine fails"),
+    ("rpo_ms", "lost if a region fails now, ms"),
     ("wan_bytes_per_write", "WAN bytes per write"),
-    ("floors", "the wait for other regions (at least: as light in fibre needs)"),
-    ("floors_ms", "the least wait for other regions, ms"),
+    ("floors", "cross-region latency (at least: the speed of light in fibre)"),
+    ("floors_ms", "minimum cross-region latency, ms"),
     ("write_floor_ms", "write, at least ms"),
     ("write_measured_ms", "write, measured ms"),
     ("read_floor_ms", "read, at least ms"),
     ("read_measured_ms", "read, measured ms"),
-    ("unheld_writes", "writes that no other region holds yet"),
-    ("unheld_ms", "age of the oldest of them, ms"),
-    ("entry_bytes", "bytes that a write takes between regions"),
-    ("heartbeat_ms", "regions hear from each other every, ms"),
+    ("unheld_writes", "writes not yet replicated to another region"),
+    ("unheld_ms", "age of the oldest such write, ms"),
+    ("entry_bytes", "cross-region bytes per write"),
+    ("heartbeat_ms", "heartbeat interval between regions, ms"),
     ("excludes", "excluded"),
-    ("ledger_bytes_max", "ledger room"),
+    ("ledger_bytes_max", "ledger size"),
     ("ledger_age_max_s", "ledger age"),
     ("ack_timeout_ms", "ack timeout"),
     ("wait_ms", "read wait"),
@@ -273,7 +273,7 @@ mod tests {
                 ],
                 "floors": { "us-east": { "read_floor_ms": 82.0, "write_floor_ms": 82.0 }, "tokyo": { "read_floor_ms": 154.5 } },
                 "pacelc": "PC/EC",
-                "decides": "the region that is asked",
+                "decides": "the receiving region",
                 "rpo": "nothing that was acknowledged",
                 "warnings": ["nobody said where tokyo stands"],
                 "wan_bytes_per_write": 212,
@@ -283,8 +283,8 @@ mod tests {
         });
         let expected = "\
 carts, version 4, preset leaderless
-  concurrent writes  all stay, until a write settles them
-  mind: nobody said where tokyo stands
+  concurrent writes  are all kept as siblings until a write resolves them
+  warning: nobody said where tokyo stands
 
 Dials
   writers      any
@@ -294,13 +294,13 @@ Dials
   read         quorum(2)
   ack timeout  2000 ms
 
-All that this promises
-  PACELC                  PC/EC
-  decided by              the region that is asked
-  lost with a region now  nothing that was acknowledged
-  WAN bytes per write     212
-  newer                   a fact of tomorrow
-  the wait for other regions (at least: as light in fibre needs):
+Guarantees
+  PACELC                      PC/EC
+  writes executed by          the receiving region
+  lost if a region fails now  nothing that was acknowledged
+  WAN bytes per write         212
+  newer                       a fact of tomorrow
+  cross-region latency (at least: the speed of light in fibre):
     region   read, at least ms  write, at least ms
     tokyo                154.5  unknown
     us-east                 82  82
@@ -326,18 +326,18 @@ Measured
         let expected = "\
 carts
 
-All that this promises
-  PACELC                                         PA/EL: takes writes while cut off
-  a read sees every write that was acknowledged  no
-  lost with a region now                         nothing at this moment
+Guarantees
+  PACELC                              PA/EL: takes writes while cut off
+  reads see every acknowledged write  no
+  lost if a region fails now          nothing at this moment
 
 Measured
-  writes that no other region holds yet     0
-  bytes that a write takes between regions  91
+  writes not yet replicated to another region  0
+  cross-region bytes per write                 91
 ";
         assert_eq!(table(quiet), expected);
         let busy = table(json!({ "unheld_writes": 4096, "unheld_ms": 70, "unheld_at_least": true }));
-        assert!(busy.ends_with("\n  writes that no other region holds yet  at least 4096\n  age of the oldest of them, ms          70\n"), "{busy}");
+        assert!(busy.ends_with("\n  writes not yet replicated to another region  at least 4096\n  age of the oldest such write, ms             70\n"), "{busy}");
     }
 
     #[test]
@@ -350,8 +350,8 @@ Measured
 carts, version 4
   ack        local
   placement  eu-west, us-east
-  arriving   tokyo (records are being copied; counts once they are here)
-  leaving    us-east (removes its copies once those have arrived)
+  arriving   tokyo (records are being copied; joins the placement when the copy is complete)
+  leaving    us-east (removes its copies when the new regions have the records)
 ";
         assert_eq!(text(&table, false), expected);
         let still =
@@ -362,7 +362,7 @@ carts, version 4
     #[test]
     fn bold_is_only_for_headings_and_only_if_asked() {
         let table = json!({ "name": "carts\u{1b}[31m", "policy": { "ack": "local" }, "explanation": "one\ntwo" });
-        assert_eq!(text(&table, false), "carts\u{fffd}[31m\n  ack  local\n\nAll that this promises\n  one\n  two\n");
+        assert_eq!(text(&table, false), "carts\u{fffd}[31m\n  ack  local\n\nGuarantees\n  one\n  two\n");
         let bold = text(&table, true);
         assert_eq!(bold.matches("\x1b[1m").count(), 2);
     }

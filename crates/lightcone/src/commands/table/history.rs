@@ -11,7 +11,7 @@ use crate::output::utc::utc;
 pub fn text(history: &[Value], bold: bool) -> String {
     let mut versions: Vec<&Value> = history.iter().collect();
     versions.sort_by_key(|version| version["version"].as_u64());
-    let mut table = TextTable::new(["version", "when (UTC)", "asked at", "change"]);
+    let mut table = TextTable::new(["version", "when (UTC)", "requested at", "change"]);
     let mut before = None;
     for version in versions {
         let when = ["at_ms", "changed_ms"].into_iter().find_map(|name| version[name].as_u64());
@@ -57,8 +57,8 @@ fn moved(version: &Value, before: &Value) -> Option<String> {
         now if now == before => None,
         // The table has reached its target, which the change of its placement shows.
         Value::Null if of_answer(version)["placement"] == *before => None,
-        Value::Null => Some(format!("no longer on its way to {}", shown(before))),
-        now => Some(format!("on its way to {}", shown(now))),
+        Value::Null => Some(format!("no longer being copied to {}", shown(before))),
+        now => Some(format!("being copied to {}", shown(now))),
     }
 }
 
@@ -88,16 +88,16 @@ mod tests {
         ];
         let text = text(&history, false);
         let lines: Vec<&str> =
-            text.lines().skip(2).map(|line| line.rsplit("oslo      ").next().expect("a line")).collect();
+            text.lines().skip(2).map(|line| line.rsplit("oslo      ").next().expect("a line").trim_start()).collect();
         assert_eq!(
             lines,
             [
-                "on its way to everywhere",
+                "being copied to everywhere",
                 "placement oslo -> oslo, rome",
-                "on its way to kyiv, rome",
+                "being copied to kyiv, rome",
                 "placement oslo, rome -> kyiv, rome",
-                "on its way to everywhere",
-                "no longer on its way to everywhere",
+                "being copied to everywhere",
+                "no longer being copied to everywhere",
                 "nothing",
             ]
         );
@@ -111,9 +111,9 @@ mod tests {
             json!({ "version": 1, "at_ms": 0, "by": "us-east", "policy": policy("local", 1000) }),
         ];
         let expected = "\
-version  when (UTC)               asked at  change
-      1  1970-01-01 00:00:00.000  us-east   created: writers any, ack local, merge lww, placement everywhere, read session
-      3  2009-02-13 23:31:30.123  eu-west   ack local -> majority, wait_ms 1000 -> 500
+version  when (UTC)               requested at  change
+      1  1970-01-01 00:00:00.000  us-east       created: writers any, ack local, merge lww, placement everywhere, read session
+      3  2009-02-13 23:31:30.123  eu-west       ack local -> majority, wait_ms 1000 -> 500
 ";
         assert_eq!(text(&history, false), expected);
     }

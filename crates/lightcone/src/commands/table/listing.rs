@@ -37,7 +37,7 @@ pub fn presets(presets: &[Value], bold: bool) -> String {
         text.push('\n');
         text.push_str(&refused);
     }
-    format!("{text}\nAs a file to edit: lightcone table presets NAME > policy.toml\n")
+    format!("{text}\nTo save a preset as an editable file: lightcone table presets NAME > policy.toml\n")
 }
 
 /// Whether a preset can be used at the moment.
@@ -106,7 +106,7 @@ external  not yet        -  majority      -          -     -
 
 external: writers=consensus: not yet: tables have no consensus groups yet
 
-As a file to edit: lightcone table presets NAME > policy.toml
+To save a preset as an editable file: lightcone table presets NAME > policy.toml
 ";
         assert_eq!(presets(&[crdt, external], false), expected);
     }

@@ -14,7 +14,7 @@ pub fn toml(presets: &[Value], name: &str) -> Result<String, Error> {
     let Some(preset) = presets.iter().find(|preset| preset["name"] == name) else {
         let names: Vec<&str> = presets.iter().filter_map(|preset| preset["name"].as_str()).collect();
         let suggestion = suggestion(name, names.iter().copied());
-        return Err(Error::Usage(format!("no preset '{name}'{suggestion}\npresets: {}", names.join(", "))));
+        return Err(Error::Usage(format!("unknown preset '{name}'{suggestion}\npresets: {}", names.join(", "))));
     };
     let mut text = format!("# Preset {}.\n", printable(name));
     for (member, value) in
@@ -95,6 +95,6 @@ wait_ms = 1000
     #[test]
     fn an_unknown_preset_is_refused_with_the_nearest_and_all() {
         let error = toml(&presets(), "leaderles").expect_err("a slip").to_string();
-        assert_eq!(error, "no preset 'leaderles'; did you mean 'leaderless'?\npresets: leaderless");
+        assert_eq!(error, "unknown preset 'leaderles'; did you mean 'leaderless'?\npresets: leaderless");
     }
 }

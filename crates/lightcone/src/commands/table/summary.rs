@@ -15,8 +15,8 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
     let answers = [
         ("a write", write(told, dials)),
         ("a read", read(told)),
-        ("a lost machine", machine(told)),
-        ("a lost region", lost(told, dials)),
+        ("a machine failure", machine(told)),
+        ("a region failure", lost(told, dials)),
         ("concurrent writes", concurrent(dials)),
         ("a job in a list", job(told, dials)),
         ("the records", place(told)),
@@ -27,19 +27,19 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
 fn write(told: &Value, dials: &Value) -> Option<String> {
     let (acks, regions) = (told["write_acks"].as_u64()?, told["regions"].as_u64()?);
     let home = has_home(dials);
-    let who = if home { "region that decides" } else { "region that is asked" };
+    let who = if home { "home region" } else { "receiving region" };
     let zones = dials["ack"].as_str().and_then(|ack| ack.strip_prefix("zones(")?.strip_suffix(')'));
     let waits = match acks {
         0 | 1 if zones.is_some_and(|zones| zones != "1") => {
             format!("is on disk in {} zones of the {who} before OK, and waits for no other region", printable(zones?))
         }
-        0 | 1 => format!("is on disk in the {who} before OK, and waits for no other"),
+        0 | 1 => format!("is on disk in the {who} before OK, and waits for no other region"),
         acks => format!("is on disk in {acks} of {regions} regions before OK{}", took(told, "write_measured_ms")),
     };
     let waits = match told["decides"].as_str().filter(|_| home) {
         Some(decides) => {
             let who = decides.split(';').next().unwrap_or(decides);
-            format!("is decided by {}, and {waits}", printable(who))
+            format!("is executed by {}, and {waits}", printable(who))
         }
         None => waits,
     };
@@ -51,11 +51,11 @@ fn read(told: &Value) -> Option<String> {
     let answers = told["read_answers"].as_u64()?;
     let sees = match told["sees_every_write"].as_bool()? {
         true => "sees every acknowledged write",
-        false => "may miss what another region has just acknowledged",
+        false => "may miss a write that another region has just acknowledged",
     };
     Some(match answers {
-        0 | 1 => format!("is answered by one region, and {sees}"),
-        answers => format!("asks {answers} regions{}, and {sees}", took(told, "read_measured_ms")),
+        0 | 1 => format!("is served by one region, and {sees}"),
+        answers => format!("queries {answers} regions{}, and {sees}", took(told, "read_measured_ms")),
     })
 }
 
@@ -75,14 +75,14 @@ fn took(told: &Value, what: &str) -> String {
 /// Left out where each region has one machine: then the next sentence says it. Nodes of earlier releases do not tell this.
 fn machine(told: &Value) -> Option<String> {
     let takes = told["rpo_machine"].as_str().filter(|takes| !takes.starts_with("as much as its region"))?;
-    Some(format!("takes along {}", printable(takes)))
+    Some(format!("loses {}", printable(takes)))
 }
 
 fn lost(told: &Value, dials: &Value) -> Option<String> {
     let (rpo, regions) = (printable(told["rpo"].as_str()?), told["regions"].as_u64()?);
     let takes = match rpo.starts_with("unknown") {
-        true => "takes along nobody knows how many writes".to_owned(),
-        false => format!("takes along {rpo}"),
+        true => "loses an unknown number of writes".to_owned(),
+        false => format!("loses {rpo}"),
     };
     if regions == 1 {
         return Some(takes);
@@ -91,14 +91,17 @@ fn lost(told: &Value, dials: &Value) -> Option<String> {
         let is_auto = dials["failover"].as_str().is_some_and(|failover| failover.starts_with("auto"));
         let needs_all = told["write_acks"].as_u64() == Some(regions);
         let writes = match (is_auto, needs_all) {
-            (_, true) => "no write is acknowledged until it is back, because every region has to hold it",
+            (_, true) => "no write is acknowledged until the region is back, because every region must store it",
             (true, false) if told["failures_write"] == 0 => {
-                "writes of its records stop unless most nodes are elsewhere; a single failed node is replaced within seconds"
+                "writes to keys with their home there stop unless most nodes are in other regions; a single \
+                 failed node is replaced within seconds"
             }
-            (true, false) => "another region takes over within seconds",
-            (false, false) => "writes of its records stop until it is back, or `lightcone home take`",
+            (true, false) => "the table fails over to another region within seconds",
+            (false, false) => {
+                "writes to keys with their home there stop until the region is back or you run `lightcone home take`"
+            }
         };
-        return Some(format!("{takes}; {writes}; reads go on"));
+        return Some(format!("{takes}; {writes}; reads continue"));
     }
     let (writing, reading) = (told["failures_write"].as_u64()?, told["failures_read"].as_u64()?);
     Some(format!(
@@ -113,17 +116,17 @@ fn lost(told: &Value, dials: &Value) -> Option<String> {
 
 fn go_on(what: &str, lost: u64) -> String {
     match lost {
-        0 => format!("{what} stop while any region is lost"),
-        1 => format!("{what} go on without 1 region"),
-        lost => format!("{what} go on without {lost} regions"),
+        0 => format!("{what} stop while any region is down"),
+        1 => format!("{what} continue with 1 region down"),
+        lost => format!("{what} continue with {lost} regions down"),
     }
 }
 
 /// Left out for tables that cannot hold lists, or that one region has alone.
 fn job(told: &Value, dials: &Value) -> Option<String> {
     let answer = match has_home(dials) {
-        true => "is given out once",
-        false => "may be given out in each region that has workers; with --home it is given out once",
+        true => "is delivered once",
+        false => "may be delivered in each region that has workers; with --home it is delivered once",
     };
     (matches!(dials["merge"].as_str()?, "typed" | "lww") && told["regions"].as_u64()? > 1).then(|| answer.to_owned())
 }
@@ -134,17 +137,19 @@ fn has_home(dials: &Value) -> bool {
 
 fn concurrent(dials: &Value) -> Option<String> {
     if has_home(dials) {
-        return Some("are decided one after the other".to_owned());
+        return Some("are executed in order by the primary".to_owned());
     }
     let merge = dials["merge"].as_str()?;
     let becomes = match merge {
-        "typed" => "add up in counters, unite in sets, meet field by field in hashes; of two texts the newest stays",
-        "lww" => "leave the newest value; the others go to the conflict ledger",
-        "siblings" => "all stay, until a write settles them",
-        "max" => "leave the highest number",
-        "min" => "leave the lowest number",
+        "typed" => {
+            "merge by type: counters add up, sets form a union, hashes merge per field, and the newest string wins"
+        }
+        "lww" => "resolve to the newest value; the losing values go to the conflict ledger",
+        "siblings" => "are all kept as siblings until a write resolves them",
+        "max" => "resolve to the highest number",
+        "min" => "resolve to the lowest number",
         "union" => "unite",
-        _ => return Some(format!("meet by the rules {}", printable(merge))),
+        _ => return Some(format!("merge by the rules {}", printable(merge))),
     };
     Some(becomes.to_owned())
 }
@@ -153,10 +158,10 @@ fn place(told: &Value) -> Option<String> {
     let regions = told["regions"].as_u64()?;
     let outside = told["not_held_in"].as_array()?;
     Some(match (outside.is_empty(), regions) {
-        (true, 1) => "lie in the only region there is".to_owned(),
-        (true, _) => format!("lie in all {regions} regions"),
-        (false, 1) => format!("lie in 1 region, and never in {}", shown(&told["not_held_in"])),
-        (false, _) => format!("lie in {regions} regions, and never in {}", shown(&told["not_held_in"])),
+        (true, 1) => "are stored in the only region".to_owned(),
+        (true, _) => format!("are stored in all {regions} regions"),
+        (false, 1) => format!("are stored in 1 region, and never in {}", shown(&told["not_held_in"])),
+        (false, _) => format!("are stored in {regions} regions, and never in {}", shown(&told["not_held_in"])),
     })
 }
 
@@ -186,11 +191,11 @@ mod tests {
             said(&json!({ "merge": "lww" }), &explanation),
             [
                 "a write is on disk in 2 of 3 regions before OK (82 ms in us-east, 155 ms in tokyo); about 240 bytes go to other regions",
-                "a read asks 2 regions (82 ms in us-east, 155 ms in tokyo), and sees every acknowledged write",
-                "a lost region takes along nothing that was acknowledged: 2 regions hold it; writes and reads go on without 1 region",
-                "concurrent writes leave the newest value; the others go to the conflict ledger",
-                "a job in a list may be given out in each region that has workers; with --home it is given out once",
-                "the records lie in all 3 regions",
+                "a read queries 2 regions (82 ms in us-east, 155 ms in tokyo), and sees every acknowledged write",
+                "a region failure loses nothing that was acknowledged: 2 regions hold it; writes and reads continue with 1 region down",
+                "concurrent writes resolve to the newest value; the losing values go to the conflict ledger",
+                "a job in a list may be delivered in each region that has workers; with --home it is delivered once",
+                "the records are stored in all 3 regions",
             ]
         );
     }
@@ -201,10 +206,13 @@ mod tests {
         let bears = |acks: u64| {
             let explanation =
                 json!({ "regions": 3, "write_acks": acks, "rpo": "nothing that was acknowledged", "not_held_in": [] });
-            said(&dials, &explanation).into_iter().find(|line| line.starts_with("a lost region")).expect("a sentence")
+            said(&dials, &explanation)
+                .into_iter()
+                .find(|line| line.starts_with("a region failure"))
+                .expect("a sentence")
         };
-        assert!(bears(3).contains("no write is acknowledged until it is back"), "{}", bears(3));
-        assert!(bears(2).contains("another region takes over within seconds"), "{}", bears(2));
+        assert!(bears(3).contains("no write is acknowledged until the region is back"), "{}", bears(3));
+        assert!(bears(2).contains("the table fails over to another region within seconds"), "{}", bears(2));
     }
 
     #[test]
@@ -214,10 +222,10 @@ mod tests {
         assert_eq!(
             said(&json!({ "merge": "json(qty: max)" }), &local),
             [
-                "a write is on disk in the region that is asked before OK, and waits for no other",
-                "a read is answered by one region, and may miss what another region has just acknowledged",
-                "concurrent writes meet by the rules json(qty: max)",
-                "the records lie in 2 regions, and never in oslo",
+                "a write is on disk in the receiving region before OK, and waits for no other region",
+                "a read is served by one region, and may miss a write that another region has just acknowledged",
+                "concurrent writes merge by the rules json(qty: max)",
+                "the records are stored in 2 regions, and never in oslo",
             ]
         );
     }

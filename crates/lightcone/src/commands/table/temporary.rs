@@ -10,7 +10,7 @@ pub fn sentences(table: &Value) -> Vec<String> {
         let next = match it["returns"] == true {
             true => "the table returns once that node is healthy and has caught up".to_owned(),
             false => {
-                format!("to return it: lightcone home move {} --to '{}'", shown(&it["table"]), shown(&it["move_to"]))
+                format!("to fail back: lightcone home move {} --to '{}'", shown(&it["table"]), shown(&it["move_to"]))
             }
         };
         format!("{} is the temporary primary for {}; {next}", node(it, "node", "region"), node(it, "home_node", "home"))

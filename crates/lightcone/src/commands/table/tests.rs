@@ -69,7 +69,7 @@ async fn node() -> TestDoor {
         "DELETE /v1/tables/carts" => (204, Value::Null),
         "GET /v1/tables/carts/history" => (200, json!({ "history": [carts(1)] })),
         "GET /v1/presets" => (200, json!({ "presets": [{ "name": "crdt", "dials": carts(1)["policy"] }] })),
-        _ => problem(404, "no_such_table", "no table 'crats' is declared"),
+        _ => problem(404, "no_such_table", "there is no table 'crats'"),
     })
     .await
 }
@@ -90,11 +90,11 @@ async fn a_table_is_created_with_the_dials_that_were_given() {
         "50",
     ];
     let text = ask(&door, &words).await.expect("created");
-    assert_eq!(text, "table carts is declared; `lightcone table show carts` tells what it promises and costs\n");
+    assert_eq!(text, "table carts was created; `lightcone table show carts` shows its guarantees and costs\n");
     let body = json!({ "name": "carts", "preset": "crdt", "ack": "majority", "placement": ["eu-west", "us-east"], "wait_ms": 50 });
     assert_eq!(door.asked(), [("POST /v1/tables".to_owned(), body)]);
     let text = ask(&door, &["create", "carts", "--dry-run"]).await.expect("right");
-    assert!(text.starts_with("table carts would be declared; nothing was changed\n"), "{text}");
+    assert!(text.starts_with("table carts would be created; nothing was changed\n"), "{text}");
     assert_eq!(door.asked()[1].0, "POST /v1/tables?dry_run=true");
 }
 
@@ -105,10 +105,10 @@ async fn a_promise_that_cannot_be_kept_is_refused_with_the_nearest_and_the_next_
     assert_eq!(
         error,
         "read=strong needs writers=consensus; the nearest that can be kept is read=quorum(2)\n\
-         nothing was changed; `lightcone table presets` shows settings that go together"
+         nothing was changed; `lightcone table presets` shows valid combinations of dials"
     );
     let error = ask(&door, &["show", "crats"]).await.expect_err("unknown");
-    assert_eq!(error, "no table 'crats' is declared\n`lightcone table list` shows the tables that are declared");
+    assert_eq!(error, "there is no table 'crats'\n`lightcone table list` shows the existing tables");
 }
 
 #[tokio::test]
@@ -116,16 +116,16 @@ async fn a_change_that_collapses_values_is_made_only_if_that_was_agreed_to() {
     let door = node().await;
     let error = ask(&door, &["alter", "carts", "--merge", "lww"]).await.expect_err("not agreed");
     assert!(
-        error.starts_with("this change would collapse 3 keys, 6 values: of concurrent values one stays"),
+        error.starts_with("this change would collapse 3 keys, 6 values: each key keeps one of its concurrent values"),
         "{error}"
     );
-    assert!(error.ends_with("nothing was changed; to agree to that, add --collapse"), "{error}");
+    assert!(error.ends_with("nothing was changed; to confirm, add --collapse"), "{error}");
     let questions = |door: &TestDoor| door.asked().into_iter().map(|(question, _)| question).collect::<Vec<_>>();
     assert_eq!(questions(&door), ["PATCH /v1/tables/carts?dry_run=true"]);
     let text = ask(&door, &["alter", "carts", "--merge", "lww", "--dry-run"]).await.expect("right");
-    assert!(text.ends_with("it would collapse 3 keys, 6 values: to agree to that, add --collapse\n"), "{text}");
+    assert!(text.ends_with("it would collapse 3 keys, 6 values; to confirm, add --collapse\n"), "{text}");
     let text = ask(&door, &["alter", "carts", "--merge", "lww", "--collapse"]).await.expect("agreed");
-    assert!(text.starts_with("table carts is changed, version 2\n"), "{text}");
+    assert!(text.starts_with("table carts was changed, version 2\n"), "{text}");
     assert_eq!(door.asked()[2], ("PATCH /v1/tables/carts".to_owned(), json!({ "merge": "lww", "collapse": true })));
     // A change that collapses nothing needs no agreement.
     ask(&door, &["alter", "carts", "--ack", "majority"]).await.expect("harmless");
@@ -145,7 +145,7 @@ async fn a_narrower_placement_says_who_removes_copies() {
     assert!(text.ends_with("\n\nthese regions remove their copies: us-east\n"), "{text}");
     let error = ask(&door, &["alter", "carts", "--placement", "everywhere"]).await.expect_err("elsewhere");
     assert!(
-        error.ends_with("ask a node of eu-west\nnothing was changed; name a node of that region with --at"),
+        error.ends_with("ask a node of eu-west\nnothing was changed; select a node of that region with --at"),
         "{error}"
     );
 }
@@ -157,14 +157,16 @@ async fn a_wider_placement_says_that_it_has_begun_and_how_to_watch_it() {
     let text = ask(&door, &[&words[..], &["--dry-run"]].concat()).await.expect("right");
     assert!(text.contains("\nits records would be copied to tokyo, us-east\n\nit would collapse nothing\n"), "{text}");
     assert!(
-        text.contains("\n  arriving   tokyo, us-east (records are being copied; counts once they are here)\n"),
+        text.contains(
+            "\n  arriving   tokyo, us-east (records are being copied; joins the placement when the copy is complete)\n"
+        ),
         "{text}"
     );
     let text = ask(&door, &words).await.expect("begun");
-    assert!(text.starts_with("table papers is changed, version 2\n"), "{text}");
+    assert!(text.starts_with("table papers was changed, version 2\n"), "{text}");
     assert!(
         text.ends_with(
-            "\nits records are being copied to tokyo, us-east: `lightcone table show papers` tells when they are there\n"
+            "\nits records are being copied to tokyo, us-east; `lightcone table show papers` shows when the copy is complete\n"
         ),
         "{text}"
     );
@@ -174,19 +176,19 @@ async fn a_wider_placement_says_that_it_has_begun_and_how_to_watch_it() {
 async fn a_change_of_nothing_or_of_another_version_is_refused() {
     let door = node().await;
     let error = ask(&door, &["alter", "carts"]).await.expect_err("nothing to change");
-    assert!(error.starts_with("nothing to change: name at least one dial") && door.asked().is_empty(), "{error}");
+    assert!(error.starts_with("nothing to change: pass at least one dial") && door.asked().is_empty(), "{error}");
     let error = ask(&door, &["alter", "carts", "--ack", "all", "--expect-version", "7"]).await.expect_err("too late");
     assert_eq!(
         error,
         "table carts is at version 1, not 7\n\
-         nothing was changed; `lightcone table show` tells how it is now, `lightcone table history` who was first"
+         nothing was changed; `lightcone table show` shows the current dials, and `lightcone table history` shows the concurrent change"
     );
 }
 
 #[tokio::test]
 async fn dials_that_the_table_has_already_change_nothing() {
     let text = ask(&node().await, &["alter", "carts", "--read", "session"]).await;
-    assert_eq!(text.as_deref(), Ok("table carts has these dials already, version 1; nothing was changed\n"));
+    assert_eq!(text.as_deref(), Ok("table carts already has these dials, version 1; nothing was changed\n"));
 }
 
 #[tokio::test]
@@ -196,7 +198,7 @@ async fn lists_and_json_are_what_the_node_says() {
     let said: Value = serde_json::from_str(&ask(&door, &["list", "--json"]).await.expect("a list")).expect("JSON");
     assert_eq!(said, json!({ "tables": [carts(1)] }));
     assert_eq!(ask(&door, &["drop", "carts", "--json"]).await.as_deref(), Ok("{}\n"));
-    assert!(ask(&door, &["drop", "carts"]).await.expect("dropped").starts_with("table carts is no longer declared"));
+    assert!(ask(&door, &["drop", "carts"]).await.expect("dropped").starts_with("table carts was dropped"));
     assert!(ask(&door, &["history", "carts"]).await.expect("a history").contains("created: writers any, ack majority"));
     assert!(
         ask(&door, &["presets", "crdt"])

@@ -41,7 +41,7 @@ fn forecast(text: String) -> Result<Value, Problem> {
 /// Passes a request on to the process that runs the dev world, which takes orders from this machine only.
 async fn ask_world(operated: &Operated, method: &str, path: &str, body: Option<String>) -> Result<Value, Problem> {
     let world = operated.world.as_ref();
-    let world = world.ok_or_else(|| Problem::not_found("this node belongs to no development world"))?;
+    let world = world.ok_or_else(|| Problem::not_found("this node is not part of a dev cluster"))?;
     let answer = world.ask(method, path, body.as_deref(), ORDER_MAX).await;
     let answer = answer.map_err(|error| Problem::unavailable(error.to_string()))?;
     let is_refused = (400..500).contains(&answer.status);

@@ -17,7 +17,7 @@ pub enum Error {
         source: io::Error,
     },
     /// Not TOML.
-    #[error("{}: not TOML: {what}", file.display())]
+    #[error("{}: invalid TOML: {what}", file.display())]
     Syntax {
         /// Which file.
         file: PathBuf,

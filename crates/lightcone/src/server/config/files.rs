@@ -15,8 +15,8 @@ pub fn troubles(config: &Config, now_ms: u64) -> Vec<String> {
             let error = File::open(path).and_then(|mut file| std::io::copy(&mut file, &mut std::io::sink())).err()?;
             let error = lc_env::about_path(path, error);
             let without = match setting {
-                "link.authority_key_file" => "no node can be invited here without it",
-                _ => "the node does not start without it",
+                "link.authority_key_file" => "this node cannot invite other nodes without it",
+                _ => "the node cannot start without it",
             };
             Some(format!("{setting} = \"{}\": cannot be read: {error}; {without}", path.display()))
         })
@@ -67,7 +67,7 @@ fn unfit(config: &Config, now_ms: u64) -> Vec<String> {
         identity.check(now_ms)?;
         let node = NodeName::new(&config.node.region, config.node.node_id)?;
         let other = *identity.name() != node;
-        Ok(other.then(|| format!("the certificate is for {}, this is {node}", identity.name())))
+        Ok(other.then(|| format!("the certificate is for {}, but this is {node}", identity.name())))
     };
     let of_links = own().unwrap_or_else(|error| Some(error.to_string()));
     let of_door = |name: &str, tls: &Option<super::TlsFiles>| {
@@ -112,7 +112,7 @@ mod tests {
         assert_eq!(found(), Vec::<String>::new());
         issue(2);
         let unfit = found();
-        assert_eq!(unfit[0], "[link]: the certificate is for node 2 in oslo, this is node 1 in oslo");
+        assert_eq!(unfit[0], "[link]: the certificate is for node 2 in oslo, but this is node 1 in oslo");
         assert!(unfit.len() == 2 && unfit[1].starts_with("[http]: "), "{unfit:?}");
         let odd = text.replace("door.key", "door.key\u{a0}").replace("\"data\"", "\"data\u{a0}\"");
         fs::write(file("node.toml"), odd).expect("written");

@@ -100,7 +100,7 @@ fn an_unknown_setting_is_refused_with_the_nearest_right_name() {
 fn what_only_looks_right_is_named() {
     let blank = with("[resp]\nclients_max\u{a0}= 1").expect_err("no blank");
     assert!(
-        blank.contains("not TOML")
+        blank.contains("invalid TOML")
             && blank.ends_with("line 12 has a no-break space (U+00A0): type a blank in its place, or nothing"),
         "{blank}"
     );
@@ -144,15 +144,15 @@ fn a_missing_setting_is_named_with_a_line_that_would_do() {
     assert!(error.ends_with("node_id is missing: add node_id = 1"), "{error}");
     let error = read(&LEAST.replace("key_file", "# key_file")).expect_err("no key");
     assert!(error.ends_with("link.key_file is missing: add key_file = \"node.key\" to [link]"), "{error}");
-    assert!(read("node_id =").expect_err("no TOML").contains("not TOML"));
+    assert!(read("node_id =").expect_err("no TOML").contains("invalid TOML"));
 }
 
 #[test]
 fn two_nodes_cannot_share_a_number_or_an_address() {
     let peer =
         |id: u16, port: u16| format!("[[peers]]\nnode_id = {id}\nregion = \"eu\"\naddress = \"127.0.0.1:{port}\"\n");
-    refused(&peer(1, 1), "peers[0].node_id = 1: another node has this number; each needs its own");
-    refused(&(peer(2, 1) + &peer(2, 2)), "peers[1].node_id = 2: another node has this number; each needs its own");
+    refused(&peer(1, 1), "peers[0].node_id = 1: another node has this id; node ids must be unique");
+    refused(&(peer(2, 1) + &peer(2, 2)), "peers[1].node_id = 2: another node has this id; node ids must be unique");
     refused(&(peer(2, 1) + &peer(3, 1)), "peers[1].address = \"127.0.0.1:1\": another peer has this address");
 }
 
@@ -162,7 +162,7 @@ fn beyond_loopback_a_door_needs_certificates_and_must_know_its_clients() {
     refused(
         "[resp]\nlisten = \"0.0.0.0:6379\"",
         &format!(
-            "resp.listen = \"0.0.0.0:6379\": others than this machine could connect; \
+            "resp.listen = \"0.0.0.0:6379\": other machines could connect to this address; \
         add certificate_file and key_file, and password_file or client_authority_file to [resp], {end}"
         ),
     );
@@ -170,22 +170,22 @@ fn beyond_loopback_a_door_needs_certificates_and_must_know_its_clients() {
     refused(
         &format!("[resp]\nlisten = \"[::]:6379\"\n{tls}"),
         &format!(
-            "resp.listen = \"[::]:6379\": others than this machine could connect; \
+            "resp.listen = \"[::]:6379\": other machines could connect to this address; \
         add password_file or client_authority_file to [resp], {end}"
         ),
     );
     refused(
         &format!("[http]\nlisten = \"10.0.0.1:80\"\n{tls}"),
         &format!(
-            "http.listen = \"10.0.0.1:80\": others than this machine could connect; \
+            "http.listen = \"10.0.0.1:80\": other machines could connect to this address; \
         add token_file to [http], {end}"
         ),
     );
     assert!(with(&format!("[resp]\nlisten = \"0.0.0.0:6379\"\nclient_authority_file = \"c\"\n{tls}")).is_ok());
-    refused("[resp]\ncertificate_file = \"a\"", "resp.certificate_file = \"a\": needs key_file beside it");
+    refused("[resp]\ncertificate_file = \"a\"", "resp.certificate_file = \"a\": requires key_file");
     refused(
         "[resp]\nclient_authority_file = \"a\"",
-        "resp.client_authority_file = \"a\": needs certificate_file and key_file beside it",
+        "resp.client_authority_file = \"a\": requires certificate_file and key_file",
     );
 }
 
@@ -198,7 +198,7 @@ fn a_secret_comes_from_a_file_that_only_its_owner_can_read() {
     let more = format!("[resp]\npassword_file = \"{}\"", file.display());
     mode(0o640);
     let error = with(&more).expect_err("too open");
-    assert!(error.contains("others can read this file (mode 0640); run: chmod 600"), "{error}");
+    assert!(error.contains("other users can read this file (mode 0640); run: chmod 600"), "{error}");
     mode(0o600);
     assert!(with(&more).expect("right").node.password.expect("one").is(b"s3cret"));
     fs::write(&file, "\n").expect("written");
@@ -211,14 +211,14 @@ fn links_are_shaped_only_where_that_is_allowed() {
     let shape = "[[emulation]]\npeer = 2\none_way_ms = 41.5\ncut = true\n";
     refused(
         &format!("{peer}{shape}"),
-        "emulation_allowed = false: [[emulation]] is for development; set this to true or leave it out",
+        "emulation_allowed = false: [[emulation]] is for development only; set this to true or remove the section",
     );
     let allowed = format!("emulation_allowed = true\n{LEAST}");
     let config = read(&format!("{allowed}{peer}{shape}")).expect("right");
     let (peer_id, shape) = config.node.shapes[0];
     assert_eq!((peer_id, shape.one_way, shape.cut), (2, Duration::from_micros(41_500), true));
     let error = read(&format!("{allowed}[[emulation]]\npeer = 2\n")).expect_err("no such peer");
-    assert!(error.contains("emulation[0].peer = 2: no [[peers]] has this node_id"), "{error}");
+    assert!(error.contains("emulation[0].peer = 2: no [[peers]] entry has this node_id"), "{error}");
 }
 
 #[test]
@@ -231,11 +231,11 @@ fn a_region_stands_somewhere_under_some_law_or_nobody_says_where() {
     assert_eq!((config.node.latitude, config.node.longitude), (Some(52.4), Some(5.0)));
     assert_eq!(config.node.jurisdictions, ["eu", "nl"]);
     for (wrong, said) in [
-        ("latitude = 52.4", "latitude = 52.4: needs longitude beside it"),
-        ("longitude = 5.0", "longitude = 5.0: needs latitude beside it"),
+        ("latitude = 52.4", "latitude = 52.4: requires longitude"),
+        ("longitude = 5.0", "longitude = 5.0: requires latitude"),
         ("latitude = 91\nlongitude = 5", "latitude = 91: must be a number from -90 to 90"),
-        ("jurisdictions = \"eu,,nl\"", "jurisdictions = \"eu,,nl\": '' is no name"),
-        ("jurisdictions = \"EU\"", "'EU' is no name; write names between commas"),
+        ("jurisdictions = \"eu,,nl\"", "jurisdictions = \"eu,,nl\": '' is not a valid name"),
+        ("jurisdictions = \"EU\"", "'EU' is not a valid name; use comma-separated names"),
     ] {
         let error = top(wrong).expect_err(wrong).to_string();
         assert!(error.contains(said), "{error}");
@@ -291,7 +291,7 @@ fn what_is_configured_goes_before_what_follows_from_the_memory() {
 fn the_largest_request_and_reply_fit_into_the_room_for_all() {
     refused(
         "[resp]\nbuffers_bytes_max = 67108864\n",
-        "resp.buffers_bytes_max = 67108864: request_bytes_max, limits.reply_bytes_max and 4 MiB must fit; set it to 138412032 or more",
+        "resp.buffers_bytes_max = 67108864: must be at least request_bytes_max + limits.reply_bytes_max + 4 MiB; set it to 138412032 or more",
     );
     let small =
         "[resp]\nbuffers_bytes_max = 67108864\nrequest_bytes_max = 16777216\n[limits]\nreply_bytes_max = 16777216\n";

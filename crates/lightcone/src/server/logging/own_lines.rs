@@ -11,16 +11,16 @@ pub fn tell_of_start(node: &Arc<Node>, resp: SocketAddr, http: SocketAddr) {
     let (config, status) = (node.config(), node.status());
     let (cluster, region, node_id) = (&config.cluster, &config.region, config.node_id);
     let takes = match (status.takes_writes, node.serves_reads()) {
-        (true, _) => "takes reads and writes",
-        (false, Ok(())) => "takes reads, but no writes yet",
-        (false, Err(_)) => "takes no clients yet",
+        (true, _) => "accepts reads and writes",
+        (false, Ok(())) => "accepts reads, but no writes yet",
+        (false, Err(_)) => "accepts no clients yet",
     };
     tracing::info!(target: OWN, cluster, region, node_id, "ready: {takes}");
-    tracing::info!(target: OWN, redis = %resp, http = %http, links_udp = %config.link.listen, "listens");
+    tracing::info!(target: OWN, redis = %resp, http = %http, links_udp = %config.link.listen, "listening");
     let dir = config.data_dir.display();
     tracing::info!(target: OWN, %dir, keys = status.keys, cache_bytes = config.cache_bytes, "data");
     if let Some(why) = &status.disk.refuses {
-        tracing::warn!(target: OWN, why, "takes no writes");
+        tracing::warn!(target: OWN, why, "rejecting writes");
     }
     tokio::spawn(tell_of_writes(node.clone(), Writes::at_start(status.takes_writes, status.disk.refuses.is_some())));
 }
@@ -31,8 +31,8 @@ async fn tell_of_writes(node: Arc<Node>, mut writes: Writes) {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let status = node.status();
         match writes.look(status.takes_writes) {
-            Some(Word::Refused) => tracing::warn!(target: OWN, why = status.trouble, "takes no writes"),
-            Some(Word::Taken) => tracing::info!(target: OWN, "takes writes now"),
+            Some(Word::Refused) => tracing::warn!(target: OWN, why = status.trouble, "rejecting writes"),
+            Some(Word::Taken) => tracing::info!(target: OWN, "accepting writes"),
             None => {}
         }
     }

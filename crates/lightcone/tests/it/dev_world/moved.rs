@@ -78,11 +78,11 @@ fn a_clone_of_a_node_that_wrote_on_never_writes() {
     let world = DevWorld::start(dir.path());
     world.comes_to(0, "SET greeting hello", "+OK");
     world.comes_to(1, "GET greeting", "$5 hello");
-    assert_eq!(world.must(&["kill", "us-east"]), "us-east is killed");
+    assert_eq!(world.must(&["kill", "us-east"]), "us-east was killed");
     let clone = dir.path().join("clone");
     copy_all(&dir.path().join("us-east"), &clone);
     remount(&clone.join("data"));
-    assert_eq!(world.must(&["start", "us-east"]), "us-east runs");
+    assert_eq!(world.must(&["start", "us-east"]), "us-east is running");
     world.comes_to(0, "SET greeting ours", "+OK");
     world.comes_to(1, "GET greeting", "$4 ours");
 
@@ -90,12 +90,12 @@ fn a_clone_of_a_node_that_wrote_on_never_writes() {
     let [resp, http, link] = [7, 8, 9].map(|more| world.base + more);
     move_to(&clone.join("node.toml"), &[("resp", resp), ("http", http), ("link", link)]);
     let _second = Second::start(&clone.join("node.toml"), &["--only-copy"]);
-    comes_to_say(http, "elsewhere than before");
+    comes_to_say(http, "location has changed");
     let refused = ask_at(resp, "SET greeting theirs").expect("an answer");
     assert!(refused.starts_with("-UNAVAILABLE"), "{refused}");
 
     // Once the original is gone, the other regions report the writes that it made since.
-    assert_eq!(world.must(&["kill", "us-east"]), "us-east is killed");
+    assert_eq!(world.must(&["kill", "us-east"]), "us-east was killed");
     comes_to_say(http, "of this node's writes, but the data directory has only");
     let refused = ask_at(resp, "SET greeting theirs").expect("an answer");
     assert!(refused.starts_with("-UNAVAILABLE"), "{refused}");

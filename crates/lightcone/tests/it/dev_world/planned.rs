@@ -75,7 +75,7 @@ fn every_preset_is_what_the_plan_said() {
         assert_eq!(floors(&shown["explanation"]), floors(&planned["explanation"]), "{preset}");
     }
     let beside = lightcone(&world, &["plan", file, "--from-cluster", "--sample-s", "1"]).expect("a page");
-    assert!(beside.contains("Forecast beside what came") && beside.contains("measured by the cluster"), "{beside}");
+    assert!(beside.contains("Forecast and measurements") && beside.contains("measured by the cluster"), "{beside}");
     let same = |row: &&str| row.trim_start().starts_with("dials of ") && row.ends_with("the same");
     assert_eq!(beside.lines().filter(same).count(), presets.len(), "{beside}");
     let own = lightcone(&world, &["plan", "--from-cluster", "--sample-s", "1", "--example"]).expect("a plan");

@@ -151,6 +151,7 @@ const OWNERS: &[(&str, &str)] = &[
 
 /// The crates that a pure room may import: memory, hashing, a keyed hash, text forms, errors. Nothing that opens, waits, or draws lots.
 const PURE_VENDORS: &[&str] = &[
+    "base64",
     "bytes",
     "mlua",
     "parking_lot",
@@ -162,6 +163,7 @@ const PURE_VENDORS: &[&str] = &[
     "serde_json",
     "sha2",
     "smallvec",
+    "strsim",
     "thiserror",
     "toml",
     "xxhash-rust",

@@ -1,6 +1,6 @@
 //! TLS for the doors: encrypts clients' connections when a node listens beyond loopback.
 //!
-//! TLS 1.3 only, as on links. It is implemented here so that no door depends on the TLS library.
+//! Listeners accept only TLS 1.3, as links do. It is implemented here so that no door depends on the TLS library.
 
 use std::io;
 use std::path::Path;
@@ -11,7 +11,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
-use rustls::version::TLS13;
+use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -107,14 +107,14 @@ pub struct VisitorTls {
 }
 
 impl VisitorTls {
-    /// Trusts `authority`, PEM.
+    /// Trusts `authority`, PEM. Also offers TLS 1.2, which some webhook receivers and load balancers require.
     ///
     /// # Errors
     /// `File` or `Certificate`, saying what is wrong with it.
     pub fn load(authority: &Path) -> Result<VisitorTls, Error> {
         let config = ClientConfig::builder_with_provider(provider())
-            .with_protocol_versions(&[&TLS13])
-            .map_err(|e| unusable("speak TLS 1.3", &e))?
+            .with_protocol_versions(&[&TLS13, &TLS12])
+            .map_err(|e| unusable("set up TLS", &e))?
             .with_root_certificates(roots(authority)?)
             .with_no_client_auth();
         Ok(VisitorTls { connector: TlsConnector::from(Arc::new(config)) })

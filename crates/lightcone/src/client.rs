@@ -1,6 +1,7 @@
 //! How commands call a node's HTTP API.
 
 pub(crate) mod endpoint;
+mod exchange;
 pub(crate) mod http;
 pub(crate) mod options;
 #[cfg(test)]

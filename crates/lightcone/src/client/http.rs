@@ -1,12 +1,17 @@
-//! A minimal HTTP/1.1 client for requests to a node or the dev world: one request per connection.
+//! The HTTP client for nodes, the dev cluster, webhooks and trace collectors: one request per connection.
 
 use std::path::Path;
 use std::time::Duration;
 
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::Request;
+use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST};
 use lc_net::VisitorTls;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::net::TcpStream;
 
+use super::exchange::{NoResponse, Response, exchange};
 use crate::Error;
 use crate::cli::DEFAULT_AT;
 
@@ -73,23 +78,26 @@ impl Target {
 
     /// Sends a request, with a JSON body if there is one, and reads the answer, all within `limit`.
     pub async fn ask(&self, method: &str, path: &str, body: Option<&str>, limit: Duration) -> Result<Answer, Error> {
-        let asking = self.ask_without_limit(method, path, body);
-        match tokio::time::timeout(limit, asking).await {
-            Ok(answer) => answer.map_err(|why| Error::Asked(format!("{method} {}{path}: {why}", self.shown()))),
-            Err(_) => Err(Error::Asked(format!(
-                "{method} {}{path}: no answer within {} s",
-                self.shown(),
-                limit.as_secs_f64()
-            ))),
-        }
+        let failed = |why: String| Error::Asked(format!("{method} {}{path}: {why}", self.shown()));
+        let response = self.send(method, path, body, ANSWER_BYTES_MAX, limit).await.map_err(failed)?;
+        let body = String::from_utf8(response.body.map_err(failed)?);
+        Ok(Answer { status: response.status, body: body.map_err(|_| failed("the response is not text".to_owned()))? })
     }
 
     /// Downloads the bytes at a path; returns the status and the unchanged body.
     pub async fn fetch(&self, path: &str, limit: Duration) -> Result<(u16, Vec<u8>), Error> {
-        let said = |why: String| Error::Asked(format!("GET {}{path}: {why}", self.shown()));
-        match tokio::time::timeout(limit, self.raw("GET", path, None, FETCHED_BYTES_MAX)).await {
-            Ok(answer) => answer.and_then(|bytes| parse_bytes(&bytes)).map_err(said),
-            Err(_) => Err(said(format!("no answer within {} s", limit.as_secs_f64()))),
+        let failed = |why: String| Error::Asked(format!("GET {}{path}: {why}", self.shown()));
+        let response = self.send("GET", path, None, FETCHED_BYTES_MAX, limit).await.map_err(failed)?;
+        Ok((response.status, response.body.map_err(failed)?))
+    }
+
+    /// Posts JSON to a webhook. The status alone decides whether it was accepted. The path is often the webhook's secret,
+    /// so an error contains neither the path nor the response body, which may repeat the path.
+    pub async fn notify(&self, path: &str, body: &str, limit: Duration) -> Result<(), Error> {
+        let failed = |why: String| Error::Asked(format!("POST {}: {why}", self.shown()));
+        match self.send("POST", path, Some(body), ANSWER_BYTES_MAX, limit).await.map_err(failed)?.status {
+            200..300 => Ok(()),
+            status => Err(failed(format!("HTTP status {status}"))),
         }
     }
 
@@ -98,29 +106,36 @@ impl Target {
         format!("{}://{}:{}", if self.tls.is_some() { "https" } else { "http" }, self.host, self.port)
     }
 
-    async fn ask_without_limit(&self, method: &str, path: &str, body: Option<&str>) -> Result<Answer, String> {
-        parse(&self.raw(method, path, body, ANSWER_BYTES_MAX).await?)
+    async fn send(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&str>,
+        body_bytes_max: usize,
+        limit: Duration,
+    ) -> Result<Response, String> {
+        let request = self.request(method, path, body).map_err(|error| format!("the request is invalid: {error}"))?;
+        let response = tokio::time::timeout(limit, self.connect_and_send(request, body_bytes_max)).await;
+        response.map_err(|_| format!("no answer within {} s", limit.as_secs_f64()))?
     }
 
-    async fn raw(&self, method: &str, path: &str, body: Option<&str>, bytes_max: u64) -> Result<Vec<u8>, String> {
-        let text = |error: std::io::Error| error.to_string();
+    async fn connect_and_send(&self, request: Request<Full<Bytes>>, body_bytes_max: usize) -> Result<Response, String> {
         let bare = self.host.trim_start_matches('[').trim_end_matches(']');
-        let stream = TcpStream::connect((bare, self.port)).await.map_err(text)?;
-        let request = self.request(method, path, body);
-        match &self.tls {
-            None => {
-                let answer = exchange(stream, &request, bytes_max).await?;
-                let speaks_tls = answer.starts_with(&TLS_ALERT);
-                if speaks_tls { Err(self.other_scheme("https", "http", ", with --authority FILE")) } else { Ok(answer) }
-            }
+        let stream = TcpStream::connect((bare, self.port)).await.map_err(|error| error.to_string())?;
+        let response = match &self.tls {
+            None => exchange(stream, request, body_bytes_max).await,
             Some(tls) => {
                 let secured = tls.connect(bare, stream).await.map_err(|error| match error.to_string() {
                     text if text.contains("InvalidContentType") => self.other_scheme("http", "https", ""),
                     text => untrusted(text),
                 });
-                exchange(secured?, &request, bytes_max).await
+                exchange(secured?, request, body_bytes_max).await
             }
-        }
+        };
+        response.map_err(|why| match why {
+            NoResponse::TlsAlert => self.other_scheme("https", "http", ", with --authority FILE"),
+            NoResponse::Failed(why) => why,
+        })
     }
 
     fn other_scheme(&self, right: &str, wrong: &str, with: &str) -> String {
@@ -128,16 +143,16 @@ impl Target {
         format!("this door speaks {right}, not {wrong}\nname it as {right}://{place}{with}")
     }
 
-    fn request(&self, method: &str, path: &str, body: Option<&str>) -> String {
-        let mut head =
-            format!("{method} {path} HTTP/1.1\r\nHost: {}:{}\r\nConnection: close\r\n", self.host, self.port);
+    fn request(&self, method: &str, path: &str, body: Option<&str>) -> hyper::http::Result<Request<Full<Bytes>>> {
+        let host = format!("{}:{}", self.host, self.port);
+        let mut request = Request::builder().method(method).uri(path).header(HOST, host).header(CONNECTION, "close");
         if let Some(token) = &self.token {
-            head.push_str(&format!("Authorization: Bearer {token}\r\n"));
+            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
-        if let Some(body) = body {
-            head.push_str(&format!("Content-Type: application/json\r\nContent-Length: {}\r\n", body.len()));
+        if body.is_some() {
+            request = request.header(CONTENT_TYPE, "application/json");
         }
-        format!("{head}\r\n{}", body.unwrap_or_default())
+        request.body(Full::from(body.unwrap_or_default().to_owned()))
     }
 }
 
@@ -155,8 +170,8 @@ impl Answer {
 
 /// Encodes a name as a path segment or as a value in a query.
 pub fn segment(name: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    name.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(name, RESERVED).to_string()
 }
 
 /// The URL that was probably meant: the same host, with the parts that are right.
@@ -201,52 +216,13 @@ fn untrusted(text: String) -> String {
     )
 }
 
-async fn exchange(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: &str,
-    bytes_max: u64,
-) -> Result<Vec<u8>, String> {
-    stream.write_all(request.as_bytes()).await.map_err(|error| error.to_string())?;
-    stream.flush().await.map_err(|error| error.to_string())?;
-    let mut bytes = Vec::new();
-    let mut bounded = stream.take(bytes_max);
-    bounded.read_to_end(&mut bytes).await.map_err(|error| error.to_string())?;
-    Ok(bytes)
-}
-
-fn parse(bytes: &[u8]) -> Result<Answer, String> {
-    let (status, body) = parse_bytes(bytes)?;
-    Ok(Answer { status, body: String::from_utf8(body).map_err(|_| "the answer is not text")? })
-}
-
-fn parse_bytes(bytes: &[u8]) -> Result<(u16, Vec<u8>), String> {
-    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n").ok_or("the answer is not HTTP")?;
-    let (head, body) = (&bytes[..end], &bytes[end + 4..]);
-    let head = std::str::from_utf8(head).map_err(|_| "the answer is not HTTP")?;
-    let status = head.strip_prefix("HTTP/1.").and_then(|rest| rest.get(2..5)).and_then(|code| code.parse().ok());
-    let status = status.ok_or("the answer is not HTTP")?;
-    let length = head
-        .lines()
-        .filter_map(|line| line.split_once(':'))
-        .find(|(name, _)| name.eq_ignore_ascii_case("content-length"));
-    match length.map(|(_, length)| length.trim().parse::<usize>()) {
-        Some(Ok(length)) if length != body.len() => {
-            Err(format!("the answer ended after {} of {length} bytes", body.len()))
-        }
-        Some(Err(_)) => Err("the answer's length is no number".to_owned()),
-        Some(Ok(_)) | None => Ok((status, body.to_vec())),
-    }
-}
-
 /// Names the ways to say whom to trust.
 const NAME_AUTHORITY: &str = "--authority FILE or LIGHTCONE_AUTHORITY, the certificate that signed the node's; in a shell that has read `operator.sh` from \
      the node's directory, where `lightcone cluster init` wrote it, all of this is set";
-/// The first bytes of a TLS server's answer to something else than TLS: an alert.
-const TLS_ALERT: [u8; 2] = [21, 3];
 /// Enough for a status with 63 peers, which takes a hundredth of this.
-const ANSWER_BYTES_MAX: u64 = 16 * 1024 * 1024;
+const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// A piece of a backup has about 4 MiB, or more if it contains a larger record.
-const FETCHED_BYTES_MAX: u64 = 256 * 1024 * 1024;
+const FETCHED_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 #[cfg(test)]
 mod tests {
@@ -256,7 +232,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
-    use super::{Answer, Target, Trust, likely, parse, segment};
+    use super::{Answer, Target, Trust, likely, segment};
     use crate::client::test_endpoint::TestDoor;
 
     fn target(url: &str) -> Result<String, String> {
@@ -325,18 +301,29 @@ mod tests {
         assert!(error.contains("this door speaks https, not http\nname it as https://127.0.0.1:"), "{error}");
     }
 
-    #[test]
-    fn an_answer_is_a_status_and_a_whole_body() {
-        let answer = |text: &str| parse(text.as_bytes());
-        let ok = Answer { status: 200, body: "{}".to_owned() };
-        assert_eq!(answer("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"), Ok(ok));
-        assert_eq!(
-            answer("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{}"),
-            Err("the answer ended after 2 of 9 bytes".to_owned())
-        );
-        for text in ["", "+PONG\r\n\r\n", "HTTP/1.1\r\n\r\n", "HTTP/1.1 é\r\n\r\n"] {
-            assert_eq!(answer(text), Err("the answer is not HTTP".to_owned()), "{text}");
+    #[tokio::test]
+    async fn a_webhook_is_judged_by_its_status_and_errors_omit_its_path() {
+        let server = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let target = Target::local(server.local_addr().expect("it listens").port());
+        for (reply, why) in [
+            ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok", None),
+            ("HTTP/1.0 404 Not Found\r\n\r\n{\"detail\":\"no /secret\"}", Some("HTTP status 404")),
+            ("+PONG\r\n", Some("the response is not HTTP")),
+        ] {
+            let serve = async {
+                let (mut stream, _) = server.accept().await.expect("a client");
+                let mut request = Vec::new();
+                while !request.ends_with(b"\r\n\r\n{}") {
+                    assert!(stream.read_buf(&mut request).await.expect("the request") > 0);
+                }
+                stream.write_all(reply.as_bytes()).await.expect("sent");
+            };
+            let (sent, ()) = tokio::join!(target.notify("/secret", "{}", Duration::from_secs(30)), serve);
+            let expected = why.map(|why| format!("POST {}: {why}", target.shown()));
+            assert_eq!(sent.err().map(|error| error.to_string()), expected);
         }
+        let silence = target.notify("/secret", "{}", Duration::from_millis(50)).await.expect_err("no response");
+        assert_eq!(silence.to_string(), format!("POST {}: no answer within 0.05 s", target.shown()));
     }
 
     #[test]

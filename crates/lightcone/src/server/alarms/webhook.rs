@@ -64,8 +64,7 @@ impl Webhook {
                 self.news.notified().await;
                 continue;
             };
-            let sent = self.target.ask("POST", &self.path, Some(&body.to_string()), LIMIT).await;
-            let Err(error) = sent.and_then(crate::client::http::Answer::ok) else {
+            let Err(error) = self.target.notify(&self.path, &body.to_string(), LIMIT).await else {
                 pause = PAUSE_MIN;
                 continue;
             };

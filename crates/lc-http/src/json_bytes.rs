@@ -2,19 +2,18 @@
 
 use std::fmt;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Number, Value, json};
 
-use crate::base64;
-
 /// Bytes as a JSON value: a string, or `{"base64": ...}`.
 pub(crate) fn show(bytes: &[u8]) -> Value {
     match std::str::from_utf8(bytes) {
         Ok(text) => Value::from(text),
-        Err(_) => json!({ "base64": base64::encode(bytes) }),
+        Err(_) => json!({ "base64": BASE64_STANDARD.encode(bytes) }),
     }
 }
 
@@ -108,7 +107,7 @@ impl<'de> Visitor<'de> for SentVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Sent, A::Error> {
         let wrong = || de::Error::custom("bytes are {\"base64\": \"...\"}, in the standard alphabet, with padding");
         let bytes = match map.next_key::<String>()?.as_deref() {
-            Some("base64") => base64::decode(&map.next_value::<String>()?).ok_or_else(wrong)?,
+            Some("base64") => BASE64_STANDARD.decode(map.next_value::<String>()?).map_err(|_| wrong())?,
             _ => return Err(wrong()),
         };
         match map.next_key::<String>()? {
@@ -190,5 +189,12 @@ mod tests {
         assert_eq!(show_number("9223372036854775807").to_string(), "9223372036854775807");
         assert_eq!(show_number("0.3").to_string(), "0.3");
         assert_eq!(show_number("36028797018963971.5").to_string(), r#""36028797018963971.5""#);
+    }
+
+    #[test]
+    fn base64_with_wrong_padding_spare_bits_or_other_characters_is_refused() {
+        for text in ["Zg", "Zg=", "Zg==Zg==", "Z===", "====", "Zh==", "Zm9=", "Zm 9", "Zm9-", "é9v="] {
+            assert!(serde_json::from_value::<super::Sent>(json!({ "base64": text })).is_err(), "{text}");
+        }
     }
 }

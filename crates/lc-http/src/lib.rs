@@ -10,7 +10,6 @@ mod access;
 mod admission;
 mod api_page;
 mod asked;
-mod base64;
 mod condition;
 mod console;
 mod control;

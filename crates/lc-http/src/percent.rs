@@ -2,31 +2,14 @@
 
 /// Decodes `%XX`; `None` if a `%` is not followed by two hex digits.
 pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut left = text.as_bytes();
-    while let Some((&first, rest)) = left.split_first() {
-        left = match first {
-            b'%' => {
-                let (digits, rest) = rest.split_at_checked(2)?;
-                bytes.push(digit(digits[0])? << 4 | digit(digits[1])?);
-                rest
-            }
-            _ => {
-                bytes.push(first);
-                rest
-            }
-        };
-    }
-    Some(bytes)
+    // The library passes a malformed escape through, which would give one key two spellings.
+    let is_escape = |rest: &str| rest.as_bytes().get(..2).is_some_and(|two| two.iter().all(u8::is_ascii_hexdigit));
+    text.split('%').skip(1).all(is_escape).then(|| percent_encoding::percent_decode_str(text).collect())
 }
 
 /// Decodes a name or value of a query, where `+` may stand for a blank.
 pub(crate) fn decode_query(text: &str) -> Option<String> {
     String::from_utf8(decode(&text.replace('+', " "))?).ok()
-}
-
-fn digit(character: u8) -> Option<u8> {
-    char::from(character).to_digit(16).map(|digit| digit as u8)
 }
 
 #[cfg(test)]

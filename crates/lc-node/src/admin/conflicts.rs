@@ -1,5 +1,6 @@
 //! The conflict ledger for operators, and restoring a write that lost.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use lc_member::ledger::{Cursor, Filter, KeptValue, LossId, LossRecord, NotACursor};
 use serde_json::{Value, json};
 
@@ -91,34 +92,6 @@ fn field(loss: &LossRecord) -> Option<Value> {
 pub(crate) fn text_or_base64(bytes: impl AsRef<[u8]>) -> Value {
     match std::str::from_utf8(bytes.as_ref()) {
         Ok(text) => json!(text),
-        Err(_) => json!({ "base64": base64(bytes.as_ref()) }),
-    }
-}
-
-/// RFC 4648, section 4.
-fn base64(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let bits = chunk.iter().fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
-        for at in 0..4 {
-            let digit = bits >> (18 - 6 * at) & 63;
-            text.push(if at <= chunk.len() { char::from(DIGITS[digit as usize]) } else { '=' });
-        }
-    }
-    text
-}
-
-const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-#[cfg(test)]
-mod tests {
-    use super::base64;
-
-    #[test]
-    fn bytes_that_are_no_text_come_as_base64() {
-        let pairs: [(&[u8], &str); 4] = [(b"", ""), (b"f", "Zg=="), (b"fo", "Zm8="), (b"foobar", "Zm9vYmFy")];
-        for (bytes, text) in pairs {
-            assert_eq!(base64(bytes), text);
-        }
+        Err(_) => json!({ "base64": BASE64_STANDARD.encode(bytes.as_ref()) }),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | guarantee | how |
 //! |---|---|
-//! | at most once | a request names the primary's process and term (`terms.rs`); the primary caches its replies (`primary.rs`), and entries carry them to its successor (`answered.rs`) |
+//! | at most once | a request names the primary's process and term (`terms.rs`); the primary caches its replies (`primary.rs`), and entries carry them to its successor (`reply_cache.rs`) |
 //! | in order | a pipelined request names its predecessor (`sender.rs`) |
 //! | no element for a client that is gone | the sender confirms before a blocked command pops (`blocked.rs`) |
 //! | the reply arrives | a reply that no frame can carry aborts the write; large ones are kept until received (`large_replies.rs`) |
@@ -44,7 +44,7 @@ pub(super) struct Forwarding {
 }
 
 impl Forwarding {
-    /// `random` tells this process from earlier ones of the node.
+    /// `random` distinguishes this process from earlier processes of the node.
     pub(super) fn of_process(random: u64) -> Forwarding {
         Forwarding { primary: Primary::of_process(random), ..Forwarding::default() }
     }

@@ -1,6 +1,7 @@
-//! State transfer: getting records from another region where their entries cannot be had any more, where a table arrives in this region, and
-//! where records have to be repaired. `lc_repl::ranges` has the protocol, and `crate::member::state_transfer::ranges` applies it to rows. This file decides when a transfer
-//! begins and which records it may touch, and holds its effects back until a flush has made the records durable.
+//! State transfer: fetching records from another region when their entries are no longer available, when a table is
+//! added to this region, and when records must be repaired. `lc_repl::ranges` has the protocol, and
+//! `crate::member::state_transfer::ranges` applies it to rows. This file chooses when a transfer begins and which
+//! records it may touch, and delays its effects until a flush has made the records durable.
 
 pub(crate) mod departed;
 pub(crate) mod newcomer;
@@ -31,10 +32,11 @@ use ranges::{Do, Here, Purpose, Ranges};
 use repair::Repairs;
 use returning::Returning;
 
-/// A member's state of state transfer.
+/// The state of a member's state transfers.
 pub(super) struct StateTransfer {
     pub(super) ranges: Ranges,
-    /// For each origin: entries up to this sequence number were never in this journal, because records came in their place.
+    /// For each origin, the sequence number up to which entries were never in this journal, because records were
+    /// transferred instead.
     pub(super) adopted: VersionVector,
     /// Effects that wait for a flush, and whether that flush has begun.
     waiting: Vec<(AfterFlush, bool)>,
@@ -43,23 +45,23 @@ pub(super) struct StateTransfer {
     arrived: BTreeMap<String, u64>,
     /// The placement version of the table that is being transferred.
     version: u64,
-    /// Whether peers are asked not to send entries, because everything comes as records.
+    /// Whether peers are asked not to send entries, because all data is transferred as records.
     paused: bool,
     stranded_since: Option<Time>,
     looked_at: Option<Time>,
     turns: u64,
-    /// When the transfer that goes on began.
+    /// When the current transfer began.
     began: Time,
-    /// When it became known which records have to come.
+    /// When the comparison found which records must be transferred.
     pub(super) comes_since: Option<Time>,
     now: Time,
-    /// Nodes that left the cluster, as far as their entries are still to be had from others.
+    /// Removed nodes whose entries may still be available from other nodes.
     pub(super) departed: Departed,
     /// Repairs of rows that differ from a peer's.
     pub(super) repairs: Repairs,
     /// Set until a new node of a region with others has its first records.
     pub(super) newcomer: Option<Newcomer>,
-    /// Set until a node that came back has the writes that it missed.
+    /// Set until a restarted node has the writes that it missed.
     pub(super) returning: Option<Returning>,
 }
 
@@ -68,43 +70,44 @@ pub(super) struct StateTransfer {
 enum AfterFlush {
     /// The applied vector rises to this one.
     Adopt(VersionVector),
-    /// Writes may be decided over the merged rows.
+    /// Writes may be executed on the merged rows.
     Merged,
-    /// Records that this disk had lost are here again.
+    /// Records that were lost on this disk have been restored.
     Mended,
-    /// This table is here, by this version of its placement. Without a name: the records that differed from a peer's are replaced.
+    /// This table is complete here for this version of its placement. An empty name means that a repair has replaced
+    /// the differing records.
     Filled { table: String, version: u64 },
 }
 
-/// A state transfer that goes on, as operators see it.
+/// A state transfer in progress, as operators see it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StateTransferView {
     /// The peer that sends the records.
     pub from: Option<NodeId>,
     /// The table that is transferred; `None`: all tables.
     pub table: Option<String>,
-    /// Whether this region takes records because the missing entries cannot be had any more.
+    /// Whether this is a catch-up, because the missing entries are no longer available.
     pub catches_up: bool,
     /// Whether nothing is replaced, and records are only compared.
     pub only_compares: bool,
-    /// Whether the transfer brings back records that cannot be read here any more.
+    /// Whether the transfer restores records that became unreadable here.
     pub mends: bool,
     /// When the transfer began.
     pub began: Time,
-    /// When it became known which records have to come.
+    /// When the comparison found which records must be transferred.
     pub comes_since: Option<Time>,
-    /// Bytes of records that came.
+    /// Bytes of records received.
     pub bytes: u64,
     /// Ranges that are left; each may be large or small.
     pub left: usize,
-    /// The share of the own records that the scan has read so far, from 0 to 1; `None` while there is no scan.
+    /// The fraction of the local records that the scan has read so far, from 0 to 1; `None` while there is no scan.
     pub share_looked: Option<f64>,
-    /// The share of the records to be transferred that is still left; `None` until it is known which have to come.
+    /// The fraction of the records that remains to be transferred; `None` until the comparison has finished.
     pub share_left: Option<f64>,
 }
 
 impl StateTransfer {
-    /// Reads the state from the store. `new`: nothing was ever applied here.
+    /// Reads the state from the store. `new` is true if nothing was ever applied here.
     pub(super) fn open(
         records: &Records,
         me: ReplicaId,
@@ -118,7 +121,7 @@ impl StateTransfer {
                 .map_err(|source| crate::Error::Malformed { what: "state transfer metadata", source })?,
             None => VersionVector::new(),
         };
-        // Cells that were merged before a crash are in the store, so the doubtful ones can be written anew.
+        // Cells that were merged before a crash are in the store, so the doubtful ones can be rewritten.
         let flushed = vec![AfterFlush::Merged];
         Ok(StateTransfer {
             ranges,
@@ -146,7 +149,7 @@ impl StateTransfer {
         !self.ranges.is_uneven() && self.adopting().is_none()
     }
 
-    /// The vector up to which everything will be applied once the flush under way has succeeded.
+    /// The applied vector after the current flush has succeeded.
     fn adopting(&self) -> Option<&VersionVector> {
         self.waiting.iter().map(|(after, _)| after).chain(&self.flushed).find_map(|after| match after {
             AfterFlush::Adopt(applied) => Some(applied),
@@ -163,8 +166,8 @@ impl StateTransfer {
         standing
     }
 
-    /// Whether other replicas' entries have to wait. Taken between received records and the rise of the applied vector that includes them,
-    /// they would get lost.
+    /// Whether other replicas' entries must wait. They would be lost if they were applied after records were received,
+    /// but before the applied vector has risen to include those records.
     pub(super) fn takes_no_entries(&self) -> bool {
         self.adopting().is_some()
     }
@@ -212,7 +215,7 @@ impl StateTransfer {
         self.now
     }
 
-    /// Draws a number that names a comparison, or the questions that this process asks.
+    /// Draws a random number that identifies a comparison, or the requests of this process.
     fn draw(&mut self, seed: u64, now: Time) -> u64 {
         self.turns += 1;
         let mixed = (seed ^ self.turns.rotate_left(32)).wrapping_add(now.as_nanos() as u64);
@@ -222,14 +225,14 @@ impl StateTransfer {
 }
 
 impl Member {
-    /// Whether a state transfer goes on, or transferred records wait for the flush after which they count.
+    /// Whether a state transfer is in progress, or transferred records are waiting for their flush.
     pub fn is_filling(&self) -> bool {
         self.state_transfer.ranges.progress().is_some()
             || !self.state_transfer.waiting.is_empty()
             || !self.state_transfer.flushed.is_empty()
     }
 
-    /// The state transfer that goes on, if there is one.
+    /// The state transfer in progress, if there is one.
     pub fn filling(&self) -> Option<StateTransferView> {
         let view = self.state_transfer.ranges.view()?;
         let purpose = view.purpose;
@@ -275,13 +278,13 @@ impl Member {
         self.of_others(&claimed)
     }
 
-    /// A vector without this replica's own entries: an entry depends on those without saying so.
+    /// A vector without this replica's own entries, on which an entry depends implicitly.
     pub(super) fn of_others(&self, vector: &VersionVector) -> VersionVector {
         vector.iter().filter(|&(replica, seq)| replica != self.me && seq > 0).collect()
     }
 
-    /// The vector that a write should have claimed instead of `deps`, given the ops that it decided; `None`: `deps` was right. Decided again
-    /// with another claim the write may touch other keys, so the last of a few attempts claims the least.
+    /// The vector that a write should have claimed instead of `deps`, given the ops that it produced; `None` if `deps`
+    /// was right. With another claim the write may touch other keys, so the last of a few attempts claims the least.
     pub(super) fn other_claim(&self, deps: &VersionVector, ops: &[Op], attempt: usize) -> Option<VersionVector> {
         let keys: Option<Vec<Bytes>> = ops.iter().map(|op| op.key().cloned()).collect();
         let claim = match keys {
@@ -291,7 +294,7 @@ impl Member {
         (claim != *deps && attempt < ATTEMPTS).then_some(claim)
     }
 
-    /// The vector that the rows of these keys stand for, if it is the same for all of them; rows of several regions are joined by it.
+    /// The version vector of the rows of these keys, if it is the same for all of them. Quorum reads need it to join rows.
     pub(super) fn covered_of<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<VersionVector> {
         if self.are_given_back(keys) {
             return None;
@@ -300,7 +303,7 @@ impl Member {
         self.state_transfer.ranges.even_over(keys, &applied)
     }
 
-    /// Whether records of these keys were given back, because writes here did not count, and have not come from another region yet.
+    /// Whether the records of these keys were rolled back after a failover, and have not been fetched from another region yet.
     fn are_given_back<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
         self.records.given_back && keys.iter().any(|key| self.records.missing.has(key.as_ref()))
     }
@@ -316,7 +319,8 @@ impl Member {
         }
     }
 
-    /// Whether the rows of all these keys contain everything in `seen` and stand for the same vector. Without keys: whether `seen` is applied.
+    /// Whether the rows of all these keys include everything in `seen` and have the same vector. Without keys, whether
+    /// `seen` is applied.
     pub(super) fn has_had<K: AsRef<[u8]>>(&self, keys: &[K], seen: &VersionVector) -> bool {
         match self.beyond(keys) {
             None => self.replicator.applied().covers_all(seen),
@@ -330,7 +334,7 @@ impl Member {
         self.state_transfer.ranges.seen(&self.state_transfer.standing(self.replicator.applied()))
     }
 
-    /// Refuses to decide over records that were merged and are not durable yet.
+    /// Refuses writes while merged records are not durable yet.
     pub(super) fn check_filling(&self) -> Result<(), lc_db::Error> {
         if self.state_transfer.waiting.is_empty() || !self.state_transfer.is_merging() {
             return Ok(());
@@ -341,7 +345,7 @@ impl Member {
         ))
     }
 
-    /// Tells peers from where on this journal has entries, and whether they should send any.
+    /// Reports to peers where this journal's entries begin, and whether they should send any.
     pub(super) fn tell_journal(&mut self, now: Time) {
         let begins_after = begins_after(&self.write_path.journal, &self.state_transfer.adopted);
         self.replicator.set_journal(now, JournalState { begins_after, paused: self.state_transfer.paused });
@@ -359,7 +363,7 @@ impl Member {
         if let RangeMessage::Answer { answer: RangeAnswer::Rows(rows), .. } = &message
             && let Err(ahead) = self.write_path.clock.observe(rows.hlc, wall_ms, self.settings.max_offset_ms)
         {
-            // Dropped, like an entry from the future: the records are asked for again later.
+            // Drop the message, like an entry with a future timestamp. The records are requested again later.
             self.counters.entries_from_the_future += 1;
             self.health.clock_ahead(ReplicaId::new(from, 0), ahead.ahead_ms);
             return;
@@ -369,7 +373,7 @@ impl Member {
         self.carry_out(todo, outcome, out);
     }
 
-    /// Advances state transfer by a tick: flushed records take effect, gaps are noticed, questions are asked and answered.
+    /// Advances state transfer by a tick: flushed records take effect, gaps are detected, and requests are sent and answered.
     pub(super) fn fill(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.after_flush(now, out);
         if self.is_rebuilding() && self.state_transfer.ranges.progress().is_some() {
@@ -399,8 +403,8 @@ impl Member {
         }
     }
 
-    /// Tables have changed. A transfer that goes on asks anew, by the new placements. Waiting entries that came without parts which this region is
-    /// to have from now on are dropped, and come again.
+    /// Tables have changed. A transfer in progress restarts with the new placements. Waiting entries that lack parts
+    /// which this region must now store are dropped, and will be sent again.
     pub(super) fn placements_changed(&mut self, before: &Tables) {
         let (tables, region) = (&self.tables, &self.settings.region);
         // An arrival here stays valid where only another region's arrival has given the placement a new version.
@@ -448,14 +452,15 @@ impl Member {
         }
     }
 
-    /// Whether a merged cell may be written anew now: not over lost records, and like any other write only while this node's identity and clock are
-    /// trusted and there is room for it. Otherwise the cell waits, as no client is there to try again.
+    /// Whether a merged cell may be rewritten now. Its record must not be lost, and as for any write, this node's
+    /// identity and clock must be trusted and the disk must have space. Otherwise the cell waits, because no client
+    /// will retry it.
     fn may_settle(&self) -> bool {
         let fits = self.has_room_for_pending(limits::ENTRY_BYTES_MAX);
         fits && self.records.missing.is_empty() && self.health.decides().is_ok() && !self.upkeep.room.is_used_up()
     }
 
-    /// Writes one merged cell anew, because its rows do not tell which increments were reset. One cell in a tick.
+    /// Rewrites one merged cell whose rows do not show which increments were reset. Handles one cell per tick.
     fn settle_doubtful(&mut self) {
         let standing = self.state_transfer.standing(self.replicator.applied());
         match self.state_transfer.ranges.settling(&mut self.records, &standing) {
@@ -464,7 +469,7 @@ impl Member {
                 self.state_transfer.flushed.push(AfterFlush::Merged);
                 let held = |key: &Bytes| self.tables.may_hold(&self.settings.region, key);
                 if !op.key().is_none_or(held) {
-                    // A region that holds the table has this cell too, and writes it anew.
+                    // A region that stores the table has this cell too, and rewrites it.
                     return;
                 }
                 if let Err(error) = self.decide_op(deps, op) {
@@ -491,14 +496,14 @@ impl Member {
         let is_far_behind = self.is_far_behind(now, &lacks, !sources.is_empty());
         self.tell_stranded(now, sources.is_empty());
         if waits && self.state_transfer.is_comparing() || is_far_behind {
-            // A comparison or a table's transfer can wait: records that it would still get may be replaced by then, and records that it has got may wait for
-            // entries that never come.
+            // A comparison or a table's transfer can wait: its remaining records may be replaced by then, and the
+            // records that it has received may depend on entries that never arrive.
             self.state_transfer.ranges.give_up_filling();
         }
         if self.state_transfer.ranges.progress().is_some() {
             if self.state_transfer.ranges.is_catching_up() {
-                // A peer that has none of the missing entries may still have records that a crash took from here. Otherwise it is not asked: the transfer
-                // would end without having brought anything, and the next one would begin with the same peer.
+                // A peer that has none of the missing entries may still have records that a crash lost here. Otherwise
+                // it is skipped: the transfer would bring nothing, and the next one would choose the same peer.
                 let all = sources.is_empty() || self.state_transfer.ranges.is_torn();
                 let mut others = if all { self.holders_of_all(&self.replicator.sources()) } else { Vec::new() };
                 if all && others.is_empty() {
@@ -507,7 +512,7 @@ impl Member {
                 let others = others.into_iter().filter(|node| !sources.contains(node));
                 self.state_transfer.ranges.set_sources(sources.iter().copied().chain(others).collect());
             } else if self.is_mending() {
-                // The first sources may wait for records of this node themselves, while others are in reach by now.
+                // The first sources may themselves be waiting for this node's records, while other sources have become reachable.
                 let sources = self.sources_of_missing();
                 if !sources.is_empty() {
                     self.state_transfer.ranges.set_sources(sources);
@@ -540,13 +545,13 @@ impl Member {
         matches!(self.state_transfer.ranges.progress(), Some((Purpose::Mend(_), _)))
     }
 
-    /// Whether records are needed: the missing entries cannot be had, or are so many that they would take longer.
+    /// Whether a state transfer is needed: the missing entries are unavailable, or so many that replaying them would take longer.
     fn is_far_behind(&mut self, now: Time, lacks: &Lacks, able: bool) -> bool {
         if !lacks.stranded {
             self.state_transfer.stranded_since = None;
         }
         if self.state_transfer.paused {
-            // A node without any data asked not to be sent entries until it knows how many there are.
+            // A node without any data has asked its peers not to send entries until it knows how many there are.
             let heard = self.replicator.peers().any(|(_, peer)| peer.up);
             if able && (lacks.stranded || lacks.entries > BY_JOURNAL_MAX) {
                 return true;
@@ -561,7 +566,7 @@ impl Member {
         able && lacks.stranded && now.saturating_sub(since) >= STRANDED_FOR
     }
 
-    /// Reports missing writes that no reachable region can give, once that has lasted for longer than a restart.
+    /// Reports missing writes that no reachable region can supply, once that has lasted longer than a restart.
     fn tell_stranded(&mut self, now: Time, nobody_can: bool) {
         let lasts = self.state_transfer.stranded_since.is_some_and(|since| now.saturating_sub(since) >= STRANDED_TOLD);
         self.health.strand((nobody_can && lasts).then_some(STRANDED_TEXT));
@@ -570,7 +575,7 @@ impl Member {
     /// Begins to transfer the first table that arrives in this region and is not here yet.
     fn receive_tables(&mut self, now: Time) {
         let (tables, region) = (self.tables.clone(), self.settings.region.clone());
-        // Rows of tables that must not be here are still being removed; the transfer would take them for records.
+        // Rows outside this region's placements are still being deleted, and the transfer would mistake them for current records.
         if self.records.shares.walk_from().is_some() {
             return;
         }
@@ -586,14 +591,16 @@ impl Member {
         }
     }
 
-    /// The peers among these that hold every table of which this region gets anything, in the same order. If there are none, no region can give all records.
+    /// The given peers that store every table that this region receives, in the same order. If there are none, no
+    /// region can supply all records.
     pub(super) fn holders_of_all(&self, peers: &[NodeId]) -> Vec<NodeId> {
         let here = &self.settings.region;
         peers.iter().copied().filter(|&node| self.tables.can_refill(self.region_of(node), here)).collect()
     }
 
-    /// Sources for the case that no region of the cluster holds all of those tables, although every region can be reached: those of `peers` that hold all
-    /// tables but the ones that this region alone gets. A region that held more is lost, and its records of these tables with it.
+    /// The fallback sources if every region is reachable but none stores all of those tables: the `peers` that store
+    /// all tables except those that only this region receives. A region that stored more has failed, and its records of
+    /// these tables are lost.
     fn holders_of_the_rest(&self, peers: &[NodeId]) -> Vec<NodeId> {
         let here = &self.settings.region;
         if !self.has_something_alone() || !self.is_everybody_there() {
@@ -602,20 +609,20 @@ impl Member {
         let mut more = VersionVector::new();
         self.replicator.peers().for_each(|(_, peer)| more.merge(&peer.have));
         if self.replicator.applied().covers_all(&forgotten(&self.replicator, &self.tables, &self.settings, &more)) {
-            // Records would bring nothing that entries do not.
+            // A transfer would bring nothing that the entries do not.
             return Vec::new();
         }
         let alone = Alone::of(&self.tables, here, self.settings.regions());
         peers.iter().copied().filter(|&node| alone.can_refill_others(self.region_of(node), here)).collect()
     }
 
-    /// Whether no other region, reachable or not, holds every table of which this one gets anything.
+    /// Whether no other region, reachable or not, stores every table that this region receives.
     pub(super) fn has_something_alone(&self) -> bool {
         let peers: Vec<NodeId> = self.settings.peers.iter().map(|peer| peer.node).collect();
         !peers.is_empty() && self.holders_of_all(&peers).is_empty()
     }
 
-    /// Ends a transfer that no region can continue, given where tables lie by now: the missing entries are to be had, and do as well.
+    /// Ends a transfer that no region can continue under the current placements, if the missing entries are available instead.
     pub(super) fn leave_to_journal(&mut self, applied: &VersionVector) {
         if let Err(error) = self.state_transfer.ranges.leave_to_journal(&mut self.records, applied) {
             self.filling_failed(&error.to_string());
@@ -648,7 +655,7 @@ impl Member {
     fn lend<T>(&mut self, run: impl FnOnce(&mut Ranges, &mut Here<'_>) -> T) -> T {
         let Member { state_transfer, records, replicator, write_path, tables, settings, .. } = self;
         let adopted = &state_transfer.adopted;
-        // The adopted vector counts while its flush is still under way, because the rows contain it already.
+        // The adopted vector counts while its flush is still in progress, because the rows already include it.
         let standing = state_transfer.adopting().map(|_| state_transfer.standing(replicator.applied()));
         let applied = standing.as_ref().unwrap_or(replicator.applied());
         let strands = |theirs: &VersionVector| !theirs.covers_all(&begins_after(&write_path.journal, adopted));
@@ -710,7 +717,7 @@ impl Member {
         }
     }
 
-    /// All records have come. Notes from where on the journal will have entries, in a row that the same flush takes along.
+    /// All records have arrived. Records where the journal's entries will begin, in a row that is part of the same flush.
     pub(super) fn caught(&mut self, applied: VersionVector) {
         let more = applied.iter().filter(|&(replica, seq)| seq > self.replicator.applied().get(replica));
         let more: Vec<(ReplicaId, u64)> = more.collect();
@@ -725,7 +732,7 @@ impl Member {
         self.state_transfer.then(AfterFlush::Adopt(applied));
     }
 
-    /// Records and hashes speak of everything that is applied, so all of it must be durable before they leave.
+    /// Records and hashes reflect everything that is applied, so all of it must be durable before they are sent.
     fn send_ranges(&mut self, to: NodeId, message: &RangeMessage, out: &mut Vec<Outgoing>) {
         let frame =
             Outgoing { to, frame: wire::encode_ranges(message), label: crate::Label::filtered_by(&self.tables) };
@@ -748,7 +755,7 @@ impl Member {
         self.health.fail(format!("state transfer: {why}"));
     }
 
-    /// Decides a write of this one op with these dependencies, over the rows as they are.
+    /// Executes a write of this one op with these dependencies, on the current rows.
     fn decide_op(&mut self, deps: VersionVector, op: Op) -> Result<(), lc_db::Error> {
         let dot = lc_core::Dot::new(self.me, self.write_path.next_seq);
         let hlc = self.write_path.clock.next(0);
@@ -763,8 +770,8 @@ impl Member {
     }
 }
 
-/// For each origin in `beyond`: the sequence number up to which no journal has the entries with everything that this region should have of them.
-/// Tables that only this region has do not count.
+/// For each origin in `beyond`, the sequence number up to which no journal has the entries with all parts that this
+/// region needs. Tables that only this region stores do not count.
 fn forgotten(
     replicator: &Replicator<(Entry, Bytes)>,
     tables: &Arc<Tables>,
@@ -803,16 +810,16 @@ fn adopted_in(bytes: Bytes) -> Result<VersionVector, lc_core::wire::Malformed> {
 }
 
 const ADOPTED_VERSION: u8 = 1;
-/// How often a write is decided again because it turned out to touch other keys.
+/// How often a write is executed again because it turned out to touch other keys.
 const ATTEMPTS: usize = 4;
-/// How often a member checks whether records are needed.
+/// How often a member checks whether it needs a state transfer.
 const LOOK_EVERY: Time = Time::from_millis(50);
-/// How long the missing entries must have been out of reach: longer than a link that comes up needs to tell what its peer has.
+/// How long the missing entries must have been unavailable: longer than a new link needs to report its peer's entries.
 const STRANDED_FOR: Time = Time::from_secs(2);
-/// An operator is told after this long.
+/// The problem is reported to the operator after this long.
 const STRANDED_TOLD: Time = Time::from_secs(60);
 const STRANDED_TEXT: &str = "this region lacks writes that other regions have, and no reachable region stores all of \
     its tables, so it cannot catch up until such a region returns; if that region has failed permanently, remove it \
     (lightcone region remove)";
-/// A node without any data gets up to this many entries from journals; more are quicker as records.
+/// A node without any data replays up to this many entries from journals. For more, a state transfer is faster.
 const BY_JOURNAL_MAX: u64 = 4096;

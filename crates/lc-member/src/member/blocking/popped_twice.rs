@@ -1,4 +1,4 @@
-//! Elements of lists that two nodes removed before they had heard of each other: in a queue, jobs that were done twice.
+//! List elements that two nodes popped concurrently. In a queue, these are jobs that were done twice.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::member::Member;
 /// A table's elements that were popped twice, since the start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct PoppedTwice {
-    /// How many; one that three regions popped counts twice.
+    /// The number of duplicate pops; an element that three regions popped counts twice.
     pub elements: u64,
     /// When the last one was popped, Unix ms.
     pub last_ms: u64,
@@ -21,12 +21,13 @@ impl Member {
         &self.exchange.popped_twice
     }
 
-    /// Another node's entry is about to be applied. Rows that came by state transfer may show that very entry already, so nothing is counted then.
+    /// Call before applying another node's entry. Rows from a state transfer may already include that entry, so nothing
+    /// is counted then.
     pub(crate) fn look_for_popped_twice(&mut self) {
         self.records.popped_twice = (self.state_transfer.is_even() && self.records.missing.is_empty()).then(Vec::new);
     }
 
-    /// Counts the elements that the entry found gone.
+    /// Counts the elements that were already gone when the entry was applied.
     pub(crate) fn count_popped_twice(&mut self, entry: &Entry) {
         for list in self.records.popped_twice.take().unwrap_or_default() {
             let table = self.tables.of_key(&list);

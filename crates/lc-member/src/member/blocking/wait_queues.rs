@@ -1,4 +1,4 @@
-//! The lines of clients that wait for elements: see `waiters.rs`.
+//! The member's entry points to the wait queues of blocked clients: see `waiters.rs`.
 
 use lc_crdt::{Entry, Kind, Op, StoredHead};
 use lc_policy::Primary;
@@ -9,7 +9,7 @@ use crate::member::reads::requests::{Delivered, Settled, Ticket};
 use crate::unsynced::key_hash;
 
 impl Member {
-    /// Whether a command may take an element of these keys now. `ticket`: the client's place in the line, if it has one.
+    /// Whether a command may pop an element of these keys now. `ticket` is the client's entry in the wait queue, if it has one.
     pub fn is_free(&mut self, ticket: Option<Ticket>, keys: &[&[u8]]) -> bool {
         let from = keys.iter().find_map(|key| {
             // The command itself reports a row that cannot be read.
@@ -20,7 +20,7 @@ impl Member {
         self.exchange.waiters.begin(ticket, from)
     }
 
-    /// Holds back the elements that another node's entry adds, and forgets those that it has taken.
+    /// Holds back the elements that another node's entry adds, and forgets those that it pops.
     pub(crate) fn note_fresh(&mut self, now: Time, entry: &Entry) {
         let waiters = &mut self.exchange.waiters;
         if !waiters.listens(now) {
@@ -39,8 +39,9 @@ impl Member {
         }
     }
 
-    /// Gives a client a place in the line for these keys; `ticket`: the one that it has. True: its command is to run again at once; otherwise the ticket settles
-    /// when it is its turn; if it takes nothing away, whenever a key changes.
+    /// Adds a client to the wait queues of these keys, or keeps its position if it has a `ticket`. Returns true if its
+    /// command must run again at once. Otherwise the ticket settles on the client's turn, or on any change of a key if
+    /// the command pops nothing.
     pub fn stand_in_line(&mut self, now: Time, ticket: Option<Ticket>, keys: &[&[u8]], takes: bool) -> (Ticket, bool) {
         self.records.listen(true);
         let ticket = ticket.unwrap_or_else(|| self.exchange.requests.ticket());
@@ -49,18 +50,18 @@ impl Member {
         (ticket, runs_again)
     }
 
-    /// The client waits no longer.
+    /// Removes a client from the wait queues.
     pub fn leave_line(&mut self, ticket: Ticket) {
         self.exchange.waiters.leave(ticket);
         self.call_waiters();
     }
 
-    /// How many clients wait for elements.
+    /// The number of blocked clients.
     pub fn waiting_clients(&self) -> usize {
         self.exchange.waiters.count()
     }
 
-    /// Tells the clients whose turn has come.
+    /// Wakes the clients whose turn has come.
     pub(crate) fn call_waiters(&mut self) {
         for ticket in self.exchange.waiters.take_called() {
             if !self.exchange.forwarding.wake(ticket) {
@@ -69,7 +70,7 @@ impl Member {
         }
     }
 
-    /// Looks at what came from other regions.
+    /// Releases the held-back elements that are due.
     pub(crate) fn look_at_lines(&mut self, now: Time) {
         let waiters = &mut self.exchange.waiters;
         self.records.take_heard().into_iter().for_each(|key| waiters.changed(key));

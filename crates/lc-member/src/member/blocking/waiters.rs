@@ -1,12 +1,12 @@
-//! Clients that wait for an element of a key, and whose turn it is.
+//! The wait queues of blocked clients, and whose turn it is.
 //!
 //! ```text
-//! in line ── a key changes, and nobody is called for it ──► called ── takes, or leaves ──► the next one is called
+//! queued ── a key changes, and no client is awake for it ──► woken ── pops, or leaves ──► the next client is woken
 //!    ▲                                                          │
 //!    └────────────────── finds nothing ─────────────────────────┘
 //! ```
 //!
-//! A call is only a hint: the client's command runs again and may find nothing. So keys are told apart by their hashes alone.
+//! A wakeup is only a hint: the client's command runs again and may find nothing. So keys are identified by their hashes alone.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -20,15 +20,15 @@ use fresh::Fresh;
 
 #[derive(Default)]
 pub(crate) struct Waiters {
-    /// For each key the clients that wait for it, the first one first.
+    /// The wait queue of each key, in order of arrival.
     lines: HashMap<u64, VecDeque<Ticket>>,
-    /// For each key the clients that take nothing away: readers of streams. All of them are called.
+    /// For each key, the clients that pop nothing: readers of streams. All of them are woken.
     readers: HashMap<u64, Vec<Ticket>>,
     waiting: HashMap<Ticket, Waiter>,
     pub(crate) fresh: Fresh,
-    /// Tickets whose turn has come since they were last asked for.
+    /// Tickets that were woken since the last call of `take_called`.
     called: Vec<Ticket>,
-    /// Until then changes of other regions are noted, though nobody may wait at the moment.
+    /// Until this time, changes from other regions are tracked even if no client is blocked.
     listens_until: Time,
 }
 
@@ -37,17 +37,17 @@ struct Waiter {
     keys: Vec<u64>,
     /// Whether it is this client's turn.
     is_called: bool,
-    /// Whether one element is set aside for it, while the clients behind it go on. It stays called meanwhile.
+    /// Whether one element is reserved for it while the clients behind it proceed. It stays woken meanwhile.
     has_reserved: bool,
     /// Whether a key has changed since its command last ran.
     has_news: bool,
-    /// The key whose elements the client had to leave to others when its command was last to run.
+    /// The key whose elements the client had to leave to other clients on its last turn.
     yields_at: Option<u64>,
 }
 
 impl Waiters {
-    /// Puts a client at the end of the lines for these keys. One that is there already keeps its place, and lets the others go on: its command has found nothing.
-    /// Returns whether the command is to run again at once.
+    /// Appends a client to the wait queues of these keys. A client that is already queued has found nothing: it keeps
+    /// its position, and passes the turn on. Returns whether the command must run again at once.
     pub(crate) fn enter(&mut self, now: Time, ticket: Ticket, keys: &[u64], takes: bool) -> bool {
         self.listens_until = now + LISTENS_FOR;
         if let Some(waiter) = self.waiting.get_mut(&ticket) {
@@ -72,8 +72,9 @@ impl Waiters {
         true
     }
 
-    /// The client's command is about to run: whether it may take an element now. `from` is the first of its keys that has elements, with their number. Nobody
-    /// before the client may have been called, and the key must have more elements than those that are held back.
+    /// Whether a client whose command is about to run may pop an element. `from` is the first of its keys that has
+    /// elements, with their number. No client ahead of it may be awake, and the key must have more elements than are
+    /// held back.
     pub(crate) fn begin(&mut self, ticket: Option<Ticket>, from: Option<(u64, u64)>) -> bool {
         let yields = from.filter(|(key, length)| {
             let before = self.lines.get(key).into_iter().flatten().take_while(|other| Some(**other) != ticket);
@@ -87,14 +88,15 @@ impl Waiters {
         yields.is_none()
     }
 
-    /// Sets one element aside for a client until it enters again or leaves, and passes the turn to the next one.
+    /// Reserves one element for a client until it enters again or leaves, and passes the turn to the next client.
     pub(crate) fn reserve(&mut self, ticket: Ticket) {
         let Some(waiter) = self.waiting.get_mut(&ticket) else { return };
         (waiter.is_called, waiter.has_reserved) = (true, true);
         waiter.keys.clone().into_iter().for_each(|key| self.call_first(key));
     }
 
-    /// A client sleeps again. The next one that has yielded behind it has not looked at its other keys yet, and nothing else would wake it for them.
+    /// A client blocks again. The next client that yielded to it has not checked its other keys yet, and nothing else
+    /// would wake it for them.
     fn call_yielding(&mut self, ticket: Ticket) {
         let waiter = &self.waiting[&ticket];
         let next = waiter.keys.iter().filter(|key| Some(**key) != waiter.yields_at).filter_map(|key| {
@@ -104,7 +106,7 @@ impl Waiters {
         next.collect::<Vec<_>>().into_iter().for_each(|next| self.call(next));
     }
 
-    /// A client got what it waited for, or waits no longer. If it was its turn, that passes to the next one.
+    /// Removes a client that got its element or stopped waiting. If it was its turn, the turn passes to the next client.
     pub(crate) fn leave(&mut self, ticket: Ticket) {
         let Some(waiter) = self.waiting.remove(&ticket) else { return };
         for key in waiter.keys {
@@ -151,12 +153,12 @@ impl Waiters {
         }
     }
 
-    /// Whether changes of other regions have to be told.
+    /// Whether changes from other regions must be reported.
     pub(crate) fn listens(&self, now: Time) -> bool {
         !self.waiting.is_empty() || now < self.listens_until
     }
 
-    /// Calls the clients for whose keys something came a while ago.
+    /// Wakes the clients of keys whose held-back elements are due.
     pub(crate) fn tick(&mut self, now: Time) {
         while let Some(key) = self.fresh.next_due(now) {
             self.changed(key);
@@ -173,7 +175,7 @@ impl Waiters {
     }
 }
 
-/// Workers that are busy come back within this.
+/// Busy workers block again within this time.
 const LISTENS_FOR: Time = Time::from_secs(60);
 
 #[cfg(test)]
@@ -191,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_in_line_is_called_and_the_next_once_it_has_left() {
+    fn the_first_client_is_woken_and_the_next_once_it_has_left() {
         let mut waiters = line(&[1, 2, 3]);
         waiters.changed(7);
         waiters.changed(7);
@@ -201,7 +203,7 @@ mod tests {
         assert!(!waiters.begin(Some(Ticket(2)), Some((7, 1))) && waiters.begin(None, Some((9, 1))));
         waiters.leave(Ticket(1));
         assert_eq!(waiters.take_called(), [Ticket(2)]);
-        // It finds nothing, keeps its place, and is called again before the third one.
+        // It finds nothing, keeps its position, and is woken again before the third client.
         waiters.begin(Some(Ticket(2)), None);
         assert!(!waiters.enter(START, Ticket(2), &[7, 8], true));
         waiters.changed(8);
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn all_readers_are_called() {
+    fn all_readers_are_woken() {
         let mut waiters = line(&[1, 2]);
         (3..5).for_each(|ticket| assert!(waiters.enter(START, Ticket(ticket), &[7], false)));
         waiters.changed(7);
@@ -240,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_from_another_region_is_given_out_a_little_later() {
+    fn an_element_from_another_region_is_delivered_a_little_later() {
         let mut waiters = line(&[1]);
         waiters.fresh.came(START, 7, 1);
         waiters.tick(START + Time::from_millis(49));

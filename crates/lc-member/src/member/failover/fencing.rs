@@ -1,5 +1,6 @@
-//! The file `seals`: the nodes whose entries this one takes no more until the round is over in which it has said so. Without it, a restart with an older copy of
-//! the catalogue could take an entry that this node has reported as missing, and its client would hear OK for a write that is about to be void.
+//! Fences, stored in the file `seals`. This node accepts no entries from a fenced node until the failover round of the
+//! fence ends. Without the file, a node that restarts with an older copy of the catalogue could accept an entry that it
+//! has reported as missing, and a client would get OK for a write that is about to be discarded.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -9,7 +10,7 @@ use lc_env::Disk;
 
 use crate::Error;
 
-/// For each sealed node the round.
+/// The failover round of each fenced node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Seals {
     rounds: BTreeMap<NodeId, u64>,
@@ -36,7 +37,7 @@ impl Seals {
         Ok(Seals { rounds: text.lines().filter_map(seal).collect(), ..Seals::default() })
     }
 
-    /// The round in which a node is sealed.
+    /// The round in which a node was fenced.
     pub(crate) fn round_of(&self, node: NodeId) -> Option<u64> {
         self.rounds.get(&node).copied()
     }
@@ -50,7 +51,7 @@ impl Seals {
         Ok(())
     }
 
-    /// Notes the entries that are applied now, unless this was done earlier in the node's round.
+    /// Records the entries that are applied now, unless this was done earlier in the node's round.
     pub(crate) fn pin(&mut self, node: NodeId, applied: &VersionVector) {
         let Some(round) = self.round_of(node) else { return };
         if self.applied.get(&node).is_none_or(|(pinned, _)| *pinned != round) {

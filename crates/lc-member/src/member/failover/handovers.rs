@@ -151,7 +151,8 @@ impl Member {
         self.primary_tables().filter_map(step).collect()
     }
 
-    /// The healthy peers that may take a table. A table with manual failover never leaves its region, and moves only in an orderly stop.
+    /// The healthy peers that may become a table's primary. A table with manual failover never leaves its region, and
+    /// moves only in an orderly stop.
     fn successors<'a>(&'a self, now: Time, table: &'a Table, cause: Cause) -> impl Iterator<Item = &'a Peer> {
         let is_auto = table.policy.failover.is_auto();
         self.settings.peers.iter().filter(move |peer| {
@@ -207,7 +208,7 @@ impl Member {
 
 /// A peer that lags by less than one to two times this has caught up.
 const CAUGHT_UP_WITHIN: Time = Time::from_secs(1);
-/// Peers that stop at the same moment say so within a heartbeat interval and a one-way delay.
+/// Peers that stop at the same moment announce it within a heartbeat interval and a one-way delay.
 const STOP_ANNOUNCED_WITHIN: Time = Time::from_millis(300);
 /// A compaction can take the disk's free space for a moment.
 const FAULT_LASTS: Time = Time::from_secs(2);

@@ -18,7 +18,7 @@ impl Member {
                 || cell.counts.iter().any(|count| count.seq > count.cut_seq && !was_seen(count.replica, count.seq))
         };
         match op {
-            // Increments add up, whatever came later.
+            // Increments add up, so they never overwrite later writes.
             Op::Add { .. } => Ok(false),
             Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Remove { at, .. }
                 if at.kind != Kind::String =>

@@ -1,12 +1,13 @@
-//! Leases: how a node that decides for its region knows that no other has taken its place, and how the others agree that it is lost.
+//! Leases: how a primary knows that no failover has replaced it, and how the other nodes agree that it has failed.
 //!
-//! Nodes send each other a pulse every 100 ms, and repeat the sending time of the last pulse that they took from the other side. Whoever takes a pulse promises
-//! its sender not to help to replace it for 1012 ms. The sender counts on that for 1000 ms from the moment at which it sent the pulse, which came before. So
-//! its lease has ended when the promises have, as long as clocks run at rates within 1 % of each other; no clock is compared with another one.
+//! Nodes send each other a lease heartbeat every 100 ms, which echoes the send time of the last heartbeat accepted from
+//! the other side. A node that accepts a heartbeat promises not to help replace its sender for 1012 ms. The sender
+//! relies on that promise for 1000 ms from the earlier moment at which it sent the heartbeat. So its lease expires
+//! before the promises do, provided that clock rates differ by at most 1 %; clocks are never compared with each other.
 //! [`Votes`] defines how many grants make a lease.
 //!
-//! In:    pulses, the time of this node.
-//! Out:   pulses to send; whether this node holds its lease; which nodes may be replaced.
+//! In:    lease heartbeats, the time of this node.
+//! Out:   lease heartbeats to send; whether this node holds its lease; which nodes may be replaced.
 //! Never: the catalogue, records.
 
 use std::collections::BTreeMap;
@@ -17,29 +18,30 @@ use lc_repl::Time;
 
 use crate::Readiness;
 
-/// A message between two nodes.
+/// A lease heartbeat from one node to another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeasePulse {
-    /// The sending process, by a random number, and its own time when it sent the pulse, ns.
+    /// The random number of the sending process, and the send time by its own clock in ns.
     pub sent: (u64, u64),
-    /// `sent` of the receiver's last pulse that the sender has taken; `None`: it promises the receiver nothing.
+    /// `sent` of the last heartbeat that the sender accepted from the receiver. `None` if it promises the receiver nothing.
     pub taken: Option<(u64, u64)>,
-    /// The round in which the receiver may be replaced, as the sender knows it.
+    /// The receiver's failover round, as the sender knows it.
     pub round: u64,
-    /// The nodes to which the sender's promises stand, one bit for each node id.
+    /// The nodes to which the sender has unexpired promises, one bit for each node id.
     pub stands_by: u64,
-    /// True if the sender asks for a lease. It does not if it has given the lease up, or hears too few nodes: then it could not learn that it was replaced.
+    /// True if the sender requests a lease. It does not if it has given the lease up, or if it reaches too few nodes to
+    /// learn that it was replaced.
     pub hears_most: bool,
     /// The sender's ability to execute writes.
     pub readiness: Readiness,
 }
 
-/// The others' promises to this node, and its own to them.
+/// The promises of other nodes to this node, and its promises to them.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     process: u64,
-    /// When this process began to send pulses. It counts as having promised everybody everything then: it may have made promises that it has forgotten, and
-    /// others begin a little later.
+    /// When this process began to send heartbeats. That counts as a promise to every node: an earlier process may have
+    /// made promises, and other nodes start a little later.
     began: Time,
     last_sent: Option<Time>,
     me: u16,
@@ -55,11 +57,11 @@ struct Peer {
     /// True if this node does not count the peer's grants.
     is_excluded: bool,
     heard: Option<Time>,
-    /// The peer's last pulse that was taken: its `sent`, and when it came.
+    /// The last heartbeat accepted from the peer: its `sent`, and when it arrived.
     taken: Option<((u64, u64), Time)>,
-    /// When the last own pulse was sent that the peer has taken.
+    /// The send time of the last heartbeat that the peer accepted from this node.
     granted: Option<Time>,
-    /// When this node began to take the peer's pulses again.
+    /// When this node began to accept the peer's heartbeats again.
     taken_again: Time,
     stands_by: u64,
     asks: bool,
@@ -91,7 +93,7 @@ impl Leases {
         self.peers.iter_mut().for_each(|(node, peer)| peer.is_excluded = is_excluded(*node));
     }
 
-    /// Sets the state that the next pulses announce. A node that resigns asks for no lease, and so the promises to it run out.
+    /// Sets the state that the next heartbeats announce. A node that resigns requests no lease, so the promises to it expire.
     pub(crate) fn announce(&mut self, readiness: Readiness, resigns: bool) {
         (self.readiness, self.resigns) = (readiness, resigns);
     }
@@ -101,7 +103,7 @@ impl Leases {
         !self.resigns && self.votes.is_lease_quorum(NodeId(self.me), grants)
     }
 
-    /// Whether nobody can have taken this node's place by now.
+    /// Whether this node holds its lease, so that no failover can have replaced it.
     pub(crate) fn holds(&self, now: Time) -> bool {
         self.is_lease_quorum(|peer| peer.granted.is_some_and(|sent| now + MARGIN < sent + LEASE))
     }
@@ -111,7 +113,7 @@ impl Leases {
         self.votes.is_majority(|node| node.0 == self.me || self.hears(now, node) && counts(node))
     }
 
-    /// The pulses that are due. `round_of`: the round in which a node may be replaced; `is_sealed`: whether this node takes nothing of it any more.
+    /// The heartbeats that are due. `round_of` gives a node's failover round, and `is_sealed` whether this node has fenced it.
     pub(crate) fn pulses(
         &mut self,
         now: Time,
@@ -136,7 +138,8 @@ impl Leases {
         self.peers.iter().map(pulse).collect()
     }
 
-    /// A pulse came. `round`: the one in which this node may be replaced, as it knows; `is_sealed`: whether it takes nothing of the sender any more.
+    /// Handles a heartbeat. `round` is this node's own failover round, and `is_sealed` is true if this node has fenced
+    /// the sender.
     pub(crate) fn heard(&mut self, now: Time, from: NodeId, pulse: &LeasePulse, round: u64, is_sealed: bool) {
         let process = self.process;
         let Some(peer) = self.peers.get_mut(&from) else { return };
@@ -149,7 +152,7 @@ impl Leases {
         if pulse.hears_most && !is_sealed {
             peer.taken = Some((pulse.sent, now));
         }
-        // A sender that knows a later round may know who has replaced this node.
+        // A sender that knows a later round may know that this node has been replaced.
         if let Some((by, sent_ns)) = pulse.taken
             && by == process
             && pulse.round <= round
@@ -158,47 +161,48 @@ impl Leases {
         }
     }
 
-    /// This node takes another one's pulses again. It counts as having taken one: otherwise it would find the other one lost before the next pulse can come.
+    /// Starts to accept a node's heartbeats again. This counts as accepting one, or the node would seem to have failed
+    /// before its next heartbeat can arrive.
     pub(crate) fn takes_again(&mut self, now: Time, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.taken_again = now;
         }
     }
 
-    /// Whether a node was heard lately.
+    /// Whether a heartbeat from a node arrived recently.
     pub(crate) fn hears(&self, now: Time, node: NodeId) -> bool {
         self.readiness_of(now, node).is_some()
     }
 
-    /// The state that a peer announces; `None` if it was not heard lately.
+    /// The state that a peer announces; `None` without a recent heartbeat.
     pub(crate) fn readiness_of(&self, now: Time, node: NodeId) -> Option<Readiness> {
         self.peers.get(&node).filter(|peer| peer.is_heard(now)).map(|peer| peer.readiness)
     }
 
-    /// How long a peer has been ready to take tables; `None` if it is not.
+    /// How long a peer has been ready to become a primary; `None` if it is not ready.
     pub(crate) fn ready_for(&self, now: Time, node: NodeId) -> Option<Time> {
         let (_, since) = self.peers.get(&node).filter(|peer| peer.is_heard(now))?.ready_since?;
         Some(now.saturating_sub(since))
     }
 
-    /// True if a peer was heard lately and asks for a lease.
+    /// True if a peer requested a lease in a recent heartbeat.
     pub(crate) fn asks(&self, now: Time, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.is_heard(now) && peer.asks)
     }
 
-    /// How long a node has been silent; `None`: it was never heard.
+    /// How long a node has been silent; `None` if it never sent a heartbeat.
     pub(crate) fn silent_for(&self, now: Time, node: NodeId) -> Option<Time> {
         self.peers.get(&node)?.heard.map(|at| now.saturating_sub(at))
     }
 
-    /// Whether this node's promise to another one holds.
+    /// Whether this node has an unexpired promise to another node.
     pub(crate) fn stands_by(&self, now: Time, node: NodeId) -> bool {
         let taken = |peer: &Peer| peer.taken.map_or(peer.taken_again, |(_, at)| at.max(peer.taken_again));
         now < self.peers.get(&node).map(taken).unwrap_or_default().max(self.began) + PROMISE
     }
 
-    /// True if a majority has no promise left to a node, this node among them. One bad link is not enough for that. Peers that the node has excluded
-    /// count as agreeing.
+    /// True if the promises to a node have expired on a majority that includes this node. One bad link is not enough
+    /// for that. Peers that the node has excluded count as agreeing.
     pub(crate) fn is_lost(&self, now: Time, node: NodeId, is_excluded: impl Fn(NodeId) -> bool) -> bool {
         let bit = 1 << (node.0 & 63);
         let has_no_promise = |peer: &Peer| peer.is_heard(now) && peer.stands_by & bit == 0;
@@ -209,11 +213,11 @@ impl Leases {
     }
 }
 
-/// The interval between pulses.
+/// The interval between lease heartbeats.
 const EVERY: Time = Time::from_millis(100);
-/// A granted lease lasts for so long after the pulse was sent...
+/// A granted lease lasts this long after the heartbeat was sent.
 const LEASE: Time = Time::from_millis(1000);
-/// ...and the promise for so long after it came, by another clock.
+/// A promise lasts this long after the heartbeat arrived, by the receiver's clock.
 const PROMISE: Time = Time::from_millis(1012);
 /// A write or a read that begins under a lease has ended within this time.
 const MARGIN: Time = Time::from_millis(50);
@@ -242,7 +246,7 @@ mod tests {
         all.iter().map(leases).collect()
     }
 
-    /// Lets time pass in steps of 100 ms; pulses of `cut` go nowhere.
+    /// Advances time in steps of 100 ms, and drops the heartbeats of the nodes in `cut`.
     fn run(nodes: &mut [Leases], from_ms: u64, to_ms: u64, cut: &[u16], round: u64) {
         for at in (from_ms..to_ms).step_by(100) {
             for index in 0..nodes.len() {
@@ -257,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_cut_off_loses_its_lease_before_the_others_agree_that_it_is_lost() {
+    fn a_partitioned_node_loses_its_lease_before_the_others_agree_that_it_has_failed() {
         let mut nodes = three();
         assert!(!nodes[0].holds(MS(0)), "nobody has promised anything yet");
         run(&mut nodes, 0, 1000, &[], 0);
@@ -272,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_resigns_is_lost_though_it_is_heard_and_still_grants_leases() {
+    fn a_node_that_resigns_counts_as_failed_but_still_grants_leases() {
         let mut nodes = three();
         run(&mut nodes, 0, 1000, &[], 0);
         nodes[0].announce(Readiness::DiskFailed, true);
@@ -303,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_back_has_time_to_be_heard() {
+    fn a_node_that_is_back_has_time_to_send_a_heartbeat() {
         let mut nodes = three();
         run(&mut nodes, 0, 1000, &[], 0);
         run(&mut nodes, 1000, 3000, &[1], 0);
@@ -314,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_know_a_later_round_grant_nothing() {
+    fn nodes_that_know_a_later_round_grant_nothing() {
         let mut nodes = three();
         run(&mut nodes, 0, 3000, &[], 1);
         assert!(!nodes[0].holds(MS(3000)), "it has not heard yet that it was replaced");
@@ -322,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_hears_nobody_is_replaced_though_it_can_be_heard() {
+    fn a_node_that_can_send_but_not_receive_is_replaced() {
         let mut nodes = three();
         run(&mut nodes, 0, 1000, &[], 0);
         for at in (1000..3000).step_by(100) {

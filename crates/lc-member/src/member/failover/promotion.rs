@@ -1,11 +1,11 @@
-//! Deciding for a region: this node's lease on its own place, and its part in taking the place of a node that is lost.
+//! Promotion: this node's lease as a primary, and its part in the failover of another node.
 //!
 //! ```text
-//! a lost node -> its promises run out -> sealed here -> sealed by enough others -> another node takes its place -> the round is over
-//!                                           └──── it is heard again ────────────────────────────────────────────────┘
+//! a failed node -> its lease expires  -> fenced here -> fenced by enough others -> a successor is promoted      -> the round is over
+//!                                           └──── it is reachable again ────────────────────────────────────────────┘
 //! ```
 //!
-//! The catalogue records each of these steps ([`FailoverStep`]), and tells this node what others have done.
+//! The catalogue records each of these steps ([`FailoverStep`]), and shows this node the steps of the other nodes.
 
 use std::collections::BTreeMap;
 
@@ -20,48 +20,48 @@ use super::write_health::WriteHealth;
 use crate::member::{Member, Outgoing};
 use crate::{Readiness, wire};
 
-/// Places that may change, as this node knows them.
+/// This node's failover state.
 pub(crate) struct Places {
     pub(crate) leases: Leases,
     pub(crate) health: WriteHealth,
     pub(crate) handovers: Handovers,
     seals: Seals,
-    /// The latest time that this node was told.
+    /// The latest time that was passed to the member.
     now: Time,
-    /// For each round that has enough seals, since when.
+    /// When each round reached enough fences.
     enough_since: BTreeMap<(NodeId, u64), Time>,
-    /// For each sealed node that is heard, since when.
+    /// When each fenced node became reachable again.
     back_since: BTreeMap<NodeId, Time>,
-    /// Nodes whose pulses were not taken when this was last looked at.
+    /// Nodes whose heartbeats were refused at the last check.
     refused: Vec<NodeId>,
 }
 
 /// A step that this node wants the catalogue to record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FailoverStep {
-    /// This node takes no more entries of another one.
+    /// This node accepts no more entries from another node.
     Seal {
         /// The other node.
         of: NodeId,
         /// The round.
         round: u64,
-        /// The replica that it is.
+        /// The other node's replica id.
         replica: ReplicaId,
-        /// Its last entry that is here.
+        /// The last of its entries that this node has.
         last: u64,
         /// The version of the catalogue that this node knows.
         version: u64,
     },
-    /// Enough nodes have sealed another one: its place is to be taken.
+    /// Enough nodes have fenced another node, so a successor is to be promoted.
     TakeOver {
         /// The other node.
         of: NodeId,
         /// The round.
         round: u64,
     },
-    /// A sealed node is heard again, and nobody has taken its place.
+    /// A fenced node is reachable again, and has not been replaced.
     Reopen {
-        /// The sealed node.
+        /// The fenced node.
         of: NodeId,
         /// The round.
         round: u64,
@@ -78,18 +78,18 @@ impl Places {
 }
 
 impl Member {
-    /// Tells the member the time before it decides something: a lease ends by itself.
+    /// Sets the current time. Call this before executing a write, because a lease expires without any event.
     pub(crate) fn note_time(&mut self, now: Time) {
         self.places.now = self.places.now.max(now);
         self.exchange.answered.begins(now);
     }
 
-    /// The last time that the member was told.
+    /// The latest time that was passed to the member.
     pub(crate) fn last_time(&self) -> Time {
         self.places.now
     }
 
-    /// Whether nobody can have taken this node's place.
+    /// Whether this node holds its lease, so that no failover can have replaced it.
     pub(crate) fn holds_lease(&self) -> bool {
         self.places.leases.holds(self.places.now)
     }
@@ -99,18 +99,18 @@ impl Member {
         self.tables.needs_leases().then(|| self.holds_lease())
     }
 
-    /// Whether entries of a node are not taken now.
+    /// Whether this node has fenced a node, and so refuses its entries.
     pub(crate) fn is_sealed(&self, node: NodeId) -> bool {
-        // An older copy of the catalogue may not show yet that the round is over, and then the seal stays.
+        // An older copy of the catalogue may not show yet that the round is over, and then the fence stays.
         self.places.seals.round_of(node).is_some_and(|round| round >= self.tables.homes().round_of(node))
     }
 
-    /// Whether this node makes the other one no promises: it has sealed it, or an operator wants it replaced.
+    /// Whether this node refuses to grant a node its lease: it has fenced the node, or an operator has requested a failover.
     fn refuses(&self, node: NodeId) -> bool {
         self.is_sealed(node) || self.tables.homes().rounds.get(&node).is_some_and(|round| round.is_asked)
     }
 
-    /// Gives the leases the nodes of the cluster, and the peers that this node has excluded.
+    /// Updates the leases with the nodes of the cluster, and the peers that this node has excluded.
     pub(crate) fn tell_leases(&mut self) {
         let (me, peers) = (self.settings.node, &self.settings.peers);
         let nodes = peers.iter().map(|peer| (peer.node, peer.region.as_str()));
@@ -133,7 +133,7 @@ impl Member {
         }
     }
 
-    /// Sends pulses when they are due, and seals nodes that are lost. Call often.
+    /// Sends lease heartbeats when they are due, and fences failed nodes. Call often.
     pub(crate) fn tick_failover(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.note_time(now);
         let tables = self.tables.clone();
@@ -152,12 +152,12 @@ impl Member {
         let (readiness, resigns) = (self.readiness(), self.has_given_up_lease());
         let announces = tables.level() >= Level::HANDOVER;
         self.places.leases.announce(if announces { readiness } else { Readiness::Unknown }, resigns);
-        // A node of an earlier release would end the failover of a primary that it still hears.
+        // A node of an earlier release would cancel the failover of a primary that still sends it heartbeats.
         if announces || !resigns {
             let pulses = self.places.leases.pulses(now, |node| homes.round_of(node), |node| refused.contains(&node));
             out.extend(pulses.into_iter().map(|(to, pulse)| Outgoing::metadata(to, wire::encode_lease(&pulse))));
         }
-        // A seal is written while the member is locked, so a stalled disk would stop the whole node.
+        // A fence is written while the member is locked, so a stalled disk would stop the whole node.
         if matches!(readiness, Readiness::DiskStalled | Readiness::Stopping) {
             return;
         }
@@ -169,10 +169,11 @@ impl Member {
             let may_seal = !self.places.leases.stands_by(now, node) && !self.is_sealed(node);
             if may_seal && (is_lost || asked) {
                 let sealed = self.places.seals.seal(self.disk.as_ref(), node, homes.round_of(node));
-                // Entries that wait for others must not be applied any more either: the report of the seal does not name them.
+                // Entries that wait for their dependencies must not be applied either, because the fence's report does
+                // not include them.
                 self.replicator.retain_waiting(|(entry, _)| entry.dot.replica.node() != node);
                 if let Err(error) = sealed {
-                    // Without the note this node must not take part. The others may be enough.
+                    // Without a durable fence this node must not take part in the failover. The other nodes may be enough.
                     self.health.strand(Some("it cannot record on disk that it has fenced a failed node"));
                     let _ = error;
                 }
@@ -188,29 +189,30 @@ impl Member {
         self.places.leases.heard(now, from, pulse, round, refuses);
     }
 
-    /// Whether a node was heard lately, as far as nodes tell each other that. A node whose disk is down answers no write, and so counts as silent.
+    /// Whether a node sent a lease heartbeat recently, or nodes exchange none. A node whose disk is down answers no
+    /// write, and so counts as silent.
     pub(crate) fn is_heard(&self, now: Time, node: NodeId) -> bool {
         !self.tables.needs_leases() || self.places.leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
     }
 
-    /// The state that a peer announces; `None` if nodes send no pulses now, or the peer was not heard lately.
+    /// The state that a peer announces; `None` if lease heartbeats are off, or the peer has sent none recently.
     pub fn readiness_of(&self, now: Time, node: NodeId) -> Option<Readiness> {
         self.places.leases.readiness_of(now, node).filter(|_| self.tables.needs_leases())
     }
 
-    /// How long a node has sent no pulse; `None`: nodes send none now, or it never sent one.
+    /// How long a node has sent no lease heartbeat; `None` if they are off, or it never sent one.
     pub fn silent_for(&self, now: Time, node: NodeId) -> Option<Time> {
         self.places.leases.silent_for(now, node).filter(|_| self.tables.needs_leases())
     }
 
-    /// Whether a node that decides seems to be lost: what is asked of it now would not be answered.
+    /// Whether a primary seems to have failed, so that it would not answer a request now.
     pub(crate) fn seems_lost(&self, now: Time, node: NodeId) -> bool {
         self.tables.homes().replaceable.contains(&node)
             && !self.is_heard(now, node)
             && !self.places.leases.asks(now, node)
     }
 
-    /// The steps that the catalogue should record now; asked for until it shows them.
+    /// The steps that the catalogue should record now. A step is returned until the catalogue shows it.
     pub fn failover_steps(&mut self, now: Time) -> Vec<FailoverStep> {
         self.note_time(now);
         let (rounds, mut steps) = (self.tables.homes().rounds.clone(), Vec::new());
@@ -226,7 +228,7 @@ impl Member {
             } else if round.is_enough && self.is_time_to_take(now, of, &round) {
                 steps.push(FailoverStep::TakeOver { of, round: round.number });
             }
-            // An operator's request lapses whatever the node asks for.
+            // An operator's request expires whether or not the node requests a lease.
             let back = self.places.leases.hears(now, of) && (round.is_asked || !self.has_resigned(now, of));
             let since = *self.places.back_since.entry(of).or_insert(now);
             if !back {
@@ -244,13 +246,14 @@ impl Member {
         has_fault && !self.places.leases.asks(now, node)
     }
 
-    /// The report of a seal, once everything is durable that it names. A node that lacks records gets them from the others first: a home that decides while no other
-    /// region has a record would leave nobody who knows it without the writes that do not count once that home is lost.
+    /// The report of a fence, once all entries that it covers are durable. A node that lacks records fetches them
+    /// first. Otherwise a new primary could write a record that no other region has, and if that primary failed too, no
+    /// node would have the record without its discarded writes.
     fn seal_step(&self, of: NodeId, round: &Round) -> Option<FailoverStep> {
         if !self.records.missing.is_empty() && !round.is_asked {
             return None;
         }
-        // Any node that has sealed can be chosen as the successor, unless the catalogue knows that it cannot write.
+        // Any node that has reported its fence can be chosen as the successor, unless the catalogue knows that it cannot write.
         let is_eligible = match self.tables.level() >= Level::HANDOVER {
             true => self.is_health_recorded(),
             false => !self.readiness().is_disk_down(),
@@ -273,7 +276,8 @@ impl Member {
         })
     }
 
-    /// Whether all nodes that live have sealed, or enough have for a while: then no living one can have more. The first of them speaks first.
+    /// Whether to propose the promotion: all live nodes have reported their fences, so none can have more entries, or
+    /// enough have for a while. The nodes propose in turn.
     fn is_time_to_take(&mut self, now: Time, of: NodeId, round: &Round) -> bool {
         let since = *self.places.enough_since.entry((of, round.number)).or_insert(now);
         self.places.enough_since.retain(|(node, number), _| *node != of || *number == round.number);
@@ -285,11 +289,11 @@ impl Member {
     }
 }
 
-/// How long the seals of nodes that live are waited for once there are enough.
+/// How long to wait for the fences of the remaining live nodes once there are enough.
 const LATE_SEALS: Time = Time::from_millis(300);
-/// The next one proposes a take-over after this, if the first has not.
+/// The next node proposes the promotion after this delay, if the previous node has not.
 const TURN: Time = Time::from_millis(150);
-/// A sealed node that is heard for so long keeps its place.
+/// A fenced node that is reachable again for this long stays the primary.
 const BACK_FOR: Time = Time::from_millis(200);
-/// The same where an operator wants it replaced, and has given that up.
+/// The same delay if an operator requested the failover and then abandoned it.
 const ASKED_FOR: Time = Time::from_secs(15);

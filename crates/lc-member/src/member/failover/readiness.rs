@@ -1,12 +1,12 @@
-//! Whether a node can be a primary. Nodes tell each other in their lease heartbeats.
+//! Whether a node can be a primary. Nodes announce this in their lease heartbeats.
 
 /// A node's ability to execute writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Readiness {
-    /// The node has not said, because the cluster's level is too low.
+    /// The node has not announced its state, because the cluster's format level is too low.
     #[default]
     Unknown,
-    /// The node can take tables at once.
+    /// The node can become a primary at once.
     Ready,
     /// The node is healthy, but it is catching up or takes part in a drill.
     Busy,
@@ -22,7 +22,7 @@ pub enum Readiness {
     DiskFull,
     /// The disk has not completed a write for several seconds.
     DiskStalled,
-    /// The disk has reported an error. The node takes no writes until it is restarted.
+    /// The disk has reported an error. The node refuses writes until it is restarted.
     DiskFailed,
 }
 

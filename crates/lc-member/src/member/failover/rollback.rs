@@ -1,7 +1,8 @@
-//! Writes that do not count, because another node had taken the place of the one that decided them.
+//! Rollback of discarded writes: writes that a primary executed, but that the failover did not keep.
 //!
-//! A region that knows of the take-over leaves them out when they arrive. One that had applied them before, first of all the one that decided them, gives their
-//! records back: it notes the writes as stranded, and gets the records of their keys from another region.
+//! A region that knows of the failover skips these writes when they arrive. A region that has already applied them,
+//! above all the old primary's, rolls them back: it lists the writes as stranded, and fetches the records of their keys
+//! from another region.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -18,19 +19,20 @@ use crate::log::begins_after;
 use crate::member::Member;
 use crate::placement::encoded;
 
-/// Names a stretch of void writes: table, replica, and the last number that is void. Two stretches can begin at the same one, if nobody heard of what came between.
+/// Identifies a range of discarded writes by table, replica and last sequence number. Two ranges can start at the same
+/// number, if no other node received the writes between them.
 type Name = (String, u16, u64);
 
-/// How far this node is with void writes that it had applied.
+/// The progress of rolling back the discarded writes that this node had applied.
 #[derive(Default)]
 pub(crate) struct Voids {
-    /// Stretches of which nothing is in the rows any more.
+    /// Ranges whose effects are no longer in the rows.
     done: BTreeSet<Name>,
-    /// Stretches whose records have been given back, and whose writes are being noted as stranded.
+    /// Ranges that have been rolled back, and whose writes are being listed as stranded.
     noting: BTreeSet<Name>,
-    /// Writes to be noted: the table, the write's name, its ops on the table.
+    /// Writes to list as stranded: the table, the write's id, and its ops on the table.
     notes: Vec<(String, Bytes, Bytes)>,
-    /// The version of the tables that were looked at last, unless something has to wait.
+    /// The version of the tables at the last check; `None` if a range is still waiting.
     looked_at: Option<u64>,
     /// Why this node could not record that it skips its discarded sequence numbers. It writes nothing until a retry succeeds.
     skip_error: Option<lc_db::Error>,
@@ -71,7 +73,7 @@ impl Voids {
 }
 
 impl Member {
-    /// An entry without the ops that do not count; `None`: all of them do.
+    /// An entry without its discarded ops; `None` if no op is discarded.
     pub(crate) fn as_it_counts(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
         let is_void = |op: &Op| op.key().is_some_and(|key| self.tables.is_void(key, entry.dot));
         if self.tables.homes().voids.is_empty() || !entry.ops.iter().any(is_void) {
@@ -81,7 +83,8 @@ impl Member {
         Some(encoded(Entry { ops, ..entry.clone() }))
     }
 
-    /// Lets this node's next writes come behind those that do not count, so that every node tells them apart, whenever it hears who decides.
+    /// Skips this node's discarded sequence numbers, so that every node can tell new writes from discarded ones, no
+    /// matter when it learns of the failover.
     pub(crate) fn begin_behind_void(&mut self) {
         self.upkeep.voids.skip_error = None;
         let own = self.tables.homes().voids.values().flatten().filter(|void| void.replica == self.me);
@@ -89,7 +92,7 @@ impl Member {
         let Some(upto) = own.map(|void| void.upto).max().filter(|upto| next <= *upto) else { return };
         match self.identity.pass_over(self.disk.as_ref(), last, upto) {
             Ok(()) => self.write_path.next_seq = self.identity.first_seq,
-            // A full disk may be the very reason for the failover, and the node must resume once there is room.
+            // A full disk may be the very reason for the failover, and the node must resume once there is free space.
             Err(crate::Error::Disk { source, .. }) if source.is_worth_waiting() => {
                 let kind = if source.is_full() { lc_db::Error::DiskFull } else { lc_db::Error::Unavailable };
                 let why = format!("this node cannot record a failover ({source}); the write was not applied, retry");
@@ -99,7 +102,7 @@ impl Member {
         }
     }
 
-    /// Gives back the records of void writes that are applied here.
+    /// Rolls back the discarded writes that are applied here.
     pub(crate) fn give_back_void(&mut self) {
         if self.upkeep.voids.skip_error.is_some() {
             self.begin_behind_void();
@@ -128,8 +131,8 @@ impl Member {
         self.tables.homes().voids.is_empty() || self.upkeep.voids.looked_at == Some(self.tables.version)
     }
 
-    /// Those of these nodes that know which writes are void and have passed over all that are applied here. Records of any other node may still count some, or do not
-    /// tell that they are to go.
+    /// The given nodes that know which writes are discarded, and have passed all of those that are applied here. The
+    /// records of any other node may still contain discarded writes, or may not show that they must be removed.
     pub(crate) fn past_void(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
         if self.tables.homes().voids.is_empty() {
             return nodes;
@@ -145,7 +148,7 @@ impl Member {
         nodes.into_iter().filter(|node| past.contains(node)).collect()
     }
 
-    /// `None`: some of the writes are not in the journal yet.
+    /// Rolls back one range. `None` if some of its writes are not in the journal yet.
     fn give_back(&mut self, table: &str, void: Void) -> Option<()> {
         let last = self.replicator.applied().get(void.replica).min(void.upto);
         if last <= void.after {
@@ -156,7 +159,7 @@ impl Member {
         }
         let journal = &self.write_path.journal;
         if begins_after(journal, &self.state_transfer.adopted).get(void.replica) > void.after {
-            // Nobody knows which keys these writes touched.
+            // The keys that these writes touched are unknown.
             self.records.give_back([Span::all()]);
             return Some(());
         }
@@ -175,7 +178,7 @@ impl Member {
                     };
                     let ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
                     spans.extend(ops.iter().filter_map(|op| op.key()).map(|key| key_span(key)));
-                    // A reply that was noted once more is no write of its own.
+                    // An entry that only stores a reply again is not a write of its own.
                     if ops.iter().any(|op| op.key().is_some_and(|key| !is_mark(key))) {
                         let (_, bytes) = encoded(Entry { ops, deps: VersionVector::new(), ..entry });
                         notes.push((table.to_owned(), format!("{}-{}", dot.replica.0, dot.seq).into(), bytes));
@@ -200,7 +203,7 @@ impl Member {
         Some(())
     }
 
-    /// Writes the stranded writes down, as records of their tables that every region gets. Some in each tick.
+    /// Stores the stranded writes as records of their tables, which replicate to every region. Stores one batch per tick.
     pub(crate) fn note_stranded(&mut self, wall_ms: u64) {
         if self.upkeep.voids.noting.is_empty() {
             return;
@@ -226,7 +229,7 @@ impl Member {
                 Ok(Reply::OK)
             });
             if noted.is_err() {
-                // This node decides no writes now; it will.
+                // This node cannot execute writes now, so retry later.
                 self.upkeep.voids.notes.extend(batch);
                 return;
             }
@@ -237,7 +240,7 @@ impl Member {
     }
 }
 
-/// The row that names the stretches that were given back.
+/// The row that lists the ranges that were rolled back.
 pub(crate) const VOIDS_ROW: &[u8] = b"m\0voids";
 const VERSION: u8 = 1;
 const NAME_BYTES_MAX: usize = 1024;

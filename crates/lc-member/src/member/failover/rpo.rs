@@ -1,4 +1,4 @@
-//! Own writes that no other region holds: they would be lost if this region were lost now.
+//! The recovery point (RPO): this node's unreplicated writes, which would be lost if its region failed now.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -13,31 +13,31 @@ use crate::member::reads::requests::{Settled, Ticket};
 use crate::member::{Member, Outgoing};
 use crate::wire::{self, Ask};
 
-/// Writes of this node on one table that no other region holds, as far as this node has heard.
+/// This node's writes to one table that no other region is known to have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Unheld {
-    /// How many; `None`: this node never heard from another region that has the table.
+    /// The number of writes; `None` if no other region with the table has ever reported its progress.
     pub writes: Option<u64>,
-    /// When the oldest of them was decided; `None` if there is none.
+    /// When the oldest of them was executed; `None` if there is none.
     pub oldest: Option<Hlc>,
-    /// Whether the search was given up, so that there may be more.
+    /// Whether the search stopped early, so that there may be more.
     pub at_least: bool,
 }
 
-/// The same for one of several tables, with the keys.
+/// The unreplicated writes of one table, with their keys.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct UnheldTable {
     /// The table's name.
     pub table: String,
     /// The writes.
     pub unheld: Unheld,
-    /// How many keys they changed, as far as these are counted.
+    /// The number of keys that they changed, up to a limit.
     pub key_count: u64,
     /// Some of the keys.
     pub keys: Vec<Bytes>,
 }
 
-/// A search for such writes in one table.
+/// A search for unreplicated writes in one table.
 struct Search<'a> {
     table: &'a Table,
     /// This node's last write that another region holds.
@@ -47,15 +47,16 @@ struct Search<'a> {
 }
 
 impl Member {
-    /// Counts this node's writes to `table` that no other region holds. Reads the journal from where other regions are, usually a few
-    /// entries, and stops after 8 MiB of it.
+    /// Counts this node's writes to `table` that no other region has. Reads the journal from the other regions'
+    /// position, usually a few entries, and stops after 8 MiB.
     pub fn unheld(&self, table: &Table) -> Unheld {
         let mut searches = [self.search(table)];
         self.look_for_unheld(&mut searches);
         searches[0].unheld
     }
 
-    /// Counts them for every table that this region holds, with up to `keys_max` keys each. Tables without such writes are left out.
+    /// Counts the unreplicated writes of every table in this region, with up to `keys_max` keys each. Tables without
+    /// such writes are omitted.
     pub fn unheld_now(&self, keys_max: usize) -> Vec<UnheldTable> {
         let tables = self.tables.clone();
         let here = tables.iter().filter(|table| table.is_held_in(&self.settings.region));
@@ -152,5 +153,5 @@ impl Member {
 
 const STRETCH_BYTES: usize = 1 << 20;
 const LOOKED_BYTES_MAX: usize = 8 << 20;
-/// Keys that are told apart in one table.
+/// The most distinct keys that are counted in one table.
 const KEYS_COUNTED: usize = 10_000;

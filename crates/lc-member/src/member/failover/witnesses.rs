@@ -1,7 +1,7 @@
 //! This node's reports to the catalogue: the failed peers that it no longer counts, and whether it can write.
 //!
-//! A failover must hear enough of the nodes that may have granted the primary's lease or acknowledged its writes. A primary that excludes a failed peer in time
-//! keeps that peer from blocking a later failover.
+//! A failover needs the fences of enough of the nodes that may have granted the primary's lease or acknowledged its
+//! writes. A primary that excludes a failed peer in time keeps that peer from blocking a later failover.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +39,7 @@ impl Member {
     fn peers_to_exclude(&self, now: Time, recorded: &Witnesses) -> BTreeSet<u16> {
         let leases = &self.places.leases;
         let works = |node: NodeId| leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
-        // A primary that is cut off must not exclude the majority. In a cluster of three, no failover can follow another failure.
+        // A partitioned primary must not exclude the majority. In a cluster of three, no failover can follow another failure.
         let may_add = self.settings.peers.len() >= PEERS_MIN && leases.hears_majority(now, works);
         let is_excluded = |node: &NodeId| match recorded.excluded.contains_key(&node.0) {
             true => !works(*node),

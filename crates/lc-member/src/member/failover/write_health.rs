@@ -52,7 +52,7 @@ impl Member {
         self.places.health.resigns
     }
 
-    /// Begins an orderly stop: this node hands its tables over and takes no new ones.
+    /// Begins an orderly stop: this node hands its tables over and accepts no new ones.
     pub fn begin_stop(&mut self) {
         let now = self.last_time();
         self.places.health.stopping_since.get_or_insert(now);

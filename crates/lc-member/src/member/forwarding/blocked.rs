@@ -6,8 +6,9 @@
 //!    └── timeout or cancel ──► nil ◄───┘ no confirmation in time
 //! ```
 //!
-//! A popped element exists only in the reply, and the primary cannot see whether the client or its node is still there. So it
-//! reserves the element and asks first. That costs one more round trip, only for commands that had to wait.
+//! A popped element exists only in the reply, and the primary cannot see whether the client or its node is still
+//! connected. So the primary reserves the element, and asks the sender to confirm before it pops. That costs one more
+//! round trip, but only for commands that had to block.
 
 use std::collections::VecDeque;
 
@@ -27,9 +28,9 @@ struct Command {
     request: WriteRequest,
     /// Set if an earlier primary got the request first.
     again: Option<Again>,
-    /// The command's place in the wait queue.
+    /// The command's entry in the wait queue.
     ticket: Ticket,
-    /// When the answer is nil.
+    /// When the command times out and returns nil.
     until: Time,
     state: State,
 }
@@ -61,7 +62,7 @@ impl Blocked {
 }
 
 impl Member {
-    /// Puts a command that has found nothing into the wait queue, for `wait` at most.
+    /// Adds a command that found no element to the wait queue, for at most `wait`.
     pub(super) fn block(
         &mut self,
         now: Time,
@@ -70,13 +71,13 @@ impl Member {
         wait: Time,
     ) {
         let (ticket, _) = self.stand_in_line(now, None, &request.write.keys(), request.write.takes());
-        // It looks once more, as an element may have arrived before it was in the queue.
+        // Run the command once more, because an element may have arrived before it was queued.
         let command =
             Command { origin, request: request.clone(), again, ticket, until: now + wait, state: State::Woken };
         self.exchange.forwarding.primary.blocked.0.push_back(command);
     }
 
-    /// Takes a further attempt of an accepted request, which may be blocked here.
+    /// Handles a retry of an accepted request, which may be blocked here.
     pub(super) fn on_blocked_again(
         &mut self,
         (now, wall_ms): (Time, u64),
@@ -98,7 +99,7 @@ impl Member {
         self.serve_blocked(now, wall_ms, out);
     }
 
-    /// Goes on with the commands that were woken, confirmed or cancelled, or whose time is over.
+    /// Advances the commands that were woken, confirmed or cancelled, or that have timed out.
     pub(super) fn serve_blocked(&mut self, now: Time, wall_ms: u64, out: &mut Vec<Outgoing>) {
         let is_due = |command: &Command| match command.state {
             State::Asleep => now >= command.until,
@@ -132,7 +133,7 @@ impl Member {
         let (request, sender) = (&command.request, command.origin.route.node);
         let (keys, takes) = (request.write.keys(), request.write.takes());
         self.check_receiver(sender, &keys)?;
-        // A sender of an earlier release cannot confirm, so only its link tells whether it is there.
+        // A sender of an earlier release cannot confirm, so only its link shows whether it is still connected.
         let can_confirm = request.target.is_some();
         let is_silent = !can_confirm && !self.has_live_link(now, sender);
         let nil = Executed::without_write(Reply::NilArray);
@@ -180,7 +181,7 @@ impl Member {
     }
 }
 
-/// An element is reserved for two round trips and this.
+/// An element is reserved for two round trips plus this margin.
 const CONFIRMATION_MARGIN: Time = Time::from_millis(200);
 /// The primary does not measure the round trip through a relay. This is enough for two intercontinental links.
 const RELAYED_RTT: Time = Time::from_millis(500);

@@ -9,7 +9,7 @@ use lc_repl::Time;
 
 use crate::member::{Delivered, Settled, Ticket};
 
-/// For each primary in the order of arrival, which is that of its entries or nearly so.
+/// One queue per primary, in order of arrival. That is nearly the order of the primary's entries.
 #[derive(Default)]
 pub(super) struct EarlyReplies(BTreeMap<NodeId, VecDeque<EarlyReply>>);
 
@@ -19,7 +19,7 @@ pub(super) struct EarlyReply {
     pub delivered: Delivered,
     /// When the request began.
     pub since: Time,
-    /// Then the reply leaves without its entry: the write is done, and its client has to hear of that.
+    /// At this time the reply is sent even without its entry: the write was executed, and its client must learn that.
     pub until: Time,
 }
 
@@ -53,5 +53,5 @@ impl EarlyReplies {
     }
 }
 
-/// Enough for an entry that waits for others which have to come around a cut.
+/// Long enough for an entry whose dependencies must be relayed around a network partition.
 pub(super) const HELD_MAX: Time = Time::from_secs(2);

@@ -14,7 +14,7 @@ pub(super) type RequestId = (NodeId, u64, u64);
 pub(super) struct LargeReplies(BTreeMap<RequestId, Kept>);
 
 struct Kept {
-    /// Counts from the execution of the write, before the frame exists.
+    /// Counted from the execution of the write, before the frame exists.
     bytes: usize,
     frame: Option<Bytes>,
     next_send: Time,

@@ -1,8 +1,9 @@
 //! The primary's side: a forwarded write is executed at most once, and answered when it is durable and acknowledged.
 //!
-//! The sender retries until it is answered, so the primary caches its replies until the sender says that they have arrived.
-//! Replies are also stored in the entries, where the primary's next process and its successor find them. If neither can tell
-//! whether a write was executed, the answer is "unknown", and the write is not executed.
+//! The sender retries until it is answered, so the primary caches its replies until the sender confirms that they have
+//! arrived. Replies are also stored in the entries, where the primary finds them after a restart, and its successor
+//! after a failover. If a node cannot tell whether a write was executed, it answers "unknown" and does not execute the
+//! write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,7 @@ use crate::{Label, MAX_FRAME_BYTES, Outgoing};
 /// The writes that this node executes for other nodes.
 #[derive(Default)]
 pub(super) struct Primary {
-    /// A random number of this process; never 0.
+    /// A random number that identifies this process; never 0.
     process: u64,
     senders: BTreeMap<(NodeId, u64), SenderState>,
     unanswered: Vec<(Origin, Executed)>,
@@ -32,7 +33,7 @@ pub(super) struct Primary {
     pub(super) large_replies: LargeReplies,
     /// Messages that forwarded scripts have published.
     messages: Vec<Message>,
-    /// Nodes that have been told `process`.
+    /// Nodes to which `process` has been sent.
     pub(super) introduced: BTreeSet<NodeId>,
 }
 
@@ -53,7 +54,7 @@ enum State {
     Answered(Bytes),
 }
 
-/// A request, and the way back for its answer.
+/// A request, and the route for its answer.
 #[derive(Clone)]
 pub(super) struct Origin {
     pub route: Route,
@@ -125,7 +126,7 @@ impl Primary {
 }
 
 impl Member {
-    /// Tells each reachable node this process's number, which its requests must name.
+    /// Sends this process's number to each reachable node, which must include it in its requests.
     pub(super) fn introduce(&mut self, out: &mut Vec<Outgoing>) {
         if !self.tables.has_primaries() {
             return;
@@ -166,7 +167,7 @@ impl Member {
         self.note_time(now);
         let primary = &mut self.exchange.forwarding.primary;
         if request.target.is_some_and(|target| target.process != primary.process) {
-            // An earlier process may have executed another copy of this attempt. The sender's retry says so.
+            // An earlier process may have executed another copy of this attempt. The sender's retry will be marked as such.
             return self.send_identity(route, None, out);
         }
         let origin = Origin { route, asker: request.asker, id, label: Label::of_command(&request.write.keys()) };
@@ -255,7 +256,8 @@ impl Member {
         let (why, label) = if may_explain { (why, origin.label.clone()) } else { ("", Label::Metadata) };
         let (primary, attempt) = (&mut self.exchange.forwarding.primary, request.attempt);
         primary.set_state(origin, State::Refused(attempt));
-        // An earlier process may have executed it, so this one cannot say that. Without an answer the sender retries.
+        // An earlier process may have executed the write, so this process cannot report it as not executed. Without an
+        // answer the sender retries.
         if !request.is_lost && request.repeated_to.is_some_and(|process| process != primary.process) {
             return;
         }
@@ -263,7 +265,7 @@ impl Member {
         self.send_along(origin.route, frame, label, out);
     }
 
-    /// The outcome of a request at an earlier primary, or at an earlier process of this one. `None`: none of them got it.
+    /// The outcome of a request at an earlier primary, or at an earlier process of this node. `None` if neither received it.
     fn earlier_outcome(
         &self,
         (now, wall_ms): (Time, u64),
@@ -273,7 +275,8 @@ impl Member {
         if request.repeated_to.is_none_or(|process| process == self.exchange.forwarding.primary.process) {
             return Ok(None);
         }
-        // The sender's own count leaves out how long this attempt was delayed. A skewed clock can only make the age larger.
+        // The age that the sender reports excludes the network delay of this attempt. A skewed clock can only make the
+        // age larger.
         let now_ms = self.clocks.right(wall_ms);
         let by_clocks = if request.first_sent_ms == 0 { 0 } else { now_ms.saturating_sub(request.first_sent_ms) };
         let age_ms = request.asked_ms.max(by_clocks);
@@ -285,7 +288,7 @@ impl Member {
     }
 
     /// # Errors
-    /// Nothing was done, and the write may be executed later or elsewhere.
+    /// The write was not executed, and may be executed later or elsewhere.
     pub(super) fn execute(
         &mut self,
         (now, wall_ms): (Time, u64),
@@ -332,7 +335,7 @@ impl Member {
         let write = &request.write;
         let was_written = |(key, _): &(Bytes, u128)| self.exchange.recently.is_changed(key_hash(key), &write.seen);
         match write.is_unchanged(&self.records, self.clocks.right(wall_ms)) {
-            // A node of an earlier release does not say what it has seen.
+            // A sender of an earlier release does not report which writes it has seen.
             Ok(true) if !write.seen.is_empty() && write.watched.iter().any(was_written) => Some(Reply::NilArray),
             Ok(true) => None,
             Ok(false) => Some(Reply::NilArray),
@@ -375,7 +378,7 @@ impl Member {
                 Ok((reply, wait))
             }
             Err(error @ (Error::JournalFull { .. } | Error::NoHome(_))) => Err(error),
-            // A script has used a key that it did not name, and that key's record is on its way here.
+            // A script accessed an undeclared key whose record is still being fetched.
             Err(error @ Error::Rows(_)) if self.awaits_records() => Err(error),
             Err(error) => Ok((Reply::Error(error), wait)),
         }
@@ -386,7 +389,7 @@ impl Member {
         std::mem::take(&mut self.exchange.forwarding.primary.messages)
     }
 
-    /// Takes note of executed writes that enough nodes have acknowledged, or not in time.
+    /// Collects the executed writes that enough nodes have acknowledged, or whose acknowledgements have timed out.
     pub(in crate::member) fn collect_acknowledgements(&mut self, out: &mut Vec<Outgoing>) {
         let mut settled = false;
         for (_, executed) in &mut self.exchange.forwarding.primary.unanswered {
@@ -431,13 +434,13 @@ impl Member {
     }
 }
 
-/// Requests have numbers above it.
+/// Lower than every request number.
 const NO_REQUEST: u64 = 0;
 /// How many processes of one node the reply cache tells apart.
 const PROCESSES_MAX: usize = 4;
 /// The largest reply in the reply cache.
 pub(super) const CACHED_BYTES_MAX: usize = 64 << 10;
-/// More than an answer adds to its reply.
+/// An upper bound for the bytes that an answer adds to its reply.
 const ENVELOPE_BYTES_MAX: usize = 256;
 /// The largest forwarded write or reply. The rest of a frame is for version vectors and a relay's header.
 pub(super) const PAYLOAD_BYTES_MAX: usize = MAX_FRAME_BYTES - (128 << 10);

@@ -1,4 +1,4 @@
-//! Which node executes the writes of a key: its primary, and only while that node has its lease and its records.
+//! Finds the node that executes the writes of a key: its primary, but only while that node has its lease and its records.
 
 use lc_core::NodeId;
 use lc_crdt::Op;
@@ -8,16 +8,16 @@ use lc_repl::Time;
 
 use crate::member::Member;
 
-/// The place where a write is decided.
+/// The node that executes a write.
 pub(crate) enum Place {
     Here,
     There(NodeId, String),
-    /// Nobody decides at the moment, or this node will once it has applied what was decided before.
+    /// No node can execute the write now: the primary is changing, or this node is the primary but is not ready or has no lease.
     Nobody,
 }
 
 impl Member {
-    /// Refuses ops on keys that another node decides.
+    /// Refuses ops on keys whose writes this node may not execute.
     pub(crate) fn check_primary(&self, ops: &[Op]) -> Result<(), lc_db::Error> {
         if !self.tables.has_primaries() {
             return Ok(());
@@ -31,7 +31,7 @@ impl Member {
         }
     }
 
-    /// Whether this node decides writes of a key.
+    /// Whether this node may execute writes of a key now.
     pub(crate) fn decides(&self, key: &[u8]) -> bool {
         matches!(self.place_of(&[key]), Ok(Place::Here))
     }
@@ -45,7 +45,7 @@ impl Member {
         })
     }
 
-    /// Whether this node decides writes of these keys, and nobody can have taken its place.
+    /// Fails unless this node may execute writes of these keys, and no failover can have replaced it.
     pub fn check_place(&mut self, now: Time, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.note_time(now);
         match self.place_of(keys)? {
@@ -54,8 +54,8 @@ impl Member {
         }
     }
 
-    /// Refuses keys whose replies the placement check would not let through to a node. A placement can exclude the node's
-    /// region while its write waits.
+    /// Refuses keys whose replies the placement check would block on the way to a node. A placement can come to exclude
+    /// the node's region while its write waits.
     pub(super) fn check_receiver(&self, node: NodeId, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         if self.tables.restricted().is_empty() {
             return Ok(());
@@ -77,28 +77,28 @@ impl Member {
         !self.records.missing.is_empty() && !self.settings.peers.is_empty()
     }
 
-    /// Whether this key's record is among them.
+    /// Whether this node is still fetching the record of a key.
     pub(crate) fn awaits_record(&self, key: &[u8]) -> bool {
         self.awaits_records() && self.records.missing.has(key)
     }
 
-    /// Whether everything is applied here that was decided under earlier deciders. The last entries of a removed node may never arrive.
+    /// Whether this node has applied all writes of earlier primaries. The last entries of a removed node may never arrive.
     fn has_floor(&self, key: &[u8]) -> bool {
         let applied = self.replicator.applied();
         let has = |(replica, seq): (lc_core::ReplicaId, u64)| {
             applied.get(replica) >= seq || self.settings.left.contains(&replica.node())
         };
-        // A node that decides in place of a removed one must also have the writes of that one which others have.
+        // The successor of a removed primary must also have the removed node's writes that other nodes have.
         let lacks_of_gone = || !self.settings.left.is_empty() && self.replicator.lacks_of(&self.settings.left);
         self.tables.floor(key).is_none_or(|floor| floor.iter().all(has)) && !lacks_of_gone()
     }
 
-    /// Whether nobody can have taken this node's place for a key without its knowledge.
+    /// True if failover is manual or this node holds its lease.
     fn may_decide(&self, key: &[u8]) -> bool {
         !self.tables.of_key(key).policy.failover.is_auto() || self.holds_lease()
     }
 
-    /// Whether this node has the latest write of each of these keys, as far as any client has heard of it.
+    /// Fails unless this node has every write of these keys that any client has seen.
     pub(crate) fn check_latest(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         match self.place_of(keys)? {
             Place::Here if self.holds_lease() => Ok(()),

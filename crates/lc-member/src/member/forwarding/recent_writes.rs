@@ -1,5 +1,5 @@
-//! Which write last changed a key, for the keys of tables with a home. A transaction that another region's client has watched keys for must fail if one of them was
-//! written since that client looked, even if it is by now as it was.
+//! The last write of each recently changed key in tables with a home. A forwarded transaction must fail if a watched
+//! key was written after `WATCH`, even if the key has its old value again.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -11,12 +11,12 @@ pub(crate) struct Recently {
     last: HashMap<u64, Dot>,
     /// The same writes, the oldest first.
     order: VecDeque<(u64, Dot)>,
-    /// The writes that are not remembered any more.
+    /// The writes that have been evicted.
     forgotten: VersionVector,
 }
 
 impl Recently {
-    /// Nothing is remembered of the writes before this vector.
+    /// Starts empty, and treats the writes in this vector as evicted.
     pub(crate) fn after(forgotten: VersionVector) -> Recently {
         Recently { forgotten, ..Recently::default() }
     }
@@ -34,7 +34,7 @@ impl Recently {
         }
     }
 
-    /// Whether a key may have been written since somebody saw it who had these writes.
+    /// Whether a key may have been written after a reader with the vector `seen` read it.
     pub(crate) fn is_changed(&self, key: u64, seen: &VersionVector) -> bool {
         match self.last.get(&key) {
             Some(dot) => !seen.covers(*dot),
@@ -43,7 +43,7 @@ impl Recently {
     }
 }
 
-/// Some seconds of writes under load; clients execute what they prepare sooner.
+/// A few seconds of writes under load, which is longer than clients take from `WATCH` to `EXEC`.
 const REMEMBERED_MAX: usize = 100_000;
 
 #[cfg(test)]
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_changed_for_those_who_have_not_seen_its_last_write() {
+    fn a_key_is_changed_for_readers_that_have_not_seen_its_last_write() {
         let mut recently = Recently::after(seen(5));
         recently.changed(7, Dot::new(ReplicaId(1), 8));
         assert!(recently.is_changed(7, &seen(7)) && !recently.is_changed(7, &seen(8)));
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_that_are_forgotten_count_as_changes() {
+    fn evicted_writes_count_as_changes() {
         let mut recently = Recently::default();
         (0..=REMEMBERED_MAX as u64).for_each(|seq| recently.changed(seq, Dot::new(ReplicaId(1), seq + 1)));
         assert!(recently.is_changed(0, &seen(0)) && !recently.is_changed(0, &seen(1)));

@@ -1,5 +1,5 @@
-//! Replies that other nodes gave to writes which were passed on to them. Should one of them be lost, whoever decides next gives the same reply to the same
-//! question, and runs only what was not carried out.
+//! The replies that primaries gave to forwarded writes. After a failover, the new primary answers a retry with the same
+//! reply, and executes only the writes that were not executed before.
 
 use std::collections::{HashMap, VecDeque};
 use std::ops::ControlFlow;
@@ -14,23 +14,24 @@ use lc_repl::Time;
 
 use crate::member::Member;
 
-/// The latest replies, as they came with the entries.
+/// The latest replies, taken from the entries that carried them.
 #[derive(Default)]
 pub(crate) struct Answered {
-    /// No reply is missing that was given from then on; `None`: this process has not begun.
+    /// The cache has every reply sent since this time. `None` until the process has started.
     since: Option<Time>,
-    /// By the keys of their notes.
+    /// The replies by the keys under which they are stored.
     by_mark: HashMap<Bytes, (Dot, Bytes)>,
     order: VecDeque<(Time, Bytes)>,
     bytes: usize,
-    /// No reply of this node's earlier processes is missing that was given from then on, Unix ms; `None`: any may be.
+    /// The cache has every reply that earlier processes of this node sent since this time, in Unix ms. `None` if any
+    /// reply may be missing.
     own_from_ms: Option<u64>,
 }
 
 impl Answered {
-    /// Notes the replies in an entry that has been applied.
+    /// Caches the reply in an entry that has been applied.
     pub(crate) fn applied(&mut self, now: Time, entry: &Entry) {
-        // It is the last op of its write.
+        // The reply is the last op of its write.
         let Some(Op::Answered { key, reply }) = entry.ops.last() else { return };
         // A copy, because the entry's bytes are a part of a larger frame.
         let (key, reply) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(reply));
@@ -58,7 +59,7 @@ impl Answered {
                     && let Ok(entry) = Entry::decode(record.payload)
                     && matches!(entry.ops.last(), Some(Op::Answered { .. }))
                 {
-                    // From the first reply on, every reply was noted.
+                    // Every reply since the first stored one was stored too.
                     own_from_ms.get_or_insert(entry.hlc.ms());
                     self.applied(Time::ZERO, &entry);
                 }
@@ -66,29 +67,29 @@ impl Answered {
             });
             match read {
                 Ok(next) if next > from => from = next,
-                // A reply may be where the journal cannot be read.
+                // The unreadable part of the journal may contain a reply.
                 _ => {
                     own_from_ms = None;
                     break;
                 }
             }
         }
-        // Nothing was dropped, or nobody could tell what.
+        // `since` is set if a reply was evicted meanwhile, and then any reply may be missing.
         self.own_from_ms = own_from_ms.filter(|_| self.since.is_none());
         self.since = None;
     }
 
-    /// The process is there.
+    /// Records the start of this process.
     pub(crate) fn begins(&mut self, now: Time) {
         self.since.get_or_insert(now);
     }
 
-    /// Records have come without their entries, so replies may be missing.
+    /// Records have arrived by state transfer without their entries, so replies may be missing.
     pub(crate) fn skipped(&mut self, now: Time) {
         self.since = Some(now);
     }
 
-    /// Whether no reply is missing that was given after this moment.
+    /// Whether the cache has every reply sent since this time.
     fn knows_since(&self, asked: Time) -> bool {
         self.since.is_some_and(|since| asked > since)
     }
@@ -100,21 +101,22 @@ impl Answered {
 }
 
 impl Member {
-    /// Whether a stranded write counts after all: the node that had passed it on has passed it on again, to whoever took the place of the lost one.
+    /// Whether a stranded write was applied after all, because its sender retried it at the new primary.
     pub fn counts_after_all(&self, stranded: &Entry) -> bool {
         let is_noted = |mark| View::new(&self.records, NEVER_ENDED, 0).string(mark).is_ok_and(|reply| reply.is_some());
         stranded.ops.iter().any(|op| if let Op::Answered { key, .. } = op { is_noted(key) } else { false })
     }
 
-    /// All that is known of a write that an earlier process of this node was asked to decide so long ago. `None`: nobody can tell whether it has.
+    /// The earlier outcome of a write that was sent to a previous process of this node `asked_ms` ago. `None` if it is
+    /// unknown whether that process executed it.
     pub(crate) fn again_here(&self, now_ms: u64, asked_ms: u64, is_noted: bool, mark: Bytes) -> Option<Again> {
         let reply = self.reply_of(&mark)?;
         let is_sure = self.exchange.answered.own_from_ms.is_some_and(|from_ms| from_ms + asked_ms + LATE_MS < now_ms);
         (reply.is_some() || is_noted && is_sure).then_some(Again { mark, reply })
     }
 
-    /// All that is known of a write that another node was asked to decide, at the earliest at `asked`. `None`: nobody can tell whether that node has carried it out.
-    /// `is_noted`: that node had to note its reply.
+    /// The earlier outcome of a write that was sent to another node at `asked` or later. `None` if it is unknown
+    /// whether that node executed it. `is_noted` is true if that node had to store its reply.
     pub(crate) fn again(&self, asked: Time, is_noted: bool, mark: Bytes) -> Option<Again> {
         let reply = self.reply_of(&mark)?;
         (reply.is_some() || is_noted && self.exchange.answered.knows_since(asked)).then_some(Again { mark, reply })
@@ -133,25 +135,25 @@ impl Member {
         stored.unwrap_or_else(|| beside(reply_key(&self.tables, keys).unwrap_or(first)))
     }
 
-    /// The reply to a write, if it is known here. `None`: records cannot be read.
+    /// The reply to a write, if it is known here. The outer `None` means that records cannot be read.
     fn reply_of(&self, mark: &[u8]) -> Option<Option<Bytes>> {
-        // A node that decided between the lost one and this one may have carried it out, too.
+        // A node that was primary between the failed primary and this node may also have executed the write.
         let repeated = View::new(&self.records, NEVER_ENDED, 0).string(mark).ok()?;
         Some(repeated.or_else(|| self.exchange.answered.reply_at(mark, &self.tables)))
     }
 }
 
-/// How many of this node's own entries are looked at when it starts: as many of them as can be read without delaying the start.
+/// How many of its own entries this node reads at startup: the largest of these counts that does not delay the start.
 const OWN_ENTRIES: [u64; 4] = [20_000, 2000, 200, 20];
 const READ_BYTES_MAX: u64 = 16 << 20;
 const STRETCH_BYTES: usize = 1 << 20;
-/// An entry's time may be ahead of the clock that it was decided by.
+/// An entry's timestamp may be this far ahead of the clock of the node that executed it.
 const LATE_MS: u64 = 1000;
-/// A time at which no note has ended.
+/// A time at which no stored reply has expired.
 const NEVER_ENDED: u64 = 0;
-/// About what a reply takes beside its bytes.
+/// The approximate memory overhead of a cached reply.
 const REPLY_BYTES: usize = 160;
-/// Some 50,000 replies: enough for the seconds in which a lost node is replaced.
+/// About 50,000 replies: enough for the seconds that a failover takes.
 const BYTES_MAX: usize = 16 << 20;
 
 #[cfg(test)]
@@ -175,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_kept_is_not_taken_for_what_was_never_done() {
+    fn an_evicted_reply_is_not_mistaken_for_a_write_that_was_never_executed() {
         let (mut answered, tables) = (Answered::default(), Tables::default());
         assert!(!answered.knows_since(Time::from_secs(1)), "the process has not begun");
         answered.begins(Time::from_secs(1));

@@ -55,7 +55,8 @@ impl Routes {
         self.0.get(&node).map_or(0, |destination| destination.process)
     }
 
-    /// The address of a request. `version` is that of this node's catalogue, which a partition can hold back.
+    /// The process and catalogue version to put in a request. `version` is that of this node's catalogue, which may be
+    /// outdated during a partition.
     pub(super) fn target(&self, node: NodeId, version: u64) -> Target {
         let reported = self.0.get(&node).map_or(0, |destination| destination.version);
         Target { process: self.process(node), version: version.max(reported) }
@@ -69,12 +70,12 @@ impl Routes {
         self.set_process(node, 0);
     }
 
-    /// A write needs this node.
+    /// Records that a write needs to reach this node.
     pub(super) fn want(&mut self, now: Time, node: NodeId) {
         self.0.entry(node).or_default().wanted_until = now + WANTED_FOR;
     }
 
-    /// `probed`: when the probe was sent that this identity answers.
+    /// Handles a node's identity message. `probed` is the send time of the probe that it answers.
     pub(super) fn on_identity(&mut self, now: Time, from: Route, target: Target, probed: Option<Time>) {
         let destination = self.0.entry(from.node).or_default();
         (destination.process, destination.version) = (target.process, target.version);
@@ -96,7 +97,7 @@ impl Member {
         self.replicator.is_up(node) && self.is_heard(now, node)
     }
 
-    /// The way on which a write with this label reaches a node now, and its round trip.
+    /// The current route to a node for a write with this label, and its round-trip time.
     pub(super) fn route_to(&self, now: Time, node: NodeId, label: &Label) -> Option<(Route, Time)> {
         let direct = (Route::direct(node), self.replicator.rtt(node).unwrap_or_default());
         if !self.addresses_requests() {
@@ -161,7 +162,7 @@ impl Member {
         out.push(Outgoing { to: via, frame: wire::encode_forwarding(&message), label });
     }
 
-    /// Passes a relay message from `peer` on to its destination.
+    /// Relays a message from `peer` to its destination.
     pub(super) fn relay(
         &self,
         peer: NodeId,
@@ -180,5 +181,5 @@ impl Member {
 const PROBE_INTERVAL: Time = Time::from_millis(200);
 /// A relay is not used after this long without an answered probe.
 const RELAY_TIMEOUT: Time = Time::from_millis(700);
-/// Probing goes on for this long after the last write, so that the next write finds a relay at once.
+/// Probing continues for this long after the last write, so that the next write finds a relay at once.
 const WANTED_FOR: Time = Time::from_secs(30);

@@ -19,7 +19,7 @@ use crate::{Label, Outgoing};
 pub(super) struct Sender {
     writes: BTreeMap<Ticket, Write>,
     early: EarlyReplies,
-    /// When all writes are looked at again.
+    /// When all writes are checked again.
     next_pass: Time,
     /// A monotonic time and the Unix ms at that time.
     clock: Option<(Time, u64)>,
@@ -44,8 +44,8 @@ struct Write {
     is_after_failover: bool,
     not_before: Time,
     attempts: u32,
-    /// The previous write of the connection, until that has ended. If it is no longer in `writes` then, its outcome is open or
-    /// its connection executes it, and no primary may execute this one.
+    /// The connection's previous write, until that write has ended. If it is set but no longer in `writes`, its outcome
+    /// is unknown or its connection executes it locally, and no primary may execute this write.
     after: Option<Ticket>,
     next: Option<Ticket>,
     /// Whether the client of a blocking command has disconnected.
@@ -184,13 +184,13 @@ impl Member {
         self.advance_write(now, ticket, out);
     }
 
-    /// Goes on with the writes that wait: something arrived, or time passed.
+    /// Advances the pending writes after a message or a tick.
     pub(in crate::member) fn advance_writes(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let sender = &mut self.exchange.forwarding.sender;
         for (ticket, settled) in sender.early.release(now, self.replicator.applied()) {
             self.exchange.requests.settle(ticket, settled);
         }
-        // Thousands of writes may be in flight, and little of what arrives concerns them before their replies.
+        // Thousands of writes may be in flight, and few messages other than their replies affect them.
         if now < sender.next_pass || sender.writes.is_empty() && sender.received.is_empty() {
             return;
         }
@@ -363,7 +363,8 @@ impl Member {
         }
     }
 
-    /// Takes the outcome of a write from `process` of node `from`, in a frame of `bytes`. Late and repeated ones find no write.
+    /// Handles the outcome of a write from `process` of node `from`, in a frame of `bytes`. Late and duplicate outcomes
+    /// are ignored.
     pub(in crate::member) fn on_outcome(
         &mut self,
         now: Time,
@@ -420,7 +421,7 @@ fn primary_failed() -> Error {
 
 /// The tag and the length of a field.
 const FRAMING_BYTES: usize = 5;
-/// An attempt is repeated after two round trips and this.
+/// An attempt is retried after two round trips plus this margin.
 const RETRY_MARGIN: Time = Time::from_millis(200);
 /// How long an automatic failover takes. Writes wait that much longer.
 const FAILOVER_TIME: Time = Time::from_secs(3);

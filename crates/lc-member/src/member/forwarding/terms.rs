@@ -1,8 +1,8 @@
 //! Terms: since which catalogue version each table has had its current primaries.
 //!
-//! A sender turns to another node only after the catalogue has given the table to that node. So a request that names an
-//! earlier version than the start of the term may have been executed elsewhere meanwhile, and the primary refuses it. If the
-//! sender still waits, it learns the current version and sends the request again.
+//! A sender switches to another node only after the catalogue has made that node the primary. So a request with a
+//! version from before the current term may have been executed elsewhere meanwhile, and the primary refuses it. If the
+//! sender is still waiting, it learns the current version and retries.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Questions of other regions, answered once everything that the answer shows is durable here.
+//! Requests from other regions. An answer is sent once everything that it shows is durable here.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ use crate::Label;
 use crate::member::{Member, Outgoing, UnheldTable};
 use crate::wire::{self, Answer, Ask};
 
-/// Answers that show writes which are not durable yet, and questions about writes which are not applied yet; oldest first.
+/// Answers that show writes which are not durable yet, and requests that need writes which are not applied yet; oldest first.
 #[derive(Default)]
 pub(crate) struct Answers {
     waiting: VecDeque<Waiting>,
@@ -22,15 +22,16 @@ pub(crate) struct Answers {
     deferred: VecDeque<Deferred>,
 }
 
-/// An answer that leaves once the journal is durable up to a position.
+/// An answer that is sent once the journal is durable up to a position.
 struct Waiting {
     position: Position,
     answer: Outgoing,
-    /// The question that it answers; `None`: a question of state transfer.
+    /// The request that it answers; `None` for a state transfer request.
     question: Option<Deferred>,
 }
 
-/// A question that came ahead of writes that its session has seen, or of a placement that its region knows. It is answered once these have come.
+/// A request that arrived before the writes that its session has seen, or before a placement that its region knows. It
+/// is answered once those have arrived.
 struct Deferred {
     to: NodeId,
     id: u64,
@@ -40,8 +41,8 @@ struct Deferred {
 }
 
 impl Answers {
-    /// Sends an answer once the journal is durable up to a position. If too much waits the answer is dropped: the peer asks again, or asks
-    /// another region.
+    /// Sends an answer once the journal is durable up to a position. If the queue is full the answer is dropped, and
+    /// the peer retries here or in another region.
     pub(crate) fn when_durable(&mut self, position: Position, answer: Outgoing) {
         self.wait(Waiting { position, answer, question: None });
     }
@@ -53,7 +54,8 @@ impl Answers {
         }
     }
 
-    /// Tables lie elsewhere by now: waiting answers may show records that the peer must not have any more, so their questions are answered anew.
+    /// A placement has changed. Waiting answers may show records that the peer must no longer receive, so their
+    /// requests are answered again.
     pub(crate) fn placements_changed(&mut self) {
         self.bytes = 0;
         self.deferred.extend(self.waiting.drain(..).filter_map(|waiting| waiting.question));
@@ -78,13 +80,13 @@ impl Member {
         self.answer(now, wall_ms, to, id, ask, out);
     }
 
-    /// Refuses a question of a kind that only later releases know.
+    /// Refuses a request of a kind that only later releases know.
     pub(crate) fn refuse_unknown(to: NodeId, id: u64, kind: u32, out: &mut Vec<Outgoing>) {
         let why = format!("it does not support requests of kind {kind}");
         out.push(Outgoing::metadata(to, wire::encode_answer(id, &Answer::Refused { why })));
     }
 
-    /// Answers questions whose writes have been applied meanwhile, and questions that have waited for too long.
+    /// Answers deferred requests whose writes have been applied meanwhile, or that have waited too long.
     pub(crate) fn answer_deferred(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         for deferred in std::mem::take(&mut self.exchange.answers.deferred) {
             let waited = now.saturating_sub(deferred.since);
@@ -98,7 +100,7 @@ impl Member {
     }
 
     fn answer(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
-        // The entry that broke this member may be the one that the question waited for.
+        // The entry that made this member fail may be the one that the request waited for.
         let reads_rows = !matches!(ask, Ask::Unheld { .. });
         let refusal = self
             .has_records()
@@ -143,7 +145,7 @@ impl Member {
         }
     }
 
-    /// This node's writes that no other region holds. A region that must not have a table is not told its keys.
+    /// This node's unreplicated writes. The keys of a table are omitted if its placement excludes the receiver's region.
     fn unheld_for(&self, to: NodeId, keys_max: u32) -> Vec<UnheldTable> {
         let mut tables = self.unheld_now(keys_max as usize);
         let region = self.region_of(to);
@@ -178,7 +180,8 @@ impl Member {
         }
     }
 
-    /// Whether this node has applied what the session has seen, and knows which regions hold the keys. If not, both may come at any moment.
+    /// Whether this node has applied the writes that the session has seen, and knows the placement of the keys. If not,
+    /// both may arrive at any moment.
     fn can_judge(&self, ask: &Ask) -> bool {
         match ask {
             Ask::Rows { .. } | Ask::Write(_) | Ask::Unheld { .. } => true,
@@ -226,7 +229,7 @@ impl Member {
         let applied = self.covered_of(&keys).filter(|_| !keys.is_empty()).unwrap_or_else(|| self.shown());
         let view = View::new(&self.records, self.clocks.right(wall_ms), wall_ms).under(&self.tables);
         let reply = match work.run(&view) {
-            // Another region can answer what this one cannot read.
+            // Another region can serve the records that this node cannot read.
             Err(error @ lc_db::Error::Rows(_)) => return (Answer::Refused { why: error.to_string() }, None),
             reply => reply.into(),
         };
@@ -236,9 +239,9 @@ impl Member {
     }
 }
 
-/// How many questions wait for what they need; further ones are refused.
+/// The most deferred requests; further ones are refused.
 const DEFERRED_MAX: usize = 1024;
-/// How long a question waits. After a longer wait the peer has found another region.
+/// How long a request is deferred. After that, the peer has turned to another region.
 const DEFERRED_FOR: Time = Time::from_millis(200);
 /// Bytes of answers that wait for the disk; further answers are dropped.
 const WAITING_BYTES_MAX: usize = 32 << 20;

@@ -1,5 +1,5 @@
-//! Commands that need more than this node has: they wait for missing writes, merge the records of several regions, or let another region answer.
-//! Every wait has an end.
+//! Commands that need more than this node has: they wait for missing writes, merge the records of several regions, or
+//! let another region answer. Every wait has a timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use lc_repl::{Input, Time};
 use crate::member::{Member, Outgoing, UnheldTable};
 use crate::wire::{self, Answer, Ask};
 
-/// Names a request while it waits.
+/// Identifies a pending request.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Ticket(pub u64);
 
@@ -25,23 +25,23 @@ pub enum Settled {
     Merged(Box<JoinedKeys>, Delivered),
     /// Another region ran the command.
     Answered(Reply, Delivered),
-    /// Enough regions have the write.
+    /// Enough regions have acknowledged the write.
     Held(Delivered),
-    /// Too few have it in time; with the error, and those that do.
+    /// Too few regions acknowledged the write in time: the error, and the regions that did.
     NotHeld(lc_db::Error, Delivered),
-    /// Another node has told which of its writes no other region holds.
+    /// Another node has reported its unreplicated writes.
     Unheld(Vec<UnheldTable>),
-    /// The command's needs could not be met in time.
+    /// The command's requirements could not be met in time.
     Failed(lc_db::Error),
 }
 
 /// How a request was settled, for its receipt and its session.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Delivered {
-    /// For a held write: how many regions have it, or how many zones of this region if these were to have it. For merged records: how many regions gave
-    /// theirs.
+    /// For an acknowledged write, the number of regions that have it, or of zones with `ack=zones(n)`. For merged
+    /// records, the number of regions that sent theirs.
     pub copies: usize,
-    /// Nodes that took part beside this one; for a held write, all nodes that have it.
+    /// The other nodes that took part; for an acknowledged write, all nodes that have it.
     pub regions: Vec<NodeId>,
     /// Bytes of frames between regions.
     pub wan_bytes: u64,
@@ -49,24 +49,24 @@ pub struct Delivered {
     pub waited: Time,
     /// The merged vectors of the other regions when they answered: the session was shown some of these writes.
     pub seen: VersionVector,
-    /// Why this region did not answer by itself.
+    /// Why this region did not answer from its own data.
     pub fallback: Option<String>,
     /// How old the answer may be, if it came from another region and that is known.
     pub staleness: Option<Time>,
-    /// For a write that another node decided: the `ack` setting by which it was acknowledged.
+    /// For a forwarded write, the `ack` setting with which it was acknowledged.
     pub decided: Option<Ack>,
-    /// For a write that this node decides in place of a lost one that was asked first: what that one has made of it.
+    /// For a write that this node executes after a failover, its outcome at the previous primary.
     pub again: Option<Box<Again>>,
 }
 
 /// Requests that wait, and settled ones that were not fetched yet.
 #[derive(Default)]
 pub(crate) struct Requests {
-    /// The number before the first one: random, so it tells this process from others.
+    /// The number before the first request. It is random, so it also identifies this process.
     begin: u64,
     last: u64,
     pending: BTreeMap<Ticket, Pending>,
-    /// Questions about another node itself, and whom they went to.
+    /// Requests about another node's own state, and the node that each was sent to.
     pub(crate) questions: BTreeMap<Ticket, NodeId>,
     settled: Vec<(Ticket, Settled)>,
 }
@@ -97,7 +97,7 @@ enum Step {
 }
 
 impl Requests {
-    /// Numbers requests from a random one on, so that a late answer to a request from before a restart is not taken for the answer to a new one.
+    /// Numbers requests from a random start, so that a late answer to a request from before a restart matches no new request.
     pub(crate) fn beginning_at(random: u64) -> Requests {
         Requests { begin: random >> 1, last: random >> 1, ..Requests::default() }
     }
@@ -107,7 +107,7 @@ impl Requests {
         Ticket(self.last)
     }
 
-    /// A random number of this process.
+    /// A random number that identifies this process.
     pub(crate) fn begin(&self) -> u64 {
         self.begin
     }
@@ -168,12 +168,12 @@ impl Member {
         !self.exchange.requests.settled.is_empty()
     }
 
-    /// How many requests wait.
+    /// The number of pending requests.
     pub fn pending_requests(&self) -> usize {
         self.exchange.requests.pending.len() + self.exchange.forwarding.pending()
     }
 
-    /// Goes on with every request that waits: something arrived, or time passed.
+    /// Advances every pending request after a message or a tick.
     pub(crate) fn advance_all(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.answer_deferred(now, out);
         self.collect_acknowledgements(out);
@@ -207,8 +207,8 @@ impl Member {
             return Step::Settle(Settled::Here(pending.delivered.clone()));
         }
         let elsewhere = pending.demand.work.is_some();
-        // Waiting is of use only for writes that the session saw, which are on their way here. Staleness grows meanwhile, and records that arrive by
-        // state transfer can take long.
+        // Waiting helps only for writes that the session saw, which are on their way here. Staleness grows meanwhile,
+        // and a state transfer can take long.
         let arriving = self.beyond(&pending.demand.keys) == Some(Beyond::Uneven);
         let patient = self.is_fresh(now, &pending.demand) && !arriving;
         if patient && now < pending.wait_until {
@@ -227,7 +227,7 @@ impl Member {
 
     fn next_of_quorum(&self, now: Time, pending: &Pending) -> Step {
         let regions = pending.demand.quorum.expect("asked by next_step");
-        // While the records of these keys are still arriving here, the other regions must give all of them.
+        // While the records of these keys are still arriving here, the other regions must supply all of them.
         let own = self.covered_of(&pending.demand.keys);
         let answered = self.regions_answered(pending, own.is_some());
         let enough = answered >= regions;
@@ -244,14 +244,15 @@ impl Member {
         if now >= pending.wait_until {
             return Step::Settle(Settled::Failed(self.no_quorum(now, pending, regions)));
         }
-        // Regions that answered and together lack something that the session saw are not enough: one more is asked.
+        // If the regions that answered together lack a write that the session saw, query one more.
         let wanted = if enough { answered + 1 } else { regions };
         self.next_for_quorum(now, pending, wanted, own.is_some()).map_or(Step::Wait, Step::Ask)
     }
 
-    /// The next node to ask for its rows, while fewer than `wanted` regions are expected to answer. A write counts as held by a region once one of its nodes
-    /// has it, so a region has answered only when all its nodes have. This region comes first if its own rows count, then the nearest ones. A region with
-    /// a node that cannot be reached, refuses, or is silent is passed over.
+    /// The next node to query for its rows, while fewer than `wanted` regions are expected to answer. A region
+    /// acknowledges a write once one of its nodes has it, so a region has answered only when all its nodes have. This
+    /// region comes first if its own rows count, then the nearest ones. A region is skipped if one of its nodes is
+    /// unreachable, refuses, or is silent.
     fn next_for_quorum(&self, now: Time, pending: &Pending, wanted: usize, own_counts: bool) -> Option<NodeId> {
         let nearest = self.replicator.nearest();
         let mut regions: Vec<&str> = if own_counts { vec![&self.settings.region] } else { Vec::new() };
@@ -281,8 +282,8 @@ impl Member {
         None
     }
 
-    /// Whether a node has answered, or may still answer. A node that stays silent for well over its round trip counts as gone, without waiting for its
-    /// link to go down.
+    /// Whether a node has answered, or may still answer. A node that is silent for well over its round trip counts as
+    /// failed, even while its link is up.
     fn is_hopeful(&self, now: Time, pending: &Pending, node: NodeId) -> bool {
         let Some((_, at)) = pending.asked.iter().find(|(asked, _)| *asked == node) else { return true };
         let refused = pending.refused.iter().any(|(other, _)| *other == node);
@@ -307,8 +308,9 @@ impl Member {
         })
     }
 
-    /// A counter was reset on one side while the other counted on, so the rows alone do not tell the sum. This replica's own rows do, once everything
-    /// that the sides have applied is applied here. If that takes too long, no increment is left out, and some that were reset may be counted.
+    /// A counter was reset on one side and incremented on the other, so the joined rows do not determine the sum. This
+    /// replica's own rows do, once it has applied everything that the sides have. If that takes too long, the result
+    /// includes all increments, possibly also some that were reset.
     fn settle_doubt(&self, now: Time, pending: &Pending, joined: JoinedKeys) -> Step {
         let applied = self.replicator.applied();
         let mut delivered = pending.delivered.clone();
@@ -323,7 +325,7 @@ impl Member {
         Step::Settle(Settled::Merged(Box::new(joined), delivered))
     }
 
-    /// How many regions have given the records of all their nodes. `own_counts`: this node's own rows are complete.
+    /// The number of regions whose nodes have all sent their records. `own_counts` is true if this node's own rows are complete.
     fn regions_answered(&self, pending: &Pending, own_counts: bool) -> usize {
         let here = own_counts.then_some(self.settings.region.as_str());
         let others = pending.sides.keys().map(|&node| self.region_of(node));
@@ -357,7 +359,7 @@ impl Member {
         out.push(Outgoing { to, frame, label: ask.label() });
     }
 
-    /// Takes a peer's answer. Late and repeated answers find no request that waits.
+    /// Handles a peer's answer. Late and duplicate answers are ignored.
     pub(crate) fn on_answer(
         &mut self,
         now: Time,
@@ -427,8 +429,8 @@ impl Member {
         together.covers_all(&pending.demand.covers) && (own.is_some() || together.covers_all(self.replicator.applied()))
     }
 
-    /// Joins the rows of all regions that answered, and the own rows if `own` is the vector that all of them stand for. Each region gave all keys as of one
-    /// moment, so no effect shows without its cause.
+    /// Joins the rows of all regions that answered, and this node's rows if they all have the vector `own`. Each region
+    /// sent a snapshot of all keys, so no effect shows without its cause.
     fn join_sides(&self, pending: &Pending, own: Option<&VersionVector>) -> Result<JoinedKeys, lc_db::Error> {
         let mut joined = JoinedKeys::default();
         for (at, key) in pending.demand.keys.iter().enumerate() {
@@ -444,14 +446,15 @@ impl Member {
         KeyRows::read(&self.records, key, ROWS_BYTES_MAX).map_err(|error| lc_db::Error::caller(error.to_string()))
     }
 
-    /// Sends entries at once to regions whose answers lacked them, rather than when these regions notice.
+    /// Read repair: sends entries at once to the regions whose answers lacked them.
     fn help_laggards(&mut self, now: Time, pending: &Pending, settled: &Settled, out: &mut Vec<Outgoing>) {
         let Settled::Merged(..) = settled else { return };
         let laggards: Vec<(NodeId, VersionVector)> = pending
             .sides
             .iter()
             .filter(|(_, side)| {
-                // Streams bring ordinary differences anyway. Only one that shows in the rows that were read is worth sending twice.
+                // Replication delivers ordinary differences anyway. Only a difference in the rows that were read is
+                // worth sending twice.
                 let differs = |(at, key): (usize, &Bytes)| self.key_rows(key).is_ok_and(|own| own != side.rows[at]);
                 !side.applied.covers_all(self.replicator.durable())
                     && pending.demand.keys.iter().enumerate().any(differs)
@@ -528,7 +531,7 @@ impl Settled {
     }
 }
 
-/// Least time before a silent region is given up for the next one.
+/// The minimum time to wait for a silent region before querying the next one.
 const PATIENCE_MIN: Time = Time::from_millis(20);
-/// Bytes of records that one region gives for a quorum read, all keys and elements together.
+/// The most bytes of records that one region sends for a quorum read, over all keys and elements.
 pub(crate) const ROWS_BYTES_MAX: usize = 8 << 20;

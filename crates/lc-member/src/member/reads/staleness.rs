@@ -58,7 +58,7 @@ impl Member {
         texts.join(", ")
     }
 
-    /// Records whether this node is certain that no failover has replaced it. Heartbeats pass that on.
+    /// Records whether this node is certain that no failover has replaced it. Heartbeats report that to the peers.
     pub(crate) fn note_standing(&mut self, now: Time) {
         self.note_time(now);
         let stands = self.tables.level() >= Level::HANDOVER
@@ -130,7 +130,7 @@ impl Member {
     }
 
     /// The staleness of one node's writes. A node that has long been silent does not block reads while another node of
-    /// its region is heard: everything that the other node has of its writes is here.
+    /// its region is reachable, because this node has all of its writes that the other node has.
     fn staleness_that_counts(&self, now: Time, peer: &Peer) -> Option<Time> {
         // This node is such a witness for its own region, provided that it is not the isolated one: any peer proves that.
         let witness = |node: NodeId| peer.region == self.settings.region || self.region_of(node) == peer.region;

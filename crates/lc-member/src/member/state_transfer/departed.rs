@@ -1,9 +1,10 @@
-//! Writes that nodes left behind which are not part of the cluster any more.
+//! Writes left behind by nodes that were removed from the cluster.
 //!
-//! A lost region may have had the only whole copy of its last writes, or of another region's. The other regions have these writes without the parts
-//! that must not be there, and a region that should have such a part waits for it. Once every other node has said, going by the placements that hold
-//! since the node left, that it lacks the write or has no more of it, no region will ever have more. Then the write is taken as it is, here as
-//! everywhere, and everything that came after it goes on.
+//! A failed region may have had the only complete copy of its last writes, or of another region's. The other regions
+//! have these writes without the parts that their placements exclude, and a region that needs such a part waits for it.
+//! No region will ever have more once every other node has reported, under the placements since the removal, that it
+//! lacks the write or has no other part of it. Then every node applies the incomplete write, and the writes that depend
+//! on it can follow.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,18 +18,19 @@ use crate::member::Member;
 use crate::placement::{self, Alone};
 use crate::settings::{Peer, Settings};
 
-/// A member's notes of such writes.
+/// The incomplete writes of removed nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Departed {
-    /// Writes that came without all of their parts, from senders that have no more of them by the current placements.
+    /// Writes that arrived incomplete, from senders that have no other parts under the current placements.
     partly: BTreeMap<Dot, Partly>,
-    /// How many bytes these writes came in.
+    /// The total size of these writes in bytes.
     bytes: usize,
-    /// This node reports its placement version once the journal is durable up to here. Until then it could say that it lacks a write that it has.
+    /// This node reports its placement version once the journal is durable up to here. Before that, it might report a
+    /// write as missing that it has.
     told_after: Position,
     /// When nodes or placements changed last.
     changed: Option<Time>,
-    /// Since when all other nodes can be reached.
+    /// Since when all other nodes have been reachable.
     together: Option<Time>,
 }
 
@@ -56,7 +58,7 @@ impl Departed {
         }
     }
 
-    /// Forgets writes that are applied by now, in the order of their dots, to make room for those that are still waited for.
+    /// Forgets writes that have been applied, in dot order, to free memory for the writes that are still awaited.
     fn forget(&mut self, applied: &VersionVector) {
         while let Some(first) = self.partly.first_entry().filter(|first| applied.covers(*first.key())) {
             self.bytes -= first.remove().bytes;
@@ -65,8 +67,9 @@ impl Departed {
 }
 
 impl Member {
-    /// Nodes left, or placements changed: everything that was known of incomplete writes counts no more. Waiting entries are dropped, because the lost node
-    /// itself may have sent them, and no other region could count on that; a region that has such an entry durably sends it again.
+    /// Nodes left or placements changed, so all reports about incomplete writes are outdated. Waiting entries are
+    /// dropped, because the failed node itself may have sent them, and no other region could rely on that. A region
+    /// that has such an entry durably sends it again.
     pub(crate) fn departed_changed(&mut self) {
         self.state_transfer.departed =
             Departed { told_after: self.write_path.journal.appended(), ..Departed::default() };
@@ -75,7 +78,7 @@ impl Member {
         }
     }
 
-    /// Notes whether all other nodes can be reached, and forgets writes that are applied by now; call often.
+    /// Records whether all other nodes are reachable, and forgets writes that have been applied. Call often.
     pub(crate) fn look_at_departed(&mut self, now: Time) {
         self.state_transfer.departed.forget(self.replicator.applied());
         self.state_transfer.departed.together =
@@ -86,13 +89,13 @@ impl Member {
         self.settings.peers.iter().all(|peer| self.replicator.is_up(peer.node))
     }
 
-    /// Whether this node may report by which placements it goes.
+    /// Whether this node may report its placement version.
     pub(crate) fn knows_what_it_has(&self) -> bool {
         self.write_path.journal.durable() >= self.state_transfer.departed.told_after
     }
 
-    /// As much as there is of a write that came without parts which this region should have: all of it, put together from several regions, or the parts that
-    /// are left if no node has more. `None`: some node may have more.
+    /// Completes a write that arrived without parts that this region needs. Returns the whole write, assembled from
+    /// several regions, or the remaining parts if no node has more. `None` if some node may have more.
     pub(crate) fn all_there_is(&mut self, from: NodeId, entry: &Entry, bytes: usize) -> Option<Entry> {
         let (dot, region) = (entry.dot, &self.settings.region);
         if self.settings.left.is_empty() {
@@ -116,7 +119,7 @@ impl Member {
         Some(partly.entry.clone())
     }
 
-    /// Whether every other node has said that it has no more of a write.
+    /// Whether every other node has reported that it has no other part of a write.
     fn is_all_that_is_left(&self, dot: Dot, partly: &Partly) -> bool {
         let (region, placed) = (&self.settings.region, self.tables.placement_version());
         let has_no_more = |peer: &Peer| match self.replicator.told_of(peer.node, dot, placed) {
@@ -130,7 +133,8 @@ impl Member {
         self.state_transfer.departed.together.is_some_and(lasts) && self.settings.peers.iter().all(has_no_more)
     }
 
-    /// Counts incomplete writes of departed nodes when records take their place: no records contain the tables that only this region should have.
+    /// Counts the incomplete writes of removed nodes when a state transfer replaces them. The transferred records lack
+    /// the tables that only this region stores.
     pub(crate) fn count_departed(&mut self, adopted: &[(ReplicaId, u64)]) {
         if !self.has_something_alone() {
             return;
@@ -141,9 +145,10 @@ impl Member {
         }
     }
 
-    /// Ends the wait for a departed node's writes that came as records, and only in part: some ranges have had writes that no journal has, or a crash took
-    /// them from under writes that were decided here. They count as applied from now on, and the other regions get records from here. Two regions that do this
-    /// at once must not seem to have the same writes, so each raises the vector to a sequence number of its own, which no other node will ever use.
+    /// Stops waiting for a removed node's writes that arrived only partly, as records: some ranges include writes that
+    /// no journal has, or a crash lost records on which local writes depend. The writes count as applied from now on,
+    /// and the other regions fetch records from here. Two regions that do this at once must not seem to have the same
+    /// writes, so each raises the vector to its own sequence number, which no other node will ever use.
     pub(crate) fn close_departed(&mut self, now: Time) {
         let changed = *self.state_transfer.departed.changed.get_or_insert(now);
         if self.settings.left.is_empty() || self.state_transfer.is_even() || now.saturating_sub(changed) < KNOWN_WITHIN
@@ -167,14 +172,15 @@ impl Member {
         let own = |seq: u64| (seq / NODES_MAX + 1) * NODES_MAX + u64::from(self.settings.node.0);
         begun.into_iter().for_each(|(replica, seq)| applied.raise(replica, own(seq)));
         if !owed.is_empty() {
-            // No region can give back the records that the crash took.
+            // No region can restore the records that the crash lost.
             self.state_transfer.ranges.interrupted(&self.records);
             self.leave_to_journal(&applied);
         }
         self.caught(applied);
     }
 
-    /// Whether every other node can be reached, and has said since the departed one left that it has no more of a replica's writes than this node.
+    /// Whether every other node is reachable, and has reported since the removal that it has no more of a replica's
+    /// writes than this node.
     fn is_nowhere_else(&self, replica: ReplicaId) -> bool {
         let next = Dot::new(replica, self.replicator.applied().get(replica) + 1);
         let placed = self.tables.placement_version();
@@ -192,7 +198,8 @@ impl Member {
 
 /// Nodes have ids below this.
 const NODES_MAX: u64 = 64;
-/// Every reachable node has heard of a change by then, and has told what it has. Where no table is placed, nothing else tells which nodes know that one left.
+/// Within this time every reachable node has learned of a change and reported its entries. Without restricted
+/// placements, nothing else shows which nodes know of a removal.
 const KNOWN_WITHIN: Time = Time::from_secs(5);
 /// Bytes of incomplete writes that are remembered. The latest writes are forgotten first, and sent again.
 const PARTLY_BYTES_MAX: usize = 16 << 20;

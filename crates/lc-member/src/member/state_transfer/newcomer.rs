@@ -1,42 +1,42 @@
-//! A new node of a region that has others, or one whose data begins anew. Clients may be sent to any node of a region, and to one that was there before, so this
-//! one answers none of them until it has the records that were there when it came.
+//! A new node in a region with other nodes, or a reinitialized node. Clients may be routed to any node of a region, so
+//! this node serves none until it has the records that existed when it joined.
 
 use lc_core::VersionVector;
 use lc_repl::Time;
 
 use crate::member::Member;
 
-/// How far a new node has to get before it answers clients.
+/// The progress that a new node must make before it serves clients.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Newcomer {
-    /// Whether the cluster has said which place this node has in it. Before that, it may have neighbours of which it does not know.
+    /// Whether the cluster has confirmed this node's membership. Before that, it may have unknown neighbours.
     is_placed: bool,
-    /// Since when it knows its neighbours.
+    /// When this node learned its neighbours.
     placed_at: Option<Time>,
-    /// The entries that the nearest complete peer had when it was first heard.
+    /// The entries that the nearest complete peer had at first contact.
     goal: Option<VersionVector>,
-    /// Since when only peers have been heard that have nothing, as in a cluster where nobody has written yet.
+    /// Since when all reachable peers have been empty, as in a cluster without any writes.
     nothing_since: Option<Time>,
 }
 
 impl Member {
-    /// Answers no client until [`Member::take_place`]. Has no effect on a node that was complete before.
+    /// Serves no client until [`Member::take_place`]. Has no effect on a node that was complete before.
     pub fn await_place(&mut self) {
         if self.is_empty() {
             self.await_as(Some(Newcomer::default()));
         }
     }
 
-    /// The cluster has confirmed this node's place, and all its peers are known: ends the effect of [`Member::await_place`], if there was any, and awaits the
-    /// records instead.
+    /// The cluster has confirmed this node's membership, and all its peers are known. Ends the effect of
+    /// [`Member::await_place`], if any, and waits for the records instead.
     pub fn take_place(&mut self) {
         if self.state_transfer.newcomer.as_ref().is_some_and(|newcomer| !newcomer.is_placed) {
             self.await_records();
         }
     }
 
-    /// Answers no client until the records are here that the region's other nodes have, or that this node had before its data began anew. Has no effect on a
-    /// new node that is alone in its region, or that was complete before.
+    /// Serves no client until this node has the records of the region's other nodes, or those that it had before it was
+    /// reinitialized. Has no effect on a new node that is alone in its region, or that was complete before.
     pub fn await_records(&mut self) {
         let peers = &self.settings.peers;
         let has_neighbour = peers.iter().any(|peer| peer.region == self.settings.region);
@@ -55,12 +55,12 @@ impl Member {
 
     /// Whether the first records are still to come.
     fn is_empty(&self) -> bool {
-        // During the first transfer the applied vector may grow for some replicas, and this node decides nothing.
+        // During the first transfer the applied vector may grow for some replicas, and this node executes no writes.
         let has_records = !self.replicator.applied().is_empty() && !self.state_transfer.ranges.unfinished();
         !has_records && self.write_path.last_seq == 0
     }
 
-    /// Lets clients in once a new node has what was there when it came.
+    /// Starts serving clients once a new node has the records that existed when it joined.
     pub(crate) fn look_at_newcomer(&mut self, now: Time) {
         let Some(mut newcomer) = self.state_transfer.newcomer.take() else { return };
         newcomer.goal = newcomer.goal.take().or_else(|| self.had_by_nearest());
@@ -71,7 +71,7 @@ impl Member {
         self.await_as((!is_complete).then_some(newcomer));
     }
 
-    /// Whether this new node should not get records from another region yet, because it may have a neighbour that is about to link.
+    /// Whether this new node should delay a transfer from another region, because a neighbour may be about to connect.
     pub(crate) fn looks_for_neighbour(&self, now: Time) -> bool {
         let Some(newcomer) = &self.state_transfer.newcomer else { return false };
         let sources = self.replicator.sources();
@@ -104,7 +104,7 @@ impl Member {
     }
 }
 
-/// Longer than two nodes of a region need to link once one of them has learned of the other.
+/// Longer than two nodes of a region need to connect once one of them has learned of the other.
 const NEIGHBOUR_LINKS_WITHIN: Time = Time::from_secs(1);
-/// Longer than the nodes of a region need to link with a new one, the nearest and the farthest.
+/// Longer than the nearest and the farthest nodes of a region need to connect to a new node.
 const NOTHING_FOR: Time = Time::from_secs(2);

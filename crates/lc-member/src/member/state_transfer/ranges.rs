@@ -1,7 +1,7 @@
-//! State transfer, on both sides: range versions ("contexts"), the tail of applied entries, questions and answers.
+//! Both sides of state transfer: range versions ("contexts"), the tail of applied entries, requests and answers.
 //! docs/internals/state-transfer.md explains the procedure and its rules.
 //!
-//! Owns no rows: the member lends them, and carries out what comes back.
+//! This module owns no rows: the member lends them, and performs the returned actions.
 
 mod merged_cells;
 mod noted;
@@ -38,46 +38,47 @@ pub(crate) struct Here<'a> {
     pub rows: &'a mut dyn Rows,
     /// The applied vector.
     pub applied: &'a VersionVector,
-    /// The latest stamp that the member has seen.
+    /// The latest timestamp that the member has seen.
     pub hlc: Hlc,
     pub shares: &'a Shares<'a>,
-    /// Keys whose rows the disk did not give back.
+    /// Keys whose rows are missing on this node.
     pub missing: &'a Missing,
-    /// Whether a replica that has applied only this vector can never get by journal what is applied here.
+    /// Whether a replica at this vector can never catch up with this node from journals.
     pub strands: &'a dyn Fn(&VersionVector) -> bool,
-    /// How much of the vector that all records cover may count as applied. The rest comes as entries, with their parts that no region has as records.
+    /// How much of the vector that all records cover may count as applied. The rest arrives as entries, which include
+    /// parts that no region has as records.
     pub counts: &'a dyn Fn(VersionVector) -> VersionVector,
 }
 
 /// An action for the member.
 #[derive(Debug)]
 pub(crate) enum Do {
-    /// Send this message. Records may leave only once all that is applied now is durable.
+    /// Send this message. Records may be sent only once everything that is applied now is durable.
     Send { to: NodeId, message: RangeMessage },
-    /// Records were merged: flush before anything is decided, then decide the writes that [`Ranges::settling`] gives.
+    /// Records were merged: flush before executing any write, then execute the writes that [`Ranges::settling`] returns.
     Merged,
     /// All records are here: this vector counts as applied once a flush has made them durable.
     Caught(VersionVector),
-    /// The records of a table, or of all tables if its name is empty, are here as the peers have them. They are to be flushed.
+    /// The records of a table, or of all tables if its name is empty, now match the peers'. They must be flushed.
     Filled {
         /// The table.
         table: Bytes,
-        /// Bytes of records that came.
+        /// Bytes of records received.
         bytes: u64,
     },
-    /// Records that were lost in these ranges are here again. They are to be flushed.
+    /// The lost records in these ranges have been restored. They must be flushed.
     Mended {
         spans: Vec<Span>,
-        /// Bytes of records that came.
+        /// Bytes of records received.
         bytes: u64,
     },
-    /// Records of these keys differed from a peer's, or still do: how many rows of each key.
+    /// Keys whose records differed from a peer's, or still do, with the number of differing rows of each.
     Differed(BTreeMap<Bytes, u64>),
     /// The comparison with this peer has ended; nothing was changed.
     Compared { with: Option<NodeId> },
-    /// Records that a peer asked for cannot be read here.
+    /// Records that a peer requested cannot be read here.
     Unreadable { to: NodeId, why: String },
-    /// A peer's message made no sense.
+    /// A peer's message was malformed.
     Refuse { from: NodeId },
 }
 
@@ -92,9 +93,9 @@ pub(crate) struct Ranges {
     look: Option<Look>,
     /// The round of a catch-up that a restart found unfinished.
     unfinished: Option<u64>,
-    /// Merged cells that have to be written anew.
+    /// Merged cells that must be rewritten.
     doubtful: BTreeSet<Address>,
-    /// Clients' commands in a tick: the highest number lately.
+    /// The recent peak of client commands per tick.
     commands: u64,
     /// The catalogue's version at which a placement changed last.
     placement: u64,
@@ -105,42 +106,42 @@ pub(crate) struct Ranges {
 struct Work {
     catch_up: CatchUp,
     purpose: Purpose,
-    /// The peer whose records are compared with the own ones.
+    /// The peer whose records are compared with the local ones.
     source: Option<NodeId>,
     /// Records from a sender that has applied more than this replica; installed once this replica has caught up with it.
     ahead: VecDeque<Install>,
     ahead_bytes: usize,
-    /// The tail's mark when the scan of the own records began.
+    /// The tail's mark when the scan of the local records began.
     look_mark: u64,
     /// Ranges that were equal when they were scanned, and may not be any more.
     disturbed: Vec<Span>,
-    /// How many messages came.
+    /// The number of messages received.
     heard: u64,
 }
 
 /// The purpose of a transfer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Purpose {
-    /// Records take the place of entries that cannot be had any more.
+    /// Records replace entries that are no longer available.
     CatchUp,
-    /// Records of this table, or of any if its name is empty, are missing or wrong. Entries are applied as everywhere.
+    /// Records of this table, or of any table if its name is empty, are missing or wrong. Entries are applied as usual.
     Fill(Bytes),
-    /// To find out what differs from a peer; nothing is changed.
+    /// Finds the records that differ from a peer's; nothing is changed.
     Compare,
-    /// Records in these ranges are lost. Entries are applied as everywhere.
+    /// Records in these ranges are lost. Entries are applied as usual.
     Mend(Vec<Span>),
 }
 
-/// How far a transfer is.
+/// The progress of a transfer.
 pub(crate) struct WorkView<'a> {
     pub purpose: &'a Purpose,
     pub from: Option<NodeId>,
     pub progress: Progress,
-    /// The share of the own records that was scanned, while a scan goes on.
+    /// The fraction of the local records that was scanned, during a scan.
     pub looked: Option<f64>,
-    /// The share of the differing records that is left, once it is known which differ.
+    /// The fraction of the differing records that remains, once the comparison has finished.
     pub left: Option<f64>,
-    /// A number that grows as long as anything happens.
+    /// A counter that grows whenever the transfer makes progress.
     pub moved: u64,
 }
 
@@ -172,19 +173,19 @@ impl Ground for Standing<'_, '_> {
     }
 
     fn known(&self, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
-        // A range whose rows cannot be read is asked for whole.
+        // A range whose rows cannot be read is requested in full.
         let known = fingerprints(&*self.here.rows, span, salt, KNOWN_CELLS_MAX).ok().flatten();
         known.map(|(prints, places)| (prints.into(), places))
     }
 
     fn strands(&self, theirs: &VersionVector) -> bool {
-        // A replica that only fills in records gets entries as ever, and waits for them.
+        // A replica that is not catching up receives entries as usual, and waits for them.
         *self.purpose == Purpose::CatchUp && (self.here.strands)(theirs)
     }
 }
 
 impl Ranges {
-    /// Reads range versions, and whether a catch-up was going on.
+    /// Reads the range versions, and whether a catch-up was in progress.
     pub(crate) fn open(rows: &dyn Rows, me: NodeId, bytes_per_second: u64) -> Result<Ranges, RowError> {
         let unfinished =
             rows.get(CATCH_UP_ROW)?.and_then(|bytes| Some(u64::from_le_bytes(bytes.as_ref().try_into().ok()?)));
@@ -206,8 +207,9 @@ impl Ranges {
         })
     }
 
-    /// Sets the catalogue's version at which a placement changed last. If it is a new one, two replicas may both have other tables than before: a replica
-    /// that did not hold a table would look like one that has removed all of it. So the transfer under way has to begin anew; returns its purpose.
+    /// Sets the catalogue version of the last placement change. After a change, two replicas may share other tables
+    /// than before, and a replica that did not store a table would seem to have deleted all of it. So the current
+    /// transfer must restart; returns its purpose.
     pub(crate) fn set_placement(&mut self, rows: &dyn Rows, placement: u64) -> Option<Purpose> {
         if self.placement == placement {
             return None;
@@ -224,23 +226,23 @@ impl Ranges {
         self.alone = Arc::new(alone);
     }
 
-    /// Sets how many commands of clients were carried out since the last tick: the more, the more slowly peers get records.
+    /// Sets the number of client commands since the last tick. The higher the load, the more slowly records are sent to peers.
     pub(crate) fn set_commands(&mut self, commands: u64) {
-        // Remembered for some ticks: clients that wait for something send nothing meanwhile, and will again.
+        // Decay over several ticks, because clients that are waiting send nothing meanwhile, but will resume.
         self.commands = commands.max(self.commands * 7 / 8);
     }
 
-    /// Whether a catch-up has to go on, after a restart or because a crash left ranges incomplete: [`Ranges::begin`] continues it.
+    /// Whether a catch-up must resume, after a restart or because a crash left ranges incomplete. [`Ranges::begin`] resumes it.
     pub(crate) fn unfinished(&self) -> bool {
         self.work.is_none() && (self.unfinished.is_some() || self.contexts.is_torn(&Span::all()))
     }
 
-    /// The purpose of the transfer under way, and how far it is.
+    /// The purpose and progress of the current transfer.
     pub(crate) fn progress(&self) -> Option<(&Purpose, Progress)> {
         self.work.as_ref().map(|work| (&work.purpose, work.catch_up.progress()))
     }
 
-    /// The transfer under way in more detail.
+    /// The current transfer in more detail.
     pub(crate) fn view(&self) -> Option<WorkView<'_>> {
         let Work { catch_up, purpose, heard, .. } = self.work.as_ref()?;
         let next = self.own_look.as_ref().map(|look| look.next);
@@ -254,7 +256,7 @@ impl Ranges {
         })
     }
 
-    /// Whether a catch-up is going on now.
+    /// Whether a catch-up is in progress.
     pub(crate) fn is_catching_up(&self) -> bool {
         self.work.as_ref().is_some_and(Work::is_catch_up)
     }
@@ -264,18 +266,18 @@ impl Ranges {
         !self.contexts.is_empty()
     }
 
-    /// Whether a crash took records from under writes that were decided here.
+    /// Whether a crash lost records on which local writes depend.
     pub(crate) fn is_torn(&self) -> bool {
         self.contexts.is_torn(&Span::all())
     }
 
-    /// Whether merged cells are still to be written anew: until then they differ from other replicas' cells.
+    /// Whether merged cells must still be rewritten. Until then they differ from other replicas' cells.
     pub(crate) fn has_doubts(&self) -> bool {
         !self.doubtful.is_empty()
     }
 
-    /// Begins to get records from these peers, nearest first; a catch-up that a restart interrupted continues. Questions are numbered from `random`
-    /// on, so that a late answer to an earlier process fits none of them.
+    /// Starts fetching records from these peers, nearest first, or resumes a catch-up that a restart interrupted.
+    /// Requests are numbered from `random`, so that a late answer to an earlier process matches none of them.
     pub(crate) fn begin(
         &mut self,
         here: &mut Here<'_>,
@@ -309,8 +311,8 @@ impl Ranges {
         Ok(())
     }
 
-    /// Ends a catch-up that a restart or a change of tables interrupted, once all records that a crash took have come again as entries. Received
-    /// records stay: entries that they contain are left out where they are applied.
+    /// Ends a catch-up that a restart or a table change interrupted, once all records lost in a crash have arrived
+    /// again as entries. Received records are kept, and entries that they already include are skipped for them.
     pub(crate) fn leave_to_journal(&mut self, rows: &mut dyn Rows, applied: &VersionVector) -> Result<(), RowError> {
         if !self.contexts.mend_applied(rows, applied)? {
             return Ok(());
@@ -321,7 +323,7 @@ impl Ranges {
         Ok(())
     }
 
-    /// Asks these peers from now on, nearest first.
+    /// Uses these peers as sources from now on, nearest first.
     pub(crate) fn set_sources(&mut self, sources: Vec<NodeId>) {
         if let Some(work) = &mut self.work {
             work.catch_up.set_sources(sources);
@@ -343,7 +345,7 @@ impl Ranges {
         }
     }
 
-    /// Ends all work under way, because rows could not be read or because it has to begin anew. A catch-up stays unfinished.
+    /// Aborts all current work, because rows could not be read or the transfer must restart. A catch-up stays unfinished.
     pub(crate) fn interrupted(&mut self, rows: &dyn Rows) {
         (self.work, self.own_look, self.look) = (None, None, None);
         self.serving.look_ended();
@@ -351,28 +353,28 @@ impl Ranges {
         self.unfinished = unfinished.and_then(|bytes| Some(u64::from_le_bytes(bytes.as_ref().try_into().ok()?)));
     }
 
-    /// Takes note of an entry that the journal had beyond the store's rows, and that was applied at the start. `applied`: the vector before it.
+    /// Records an entry that was replayed from the journal at startup. `applied` is the vector before it.
     pub(crate) fn replayed(
         &mut self,
         rows: &mut dyn Rows,
         entry: &Entry,
         applied: &VersionVector,
     ) -> Result<(), RowError> {
-        // A write decided here may have been decided over records that a crash took.
+        // A local write may depend on records that a crash lost.
         if entry.dot.replica.node() != self.me {
             return Ok(());
         }
         self.contexts.tear(rows, &self.alone.without(entry), applied)
     }
 
-    /// Takes note of an entry that was applied, decided here or elsewhere; `bytes` is about what it occupies.
+    /// Records an applied entry, local or remote. `bytes` is its approximate size.
     pub(crate) fn applied(&mut self, entry: &Entry, bytes: usize) {
         if self.work.is_some() || self.look.is_some() {
             self.tail.push(self.alone.without(entry).into_owned(), bytes);
         }
     }
 
-    /// The vector that a write to these keys may claim to have seen; no keys: it may touch any.
+    /// The vector that a write to these keys may claim to have seen. Without keys, the write may touch any key.
     pub(crate) fn claim(&self, keys: &[&[u8]], applied: &VersionVector) -> VersionVector {
         if self.contexts.is_empty() || keys.iter().any(|key| self.alone.has(key)) {
             return applied.clone();
@@ -384,7 +386,7 @@ impl Ranges {
         self.contexts.least(&spans, applied)
     }
 
-    /// The vector that the rows of these keys stand for, if it is the same for all of them and no crash took any of them.
+    /// The version vector of the rows of these keys, if it is the same for all of them and none was lost in a crash.
     pub(crate) fn even_over<K: AsRef<[u8]>>(&self, keys: &[K], applied: &VersionVector) -> Option<VersionVector> {
         let mut common: Option<VersionVector> = None;
         for key in keys.iter().filter(|_| !self.contexts.is_empty()) {
@@ -413,7 +415,7 @@ impl Ranges {
         !self.contexts.is_empty() && !self.alone.is_empty()
     }
 
-    /// The vector of what a crash took from under writes that were decided here.
+    /// The vector of the records that a crash lost although local writes depend on them.
     pub(crate) fn owed(&self) -> VersionVector {
         self.contexts.owed(&Span::all())
     }
@@ -459,7 +461,7 @@ impl Ranges {
         }
     }
 
-    /// Advances by a tick: scans some records, answers some questions, asks some.
+    /// Advances by a tick: scans some records, and answers and sends some requests.
     pub(crate) fn tick(&mut self, now: Time, here: &mut Here<'_>, out: &mut Vec<Do>) -> Result<(), RowError> {
         if self.is_idle() {
             return Ok(());
@@ -493,7 +495,8 @@ impl Ranges {
         Ok(())
     }
 
-    /// Received records count as applied from now on, so the rows scanned for a peer stand for more than the vector with which that scan began.
+    /// Received records count as applied from now on, so rows scanned for a peer are newer than the vector with which
+    /// that scan began.
     fn took_over(&mut self) {
         self.look.iter_mut().for_each(|look| look.overtaken = true);
     }
@@ -522,9 +525,9 @@ impl Work {
 const CATCH_UP_ROW: &[u8] = b"m\0catch-up";
 /// Bytes of received records that wait until everything that they contain is applied.
 const AHEAD_BYTES_MAX: usize = 64 << 20;
-/// Entries kept while questions are out; at 20,000 writes/s of 200 bytes this is sixteen seconds.
+/// Entries kept while requests are pending; at 20,000 writes/s of 200 bytes this is sixteen seconds.
 const TAIL_BYTES_MAX: usize = 64 << 20;
-/// A range with more cells is asked for whole.
+/// A range with more cells is requested in full.
 const KNOWN_CELLS_MAX: usize = 256;
 /// Cells that one answer reads: a few milliseconds.
 const CELLS_AT_ONCE: usize = 20_000;

@@ -1,7 +1,7 @@
 //! Divergence of replicas that should be equal: finding the records that differ from a peer's, and replacing them by the peer's.
 //!
-//! Both read all records once, as a state transfer does ([`super`]). No node knows which side is right, so a comparison begins by itself,
-//! and a replacement only when an operator asks for it.
+//! Both read all records once, as a state transfer does ([`super`]). No node knows which side is right, so a comparison
+//! starts automatically, but a repair only on an operator's request.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +12,24 @@ use lc_repl::{Alarm, Time};
 use super::ranges::Purpose;
 use crate::member::Member;
 
-/// Records that differ from a peer's, as far as they were found.
+/// The records found so far that differ from a peer's.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Differences {
     /// Ranges of about four records in which something differs.
     pub stretches: u64,
     /// Keys; a key so large that it is compared in parts counts once for each of them.
     pub records: u64,
-    /// Rows: strings, elements of collections, and what is kept for a key as a whole.
+    /// Rows: strings, elements of collections, and the head row of each key.
     pub rows: u64,
     /// Keys by table.
     pub tables: BTreeMap<String, u64>,
     /// Some of the keys.
     pub examples: Vec<Bytes>,
-    /// Whether there may be more: so much differs that not all records were compared.
+    /// Whether there may be more, because the comparison stopped after too many differences.
     pub more: bool,
 }
 
-/// A peer that has the same entries but other records.
+/// A peer that has the same entries but different records.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Divergence {
     /// The peer.
@@ -49,31 +49,31 @@ pub struct Repair {
     pub from: NodeId,
     /// When it began.
     pub began: Time,
-    /// How far it is.
+    /// Its progress.
     pub state: RepairState,
-    /// Bytes of records that came.
+    /// Bytes of records received.
     pub bytes: u64,
     /// The differences that were replaced so far.
     pub replaced: Differences,
 }
 
-/// How far a repair is.
+/// The progress of a repair.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RepairState {
-    /// Records are compared, got and replaced.
+    /// Records are being compared, fetched and replaced.
     Replacing,
-    /// All differences are replaced and on the disk; all records are hashed anew.
+    /// All differences are replaced and durable, and a scrub is hashing all records again.
     Counting,
-    /// At this time all records were as the peer has them.
+    /// At this time all records matched the peer's.
     Done(Time),
-    /// The repair ended at this time, for this reason. Records that were replaced until then stay so.
+    /// The repair was aborted at this time, for this reason. Records that were already replaced stay replaced.
     GivenUp(Time, String),
 }
 
-/// Why a repair does not begin.
+/// Why a repair cannot start.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RepairRefused {
-    /// Another repair goes on.
+    /// Another repair is in progress.
     #[error("a repair is already in progress")]
     UnderWay,
     /// Records are being transferred for another reason.
@@ -90,7 +90,7 @@ pub enum RepairRefused {
         "table '{0}' is still being copied there, so a repair would delete the records that it has not received yet"
     )]
     Arriving(String),
-    /// This node takes no records from others.
+    /// This node does not accept records from other nodes.
     #[error("{0}")]
     NotWell(String),
 }
@@ -100,14 +100,14 @@ pub enum RepairRefused {
 pub(crate) struct Repairs {
     diverged: BTreeMap<NodeId, Divergence>,
     repair: Option<Repair>,
-    /// The differences that the comparison or repair under way has found.
+    /// The differences that the current comparison or repair has found.
     found: Differences,
-    /// How far the work under way was, and since when it has been no further.
+    /// The progress of the current work, and when it last changed.
     stands: Option<((u64, u64, u64), Time)>,
 }
 
 impl Repairs {
-    /// A node is no peer any more.
+    /// Forgets a node that is no longer a peer.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.diverged.remove(&node);
     }
@@ -125,19 +125,19 @@ impl Differences {
 }
 
 impl Repair {
-    /// Whether it still goes on.
+    /// Whether the repair is still in progress.
     pub fn is_under_way(&self) -> bool {
         matches!(self.state, RepairState::Replacing | RepairState::Counting)
     }
 }
 
 impl Member {
-    /// Peers that have the same entries but other records.
+    /// Peers that have the same entries but different records.
     pub fn diverged(&self) -> impl Iterator<Item = &Divergence> {
         self.state_transfer.repairs.diverged.values()
     }
 
-    /// The repair that goes on, or the last one since the member opened.
+    /// The repair in progress, or the last one since the member opened.
     pub fn repair(&self) -> Option<&Repair> {
         self.state_transfer.repairs.repair.as_ref()
     }
@@ -147,13 +147,14 @@ impl Member {
         self.replicator.sources().contains(&node)
     }
 
-    /// The nearest node in reach that holds every table of which this region has anything.
+    /// The nearest reachable node that stores every table of which this region has data.
     pub fn nearest_holder(&self) -> Option<NodeId> {
         self.holders_of_all(&self.replicator.sources()).first().copied()
     }
 
-    /// Compares all records with those of a peer, and replaces the ones that differ. Writes go on meanwhile: the peer answers only once it has applied the
-    /// writes that were decided here, so none of them is lost. [`Member::repair`] tells how far it is.
+    /// Compares all records with those of a peer, and replaces the ones that differ. Writes continue meanwhile. None is
+    /// lost, because the peer answers only once it has applied this node's writes. [`Member::repair`] reports the
+    /// progress.
     ///
     /// # Errors
     /// Why it cannot begin now.
@@ -180,7 +181,7 @@ impl Member {
         if let Some(table) = self.tables.restricted().iter().find(arriving) {
             return Err(RepairRefused::Arriving(table.name.clone()));
         }
-        // Records are compared and replaced as they are on the disk, whatever memory still has of them.
+        // Compare and replace the records as they are on disk, not as they are cached.
         self.records.table.forget_clean();
         let (replaced, state) = (Differences::default(), RepairState::Replacing);
         self.state_transfer.repairs.repair = Some(Repair { from, began: now, state, bytes: 0, replaced });
@@ -189,7 +190,7 @@ impl Member {
         Ok(())
     }
 
-    /// Takes an alarm of replication, which comes once each time that its cause begins.
+    /// Handles a replication alarm, which is raised once each time its cause appears.
     pub(crate) fn on_alarm(&mut self, alarm: Alarm) {
         if let Alarm::Diverged { peer, at } = &alarm {
             self.counters.divergences += 1;
@@ -208,7 +209,7 @@ impl Member {
         }
     }
 
-    /// Notes keys whose records differed from the peer's, with the number of rows of each.
+    /// Records the keys that differed from the peer's, with the number of rows of each.
     pub(crate) fn on_differed(&mut self, differed: &BTreeMap<Bytes, u64>) {
         let tables = self.tables.clone();
         self.state_transfer.repairs.found.stretches += 1;
@@ -218,7 +219,7 @@ impl Member {
         self.note_progress();
     }
 
-    /// Begins a comparison with a peer that has diverged and was not compared lately.
+    /// Starts a comparison with a diverged peer that was not compared recently.
     pub(crate) fn compare_diverged(&mut self, now: Time) {
         let sources = self.replicator.sources();
         let due = |divergence: &&mut Divergence| {
@@ -240,7 +241,7 @@ impl Member {
         }
     }
 
-    /// All differences are replaced; to be flushed.
+    /// All differences are replaced, and must be flushed.
     pub(crate) fn on_replaced(&mut self, bytes: u64) {
         self.note_progress();
         if let Some(repair) = &mut self.state_transfer.repairs.repair {
@@ -277,7 +278,7 @@ impl Member {
         }
     }
 
-    /// Gives up a comparison or a repair whose peer has not answered for long, and a comparison that finds too much.
+    /// Aborts a comparison or repair whose peer has long been silent, and a comparison that finds too many differences.
     pub(crate) fn look_at_progress(&mut self, now: Time) {
         let Some(view) = self.state_transfer.ranges.view() else { return };
         if view.left.is_some() {
@@ -329,7 +330,7 @@ impl Member {
 const EXAMPLES_MAX: usize = 10;
 /// Bytes of records that a comparison may fetch, which are not kept. A region that differs by more has to be repaired anyway.
 const COMPARED_BYTES_MAX: u64 = 32 << 20;
-/// A comparison that came to nothing is tried again after this long.
+/// A failed comparison is retried after this long.
 const AGAIN: Time = Time::from_secs(60);
 const PATIENCE: Time = Time::from_secs(30);
 const PATIENCE_WITHOUT_LINK: Time = Time::from_secs(5);

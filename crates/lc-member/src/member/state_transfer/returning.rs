@@ -1,5 +1,6 @@
-//! A node of a region that has others starts with the data that it had. Clients may be sent to any node of a region, so this one answers none of them until it
-//! has the writes that its neighbours had when it first heard them. The wait always ends, because the neighbours may be away as well.
+//! A node that restarts with its data in a region with other nodes. Clients may be routed to any node of a region, so
+//! this node serves none until it has the writes that its neighbours had at first contact. The wait has a timeout,
+//! because the neighbours may be down too.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +9,13 @@ use lc_repl::Time;
 
 use crate::member::{Member, StateTransferView};
 
-/// How far a node has to get before it answers clients again.
+/// The progress that a restarted node must make before it serves clients.
 #[derive(Debug, Default)]
 pub(crate) struct Returning {
-    /// The neighbours that were heard, and the entries that they had then.
+    /// The neighbours that have been contacted, and the entries that they had then.
     heard: BTreeSet<NodeId>,
     goal: VersionVector,
-    /// The last sign that the wait is of use, and its time; `None` before the first look.
+    /// The last sign of progress, and its time; `None` before the first check.
     sign: Option<(Sign, Time)>,
 }
 
@@ -27,8 +28,8 @@ struct Sign {
 }
 
 impl Member {
-    /// Answers no client until the writes are here that this node missed while it was away, or until nobody sends them. Has no effect on a node that is alone in
-    /// its region, or that awaits its first records.
+    /// Serves no client until this node has the writes that it missed while it was down, or no node sends them. Has no
+    /// effect on a node that is alone in its region, or that awaits its first records.
     pub fn await_missed(&mut self) {
         let has_neighbour = self.settings.peers.iter().any(|peer| peer.region == self.settings.region);
         let awaits = has_neighbour && self.state_transfer.newcomer.is_none();
@@ -40,7 +41,7 @@ impl Member {
         self.state_transfer.returning = returning;
     }
 
-    /// Lets clients in once a node that came back has what it missed.
+    /// Starts serving clients once a restarted node has the writes that it missed.
     pub(crate) fn look_at_missed(&mut self, now: Time) {
         let Some(mut returning) = self.state_transfer.returning.take() else { return };
         let awaits = self.lacks_missed(&mut returning, now);
@@ -56,7 +57,7 @@ impl Member {
                 returning.goal.merge(&peer.have);
             }
         }
-        // Own writes that only others have mean that the data directory is too old, and then this node takes no writes anyway.
+        // If only other nodes have some of this node's writes, its data directory is outdated, and it refuses writes anyway.
         let lacked = returning.goal.iter().filter(|&(origin, _)| origin != self.me);
         let missing = lacked.map(|(origin, seq)| seq.saturating_sub(self.replicator.applied().get(origin))).sum();
         if is_heard && missing == 0 {
@@ -72,7 +73,7 @@ impl Member {
     }
 }
 
-/// A link that was cut by a crash is given up after 0.9 s, and only then the neighbour accepts another one.
+/// A link that a crash broke times out after 0.9 s, and only then does the neighbour accept a new one.
 const NEIGHBOUR_LINKS_WITHIN: Time = Time::from_secs(2);
-/// Longer than a transfer of records rests while they are written to the disk.
+/// Longer than a state transfer pauses while its records are flushed.
 const COMES_WITHIN: Time = Time::from_secs(10);

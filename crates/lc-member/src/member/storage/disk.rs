@@ -1,5 +1,6 @@
-//! Room on the disk. Below a reserve clients may only remove data; replication, flushes and compaction take what they need from the reserve.
-//! When even that is used up nothing is taken, and waiting data is written as soon as there is room: nobody has to start anything again.
+//! Free disk space. Below a reserve, clients may only delete data; replication, flushes and compaction use the reserve.
+//! When the reserve is used up too, no data is accepted. Pending data is written as soon as there is space, without a
+//! restart.
 
 use lc_crdt::Op;
 use lc_repl::Time;
@@ -7,10 +8,10 @@ use lc_repl::Time;
 use crate::Error;
 use crate::member::Member;
 
-/// The room on the disk, as far as it is known.
+/// The free space on the disk, as far as it is known.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Room {
-    /// Bytes that may still be written; `None` where the disk does not tell, or has no bound.
+    /// Bytes that may still be written; `None` if the disk does not report that, or has no limit.
     pub free_bytes: Option<u64>,
     /// Why a write to the journal waits, if one does.
     pub journal_waits: Option<String>,
@@ -20,15 +21,15 @@ pub struct Room {
     pub stalled: Option<&'static str>,
     low: bool,
     tight: bool,
-    /// Whether the waiting write or flush lacks some resource of the system other than disk space.
+    /// Whether the waiting write or flush lacks a system resource other than disk space.
     passing: bool,
-    /// Bytes that must be free before clients' writes go on.
+    /// Bytes that must be free before client writes resume.
     enough_bytes: u64,
     looked_at: Option<Time>,
 }
 
 impl Room {
-    /// Whether no data can be taken from clients or peers, because data that is here already waits for room.
+    /// Whether no data can be accepted from clients or peers, because pending data is already waiting for space.
     pub fn is_used_up(&self) -> bool {
         self.journal_waits.is_some() || self.flush_waits.is_some()
     }
@@ -38,12 +39,13 @@ impl Room {
         self.low
     }
 
-    /// Whether changed rows will take half of the free space beyond the reserve, or more: better written now than when they have no room.
+    /// Whether the dirty rows need at least half of the free space beyond the reserve. Then they should be flushed
+    /// while they still fit.
     pub fn is_tight(&self) -> bool {
         self.tight || self.is_used_up()
     }
 
-    /// Bytes that have to be freed before clients' writes go on; 0: none, or nobody knows.
+    /// Bytes that must be freed before client writes resume; 0 if none, or unknown.
     pub fn lacking_bytes(&self) -> u64 {
         let enough = if self.is_used_up() { self.enough_bytes.max(USED_UP_BYTES) } else { self.enough_bytes };
         self.free_bytes.map_or(0, |free| enough.saturating_sub(free))
@@ -61,7 +63,7 @@ impl Room {
             Some(why) if self.passing => {
                 Some(format!("{why}; reads continue, and writes resume once the error clears"))
             }
-            // Room has come and the next try will find it, or nobody knows how much there is.
+            // Space has been freed and the next attempt will find it, or the free space is unknown.
             Some(why) if lacking == 0 => {
                 Some(format!("the disk is full ({why}); reads continue, and writes resume once space is free"))
             }
@@ -97,11 +99,11 @@ impl Room {
         if near { LOOK_EVERY_NEAR } else { LOOK_EVERY }
     }
 
-    /// Takes a measurement. Rows that are not in the record store yet count as written: without room for them clients could not even remove anything.
+    /// Records a measurement. Unflushed rows count as written, because without space for them clients could not even delete.
     fn look(&mut self, now: Time, free_bytes: Option<u64>, reserve_bytes: u64, dirty_bytes: u64) {
         self.looked_at = Some(now);
         self.free_bytes = free_bytes;
-        // Some more than the reserve must be free before writes go on, so that they do not stop and go all the time.
+        // Writes resume only when somewhat more than the reserve is free, so that they do not flap.
         let needed = reserve_bytes.saturating_add(dirty_bytes);
         let to_go_on = needed.saturating_add(reserve_bytes / 16);
         self.low = free_bytes.is_some_and(|free| free < if self.low { to_go_on } else { needed });
@@ -111,19 +113,20 @@ impl Room {
 }
 
 impl Member {
-    /// Room on the disk, as far as it is known.
+    /// The free space on the disk, as far as it is known.
     pub fn room(&self) -> &Room {
         &self.upkeep.room
     }
 
-    /// Measures the room about once a second, more often when little is left. A disk that does not tell its room counts as one with room, until a write fails.
+    /// Measures the free space about once a second, and more often when little is left. A disk that does not report it
+    /// counts as having space until a write fails.
     pub(crate) fn look_at_disk(&mut self, now: Time) {
         let every = self.upkeep.room.look_again_after(self.settings.disk.reserve_bytes);
         if self.upkeep.room.looked_at.is_some_and(|at| now.saturating_sub(at) < every && now >= at) {
             return;
         }
         let free = self.write_path.journal.room().ok().filter(|room| *room < u64::MAX);
-        // Rows that are being flushed were found to have room, unless they wait for it.
+        // Rows that are being flushed are known to fit, unless the flush is waiting for space.
         let table = &self.records.table;
         let waiting = if self.upkeep.room.flush_waits.is_some() { table.flushing_bytes() } else { 0 };
         let dirty_bytes = (table.dirty_bytes() + waiting) as u64;
@@ -136,17 +139,17 @@ impl Member {
         if room.is_used_up() || room.stalled.is_some() { self.refuse_for_room() } else { Ok(()) }
     }
 
-    /// Refuses a write by the ops that it has decided, unless these only remove data.
+    /// Refuses an executed write if space is low, unless its ops only delete data.
     pub(crate) fn check_room_for(&mut self, ops: &[Op]) -> Result<(), lc_db::Error> {
         if self.upkeep.room.is_low() && !only_remove(ops) { self.refuse_for_room() } else { Ok(()) }
     }
 
-    /// Takes note of whether the journal could be written, or why it waits.
+    /// Records whether the journal could be written, or why it waits.
     pub(crate) fn journal_waits(&mut self, error: Option<&Error>) {
         self.upkeep.room.journal_waits = self.upkeep.room.waits(error);
     }
 
-    /// Takes note of whether rows could be flushed, or why they wait.
+    /// Records whether rows could be flushed, or why they wait.
     pub(crate) fn flush_waits(&mut self, error: Option<&Error>) {
         self.upkeep.room.flush_waits = self.upkeep.room.waits(error);
     }
@@ -176,7 +179,7 @@ fn removes(op: &Op) -> bool {
     )
 }
 
-/// Bytes that must be free where next to nothing is reserved: waiting rows need some beyond their own size.
+/// Bytes that must be free even with a tiny reserve, because flushing rows takes more than their own size.
 const USED_UP_BYTES: u64 = 8 << 20;
 const LOOK_EVERY: Time = Time::from_secs(1);
 const LOOK_EVERY_NEAR: Time = Time::from_millis(100);
@@ -186,7 +189,7 @@ mod tests {
     use super::{Room, Time};
 
     #[test]
-    fn writes_go_on_only_when_somewhat_more_than_the_reserve_is_free() {
+    fn writes_resume_only_when_somewhat_more_than_the_reserve_is_free() {
         let mut room = Room::default();
         let mut free = |bytes: u64| {
             room.look(Time::ZERO, Some(bytes), 1600, 0);
@@ -208,9 +211,9 @@ mod tests {
         assert_eq!((room.lacking_bytes(), room.refuses()), (0, None));
     }
 
-    /// A disk was full with more rows in memory than it had room for. They could not be written, and while they waited no client could remove anything.
+    /// Regression: a full disk had no space for the dirty rows, and no client could delete anything while they waited.
     #[test]
-    fn writes_stop_while_there_is_room_for_what_is_in_memory() {
+    fn writes_stop_while_the_dirty_rows_still_fit() {
         let mut room = Room::default();
         room.look(Time::ZERO, Some(100 << 20), 16 << 20, 40 << 20);
         assert!(!room.is_tight() && !room.is_low());
@@ -223,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_does_not_tell_its_room_refuses_nothing_until_something_found_none() {
+    fn a_disk_with_unknown_free_space_refuses_nothing_until_a_write_fails() {
         let mut room = Room::default();
         room.look(Time::ZERO, None, 1600, 0);
         assert_eq!(room.refuses(), None);

@@ -1,15 +1,16 @@
-//! Disk repair, where the disk does not give back some rows: a scan finds out how many, the store is rebuilt from the rows that can be read, and the
-//! lost records come from another region. Nobody has to start it, and everything else is served meanwhile.
+//! Automatic repair of unreadable rows: a scan finds the damage, the store is rebuilt from the readable rows, and the
+//! lost records are fetched from another region. All other keys are served meanwhile.
 //!
 //! ```text
-//! well -> scan all rows -> flush -> rebuild -> well, with keys missing -> state transfer of these -> well
+//! healthy -> scan all rows -> flush -> rebuild -> healthy, with keys missing -> state transfer of these -> healthy
 //! ```
 //!
-//! Keys whose rows could not be read are *missing*, not absent ([`crate::member::storage::missing`]). They are written as missing together with the rows of the moment
-//! from which on entries are not applied to them. So a crash between any two steps leaves rows that are those of this replica, except for missing keys.
+//! Keys whose rows could not be read are *missing*, not absent ([`crate::member::storage::missing`]). The list of
+//! missing keys is flushed together with the rows as of the moment when entries stop being applied to those keys. So a
+//! crash between any two steps leaves the correct rows of this replica, except for the missing keys.
 //!
-//! Table files that could not be opened at the start were put aside before ([`crate::open_records`]). Repair begins with the flush then, and removes
-//! these files once nothing is missing.
+//! Table files that could not be opened at startup have been set aside ([`crate::open_records`]). The repair then
+//! starts with the flush, and deletes these files once nothing is missing.
 
 use std::sync::Arc;
 
@@ -34,27 +35,27 @@ use crate::watches::Change;
 #[derive(Default)]
 pub(crate) struct DiskRepair {
     stage: Stage,
-    /// How many failed reads, and how many suspicions, a scan has followed up.
+    /// The number of failed reads, and of suspicions, that a scan has followed up.
     seen: u64,
     suspected: u64,
-    /// Whether reads have failed since the store was whole last.
+    /// Whether reads have failed since the store was last intact.
     has_failed: bool,
     /// How many failed reads `rot_was_met` has reported.
     noted: u64,
     outcome: Arc<Mutex<Option<Outcome>>>,
     lost: Lost,
-    /// Gaps found at the start, until the store is rebuilt: rows that can be read there may be older than the lost ones.
+    /// Gaps found at startup, until the store is rebuilt. Readable rows in them may be older than the lost ones.
     known: Vec<Gap>,
-    /// Where the store's rows stand once the flush under way has succeeded.
+    /// The store's checkpoint once the current flush has succeeded.
     flushed: Standing,
     now: Time,
     again_at: Time,
     trouble: Option<String>,
     /// How many keys the rebuilt store lacks.
     keys_missing: u64,
-    /// `Records::misses` at the time when the missing records began to come.
+    /// `Records::misses` when the transfer of the missing records began.
     misses: u64,
-    /// Files that could not be opened and were put aside, and their bytes.
+    /// Files that could not be opened and were set aside, with their sizes.
     aside: Vec<(String, u64)>,
 }
 
@@ -70,7 +71,7 @@ enum Stage {
     Flushing,
     Rebuild,
     Rebuilding,
-    /// Files that were put aside are being removed.
+    /// Files that were set aside are being deleted.
     Dropping,
 }
 
@@ -82,7 +83,7 @@ enum Outcome {
 }
 
 impl DiskRepair {
-    /// Begins with what opening the store found. Keys that may lack rows are missing from here on.
+    /// Starts from the damage that opening the store found. Keys that may lack rows are missing from now on.
     pub(crate) fn open(records: &mut Records) -> Result<DiskRepair, lc_store::Error> {
         let store = records.table.store().clone();
         let mut mending =
@@ -102,7 +103,7 @@ impl DiskRepair {
         self.lost.gaps.len() as u64
     }
 
-    /// How many files were put aside, and their bytes.
+    /// The number of files that were set aside, and their size.
     pub(crate) fn put_aside(&self) -> (u64, u64) {
         (self.aside.len() as u64, self.aside.iter().map(|(_, bytes)| bytes).sum())
     }
@@ -111,19 +112,19 @@ impl DiskRepair {
 /// Disk repair as operators see it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DiskRepairView {
-    /// The step that goes on, in words.
+    /// A description of the current step.
     pub doing: &'static str,
     /// Ranges of missing keys.
     pub stretches: usize,
     /// Keys that were lost there; 0 until the store was rebuilt without them.
     pub keys: u64,
-    /// The obstacle that keeps the repair from getting on, if there is one.
+    /// The problem that blocks the repair, if any.
     pub trouble: Option<String>,
 }
 
-/// Applies an entry, except to missing keys: the records that will come in their place contain it. While these come, the entry is applied to missing
-/// keys, too, as in a repair by an operator: records sent before it lack it, and records sent after it replace what it made of nothing. A key whose
-/// rows cannot be read is missing from here on.
+/// Applies an entry, except to missing keys, whose replacement records will include it. During the transfer of those
+/// records the entry is applied to missing keys too, as in a manual repair: records sent before the entry lack it, and
+/// records sent after it overwrite its effect. A key whose rows cannot be read is missing from now on.
 pub(crate) fn apply_readable(records: &mut Records, ranges: &Ranges, entry: &Entry) -> Result<(), RowError> {
     let failed_before = records.table.store().corrupt_reads();
     let they_come = ranges.progress().is_some_and(|(purpose, _)| matches!(purpose, Purpose::Mend(_)));
@@ -133,7 +134,8 @@ pub(crate) fn apply_readable(records: &mut Records, ranges: &Ranges, entry: &Ent
             records.touched(op.key().map(AsRef::as_ref));
             op.key().into_iter().for_each(|key| records.watches.changed(key, Change::Noticeable));
             if matches!(op, Op::Clear { .. }) {
-                // This node cannot tell which missing keys the clear removes, so all keys are missing; few records are left to get afterwards.
+                // This node cannot tell which missing keys the clear removes, so all keys become missing. Few records
+                // are left to fetch after a clear.
                 records.miss([Span::all()]);
             }
             continue;
@@ -159,10 +161,10 @@ fn is_of_missing(records: &Records, op: &Op) -> bool {
 }
 
 impl Member {
-    /// Disk repair as it goes on; `None`: all records can be read.
+    /// The disk repair in progress; `None` if all records can be read.
     pub fn mending(&self) -> Option<DiskRepairView> {
         let doing = match self.upkeep.disk_repair.stage {
-            // Records that another region has decided meanwhile are no fault of the disk.
+            // Records that are missing after a rollback are not a disk fault.
             Stage::Well | Stage::Dropping if self.records.missing.is_empty() || self.records.given_back => return None,
             Stage::Well | Stage::Dropping => "fetching the lost records from another region",
             Stage::Look | Stage::Looking => "scanning for unreadable records",
@@ -173,12 +175,13 @@ impl Member {
         Some(DiskRepairView { doing, stretches, keys, trouble: self.upkeep.disk_repair.trouble.clone() })
     }
 
-    /// Files of the record store that could not be opened and were put aside, and their bytes; they are removed once nothing is missing.
+    /// Files of the record store that could not be opened and were set aside, with their sizes. They are deleted once
+    /// nothing is missing.
     pub fn put_aside(&self) -> &[(String, u64)] {
         &self.upkeep.disk_repair.aside
     }
 
-    /// Whether a read has failed since the last call because the disk did not give back what was written.
+    /// Whether a read has failed because of corruption since the last call.
     pub(crate) fn rot_was_met(&mut self) -> bool {
         let failed = self.records.table.store().corrupt_reads();
         let met = failed > self.upkeep.disk_repair.noted;
@@ -186,7 +189,7 @@ impl Member {
         met
     }
 
-    /// Begins disk repair if reads have failed, those of clients among them.
+    /// Starts a disk repair if any read has failed, including a client's.
     pub(crate) fn look_for_rot(&mut self, now: Time) {
         self.upkeep.disk_repair.now = now;
         self.records.alone = self.settings.peers.is_empty();
@@ -205,11 +208,11 @@ impl Member {
         self.tell_rot();
     }
 
-    /// Whether the store is about to be given other rows, so that no state transfer may go on.
+    /// Whether the store is about to be rebuilt, so that no state transfer may run.
     pub(crate) fn is_rebuilding(&self) -> bool {
         match self.upkeep.disk_repair.stage {
             Stage::Well | Stage::Dropping => false,
-            // Until the next try a state transfer may go on: the repair may be waiting for its very end.
+            // A state transfer may run until the next attempt, because the repair may be waiting for it to end.
             Stage::Look => self.upkeep.disk_repair.now >= self.upkeep.disk_repair.again_at,
             _ => true,
         }
@@ -219,7 +222,7 @@ impl Member {
         self.upkeep.disk_repair.stage == Stage::Flush
     }
 
-    /// Takes note that a flush of everything in memory begins.
+    /// Records the start of a flush of all dirty rows.
     pub(crate) fn mending_flush_begins(&mut self, standing: &Standing) {
         match self.upkeep.disk_repair.stage {
             Stage::Flush => self.upkeep.disk_repair.stage = Stage::Flushing,
@@ -229,7 +232,7 @@ impl Member {
         self.upkeep.disk_repair.flushed = standing.clone();
     }
 
-    /// The next step of the repair that needs the store for itself, as a job that runs like a flush.
+    /// The next step of the repair that needs exclusive use of the store, as a job that runs like a flush.
     pub(crate) fn begin_mending(&mut self) -> Option<FlushJob<dyn Store>> {
         if self.upkeep.disk_repair.now < self.upkeep.disk_repair.again_at {
             return None;
@@ -252,7 +255,7 @@ impl Member {
                     lost: self.upkeep.disk_repair.lost.clone(),
                     missing: self.records.missing.clone(),
                     standing: self.upkeep.disk_repair.flushed.clone(),
-                    // During a state transfer only a part of the ledger can be lost, at a start. The rest of it is copied then.
+                    // During a state transfer only a part of the ledger can be lost, at startup. The rest of it is copied then.
                     notes: (self.upkeep.disk_repair.lost.own && self.knows_own_notes()).then(|| self.own_notes()),
                 };
                 let bytes = usize::try_from(self.records.table.store().approximate_bytes()).unwrap_or(usize::MAX);
@@ -271,7 +274,7 @@ impl Member {
         }
     }
 
-    /// Goes on to the next step after a job or a flush that succeeded.
+    /// Advances to the next step after a successful job or flush.
     pub(crate) fn mending_goes_on(&mut self) -> Result<(), crate::Error> {
         let outcome = self.upkeep.disk_repair.outcome.lock().take();
         match (self.upkeep.disk_repair.stage, outcome) {
@@ -285,7 +288,7 @@ impl Member {
                 self.mend_again(Stage::Look, Some(&error));
             }
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error @ lc_store::Error::Engine { .. })))) => {
-                // Only opening the store again tells which rows it has.
+                // The store's rows are unknown until it is reopened.
                 self.health.fail(format!("record store: {error}"));
                 return Err(error.into());
             }
@@ -304,12 +307,12 @@ impl Member {
         Ok(())
     }
 
-    /// Whether the job under way is not a flush.
+    /// Whether the current job is a repair job rather than a flush.
     pub(crate) fn has_worked(&self) -> bool {
         matches!(self.upkeep.disk_repair.stage, Stage::Looking | Stage::Rebuilding | Stage::Dropping)
     }
 
-    /// Tries again after a while, from this step on. No error: there was no room on the disk.
+    /// Retries from this step after a delay. No error means that the disk had no space.
     fn mend_again(&mut self, stage: Stage, error: Option<&lc_store::Error>) {
         self.upkeep.disk_repair.stage = stage;
         self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + AGAIN_AFTER;
@@ -343,7 +346,7 @@ impl Member {
         self.upkeep.disk_repair.stage = Stage::Flush;
     }
 
-    /// Whether everything that this node keeps for itself in the store is known without the store.
+    /// Whether all of this node's local metadata is known without reading the store.
     fn knows_own_notes(&self) -> bool {
         self.state_transfer.is_even()
             && !self.state_transfer.ranges.has_doubts()
@@ -375,7 +378,7 @@ impl Member {
         Ok(())
     }
 
-    /// Begins to get the missing records from another region; returns whether there are any.
+    /// Starts fetching the missing records from another region; returns whether there are any.
     pub(crate) fn fetch_missing(&mut self, now: Time) -> bool {
         if self.records.missing.is_empty() || self.is_rebuilding() || self.upkeep.disk_repair.stage == Stage::Look {
             return !self.records.missing.is_empty();
@@ -390,7 +393,7 @@ impl Member {
         true
     }
 
-    /// The nodes in reach that can give the missing records.
+    /// The reachable nodes that can supply the missing records.
     pub(crate) fn sources_of_missing(&self) -> Vec<NodeId> {
         let peers = self.replicator.sources();
         // Where the missing keys are known, a region with their tables is enough.
@@ -411,7 +414,7 @@ impl Member {
         if alone { ALONE.to_owned() } else { "no reachable region stores all of this region's tables".to_owned() }
     }
 
-    /// The missing records of these ranges have come. More may be missing by now.
+    /// The missing records of these ranges have arrived. More may be missing by now.
     pub(crate) fn mended(&mut self, spans: &[Span], bytes: u64) {
         self.counters.mended_bytes += bytes;
         let more = self.records.misses != self.upkeep.disk_repair.misses;
@@ -425,8 +428,8 @@ impl Member {
         self.health.forget_rot();
     }
 
-    /// Parts of the journal could not be read at the start. The rows contain the entries of these parts, so nothing is lost. Peers get records in place of
-    /// all entries that may have been there.
+    /// Parts of the journal were unreadable at startup. The rows include the entries of these parts, so nothing is
+    /// lost. Peers get a state transfer instead of any entries that may have been there.
     pub(crate) fn begin_with_damage(&mut self, damage: &[Damage], held: &Held) {
         let Some(first) = damage.first() else { return };
         self.counters.journal_read_errors += damage.len() as u64;
@@ -434,8 +437,9 @@ impl Member {
         held.upto.iter().for_each(|(&replica, &seq)| self.state_transfer.adopted.raise(ReplicaId(replica), seq));
     }
 
-    /// A part of the journal cannot be read. Peers are told that this node has no entries up to the end of that part. So they do not wait for ever, but get
-    /// them from another region, or records in their place. The next start forgets this.
+    /// A part of the journal is unreadable. This node reports to its peers that it has no entries up to the end of that
+    /// part, so they fetch them from another region or use state transfer instead of waiting forever. A restart clears
+    /// this.
     pub(crate) fn pass_over_damage(&mut self, now: Time, at: Position) {
         let upto = unreadable_upto(&self.write_path.journal, at, self.replicator.applied());
         let more: Vec<(ReplicaId, u64)> =
@@ -447,7 +451,7 @@ impl Member {
         self.tell_journal(now);
     }
 
-    /// Tells operators of unreadable records, and what is being done about them.
+    /// Reports unreadable records, and the progress of their repair, to operators.
     fn tell_rot(&mut self) {
         let Some(view) = self.mending() else {
             self.health.forget_rot();
@@ -464,7 +468,7 @@ impl Member {
 }
 
 impl crate::member::StateTransfer {
-    /// The value of the row that notes what was adopted; `None`: nothing was.
+    /// The value of the row that stores the adopted vector; `None` if nothing was adopted.
     pub(crate) fn adopted_row(&self) -> Option<Bytes> {
         (!self.adopted.is_empty()).then(|| crate::member::state_transfer::adopted_bytes(&self.adopted))
     }

@@ -1,5 +1,5 @@
-//! Keys whose contents this node does not know, because the disk did not give back some of their rows. They are not absent. Until another region has sent
-//! their records, commands on them are refused, and nothing is decided over them.
+//! Keys whose contents this node does not know, because some of their rows are unreadable. They are not absent.
+//! Commands on them are refused until another region has sent their records.
 //!
 //! Only whole keys are missing, as ranges in the order in which records are sent:
 //!
@@ -65,8 +65,8 @@ impl Missing {
         !self.is_empty() && key_of_any(row).is_some_and(|key| self.has(key))
     }
 
-    /// Whether a scan of these rows would pass over missing keys as if they were absent. A scan over several kinds of rows only sums up the rows
-    /// that are here, so nothing is hidden from it.
+    /// Whether a scan of these rows would skip missing keys as if they were absent. A scan over several kinds of rows
+    /// only sums up the rows that are here, so nothing is hidden from it.
     pub(crate) fn hides(&self, rows: Range<&[u8]>) -> bool {
         if self.is_empty() {
             return false;
@@ -102,7 +102,7 @@ impl Missing {
         let mut spans: Vec<Span> = Vec::new();
         let of_heads = gaps.iter().filter(|gap| gap.touches(b"h", Some(b"i")));
         spans.extend(of_heads.map(|gap| heads(&gap.from, gap.to.as_deref().filter(|to| to.first() == Some(&b'h')))));
-        // Rows of other kinds do not tell which rows stood beside them, but heads tell which rows a key has.
+        // The neighbours of a gap do not show which element rows were in it, but a key's head shows which rows the key has.
         let others: Vec<&Gap> = gaps.iter().filter(|gap| is_of_others(gap)).collect();
         if !others.is_empty() {
             for row in heads_between(store, gaps) {
@@ -189,7 +189,7 @@ pub(crate) fn key_of_any(row: &[u8]) -> Option<&[u8]> {
 }
 
 const VERSION: u8 = 1;
-/// With more ranges, all records are fetched anew.
+/// With more ranges than this, all records are fetched.
 const SPANS_MAX: usize = 20_000;
 
 #[cfg(test)]
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn stretches_that_touch_become_one_and_survive_their_row() {
+    fn adjacent_ranges_merge_and_survive_encoding() {
         let all = missing(&[Span::new("d", "f"), Span::new("a", "b"), Span::new("b", "c"), Span::new("e", "g")]);
         assert_eq!(all.spans(), [Span::new("a", "c"), Span::new("d", "g")]);
         assert_eq!(
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_among_heads_is_a_stretch_of_hashes_and_one_among_elements_the_keys_that_had_some_there() {
+    fn a_gap_among_heads_loses_a_hash_range_and_a_gap_among_elements_loses_their_keys() {
         let store = MemoryStore::new();
         let gap = |from: Vec<u8>, to: Option<Vec<u8>>| Gap { from: from.into(), to: to.map(Bytes::from) };
         let heads = gap([b"h".as_slice(), &[1, 2, 3, 4, 9]].concat(), Some([b"h".as_slice(), &[1, 2, 3, 7]].concat()));

@@ -1,4 +1,4 @@
-//! Which part of the journal may be dropped: entries that the store has durably, and every other node, too.
+//! Journal retention: entries may be dropped once the store and every other node have them durably.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -11,20 +11,20 @@ use lc_repl::{PeerView, Time};
 use crate::member::Member;
 use crate::settings::DiskBounds;
 
-/// A member's notes about its journal's oldest part.
+/// A member's state of journal retention.
 #[derive(Debug, Default)]
 pub(crate) struct Retention {
     /// The store has everything before this position durably.
     flushed: Position,
-    /// The store has everything before this position once the flush under way has succeeded.
+    /// The store has everything before this position once the current flush has succeeded.
     flushing: Position,
     looked_at: Option<Time>,
-    /// The end of the part that can be dropped, by the last check.
+    /// The end of the part that can be dropped, as of the last check.
     before: Position,
     /// Whether that part is being dropped.
     truncating: bool,
     kept: Option<Kept>,
-    /// When the first entry of each segment was decided, Unix ms.
+    /// When the first entry of each segment was executed, Unix ms.
     begun_ms: BTreeMap<Position, u64>,
 }
 
@@ -41,9 +41,9 @@ pub enum Kept {
         node: NodeId,
         /// The replica whose entries it lacks.
         origin: ReplicaId,
-        /// The last of these entries that it has, by its reports since this node started.
+        /// The last of these entries that it has reported since this node started.
         has: u64,
-        /// The entry up to which it must have them before anything can go.
+        /// The entry that it must reach before anything can be dropped.
         needs: u64,
     },
 }
@@ -57,9 +57,9 @@ pub struct JournalView {
     pub dropped_bytes: u64,
     /// Bytes that the record store does not have yet; a restart reads them.
     pub unflushed_bytes: u64,
-    /// When the oldest entry was decided, Unix ms; unknown for a moment after a start.
+    /// When the oldest entry was executed, Unix ms; briefly unknown after a start.
     pub oldest_ms: Option<u64>,
-    /// Why the journal does not begin later; `None` while there is no whole segment that could go.
+    /// Why the oldest segment is kept; `None` while there is no complete segment to drop.
     pub kept: Option<Kept>,
 }
 
@@ -106,12 +106,12 @@ impl Member {
         }
     }
 
-    /// Whether the journal has segments that nobody needs any more. Once they are being dropped they cannot be read.
+    /// Whether the journal has segments that are no longer needed. They cannot be read once their truncation has begun.
     pub fn wants_truncate(&self) -> bool {
         self.upkeep.retention.before > self.write_path.journal.first()
     }
 
-    /// Journal segments that nobody needs any more, to be dropped without holding the member; usually `None`.
+    /// Journal segments that are no longer needed, to be dropped without holding the member; usually `None`.
     pub fn begin_truncate(&mut self) -> Option<TruncateJob> {
         if !self.wants_truncate() {
             return None;
@@ -121,7 +121,7 @@ impl Member {
         job
     }
 
-    /// Takes the outcome of a truncation. After an error the journal is as before, and the truncation is tried again.
+    /// Handles the outcome of a truncation. After an error the journal is unchanged, and the truncation is retried.
     pub fn finish_truncate(&mut self, done: TruncateDone) -> Result<(), crate::Error> {
         self.upkeep.retention.truncating = false;
         self.tell_placement();
@@ -132,7 +132,7 @@ impl Member {
         Ok(())
     }
 
-    /// Checks every few seconds which part of the journal could go.
+    /// Checks every few seconds which part of the journal can be dropped.
     pub(crate) fn look_at_retention(&mut self, now: Time, wall_ms: u64) {
         if self.upkeep.retention.looked_at.is_some_and(|at| now.saturating_sub(at) < LOOK_EVERY && now >= at) {
             return;
@@ -163,7 +163,8 @@ impl Member {
         (self.upkeep.retention.before, self.upkeep.retention.kept) = facts.decide(&spans);
     }
 
-    /// The durable vectors of all nodes that can give this region records in place of entries, and will still be able to once placements have changed.
+    /// The durable vectors of all nodes that can serve a state transfer to this region, both now and after pending
+    /// placement changes.
     fn refill<'a>(
         &self,
         region: &str,
@@ -198,8 +199,9 @@ impl Member {
         (all && well).then_some(version)
     }
 
-    /// Tells peers by which version of the catalogue this node goes. A change in preparation does not count yet while a part of the journal is being dropped
-    /// that was chosen before it; and nothing is told while entries that were here before a change of tables or nodes are not durable.
+    /// Reports to peers which catalogue version this node uses. A change in preparation does not count while a
+    /// truncation chosen before it is running. Nothing is reported until the entries from before a change of tables or
+    /// nodes are durable.
     pub(crate) fn tell_placement(&mut self) {
         if !self.knows_what_it_has() {
             return;
@@ -209,13 +211,13 @@ impl Member {
         self.replicator.set_placement(version);
     }
 
-    /// Notes when the first entry of each segment was decided; reads that once for each segment.
+    /// Records when the first entry of each segment was executed. Reads each segment once.
     fn note_ages(&mut self, spans: &[Span], wall_ms: u64) {
         let starts = std::iter::once(self.write_path.journal.first()).chain(spans.iter().map(|span| span.end));
         let unknown = starts.filter(|start| !self.upkeep.retention.begun_ms.contains_key(start));
         for start in unknown.take(AGES_AT_ONCE).collect::<Vec<_>>() {
             let mut decided_ms = None;
-            // A segment that cannot be read has no age; reading it for a peer will tell why.
+            // An unreadable segment has no age. The error is reported when a peer requests it.
             let _ = self.write_path.journal.read(start, 1, |record| {
                 decided_ms = Entry::decode(record.payload).ok().map(|entry| entry.hlc.ms());
                 ControlFlow::Break(())
@@ -227,7 +229,7 @@ impl Member {
     }
 }
 
-/// On a disk that is nearly full, the journal keeps no more than the size of the reserve for nodes that can be given records instead.
+/// On a nearly full disk, the journal keeps at most the size of the reserve for nodes that can use state transfer instead.
 fn bounds_with(bounds: DiskBounds, is_low: bool) -> DiskBounds {
     let journal_retain_bytes = match is_low {
         true => bounds.journal_retain_bytes.min(bounds.reserve_bytes),
@@ -236,7 +238,7 @@ fn bounds_with(bounds: DiskBounds, is_low: bool) -> DiskBounds {
     DiskBounds { journal_retain_bytes, ..bounds }
 }
 
-/// All that the decision depends on.
+/// The inputs of the retention rule.
 struct Facts<'a> {
     flushed: Position,
     appended: Position,
@@ -251,12 +253,12 @@ struct PeerFacts<'a> {
     node: NodeId,
     /// The vector that the node has reported since this node started.
     have: Option<&'a VersionVector>,
-    /// The durable vectors of the nodes that could give it records instead.
+    /// The durable vectors of the nodes that could serve it a state transfer instead.
     refill: Vec<&'a VersionVector>,
 }
 
 impl Facts<'_> {
-    /// The position before which everything may go, and why no more may.
+    /// The position before which everything may be dropped, and why no more may be.
     fn decide(&self, spans: &[Span]) -> (Position, Option<Kept>) {
         let mut before = Position(0);
         for span in spans {
@@ -271,8 +273,8 @@ impl Facts<'_> {
         (before, None)
     }
 
-    /// The node that lacks most of the entries up to the end of a segment. Beyond the retention a node counts only if no other one could give it
-    /// records instead.
+    /// The node that lacks most of the entries up to the end of a segment. Beyond the retention limit, a node counts
+    /// only if no other node could serve it a state transfer.
     fn lacking(&self, span: &Span, past_retention: bool) -> Option<Kept> {
         let is_in =
             |have: &&VersionVector| span.upto.iter().all(|(&replica, &needs)| have.get(ReplicaId(replica)) >= needs);
@@ -297,9 +299,9 @@ impl Facts<'_> {
 }
 
 const LOOK_EVERY: Time = Time::from_secs(2);
-/// A start finds many segments at once; a read of each takes a moment.
+/// Limits the reads in one check, because a starting node finds many segments at once.
 const AGES_AT_ONCE: usize = 64;
-/// A restart reads all of it; a few seconds.
+/// A restart replays all of it, which takes a few seconds.
 const UNFLUSHED_BYTES_MAX: u64 = 256 << 20;
 
 #[cfg(test)]
@@ -342,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn what_everybody_has_goes_and_the_slowest_for_each_origin_decides() {
+    fn the_slowest_peer_for_each_origin_limits_truncation() {
         let (none, quick, slow) = (BTreeMap::new(), vector(100, 34), vector(57, 50));
         let facts = facts(&none, &[(2, Some(&quick)), (3, Some(&slow))]);
         let kept = Kept::Peer { node: NodeId(3), origin: ReplicaId(1), has: 57, needs: 60 };
@@ -350,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_never_heard_has_nothing() {
+    fn a_node_that_never_reported_has_nothing() {
         let (none, all) = (BTreeMap::new(), vector(1000, 1000));
         let facts = facts(&none, &[(2, Some(&all)), (9, None)]);
         let kept = Kept::Peer { node: NodeId(9), origin: ReplicaId(1), has: 0, needs: 10 };
@@ -358,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_store_lacks_stays_whoever_has_it() {
+    fn unflushed_entries_are_kept_even_if_all_peers_have_them() {
         let (none, all) = (BTreeMap::new(), vector(1000, 1000));
         let facts = Facts { flushed: Position(399), ..facts(&none, &[(2, Some(&all))]) };
         assert_eq!(facts.decide(&spans()), (Position(300), Some(Kept::Unflushed)));

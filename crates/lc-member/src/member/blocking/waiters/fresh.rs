@@ -1,15 +1,16 @@
-//! Elements that have just come from another node. A client that waits there takes such an element at once, and this node hears of that a moment later; so
-//! the element is held back here, or idle workers of two regions would both get each job.
+//! Elements that have just arrived from another node. A client blocked on that node pops such an element at once, and
+//! the pop arrives here a moment later. So the element is held back here, or idle workers in two regions would both get
+//! each job.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use lc_repl::Time;
 
-/// Keys and elements are told apart by their hashes.
+/// Keys and elements are identified by their hashes.
 #[derive(Default)]
 pub(crate) struct Fresh {
     of_keys: HashMap<u64, HashSet<u64>>,
-    /// When each element is given out, the earliest first.
+    /// When each element is released, the earliest first.
     order: VecDeque<(Time, u64, u64)>,
 }
 
@@ -30,7 +31,7 @@ impl Fresh {
         was_held
     }
 
-    /// Lets go of one element whose time has come; returns its key.
+    /// Releases one element that is due, and returns its key.
     pub(super) fn next_due(&mut self, now: Time) -> Option<u64> {
         loop {
             let &(_, key, element) = self.order.front().filter(|(from, ..)| now >= *from)?;
@@ -51,7 +52,7 @@ impl Fresh {
     }
 }
 
-/// Enough for the pop of a client in the region of the push to come right behind it.
+/// Long enough for a pop in the region of the push to arrive after the push.
 const GIVEN_OUT_AFTER: Time = Time::from_millis(50);
-/// Some 8 MiB. More elements at once are a backlog, for which holding back is no help.
+/// About 8 MiB. More elements at once are a backlog, for which holding back does not help.
 const ELEMENTS_MAX: usize = 50_000;

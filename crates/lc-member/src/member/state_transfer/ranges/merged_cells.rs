@@ -1,4 +1,4 @@
-//! Cells of two replicas that were merged and may not be what either would have: they are written anew by an ordinary write.
+//! Merged cells of two replicas that may differ from the result of replaying their entries. An ordinary write rewrites them.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use lc_crdt::{Address, Incoming, Op, RowError, Rows, address_of, cell_span, merg
 
 use super::Ranges;
 
-/// Merged cells that were still to be written anew when the process ended.
+/// Merged cells that had not been rewritten when the process ended.
 pub(super) fn doubtful_in(rows: &dyn Rows) -> Result<BTreeSet<Address>, RowError> {
     let mut doubtful = BTreeSet::new();
     let mut end = DOUBT_ROW.to_vec();
@@ -50,7 +50,7 @@ impl Ranges {
         }
     }
 
-    /// Remembers merged cells that have to be written anew, in the batch of the rows that made them doubtful.
+    /// Records merged cells that must be rewritten, in the same batch as the rows that made them doubtful.
     pub(super) fn doubt(&mut self, rows: &mut dyn Rows, doubtful: Vec<Address>) {
         for at in doubtful {
             if self.doubtful.insert(at.clone()) {
@@ -59,8 +59,8 @@ impl Ranges {
         }
     }
 
-    /// The next write that makes a doubtful cell certain, with the dependencies that it claims. Call this once the merged records are flushed, until it
-    /// returns `None`. The write must be decided at once.
+    /// The next write that rewrites a doubtful cell, with the dependencies that it claims. Call this once the merged
+    /// records are flushed, until it returns `None`. The write must be executed at once.
     pub(crate) fn settling(
         &mut self,
         rows: &mut dyn Rows,

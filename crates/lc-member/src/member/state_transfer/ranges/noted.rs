@@ -1,4 +1,4 @@
-//! Rows that note what an installation changes, and can put it back.
+//! Rows that record the changes of an installation, and can undo them.
 
 use std::collections::BTreeMap;
 
@@ -8,18 +8,18 @@ use lc_crdt::{Address, Meeting, RowError, RowKind, Rows, key_of_row};
 /// Rows, and the old values of those that were changed.
 pub(super) struct Noted<'a> {
     rows: &'a mut dyn Rows,
-    /// Whether every change is put back at the end.
+    /// Whether every change is undone at the end.
     trial: bool,
     before: BTreeMap<Vec<u8>, Option<Bytes>>,
 }
 
 impl Noted<'_> {
-    /// Notes all changes to these rows. In a `trial` neither watchers nor the conflict ledger are told of them.
+    /// Records all changes to these rows. In a `trial`, neither watchers nor the conflict ledger are notified.
     pub(super) fn new(rows: &mut dyn Rows, trial: bool) -> Noted<'_> {
         Noted { rows, trial, before: BTreeMap::new() }
     }
 
-    /// How many rows of each key have changed; after a trial all rows are again as they were.
+    /// Returns the number of changed rows of each key. After a trial, all changes are undone.
     pub(super) fn end(self) -> Result<BTreeMap<Bytes, u64>, RowError> {
         let mut changed: BTreeMap<Bytes, u64> = BTreeMap::new();
         for (row, before) in self.before {

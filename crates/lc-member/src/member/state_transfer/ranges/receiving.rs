@@ -1,4 +1,4 @@
-//! The receiving side: questions to peers, and their records taken in.
+//! The receiving side: sends requests to peers, and installs their records.
 
 use lc_core::{Span, VersionVector};
 use lc_crdt::{Incoming, RowError, Rows, SpanRows, install};
@@ -69,8 +69,8 @@ impl Ranges {
         Ok(())
     }
 
-    /// Covers equal ranges with the sender's vector. Parts that were touched since the scan by entries that the sender had, or that a crash left
-    /// incomplete, are asked for again.
+    /// Covers equal ranges with the sender's vector. A part is requested again if an entry that the sender had has
+    /// touched it since the scan, or if a crash left it incomplete.
     pub(super) fn cover_equal(
         &mut self,
         spans: Vec<Span>,
@@ -140,7 +140,7 @@ impl Ranges {
             let same = sent.same_among(places, offset);
             offset += places.len();
             if touched.as_ref().is_none_or(|touched| same.iter().any(|place| touched.contains(place))) {
-                // A cell that was equal when it was asked about may not be equal any more.
+                // A cell that was equal at the time of the request may differ now.
                 work.catch_up.put_back([span.clone()]);
                 continue;
             }
@@ -186,8 +186,8 @@ impl Ranges {
         Ok(())
     }
 
-    /// Replaces a range by received records. False if they come too late: the range has had something that the sender lacks, or the entries applied since
-    /// the question cannot follow upon them.
+    /// Replaces a range with received records. False if they are outdated: the range includes a write that the sender
+    /// lacks, or the entries applied since the request cannot be replayed on top of them.
     pub(super) fn replace(
         &mut self,
         rows: &mut dyn Rows,

@@ -16,7 +16,7 @@ pub(super) struct Look {
     pub(super) mark: u64,
     pub(super) next: u32,
     pub(super) vector: VersionVector,
-    /// Whether received records have come to count as applied meanwhile, so that the rows stand for more than `vector`.
+    /// Whether received records were adopted during the scan, so that the rows are newer than `vector`.
     pub(super) overtaken: bool,
     pub(super) peer: Option<NodeId>,
 }
@@ -36,10 +36,11 @@ impl Look {
 }
 
 impl Ranges {
-    /// Makes ranges count as different although their rows may be equal: where the rows stand for more than the scan's vector, because entries were
-    /// applied or records taken over during the scan, or because the range version is ahead; and where rows are incomplete or missing, and so no
-    /// replica's state. A peer that took such a range for equal under the scan's vector would apply entries beyond that vector again, although later
-    /// entries, which the vector covers, have undone them.
+    /// Marks ranges as different although their rows may be equal. This applies to rows that are newer than the scan's
+    /// vector, because entries were applied or records adopted during the scan, or because the range version is ahead.
+    /// It also applies to incomplete or missing rows, which are no replica's state. A peer that treated such a range as
+    /// equal at the scan's vector would apply entries beyond that vector again, although later entries, which the
+    /// vector covers, have undone them.
     pub(super) fn disturb(&self, mut look: Look, here: &Here<'_>) -> Look {
         let touched = self.tail.touched(look.mark, here.applied).filter(|_| !look.overtaken);
         let touched = touched.map_or_else(|| vec![Span::all()], |touched| touched.parts(&Span::all()));

@@ -1,4 +1,4 @@
-//! The sending side: answers to peers that ask for hashes or records.
+//! The sending side: answers peers that request hashes or records.
 
 use bytes::Bytes;
 use lc_crdt::{Contexts, FINGERPRINT_BYTES, Known, Room, RowError, SpanWriter};
@@ -7,13 +7,14 @@ use lc_repl::ranges::{Job, RangeAnswer, RangeMessage, RangeRows};
 
 use super::{CELLS_AT_ONCE, Do, Here, Ranges, Work};
 
-/// How many questions are answered in a tick in which clients gave this many commands. No client can use the records meanwhile, and reading and
-/// sending them takes processor time: one answer a tick is 25 MB/s, less than a tenth of the time, and about a quarter of one processor.
+/// How many requests are answered in a tick with this many client commands. No client can use the records meanwhile,
+/// and reading and sending them takes processor time: one answer a tick is 25 MB/s, less than a tenth of the time, and
+/// about a quarter of one processor.
 pub(super) fn answers_beside(commands: u64) -> usize {
     (ANSWERS_AT_ONCE as u64 * COMMANDS_HALVING / COMMANDS_HALVING.saturating_add(commands)).max(1) as usize
 }
 
-/// Reads the records that a question asks for, up to where the range version changes.
+/// Reads the requested records, up to where the range version changes.
 pub(super) fn read(job: Job, contexts: &Contexts, here: &Here<'_>) -> Result<RangeMessage, RowError> {
     let (to, ask) = (job.to, job.ask);
     let mut rows = SpanWriter::default();
@@ -59,7 +60,8 @@ impl Ranges {
         let (contexts, applied, apart) = (&self.contexts, here.applied, self.is_apart());
         let covered = |ask: &lc_repl::ranges::RangeAsk| {
             if apart {
-                // Range versions say too much about tables that only this region has. So only questions about one of these tables can be answered.
+                // Range versions overstate the state of tables that only this region stores. So only requests for one
+                // of these tables can be answered.
                 return self.alone.names(&ask.table) && applied.covers_all(&ask.at_least);
             }
             let (_, vector) =
@@ -74,7 +76,7 @@ impl Ranges {
             let nothing = Contexts::default();
             let message = match read(job, if apart { &nothing } else { contexts }, here) {
                 Ok(message) => message,
-                // The peer asks another region in the end.
+                // The peer eventually turns to another region.
                 Err(error) => {
                     out.push(Do::Unreadable { to, why: error.to_string() });
                     continue;

@@ -89,8 +89,8 @@ impl House {
         self.lend(|ranges, now, here, out| ranges.tick(now, here, out).unwrap());
     }
 
-    /// The vector that a comparing peer is told, and the ranges in which it finds a difference from the same records at a replica without range
-    /// versions. `meanwhile` happens after the scan has begun.
+    /// The vector that a comparing peer receives, and the ranges that it finds to differ from the same records at a
+    /// replica without range versions. `meanwhile` runs after the scan has begun.
     fn compared(&mut self, salt: u64, meanwhile: impl FnOnce(&mut House)) -> (VersionVector, Vec<Span>) {
         assert!(self.ask(salt).is_none(), "nothing was looked at yet");
         meanwhile(self);
@@ -118,7 +118,7 @@ fn beyond() -> VersionVector {
 /// hashes with the vector that it could claim for all keys. The other region had the same rows of that key and took that vector for them. It then got the
 /// increment by journal, but not the removal, which the vector covered.
 #[test]
-fn what_has_had_more_than_everything_else_is_not_called_equal() {
+fn a_range_that_is_ahead_of_the_vector_is_not_reported_as_equal() {
     let mut house = House::new();
     let span = key_span(&key(7));
     house.ranges.contexts.cover(&mut house.records, &span, &beyond()).unwrap();
@@ -128,7 +128,7 @@ fn what_has_had_more_than_everything_else_is_not_called_equal() {
 }
 
 #[test]
-fn what_was_taken_over_while_all_was_looked_at_is_not_called_equal() {
+fn records_adopted_during_a_scan_are_not_reported_as_equal() {
     let mut house = House::new();
     let (_, differ) = house.compared(6, |house| {
         let span = Span::all();
@@ -142,7 +142,7 @@ fn what_was_taken_over_while_all_was_looked_at_is_not_called_equal() {
 }
 
 #[test]
-fn what_was_applied_while_all_was_looked_at_is_not_called_equal() {
+fn entries_applied_during_a_scan_are_not_reported_as_equal() {
     let mut house = House::new();
     let (_, differ) = house.compared(6, |house| house.put(KEYS + 1));
     let span = key_span(&key(KEYS + 1));
@@ -150,7 +150,7 @@ fn what_was_applied_while_all_was_looked_at_is_not_called_equal() {
 }
 
 #[test]
-fn a_look_that_was_interrupted_begins_anew() {
+fn an_interrupted_scan_restarts() {
     let mut house = House::new();
     let (_, differ) = house.compared(6, |house| {
         house.ranges.interrupted(&house.records);
@@ -160,6 +160,6 @@ fn a_look_that_was_interrupted_begins_anew() {
 }
 
 #[test]
-fn the_more_clients_ask_the_fewer_records_others_get_but_always_some() {
+fn client_load_slows_a_transfer_but_never_stops_it() {
     assert_eq!([0, 1, 2, 6, 30, 100, u64::MAX - 2].map(answers_beside), [16, 10, 8, 4, 1, 1, 1]);
 }

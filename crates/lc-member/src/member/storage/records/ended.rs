@@ -1,4 +1,4 @@
-//! How many keys have ended and are still there, so that a count of keys can leave them out.
+//! Counts the keys that have expired but are not removed yet, so that a key count can exclude them.
 
 use bytes::Bytes;
 use lc_crdt::{Head, Rows, expiry_of, expiry_row, expiry_span, head_of, head_row};
@@ -6,21 +6,22 @@ use lc_repl::Settled;
 
 use super::{Records, choices_of_end};
 
-/// Keys that have ended and were not removed yet, up to some place in the order of ends.
+/// Expired keys that are not removed yet, up to a cursor in the expiry index.
 #[derive(Clone, Default)]
 pub(crate) struct Ended {
-    /// How many such keys stand before the place.
+    /// The number of such keys before the cursor.
     pub keys: u64,
-    /// No region prolongs a key any more whose end is one of these.
+    /// The expiry times that no region can extend any more.
     pub settled: Settled,
-    /// Own writes that took the place of a key which another region may have prolonged, and removed elements or increments of it.
+    /// Local writes that overwrote a key whose expiry another region may have extended, and removed elements or increments of it.
     pub replaced: u64,
-    /// The first end and key that were not counted yet.
+    /// The first expiry time and key that were not counted yet.
     place: (u64, Bytes),
 }
 
 impl Ended {
-    /// Accounts for a head row that changes; heads after the place are counted when the place gets there. Returns whether a key is gone that had ended.
+    /// Accounts for a changed head row. Heads after the cursor are counted when the cursor reaches them. Returns
+    /// whether an expired key was removed.
     pub(crate) fn replace(&mut self, row: &[u8], old: Option<u64>, new: Option<u64>) -> bool {
         let counted =
             |end: Option<u64>| end.is_some_and(|end_ms| (end_ms, head_of(row)) < (self.place.0, self.place.1.as_ref()));
@@ -35,23 +36,23 @@ impl Ended {
         false
     }
 
-    /// Whether no region can have prolonged a key that has ended.
+    /// Whether no region can have extended the expiry of an expired key.
     pub(crate) fn is_settled(&self, head: &Head) -> bool {
         let in_time = head.expires_ms().is_none_or(|end_ms| end_ms <= self.settled.ended_ms);
         in_time && choices_of_end(head).all(|(_, dot)| self.settled.known.covers(dot))
     }
 
-    /// Counts anew from the first end on.
+    /// Restarts the count from the first expiry time.
     pub(crate) fn begin_anew(&mut self) {
         (self.keys, self.place) = (0, (0, Bytes::new()));
     }
 }
 
 impl Records {
-    /// Counts the keys that have ended since the last call.
+    /// Counts the keys that have expired since the last call.
     pub(crate) fn count_ended(&mut self, now_ms: u64) {
         if now_ms.saturating_add(SET_BACK_MS) < self.ended.place.0 {
-            // The clock was set back, and some keys have not ended after all.
+            // The clock was set back, and some keys have not expired after all.
             self.ended.begin_anew();
         }
         let (place_ms, key) = self.ended.place.clone();
@@ -69,7 +70,7 @@ impl Records {
             keys += u64::from(self.ends_at(key) == Some(end_ms));
             true
         });
-        // Rows that cannot be read now are counted when they can.
+        // Unreadable rows are counted once they can be read again.
         if scanned.is_ok() {
             (self.ended.keys, self.ended.place) = (self.ended.keys + keys, place);
         }
@@ -80,10 +81,10 @@ impl Records {
     }
 }
 
-/// Whether the key of a head row has a value, and when it ends.
+/// Whether the key of a head row has a value, and when it expires.
 pub(crate) fn life_of(bytes: Option<&Bytes>) -> (bool, Option<u64>) {
     let Some(bytes) = bytes else { return (false, None) };
-    // Most keys do not end, and their rows need not be decoded to see that.
+    // Most keys have no expiry, and their rows need not be decoded to see that.
     if Head::plain_string(bytes).is_some() {
         return (true, None);
     }
@@ -91,12 +92,12 @@ pub(crate) fn life_of(bytes: Option<&Bytes>) -> (bool, Option<u64>) {
     (head.is_some(), head.and_then(|head| head.expires_ms()))
 }
 
-/// Whether a key has elements or increments, which a write that replaces its value would not take along.
+/// Whether a key has elements or increments, which overwriting its value would not remove.
 pub(crate) fn has_parts(head: &Head) -> bool {
     head.has_elements() || !head.string.counts.is_empty()
 }
 
-/// About ten milliseconds; keys that end all at once are counted over several looks.
+/// About ten milliseconds. Keys that all expire at once are counted over several calls.
 const LOOKED_AT_ONCE: usize = 4096;
-/// A clock that was set back by less than this gets there by itself.
+/// A clock that was set back by less than this catches up soon enough without a new count.
 const SET_BACK_MS: u64 = 2000;

@@ -1,18 +1,19 @@
-//! How many keys have an end, and how far off it is on average: counted once after each start, a stretch at a time, and along with every write.
+//! The number of keys with an expiry, and their average expiry time. They are counted once after each start, a range at
+//! a time, and updated by every write.
 
 use bytes::Bytes;
 use lc_crdt::{Rows, expiry_of, expiry_row, expiry_span};
 
 use super::Records;
 
-/// Rows of the index by end, up to some place in it.
+/// Rows of the expiry index, up to a cursor.
 #[derive(Clone, Debug)]
 pub(crate) struct Ends {
-    /// So many stand before the place.
+    /// The number of rows before the cursor.
     keys: u64,
-    /// Their ends, added up.
+    /// The sum of their expiry times.
     sum_ms: u128,
-    /// The first row that was not looked at yet; `None`: all were.
+    /// The first row that was not counted yet; `None` if all were.
     place: Option<Vec<u8>>,
 }
 
@@ -23,7 +24,7 @@ impl Default for Ends {
 }
 
 impl Ends {
-    /// A row of the index comes or goes; those after the place are counted when the place gets there.
+    /// Accounts for an added or removed index row. Rows after the cursor are counted when the cursor reaches them.
     pub(crate) fn replace(&mut self, row: &[u8], was: bool, is: bool) {
         if self.place.as_ref().is_some_and(|place| row >= place.as_slice()) {
             return;
@@ -38,25 +39,25 @@ impl Ends {
         }
     }
 
-    /// How many there are, and when they end on average, Unix ms; `None` until all were looked at.
+    /// The number of keys and their average expiry time in Unix ms; `None` until all were counted.
     pub(crate) fn known(&self) -> Option<(u64, u64)> {
         let average = self.sum_ms.checked_div(u128::from(self.keys)).unwrap_or(0);
         self.place.is_none().then_some((self.keys, u64::try_from(average).unwrap_or(u64::MAX)))
     }
 
-    /// Both sums, to be put back when a write is undone.
+    /// Both sums, to be restored when a write is undone.
     pub(super) fn sums(&self) -> (u64, u128) {
         (self.keys, self.sum_ms)
     }
 
-    /// Puts back what [`Ends::sums`] gave; nothing may have been looked at since.
+    /// Restores the result of [`Ends::sums`]. The cursor must not have moved since.
     pub(super) fn put_back(&mut self, (keys, sum_ms): (u64, u128)) {
         (self.keys, self.sum_ms) = (keys, sum_ms);
     }
 }
 
 impl Records {
-    /// Goes on counting, at most so many rows.
+    /// Continues counting, for at most `rows_max` rows.
     pub(crate) fn count_ends(&mut self, rows_max: usize) {
         let Some(place) = self.ends.place.clone() else { return };
         let (mut looked, mut next) = (self.ends.sums(), None);
@@ -70,7 +71,7 @@ impl Records {
             looked = (looked.0 + 1, looked.1 + u128::from(expiry_of(row).0));
             true
         });
-        // Rows that cannot be read now are counted when they can.
+        // Unreadable rows are counted once they can be read again.
         if scanned.is_ok() {
             self.ends = Ends { keys: looked.0, sum_ms: looked.1, place: next };
         }

@@ -146,7 +146,7 @@ fn compare(one: &[u8], other: &[u8]) -> Ordering {
 }
 
 fn parsed(value: &[u8]) -> Result<Value, String> {
-    serde_json::from_slice(value).map_err(|error| format!("the value is not JSON that can be read: {error}"))
+    serde_json::from_slice(value).map_err(|error| format!("the value is not valid JSON: {error}"))
 }
 
 fn union(siblings: &[Sibling], winner: usize) -> Merged {

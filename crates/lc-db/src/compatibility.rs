@@ -218,6 +218,6 @@ mod tests {
             std::fs::write(path, &page).expect("write the page");
         }
         let written = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(written == page, "docs/reference/commands.md is not what the catalogue gives; UPDATE=1 writes it anew");
+        assert!(written == page, "docs/reference/commands.md is out of date: run this test with UPDATE=1");
     }
 }

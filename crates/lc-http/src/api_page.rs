@@ -212,6 +212,6 @@ mod tests {
             std::fs::write(path, &page).expect("write the page");
         }
         let written = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(written == page, "docs/reference/http-api.md is not what the routes give; UPDATE=1 writes it anew");
+        assert!(written == page, "docs/reference/http-api.md is out of date: run this test with UPDATE=1");
     }
 }

@@ -21,7 +21,7 @@ pub enum Error {
     },
     /// The system lacked something for the moment, such as file descriptors; the medium is well. As with [`Error::Full`], the same commit is right
     /// again.
-    #[error("{doing}: {why}; it is tried again")]
+    #[error("{doing}: {why}; will retry")]
     Passing {
         /// The operation, as a verb phrase.
         doing: &'static str,
@@ -29,7 +29,7 @@ pub enum Error {
         why: String,
     },
     /// Stored bytes are not what was written: the medium rots. Other rows can still be read.
-    #[error("{doing}: stored bytes are not what was written ({why})")]
+    #[error("{doing}: the stored data is corrupt ({why})")]
     Corrupt {
         /// The operation, as a verb phrase.
         doing: &'static str,

@@ -21,7 +21,8 @@ pub struct KeyRows {
 pub enum ReadError {
     /// A collection that is too large to carry.
     #[error(
-        "the key takes more than {bytes_max} bytes, the most that is merged from several regions for one read: read it with another consistency, or in parts"
+        "the key is larger than {bytes_max} bytes, the limit for a read that merges several regions; use \
+         another read level, or read it in parts"
     )]
     TooLarge {
         /// The bound, in bytes of fields and cells.

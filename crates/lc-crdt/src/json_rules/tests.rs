@@ -64,19 +64,16 @@ fn a_wrong_rule_is_refused_with_its_place_its_path_and_what_would_be_right() {
         ("qty: maximum", "at character 6, path `qty`: `maximum` is not a rule; rules are lww, max, min, union"),
         ("total: sum", "at character 8, path `total`: there is no rule sum"),
         ("qty: max min: min", "at character 10: `m` is not expected; rules are separated by commas"),
-        ("a..b: max", "path `a..b`: there is nothing before, after or between its dots"),
-        (".a: max", "path `.a`: there is nothing"),
+        ("a..b: max", "path `a..b`: the path has an empty field name"),
+        (".a: max", "path `.a`: the path has an empty field name"),
         ("a: max, b: min, a: min", "at character 17, path `a`: there are two rules for this path"),
         ("items: union by sku (qty: max), items.qty: min", "at character 33, path `items.qty`: there are two rules"),
         ("items: union, items.qty: max", "path `items.qty`: items is a plain union; write `items: union by FIELD`"),
         ("items: union (qty: max)", "at character 14: rules in parentheses follow `union by FIELD` only"),
-        (
-            "qty: max, qty.unit: lww",
-            "path `qty.unit`: qty is decided as a whole by max; leave out this rule or `qty: max`",
-        ),
+        ("qty: max, qty.unit: lww", "path `qty.unit`: qty is merged as a whole by max; remove this rule or `qty: max`"),
         ("items: union by sku (sku: max)", "path `items.sku`: elements of items are matched by sku"),
-        ("items: union by", "at character 16, path `items`: after `union by` stands one field name"),
-        ("items: union by a.b", "at character 17, path `items`: after `union by`"),
+        ("items: union by", "at character 16, path `items`: `union by` must be followed by one field name"),
+        ("items: union by a.b", "at character 17, path `items`: `union by` must be followed"),
         ("items: union by sku (qty: max", "at character 21, path `items`: this ( is not closed"),
         ("qty: max)", "at character 9: `)` is not expected"),
         ("\"qty\": max", "at character 1: names are written without quotes"),
@@ -93,10 +90,10 @@ fn rules_are_bounded_in_number_and_depth() {
     assert_eq!(rules(&many(64)).to_string().matches("max").count(), 64);
     assert!(refused(&many(65)).contains("more than 64 rules"));
     assert!(JsonRules::parse(&format!("{}: max", ["a"; 16].join("."))).is_ok());
-    assert!(refused(&format!("{}: max", ["a"; 17].join("."))).contains("it is 17 names deep; 16 is the most"));
+    assert!(refused(&format!("{}: max", ["a"; 17].join("."))).contains("the path is 17 levels deep; the limit is 16"));
     let nested = |depth: usize| "a: union by k (".repeat(depth) + "b: max" + &")".repeat(depth);
     assert!(JsonRules::parse(&nested(15)).is_ok());
-    assert!(refused(&nested(100_000)).contains("16 is the most"));
+    assert!(refused(&nested(100_000)).contains("the limit is 16"));
 }
 
 #[test]

@@ -80,14 +80,14 @@ fn insert(rules: &mut JsonRules, declared: Declared, text: &str) -> Result<(), S
             other => {
                 let name = other.name();
                 return wrong(format!(
-                    "{parent} is decided as a whole by {name}; leave out this rule or `{parent}: {name}`"
+                    "{parent} is merged as a whole by {name}; remove this rule or `{parent}: {name}`"
                 ));
             }
         }
     }
     let name = &path[path.len() - 1];
     if fields.contains_key(name) {
-        return wrong("there are two rules for this path; leave one out".to_owned());
+        return wrong("there are two rules for this path; remove one".to_owned());
     }
     fields.insert(name.clone(), rule);
     Ok(())
@@ -145,13 +145,10 @@ impl<'a> Reader<'a> {
             return wrong(at, if quoted { without } else { "a rule such as `qty: max` is missing" });
         }
         if path.iter().any(String::is_empty) {
-            return wrong(
-                at,
-                "there is nothing before, after or between its dots; write field names with one dot between them",
-            );
+            return wrong(at, "the path has an empty field name; separate field names with one dot");
         }
         if path.len() > DEPTH_MAX {
-            return wrong(at, &format!("it is {} names deep; {DEPTH_MAX} is the most", path.len()));
+            return wrong(at, &format!("the path is {} levels deep; the limit is {DEPTH_MAX}", path.len()));
         }
         if self.declared.len() == RULES_MAX {
             return wrong(at, &format!("there are more than {RULES_MAX} rules"));
@@ -174,7 +171,8 @@ impl<'a> Reader<'a> {
                 return wrong(
                     rule_at,
                     &format!(
-                        "there is no rule sum: two documents that grew from one would count it twice. Keep a counter in a key of its own; rules are {RULES}"
+                        "there is no rule sum, because two documents with a common ancestor would count its \
+                         value twice. Keep a counter in its own key; rules are {RULES}"
                     ),
                 );
             }
@@ -198,7 +196,7 @@ impl<'a> Reader<'a> {
         let by = self.word().to_owned();
         let whole = path.join(".");
         if by.is_empty() || by.contains('.') {
-            let why = "after `union by` stands one field name of the array's objects, such as `union by sku`";
+            let why = "`union by` must be followed by one field name of the array's objects, such as `union by sku`";
             return Err(message(self.text, field_at, &whole, why));
         }
         self.declared.push(Declared {

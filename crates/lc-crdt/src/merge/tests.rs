@@ -122,10 +122,10 @@ fn values_that_do_not_fit_are_refused() {
     assert_eq!(Merge::Max.check_value(b"\xff"), Ok(()));
     assert_eq!(Merge::Union.check_value(b" [1] "), Ok(()));
     assert!(Merge::Union.check_value(b"{}").expect_err("an object").contains("needs a JSON array"));
-    assert!(Merge::Union.check_value(b"[1").expect_err("cut off").contains("not JSON"));
+    assert!(Merge::Union.check_value(b"[1").expect_err("cut off").contains("not valid JSON"));
     assert_eq!(json("a: max").check_value(b"{\"a\":1}"), Ok(()));
     assert!(json("a: max").check_value(b"{\"a\":{}}").expect_err("no number").contains("`a` must be a number"));
-    assert!(json("a: max").check_value(b"\xff").expect_err("no text").contains("not JSON"));
+    assert!(json("a: max").check_value(b"\xff").expect_err("no text").contains("not valid JSON"));
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn the_tables_in_the_docs_are_what_the_commands_do() {
         std::fs::write(path, &page).expect("write the page");
     }
     let written = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(written == page, "docs/reference/truth-tables.md is not what the commands do; UPDATE=1 writes it anew");
+    assert!(written == page, "docs/reference/truth-tables.md is out of date: run this test with UPDATE=1");
 }
 
 fn print(table: &Table) -> String {

@@ -532,7 +532,7 @@ fn whichever_other_file_of_the_store_rots_the_node_mends_itself_or_says_what_to_
             std::fs::write(&path, bytes).unwrap();
             let opened = open_store(scene.node(1).dir.path(), false);
             if let Err(error) = opened {
-                assert!(error.to_string().contains("has rotted, which is to hold"), "{}: {error}", file.display());
+                assert!(error.to_string().contains("is corrupt: it must contain"), "{}: {error}", file.display());
                 refused.push(file.display().to_string());
                 assert!(!aside(&mut scene, 1).join("store").exists(), "nothing was moved");
                 continue;

@@ -38,15 +38,12 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
         return Err(Refusal::new(RefusalKind::NotFound, why));
     }
     if region == node.config.region {
-        return Err(Refusal::invalid(format!(
-            "the drill would isolate {region}; send the request to a node in another region"
-        )));
+        let why = format!("the drill would isolate {region}; send the request to a node in another region");
+        return Err(Refusal::invalid(why));
     }
     if names.len() < REGIONS_TO_TAKE_OVER {
-        return Err(conflict(format!(
-            "the cluster has {} regions, but a drill needs at least three so that a majority remains",
-            names.len()
-        )));
+        let why = format!("a drill needs three regions so that a majority remains; the cluster has {}", names.len());
+        return Err(conflict(why));
     }
     if tables.level() < Level::TAKEOVERS {
         return Err(conflict("some nodes run a release that does not support drills".to_owned()));

@@ -40,7 +40,7 @@ fn lineage(reader: &mut Reader) -> Result<Lineage, Malformed> {
 
 /// The prefix of the group's files: the number of its last beginning.
 fn prefix(lineage: &[u64]) -> String {
-    format!("{:016x}-", lineage.last().expect("it was begun anew"))
+    format!("{:016x}-", lineage.last().expect("the group was reinitialized"))
 }
 
 /// The description of a group that was begun anew: its lineage, and the snapshot with which all its members begin.

@@ -23,7 +23,7 @@ fn every_script_tells_its_story() {
         if std::env::var_os("UPDATE").is_some() {
             std::fs::write(&path, format!("{script}---\n{told}")).unwrap();
         } else {
-            assert_eq!(told, expected, "{} tells another story; UPDATE=1 rewrites it", path.display());
+            assert_eq!(told, expected, "{} is out of date: run this test with UPDATE=1", path.display());
         }
     }
 }

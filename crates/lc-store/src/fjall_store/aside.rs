@@ -57,7 +57,7 @@ impl AsidePlace {
             return Ok(Vec::new());
         }
         // Without this list nobody knows which rows are missing.
-        let rotten = || io::Error::new(ErrorKind::InvalidData, "the list of gaps is not what was written");
+        let rotten = || io::Error::new(ErrorKind::InvalidData, "the list of gaps is corrupt");
         gaps_in(sealed(&path)?.ok_or_else(rotten)?).map_err(|_| rotten())
     }
 

@@ -40,7 +40,7 @@ impl FjallStore {
             outcome => outcome?,
         };
         let keyspace = number_in(open.rows.path());
-        let gaps = place.gaps().map_err(failed_io("read what was lost"))?;
+        let gaps = place.gaps().map_err(failed_io("read the list of lost ranges"))?;
         let mut gaps: Vec<Gap> =
             gaps.into_iter().filter(|(of, _)| Some(*of) == keyspace).flat_map(|(_, gaps)| gaps).collect();
         Gap::join(&mut gaps);
@@ -49,7 +49,7 @@ impl FjallStore {
             true => place.notes_of_store().map_err(failed_io("read the notes of a store"))?,
             false => None,
         };
-        let files = place.files().map_err(failed_io("list what was put aside"))?;
+        let files = place.files().map_err(failed_io("list the files that were set aside"))?;
         let store = FjallStore {
             noted: Some(noted),
             aside: Aside { files, gaps, lost }.into(),
@@ -72,7 +72,7 @@ impl FjallStore {
     /// # Errors
     /// The store could not be moved; it is where it was, or aside.
     pub fn put_aside(dir: &Path) -> Result<(), Error> {
-        AsidePlace::of(dir).put_store().map_err(failed_io("put the record store aside"))
+        AsidePlace::of(dir).put_store().map_err(failed_io("set the record store aside"))
     }
 
     pub(super) fn aside_now(&self) -> Aside {
@@ -80,7 +80,7 @@ impl FjallStore {
     }
 
     pub(super) fn drop_aside_now(&self) -> Result<(), Error> {
-        AsidePlace::of(&self.dir).drop_all().map_err(failed_io("remove what was put aside"))?;
+        AsidePlace::of(&self.dir).drop_all().map_err(failed_io("remove the files that were set aside"))?;
         *self.aside.lock() = Aside::default();
         Ok(())
     }
@@ -209,7 +209,7 @@ fn mend_tables_of(keyspace: &Path, place: &AsidePlace, mended: &mut usize) -> Re
 }
 
 fn mend_table(place: &AsidePlace, keyspace: u64, table: u64, file: &Path) -> Result<(), Error> {
-    let io = failed_io("write a table anew");
+    let io = failed_io("rewrite a table file");
     let (draft, scratch) = (place.draft("table").map_err(&io)?, place.draft("blocks").map_err(&io)?);
     let gaps = match write_anew(file, table, &draft, &scratch) {
         Ok(Some(gaps)) if is_well(&draft, 0) => gaps,
@@ -237,14 +237,14 @@ fn mend_table(place: &AsidePlace, keyspace: u64, table: u64, file: &Path) -> Res
 }
 
 fn nothing_left(keyspace: u64, table: u64) -> Error {
-    Error::Corrupt { doing: OPENING, why: format!("too much of table {table} of keyspace {keyspace} has rotted") }
+    Error::Corrupt { doing: OPENING, why: format!("too much of table {table} of keyspace {keyspace} is corrupt") }
 }
 
 /// The tables of a keyspace, with the checksums of their files. The file that lists them has a checksum that the engine does not compare.
 fn current_tables(keyspace: &Path) -> Result<Vec<(u64, u128)>, Error> {
     let rotten = || Error::Corrupt {
         doing: OPENING,
-        why: format!("the list of the tables in {} is not what was written", keyspace.display()),
+        why: format!("the list of the tables in {} is corrupt", keyspace.display()),
     };
     let current = match std::fs::read(keyspace.join("current")) {
         // The keyspace was being made when a crash came.
@@ -337,8 +337,8 @@ fn failed_io(doing: &'static str) -> impl Fn(io::Error) -> Error {
 const OPENING: &str = "open the record store";
 /// The content of the file `version`.
 const FORMAT: &[u8] = b"FJL\x03";
-const OTHER_FORMAT: &str = "its format is none that this release reads: start the release that wrote it; if no other has, one byte of the file \
-                            `version` in `records` has rotted, which is to hold FJL and a byte 3";
+const OTHER_FORMAT: &str = "this release cannot read its format; start the release that wrote it. If no other release has written it, the \
+    file `version` in `records` is corrupt: it must contain FJL followed by the byte 3";
 /// fjall's first keyspace.
 const LIST_OF_KEYSPACES: u64 = 0;
 /// Bytes of tables up to which all are checked. Their indexes and filters, a hundredth of that, are read to the last byte: a second.

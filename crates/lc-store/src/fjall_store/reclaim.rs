@@ -74,7 +74,7 @@ fn bytes_in(rows: &Keyspace) -> u64 {
     files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
 }
 
-const DOING: &str = "give back the room of removed rows";
+const DOING: &str = "reclaim the space of deleted rows";
 /// If fewer than this part of the rows can go, writing all others anew is not worth it.
 const WORTH_PART: u64 = 16;
 const SNAPSHOTS_BETWEEN_LOOKS: u32 = 10_000;

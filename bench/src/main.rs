@@ -22,9 +22,9 @@ use options::Options;
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 const USAGE: &str = "lc-bench COMMAND
-  fill --port P --keys N                                  every key once, 160-byte values
+  fill --port P --keys N                                  write every key once, with 160-byte values
   gets --port P --keys N --connections C --depth D --seconds S    pipelines of D GETs of random keys
-  lag  --write-port P --read-port P --rate N --seconds S  open-loop SETs here, seen when there?";
+  lag  --write-port P --read-port P --rate N --seconds S  replication lag of open-loop SETs";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

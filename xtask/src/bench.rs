@@ -86,7 +86,7 @@ fn side_by_side(world: &World, redis: &RedisTrio, plan: &Plan, load: &Load) -> R
         result: format!("{ratio:.2}x"),
         target: format!(">= {:.1}x Redis", load.target),
         met: ratio >= load.target,
-        note: format!("regions equal {:.1} s after a turn", Spread::of(settling).median),
+        note: format!("regions converged {:.1} s after a run", Spread::of(settling).median),
     })
 }
 
@@ -110,7 +110,7 @@ fn fill(world: &World, redis: &RedisTrio, plan: &Plan) -> Result<(), Failure> {
         println!("  port {port}: {}", probe::load("fill", &[("port", port.into()), ("keys", plan.keys)])?);
     }
     redis.await_replicas()?;
-    println!("  regions equal after {:.1} s", probe::settle(world)?);
+    println!("  regions converged after {:.1} s", probe::settle(world)?);
     Ok(())
 }
 
@@ -200,5 +200,5 @@ const RATE_FROM_THE_END: usize = 6;
 
 /// The output of `lc-bench`, or the reason why there is none.
 fn parsed(text: &str) -> Result<serde_json::Value, Failure> {
-    serde_json::from_str(text).during("read what lc-bench printed")
+    serde_json::from_str(text).during("parse the output of lc-bench")
 }

@@ -34,10 +34,10 @@ struct Row {
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let (options, names): (Vec<&String>, Vec<&String>) = arguments.iter().partition(|word| word.starts_with('-'));
     if let Some(unknown) = options.iter().find(|option| !["--long", "--list"].contains(&option.as_str())) {
-        return Err(Failure::new(format!("there is no option {unknown}; there are --long and --list")));
+        return Err(Failure::new(format!("unknown option {unknown}; the options are --long and --list")));
     }
     if let Some(unknown) = names.iter().find(|name| !STEPS.iter().any(|step| step.name == **name)) {
-        return Err(Failure::new(format!("there is no step {unknown}; `cargo xtask check --list` names them")));
+        return Err(Failure::new(format!("unknown step {unknown}; `cargo xtask check --list` lists the steps")));
     }
     if options.iter().any(|option| *option == "--list") {
         list();

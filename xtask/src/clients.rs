@@ -43,7 +43,7 @@ fn split(arguments: &[String]) -> (&[String], &[String]) {
 
 fn try_all(named: &[String], passed_on: &[String]) -> Result<Tally, Failure> {
     if let Some(unknown) = named.iter().find(|name| !CLIENTS.iter().any(|(client, _)| client == name)) {
-        return Err(Failure::new(format!("there is no client {unknown}")));
+        return Err(Failure::new(format!("unknown client {unknown}")));
     }
     debian::redis()?;
     let mut tally = Tally::default();

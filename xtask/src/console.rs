@@ -15,7 +15,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let pictures = match arguments {
         [] => false,
         [option] if option == "--pictures" => true,
-        _ => return Err(Failure::new("there is only the option --pictures")),
+        _ => return Err(Failure::new("the only option is --pictures")),
     };
     let dir = node::console()?;
     process::run(program("node", &dir).arg("build.mjs").arg(committed()))?;

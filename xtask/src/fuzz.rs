@@ -31,14 +31,14 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
             "--seeds" => return write_seeds(),
             "--seconds" => {
                 let number = rest.next().and_then(|text| text.parse().ok()).filter(|seconds| *seconds > 0);
-                seconds = number.ok_or_else(|| Failure::new("--seconds takes a whole number from 1"))?;
+                seconds = number.ok_or_else(|| Failure::new("--seconds must be a whole number, at least 1"))?;
             }
             name => named.push(name.to_owned()),
         }
     }
     let tally = fuzz(&named, seconds)?;
     println!("total: {} passed, {} failed", tally.passed, tally.failed);
-    if tally.failed == 0 { Ok(()) } else { Err(Failure::new("a target found something")) }
+    if tally.failed == 0 { Ok(()) } else { Err(Failure::new("a fuzz target failed")) }
 }
 
 /// The run of the long check. The seeds are replayed by the tests of fuzz/replay.
@@ -49,7 +49,7 @@ pub fn check() -> Result<Tally, Failure> {
 fn fuzz(named: &[String], seconds: u64) -> Result<Tally, Failure> {
     let targets = targets()?;
     if let Some(unknown) = named.iter().find(|name| !targets.contains(name)) {
-        return Err(Failure::new(format!("there is no target {unknown}; there are {}", targets.join(", "))));
+        return Err(Failure::new(format!("unknown target {unknown}; the targets are {}", targets.join(", "))));
     }
     process::run(cargo("build")?.arg("--bins"))?;
     let chosen: Vec<&String> = targets.iter().filter(|target| named.is_empty() || named.contains(target)).collect();
@@ -110,7 +110,9 @@ fn find_canary() -> Result<Report, Failure> {
     let report = read(&text);
     match !output.status.success() && text.contains("planted") {
         true => Ok(report),
-        false => Err(Failure::new(format!("the canary's mistake was not found within {CANARY_SECONDS} s"))),
+        false => {
+            Err(Failure::new(format!("the fuzzer did not find the canary's seeded bug within {CANARY_SECONDS} s")))
+        }
     }
 }
 

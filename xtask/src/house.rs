@@ -70,7 +70,7 @@ fn file_name(name: &str) -> Option<Finding> {
     }
     let empty = path.components().filter_map(|part| Path::new(part.as_os_str()).file_stem()?.to_str());
     let empty = empty.flat_map(|stem| stem.split(['_', '-'])).find(|word| EMPTY_WORDS.contains(word))?;
-    Some(format!("{name}: `{empty}` does not say what is inside"))
+    Some(format!("{name}: `{empty}` is too vague for a file name"))
 }
 
 fn door_card(name: &str, text: &str) -> Option<Finding> {
@@ -80,7 +80,7 @@ fn door_card(name: &str, text: &str) -> Option<Finding> {
     let card: Vec<&str> = text.lines().take_while(|line| line.starts_with("//!")).collect();
     let missing: Vec<&str> =
         CARD.iter().copied().filter(|part| !card.iter().any(|line| line.starts_with(part))).collect();
-    (!missing.is_empty()).then(|| format!("{name}: the card on the door lacks {}", missing.join(", ")))
+    (!missing.is_empty()).then(|| format!("{name}: the crate docs lack {}", missing.join(", ")))
 }
 
 fn judge_line(line: &str) -> Option<String> {
@@ -89,14 +89,14 @@ fn judge_line(line: &str) -> Option<String> {
         return Some("a glob import hides where a name comes from".to_owned());
     }
     if code == "#[ignore]" {
-        return Some("an ignored test says why: #[ignore = \"…\"]".to_owned());
+        return Some("an ignored test needs a reason: #[ignore = \"…\"]".to_owned());
     }
     if code.contains("unbounded_channel(") || code.contains("mpsc::channel()") {
-        return Some("a queue without a bound".to_owned());
+        return Some("unbounded queue".to_owned());
     }
     let declared = declared_name(code)?;
     let empty = words_of(declared).into_iter().find(|word| EMPTY_WORDS.contains(&word.as_str()))?;
-    (empty != "common" || !code.contains("fn ")).then(|| format!("`{declared}`: `{empty}` does not say what it is"))
+    (empty != "common" || !code.contains("fn ")).then(|| format!("`{declared}`: `{empty}` is too vague for a name"))
 }
 
 /// The name that a line declares, if it declares a type, a trait, a module or a function.

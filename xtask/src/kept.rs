@@ -60,7 +60,7 @@ impl Archive {
                 true
             }
             Err(failure) => {
-                println!("setup: {} is of no use and is removed: {failure}", self.file.display());
+                println!("setup: removing {}, which is unusable: {failure}", self.file.display());
                 let _ = std::fs::remove_file(&self.file);
                 false
             }
@@ -89,7 +89,7 @@ impl Archive {
     /// Packs these entries of `folder`. A failure is told and nothing more: it costs the next clone time.
     pub fn pack(&self, folder: &Path, entries: &[PathBuf]) {
         if let Err(failure) = self.try_pack(folder, entries) {
-            println!("setup: {} is not kept for other clones: {failure}", crate::workspace::shown(folder));
+            println!("setup: cannot cache {} for other clones: {failure}", crate::workspace::shown(folder));
         }
     }
 
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn the_fallback_is_the_newest_complete_archive_of_the_same_name() {
         let home = std::env::temp_dir().join(format!("lightcone-siblings-{}", std::process::id()));
-        std::fs::create_dir_all(&home).expect("make a folder");
+        std::fs::create_dir_all(&home).expect("create a directory");
         for (seconds, name) in
             (1..).zip(["deps-a-1.tar.gz", "deps-a-2.tar.gz", "deps-b-3.tar.gz", "deps-a-4.tar.7.new"])
         {

@@ -38,32 +38,37 @@ use failure::Failure;
 type Chore = (&'static str, &'static str, fn(&[String]) -> Result<(), Failure>);
 
 const COMMANDS: &[Chore] = &[
-    ("dev", "build, then start a three-region world on this machine (arguments go to `lightcone dev`)", dev::run),
+    ("dev", "build and start a three-region dev cluster on this machine (arguments go to `lightcone dev`)", dev::run),
     (
         "check",
-        "what every change has to pass; --long does all there is, `check STEP…` some steps, --list names them",
+        "run the checks that every change must pass; --long runs all checks, `check STEP…` selected steps, \
+         --list lists them",
         check::run,
     ),
-    ("sim", "the simulator (arguments go to lc-sim, e.g. --seeds 100)", sim::run),
-    ("fuzz", "fuzz targets, a minute each: `fuzz [--seconds N] [TARGET…]`; --seeds writes the seeds anew", fuzz::run),
+    ("sim", "run the simulator (arguments go to lc-sim, e.g. --seeds 100)", sim::run),
+    (
+        "fuzz",
+        "run fuzz targets for a minute each: `fuzz [--seconds N] [TARGET…]`; --seeds regenerates the seed inputs",
+        fuzz::run,
+    ),
     (
         "clients",
-        "redis-py's own tests, Node clients, redis-cli, redis-benchmark; `clients NAME…` for some",
+        "run redis-py's own tests, Node clients, redis-cli and redis-benchmark; `clients NAME…` selects clients",
         clients::run,
     ),
     (
         "console",
-        "builds the web console that the server contains anew from console/; --pictures: also those in docs/images",
+        "rebuild the embedded web console from console/; --pictures also updates the screenshots in docs/images",
         console::run,
     ),
-    ("manual", "builds the manual as a searchable site under target/manual", manual::run),
-    ("docs", "runs the marked command blocks of README.md and docs/", runnable_docs::run),
+    ("manual", "build the manual as a searchable site under target/manual", manual::run),
+    ("docs", "run the marked command blocks of README.md and docs/", runnable_docs::run),
     (
         "bench",
-        "the numbers beside Redis; --short for a quick look, --write to put them into docs/reference/benchmarks.md",
+        "benchmark against Redis; --short for a quick run, --write to update docs/reference/benchmarks.md",
         bench::run,
     ),
-    ("setup", "only installs what the other chores need", setup::run),
+    ("setup", "install the tools that the other tasks need", setup::run),
 ];
 
 fn main() -> ExitCode {

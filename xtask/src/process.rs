@@ -111,7 +111,7 @@ pub fn shown(command: &Command) -> String {
 
 /// Turns a status into our kind of result.
 pub fn succeeded(status: ExitStatus, shown: &str) -> Result<(), Failure> {
-    if status.success() { Ok(()) } else { Err(Failure::new(format!("`{shown}` ended with {status}"))) }
+    if status.success() { Ok(()) } else { Err(Failure::new(format!("`{shown}` exited with {status}"))) }
 }
 
 fn is_file(path: &Path) -> bool {

@@ -37,7 +37,11 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     process::build_server()?;
     let tally = run_documents(&documents(arguments)?)?;
     println!("total: {} passed, {} failed", tally.passed, tally.failed);
-    if tally.failed == 0 { Ok(()) } else { Err(Failure::new("a document promises what does not happen")) }
+    if tally.failed == 0 {
+        Ok(())
+    } else {
+        Err(Failure::new("a documented command failed or printed unexpected output"))
+    }
 }
 
 /// All documents.
@@ -102,7 +106,7 @@ fn run_line(line: &Line, world: &mut Option<Running>) -> Result<(), Failure> {
             return Ok(());
         }
         if line.pasted || Instant::now() > deadline {
-            return Err(Failure::new(format!("promises `{prints}` and prints {printed:?}")));
+            return Err(Failure::new(format!("expected `{prints}` but got {printed:?}")));
         }
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -133,7 +137,7 @@ struct Running(Child);
 impl Running {
     fn start(line: &str) -> Result<Self, Failure> {
         let log = workspace::target().join("worlds/docs-log.txt");
-        std::fs::create_dir_all(workspace::target().join("worlds")).during("make a folder for the log")?;
+        std::fs::create_dir_all(workspace::target().join("worlds")).during("create a directory for the log")?;
         world::start_until_ready(&mut shell(&format!("exec {line}")), &log, Duration::from_secs(900)).map(Self)
     }
 }

@@ -18,6 +18,6 @@ pub fn run(_arguments: &[String]) -> Result<(), Failure> {
     node::console()?;
     cargo_deny::binary()?;
     mdbook::binary()?;
-    println!("setup: everything is there");
+    println!("setup: everything is installed");
     Ok(())
 }

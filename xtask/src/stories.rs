@@ -35,7 +35,7 @@ pub struct Story {
 pub const STORIES: &[Story] = &[
     Story {
         name: "flights",
-        usage: "a year of flights through three regions, with a cut and a kill: --all, or --sample N",
+        usage: "replicate a year of flight data across three regions, with a partition and a crash: --all, or --sample N",
         // Three regions of one country, because these flights are: each is the nearest one to some of the airports.
         regions: &["us-east", "us-central", "us-west"],
         long: &["--sample", "20000"],
@@ -43,14 +43,14 @@ pub const STORIES: &[Story] = &[
     },
     Story {
         name: "presets",
-        usage: "one world through every preset, with a cut and a kill; --json FILE for what was measured",
+        usage: "test every preset on one cluster, with a partition and a crash; --json FILE saves the measurements",
         regions: DEFAULT_REGIONS,
         second_try: true,
         ..PLAIN
     },
     Story {
         name: "watching",
-        usage: "overview, alarms, figures, costs and dashboards while a region is cut off",
+        usage: "test the overview, alarms, metrics, costs and dashboards while a region is partitioned",
         regions: DEFAULT_REGIONS,
         second_try: true,
         prepare: |_, command| {
@@ -61,44 +61,46 @@ pub const STORIES: &[Story] = &[
     },
     Story {
         name: "crash",
-        usage: "real servers, SIGKILL at random moments under load; --rounds N, --seed S, --json, --notices",
+        usage: "SIGKILL real servers at random times under load; --rounds N, --seed S, --json, --notices",
         short: &["--rounds", "5", "--notices"],
         long: &["--rounds", "30", "--notices"],
         ..PLAIN
     },
     Story {
         name: "zones",
-        usage: "two nodes in each region, one of which is killed under load again and again; --kills N, --seed S",
+        usage: "repeatedly kill one of a region's two nodes under load; --kills N, --seed S",
         short: &["--kills", "4"],
         long: &["--kills", "50"],
         ..PLAIN
     },
     Story {
         name: "neighbours",
-        usage: "a region's second machine joins, takes over the vote of the first one, and outlives it; --short",
+        usage: "a region's second node joins, replaces the first as a voter, and survives its failure; --short",
         short: &["--short"],
         ..PLAIN
     },
     Story {
         name: "homes",
-        usage: "tables whose writes one region decides: cut off, moved under load, replaced and lost; --increments N, --kills N, --seed S",
+        usage: "test home tables through partitions, moves under load, failovers and region failure; --increments N, \
+            --kills N, --seed S",
         short: &["--increments", "2000", "--kills", "3"],
         ..PLAIN
     },
     Story {
         name: "orders",
-        usage: "a shop takes orders in three regions while the one that decides is lost, replaced and back; --days N",
+        usage: "a shop takes orders in three regions while its home region fails, fails over and returns; --days N",
         short: &["--days", "1"],
         ..PLAIN
     },
     Story {
         name: "queues",
-        usage: "lists, streams, scripts and messages in three regions: waiting, hanging up, counting, and bad input",
+        usage: "test lists, streams, scripts and pub/sub in three regions: blocking, disconnects, counters and bad input",
         ..PLAIN
     },
     Story {
         name: "applications",
-        usage: "queues, locks, rate limits and messages of Redis programs in three regions, through two cuts and a kill; --operations N, --only NAME…",
+        usage: "run Redis applications (queues, locks, rate limits, pub/sub) in three regions, through two partitions \
+            and a crash; --operations N, --only NAME…",
         short: &["--operations", "80"],
         second_try: true,
         prepare: |_, command| {
@@ -109,32 +111,33 @@ pub const STORIES: &[Story] = &[
     },
     Story {
         name: "catchup",
-        usage: "regions that were away for too long, join or were emptied go on from records; --short, --long, --json FILE, STORY…",
+        usage: "test state transfer to regions that are far behind, new or emptied; --short, --long, --json FILE, \
+            SCENARIO…",
         short: &["--short"],
         prepare: |_, _| process::build_example("rot_row"),
         ..PLAIN
     },
     Story {
         name: "disk",
-        usage: "a real server on a small disk that fills up, in a mount namespace of its own; --long",
+        usage: "fill the small disk of a real server, in its own mount namespace; --long",
         long: &["--long"],
         second_try: true,
         ..PLAIN
     },
     Story {
         name: "memory",
-        usage: "a real server whose clients never read, stop half-way, ask for too much or sit there",
+        usage: "test a real server's memory limits with clients that never read, stall, request too much or stay idle",
         second_try: true,
         ..PLAIN
     },
     Story {
         name: "backup",
-        usage: "a region backed up under load, and a cluster of other regions made of it",
+        usage: "back up a region under load, and restore it as a cluster of other regions",
         ..PLAIN
     },
     Story {
         name: "compare",
-        usage: "random commands to Redis and to one region, which answer alike; --seed N, --commands N",
+        usage: "send random commands to Redis and to one region, and compare the replies; --seed N, --commands N",
         short: &["--commands", "6000"],
         long: &["--commands", "200000"],
         prepare: |_, _| debian::redis(),
@@ -142,12 +145,13 @@ pub const STORIES: &[Story] = &[
     },
     Story {
         name: "machines",
-        usage: "docs/start/first-cluster.md done as it stands, on three machines that are shells of their own",
+        usage: "follow docs/start/first-cluster.md verbatim, with a separate shell for each of three machines",
         ..PLAIN
     },
     Story {
         name: "upgrade",
-        usage: "each earlier release is built and upgraded to this one under load; --previous FILE takes a built one, --golden needs none; --json",
+        usage: "build each earlier release and upgrade it to this release under load; --previous FILE uses a built \
+            release, --golden needs none; --json",
         short: &["--golden"],
         prepare: previous::tell,
         ..PLAIN
@@ -164,7 +168,7 @@ pub fn named(name: &str) -> Option<&'static Story> {
 
 /// The part of a story that `check` plays, counted as the checks that its program makes.
 pub fn check(name: &str, form: Form) -> Result<Tally, Failure> {
-    let story = named(name).ok_or_else(|| Failure::new(format!("there is no story {name}")))?;
+    let story = named(name).ok_or_else(|| Failure::new(format!("there is no integration test {name}")))?;
     let arguments = match form {
         Form::Short => story.short,
         Form::Long => story.long,
@@ -182,7 +186,7 @@ pub fn twice(name: &str, play: impl Fn() -> Result<Tally, Failure>) -> Result<Ta
     if first.failed == 0 {
         return Ok(first);
     }
-    println!("{name}: a second try, because its claims are about seconds");
+    println!("{name}: retrying once, because its assertions depend on timing");
     let mut second = play()?;
     second.failures.extend(first.failures.iter().map(|line| format!("first try: {line}")));
     Ok(second)

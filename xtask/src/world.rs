@@ -39,7 +39,7 @@ impl World {
     pub fn start(name: &str, regions: &[&str], extra: &[&str]) -> Result<Self, Failure> {
         let dir = workspace::target().join("worlds").join(name);
         let _ = std::fs::remove_dir_all(&dir);
-        std::fs::create_dir_all(&dir).during("make a folder for the world")?;
+        std::fs::create_dir_all(&dir).during("create a directory for the dev cluster")?;
         let base = spare_ports(2 * regions.len() as u16 + 1)?;
         let (resp_base, http_base, control_port) = (base + 1, base + 1 + regions.len() as u16, base);
         let mut command = process::command(workspace::program("lightcone"));
@@ -67,7 +67,7 @@ impl World {
             "regions": regions.collect::<Vec<_>>(),
         });
         let path = self.dir.join("world.json");
-        std::fs::write(&path, format!("{text:#}\n")).during("describe the world")?;
+        std::fs::write(&path, format!("{text:#}\n")).during("write the dev cluster's description")?;
         Ok(path)
     }
 
@@ -92,7 +92,7 @@ impl World {
         if pids.len() == self.regions.len() {
             Ok(pids)
         } else {
-            Err(Failure::new(format!("not all regions run: {view}")))
+            Err(Failure::new(format!("some regions are not running: {view}")))
         }
     }
 }
@@ -116,11 +116,11 @@ pub fn start_until_ready(command: &mut Command, log: &Path, patience: Duration) 
         if said.lines().any(|line| line.trim() == "ready") {
             return Ok(child);
         }
-        let ended = child.try_wait().during("look after the world")?;
+        let ended = child.try_wait().during("check the dev cluster's process")?;
         if ended.is_some() || Instant::now() > deadline {
             end(&mut child);
-            let why = ended.map_or("was not ready in time".to_owned(), |status| format!("ended with {status}"));
-            return Err(Failure::new(format!("`{shown}` {why}; it said:\n{}", last_lines(&said, 30))));
+            let why = ended.map_or("was not ready in time".to_owned(), |status| format!("exited with {status}"));
+            return Err(Failure::new(format!("`{shown}` {why}; its output:\n{}", last_lines(&said, 30))));
         }
         std::thread::sleep(Duration::from_millis(50));
     }

@@ -38,7 +38,11 @@ impl Plan {
                     let count = words.next().and_then(|count| count.parse().ok()).filter(|count| *count > 0);
                     plan.repetitions = count.ok_or_else(|| Failure::new("--repetitions needs a number"))?;
                 }
-                _ => return Err(Failure::new(format!("bench knows --short, --write and --repetitions N, not {word}"))),
+                _ => {
+                    return Err(Failure::new(format!(
+                        "unknown option {word}; the options are --short, --write and --repetitions N"
+                    )));
+                }
             }
         }
         plan.command = std::iter::once("cargo xtask bench")

@@ -33,7 +33,7 @@ pub fn settle(world: &World) -> Result<f64, Failure> {
             return Ok(start.elapsed().as_secs_f64());
         }
         if start.elapsed() > SETTLE_PATIENCE {
-            return Err(Failure::new(format!("regions do not agree after {SETTLE_PATIENCE:?}: {states:?}")));
+            return Err(Failure::new(format!("regions have not converged after {SETTLE_PATIENCE:?}: {states:?}")));
         }
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -65,7 +65,7 @@ pub fn wan_bytes(region: &Region, peer: &str) -> Result<f64, Failure> {
     let status = status(region)?;
     let peers = status["peers"].as_array().map_or(&[][..], Vec::as_slice);
     let sent = peers.iter().find(|each| each["region"] == peer).and_then(|each| each["wire_sent_bytes"].as_f64());
-    sent.ok_or_else(|| Failure::new(format!("{} does not count what it sent to {peer}: {status}", region.name)))
+    sent.ok_or_else(|| Failure::new(format!("{} reports no bytes sent to {peer}: {status}", region.name)))
 }
 
 /// Lets a process, with all its threads, use only these cores ("0" or "0,1").
@@ -92,13 +92,13 @@ pub fn resident_mb(pid: u32) -> Result<f64, Failure> {
 
 /// The body of an answer that is not an error.
 pub fn http_get(port: u16, path: &str) -> Result<String, Failure> {
-    let doing = format!("ask {path} of port {port}");
+    let doing = format!("request {path} from port {port}");
     let mut stream = TcpStream::connect(("127.0.0.1", port)).during(&doing)?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).during(&doing)?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).during(&doing)?;
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(|| Failure::new(format!("{doing}: no answer")))?;
+    let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(|| Failure::new(format!("{doing}: no response")))?;
     if head.split(' ').nth(1) != Some("200") {
         return Err(Failure::new(format!("{doing}: {head}")));
     }

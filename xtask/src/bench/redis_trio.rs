@@ -44,7 +44,7 @@ impl RedisTrio {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(Failure::new(format!("Redis's replicas did not follow: {info:?}")));
+                return Err(Failure::new(format!("Redis's replicas did not sync: {info:?}")));
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -52,7 +52,7 @@ impl RedisTrio {
 
     fn start_one(&mut self, dir: &Path, k: u16) -> Result<(), Failure> {
         let home = dir.join(k.to_string());
-        std::fs::create_dir_all(&home).during("make a folder for Redis")?;
+        std::fs::create_dir_all(&home).during("create a directory for Redis")?;
         let mut command = process::command("redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &(self.base + k).to_string(), "--dir"]).arg(&home);
         // No snapshots beside the log: a fork in the middle of a turn would only slow Redis.

@@ -10,7 +10,8 @@ pub(super) fn warn_if_scarce() {
     if free + built < NEEDED_KIB {
         let gib = |kib: u64| kib as f64 / f64::from(1 << 20);
         println!(
-            "warning: a whole run builds about {:.0} GiB; here are {:.1} GiB free and {:.1} GiB built. Make room if a step fails.",
+            "warning: a full run builds about {:.0} GiB, but only {:.1} GiB are free and {:.1} GiB already \
+             built. Free up disk space if a step fails.",
             gib(NEEDED_KIB),
             gib(free),
             gib(built)

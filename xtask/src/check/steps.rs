@@ -31,17 +31,22 @@ pub enum Long {
 }
 
 pub const STEPS: &[Step] = &[
-    Step { name: "format", purpose: "rustfmt would change nothing", long: Long::Same, run: |_| format() },
-    Step { name: "graph", purpose: "the crate graph is as drawn", long: Long::Same, run: |_| ruled(graph::check()) },
+    Step { name: "format", purpose: "check formatting with rustfmt", long: Long::Same, run: |_| format() },
+    Step {
+        name: "graph",
+        purpose: "check the dependencies between crates",
+        long: Long::Same,
+        run: |_| ruled(graph::check()),
+    },
     Step {
         name: "house",
-        purpose: "functions fit a screen, names say something, doors have cards",
+        purpose: "lint function length, names, crate docs and retired words in messages",
         long: Long::Same,
         run: |_| ruled(house::check()),
     },
     Step {
         name: "manual",
-        purpose: "the manual builds, its links hold, its search finds the right pages, and it has no retired word",
+        purpose: "build the manual; check its links, search results and retired words",
         long: Long::Same,
         run: |_| ruled(manual::check()?),
     },
@@ -56,147 +61,156 @@ pub const STEPS: &[Step] = &[
     Step { name: "docs", purpose: "rustdoc, warnings are errors", long: Long::Same, run: |_| docs() },
     Step {
         name: "tests",
-        purpose: "unit tests, scripts, laws, and the seeds of every fuzz target",
-        long: Long::More("those in modules called long_form, too"),
+        purpose: "unit tests, command scripts, property tests, and the seed inputs of every fuzz target",
+        long: Long::More("also the tests in long_form modules"),
         run: tests,
     },
     Step { name: "doctests", purpose: "examples in the documentation", long: Long::Only, run: |_| doctests() },
     Step {
         name: "fuzz",
-        purpose: "every fuzz target for half a minute; what they find becomes a test",
+        purpose: "run every fuzz target for 30 s; failing inputs become tests",
         long: Long::Only,
         run: |_| fuzz::check(),
     },
-    Step { name: "build", purpose: "the programs that the next steps run", long: Long::Same, run: |_| build() },
+    Step { name: "build", purpose: "build the programs that later steps run", long: Long::Same, run: |_| build() },
     Step {
         name: "sim",
-        purpose: "160 worlds of the simulator",
-        long: Long::More("260, and 130 that are new each day"),
+        purpose: "160 simulator runs",
+        long: Long::More("260 runs, plus 130 with new seeds each day"),
         run: simulate,
     },
     Step {
         name: "model",
-        purpose: "the rules for home tables in every order of events of small worlds, and twelve of them left out",
-        long: Long::More("larger worlds, and every rule left out"),
+        purpose: "model-check the failover rules on small clusters, and verify that omitting any of twelve rules is \
+            detected",
+        long: Long::More("larger clusters, and every rule omitted in turn"),
         run: model::check,
     },
     Step {
         name: "commands",
-        purpose: "the marked commands of README.md and docs/ do what they say",
+        purpose: "run the marked commands in README.md and docs/, and check their output",
         long: Long::Same,
         run: |_| runnable_docs::check(),
     },
     Step {
         name: "console",
-        purpose: "the web console is what its sources become, and each of its pages works in a browser",
+        purpose: "check that the console's built files match its sources, and test each page in a browser",
         long: Long::Same,
         run: |_| console::check(),
     },
     Step {
         name: "flights",
-        purpose: "a sample of flights through three regions, with a cut and a kill",
+        purpose: "replicate a sample of flight data across three regions, with a partition and a crash",
         long: Long::Only,
         run: |form| stories::check("flights", form),
     },
     Step {
         name: "presets",
-        purpose: "every preset keeps its promises through a cut and a kill, and `table show` agrees with the clock",
+        purpose: "check every preset's guarantees through a partition and a crash, and compare `table show` with \
+            measured times",
         long: Long::Same,
         run: |form| stories::check("presets", form),
     },
     Step {
         name: "watching",
-        purpose: "a cut is seen and told of, dashboards and alert rules are right",
+        purpose: "check that a partition raises alarms, and validate the dashboards and alert rules",
         long: Long::Same,
         run: |form| stories::check("watching", form),
     },
     Step {
         name: "crash",
-        purpose: "five rounds of SIGKILL under load lose nothing, and the harness notices a loss",
+        purpose: "five rounds of SIGKILL under load lose no writes, and the harness detects an injected loss",
         long: Long::More("thirty rounds"),
         run: |form| stories::check("crash", form),
     },
     Step {
         name: "zones",
-        purpose: "one of a region's two nodes is killed four times under load: what both zones had stays, and clients go on at the neighbour",
+        purpose: "kill one of a region's two nodes four times under load; writes in both zones survive, and clients \
+            continue on the other node",
         long: Long::More("fifty times"),
         run: |form| stories::check("zones", form),
     },
     Step {
         name: "homes",
-        purpose: "one region decides a table's writes: each is done once or its client hears otherwise, through cuts, moves, take-overs and its loss",
-        long: Long::More("10,000 increments, and the home is killed fifty times instead of three"),
+        purpose: "home tables execute each write once or report an error, through partitions, moves, failovers and \
+            region failure",
+        long: Long::More("10,000 increments, and the home region is killed 50 times instead of 3"),
         run: |form| stories::check("homes", form),
     },
     Step {
         name: "orders",
-        purpose: "a shop takes orders in three regions while the one that decides is lost and comes back, and every region has the same books",
+        purpose: "a shop takes orders in three regions while its home region fails and returns; all regions end with \
+            the same accounts",
         long: Long::Only,
         run: |form| stories::check("orders", form),
     },
     Step {
         name: "applications",
-        purpose: "queues, locks, rate limits and live pages of Redis programs go on in two regions through two cuts and the loss of their home",
+        purpose: "Redis applications (queues, locks, rate limits, pub/sub) keep working in two regions through two \
+            partitions and a home failure",
         long: Long::Only,
         run: |form| stories::check("applications", form),
     },
     Step {
         name: "disk",
-        purpose: "a full disk refuses writes clearly, loses nothing, and takes them again by itself; the journal stays small",
-        long: Long::More("all keys of a full disk are deleted"),
+        purpose: "a node with a full disk rejects writes, loses nothing and recovers automatically; the journal stays \
+            small",
+        long: Long::More("also delete all keys on a full disk"),
         run: |form| stories::check("disk", form),
     },
     Step {
         name: "backup",
-        purpose: "a backup under load and its increments become a cluster of other regions with the same digests",
+        purpose: "restore a backup and its increments, taken under load, into other regions with the same digests",
         long: Long::Same,
         run: |form| stories::check("backup", form),
     },
     Step {
         name: "memory",
-        purpose: "clients that never read, stop half-way or ask for too much, and a slow peer, cost a bounded part of memory each",
+        purpose: "memory stays bounded with stalled clients, oversized requests and a slow peer",
         long: Long::Same,
         run: |form| stories::check("memory", form),
     },
     Step {
         name: "cluster",
         purpose: "the pytest suites in tests/cluster: failover, forwarding, placement and more, on real processes",
-        long: Long::More("the tests marked long, too"),
+        long: Long::More("also the tests marked long"),
         run: cluster::check,
     },
     Step {
         name: "catchup",
-        purpose: "regions away for longer than journals reach back, new ones and both sides of a long cut end equal",
-        long: Long::More("emptied ones, slow lines, and whatever may rot"),
+        purpose: "regions converge by state transfer after a long outage, a join or a long partition",
+        long: Long::More("also emptied regions, slow links and disk corruption"),
         run: |form| stories::check("catchup", form),
     },
     Step {
         name: "queues",
-        purpose: "clients wait in turn and lose no job by hanging up; streams miss nothing; bad scripts and subscribers harm nobody",
+        purpose: "blocked clients are served in order and lose no job on disconnect; streams miss nothing; bad scripts \
+            and subscribers are contained",
         long: Long::Same,
         run: |form| stories::check("queues", form),
     },
     Step {
         name: "neighbours",
-        purpose: "a region's second machine joins, votes once the first one is killed, and gives it its records back",
-        long: Long::More("most machines that vote are lost at once"),
+        purpose: "a region's second node joins, becomes a voter when the first is killed, and restores the first node's \
+            records",
+        long: Long::More("also lose a majority of the voters at once"),
         run: |form| stories::check("neighbours", form),
     },
     Step {
         name: "machines",
-        purpose: "the page about the first three machines leads to a cluster, whose authority is then replaced without a stop",
+        purpose: "follow the first-cluster guide on three machines, then rotate the CA without downtime",
         long: Long::Same,
         run: |form| stories::check("machines", form),
     },
     Step {
         name: "upgrade",
-        purpose: "data directories that earlier releases wrote are opened, and hold what they held",
-        long: Long::More("each earlier release is built, and is upgraded to this one under load, and back"),
+        purpose: "open data directories written by earlier releases, and verify their contents",
+        long: Long::More("build each earlier release, upgrade it to this release under load, and roll back"),
         run: |form| stories::check("upgrade", form),
     },
     Step {
         name: "compare",
-        purpose: "random commands with all their options are answered as Redis answers them, but for what is documented",
+        purpose: "compare the replies to random commands with Redis, except for documented differences",
         long: Long::More("200,000 commands"),
         run: |form| stories::check("compare", form),
     },
@@ -208,7 +222,7 @@ pub const STEPS: &[Step] = &[
     },
     Step {
         name: "bench",
-        purpose: "the benchmark runs end to end; its numbers are not judged",
+        purpose: "run the benchmark end to end, without judging its results",
         long: Long::Only,
         run: |_| bench::check(),
     },
@@ -294,7 +308,9 @@ fn worlds(arguments: &[&str]) -> Result<Tally, Failure> {
     let (status, lines) = process::run_remembering(sim::simulator().args(arguments))?;
     let failed = lines.iter().rev().find_map(|line| line.strip_prefix("failed ")?.trim().parse::<u64>().ok());
     let Some(failed) = failed else {
-        return Err(Failure::new(format!("the simulator did not say how many seeds failed, and ended with {status}")));
+        return Err(Failure::new(format!(
+            "the simulator exited with {status} without reporting how many seeds failed"
+        )));
     };
     if failed == 0 {
         process::succeeded(status, "the simulator")?;
@@ -311,7 +327,7 @@ fn verdict(command: &mut Command) -> Result<Tally, Failure> {
 fn ruled(result: Result<usize, Vec<String>>) -> Result<Tally, Failure> {
     match result {
         Ok(looked_at) => {
-            println!("{looked_at} looked at");
+            println!("{looked_at} checked");
             Ok(Tally::passed(1))
         }
         Err(findings) => {

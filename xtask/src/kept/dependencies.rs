@@ -135,7 +135,7 @@ mod tests {
         ];
         for file in made {
             let path = folder.join(file);
-            std::fs::create_dir_all(path.parent().expect("a folder")).expect("make a folder");
+            std::fs::create_dir_all(path.parent().expect("a folder")).expect("create a directory");
             std::fs::write(path, "").expect("write a file");
         }
         let found = entries(&folder, &registered(LOCK));

@@ -34,7 +34,7 @@ pub fn promtool() -> Result<PathBuf, Failure> {
         return Ok(program);
     }
     println!("setup: promtool, from Debian's package prometheus");
-    std::fs::create_dir_all(&directory).during("make a folder for promtool")?;
+    std::fs::create_dir_all(&directory).during("create a directory for promtool")?;
     let download = || {
         process::output(
             process::command("apt-get").args(["--quiet=2", "download", "prometheus"]).current_dir(&directory),
@@ -97,7 +97,7 @@ impl NoServices {
         if Path::new(POLICY).exists() {
             return Ok(Self { ours: false });
         }
-        std::fs::write(POLICY, "#!/bin/sh\nexit 101\n").during("declare that no service be started (are you root?)")?;
+        std::fs::write(POLICY, "#!/bin/sh\nexit 101\n").during("prevent apt from starting services (are you root?)")?;
         process::output(process::command("chmod").args(["755", POLICY]))?;
         Ok(Self { ours: true })
     }

@@ -44,10 +44,10 @@ fn installed(name: &str, source: &Path) -> Result<PathBuf, Failure> {
         let node = process::output(process::command("node").arg("--version"))?;
         kept::or_made(name, (&lock, node), &dir, || {
             println!("setup: Node packages in {}", workspace::shown(&dir));
-            std::fs::create_dir_all(&dir).during("make a folder for Node packages")?;
+            std::fs::create_dir_all(&dir).during("create a directory for Node packages")?;
             copy(source, &dir, &["package.json", "package-lock.json"])?;
             process::output(process::command("npm").args(["ci", "--ignore-scripts", "--no-audit"]).current_dir(&dir))?;
-            std::fs::write(&installed, &lock).during("note what is installed")
+            std::fs::write(&installed, &lock).during("record the installed packages")
         })?;
     }
     // Scripts may change while the packages stay the same.
@@ -59,8 +59,8 @@ fn installed(name: &str, source: &Path) -> Result<PathBuf, Failure> {
 pub fn applications() -> Result<PathBuf, Failure> {
     let (source, dir) = (workspace::root().join("tests/applications/node"), modules()?.join("applications"));
     let _ = std::fs::remove_dir_all(&dir);
-    std::fs::create_dir_all(&dir).during("make a folder for applications of Node.js")?;
-    let programs = std::fs::read_dir(&source).during("list the applications of Node.js")?.flatten();
+    std::fs::create_dir_all(&dir).during("create a directory for the Node.js applications")?;
+    let programs = std::fs::read_dir(&source).during("list the Node.js applications")?.flatten();
     let names: Vec<String> = programs.map(|program| program.file_name().to_string_lossy().into_owned()).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     copy(&source, &dir, &names)?;

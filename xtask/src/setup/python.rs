@@ -25,7 +25,7 @@ pub fn environment() -> Result<PathBuf, Failure> {
         make_environment(&dir)?;
         // No dependencies of dependencies: the file pins all of them, and leaves out those that our use never imports.
         process::output(pip(&python).args(["install", "--no-deps", "--requirement"]).arg(requirements()))?;
-        std::fs::write(&stamp, &wanted).during("note what is installed")
+        std::fs::write(&stamp, &wanted).during("record the installed packages")
     })?;
     Ok(python)
 }
@@ -40,7 +40,7 @@ pub fn redis_py_sources() -> Result<PathBuf, Failure> {
         return Ok(sources);
     }
     println!("setup: the source distribution of redis-py {version}");
-    std::fs::create_dir_all(&dir).during("make a folder for redis-py")?;
+    std::fs::create_dir_all(&dir).during("create a directory for redis-py")?;
     process::output(
         pip(&python)
             .args(["download", "--no-deps", "--no-binary", ":all:", "--dest"])

@@ -107,8 +107,8 @@ fn forget(source: &Path) {
 
 fn commit(name: &str) -> Result<String, Failure> {
     let commit = process::output(git().args(["rev-parse", "--verify", "--quiet", &format!("{name}^{{commit}}")]));
-    let commit =
-        commit.map_err(|_| Failure::new(format!("{name} is no commit of this repository; is it a shallow clone?")))?;
+    let commit = commit
+        .map_err(|_| Failure::new(format!("{name} is not a commit of this repository; is it a shallow clone?")))?;
     Ok(commit.trim().to_owned())
 }
 

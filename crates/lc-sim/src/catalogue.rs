@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use lc_env::Clock;
-use lc_sim::{CatalogueBug, CatalogueReport, CatalogueWorld};
+use lc_sim::{CatalogueBug, CatalogueReport, CatalogueScenario};
 
 use crate::{Options, exit, run};
 
@@ -25,7 +25,7 @@ pub(crate) fn start(options: &Options) -> ExitCode {
 }
 
 fn one(seed: u64, bug: Option<CatalogueBug>) -> ExitCode {
-    let report = CatalogueWorld::run(seed, bug, true);
+    let report = CatalogueScenario::run(seed, bug, true);
     print!("{}", report.trace);
     print_violations(&report);
     println!("seed {seed}: trace {:032x}, {} violations", report.trace_hash, report.violations.len());
@@ -40,7 +40,7 @@ fn many(options: &Options) -> ExitCode {
         if options.seconds_max > 0 && clock.monotonic().as_secs() >= options.seconds_max {
             break;
         }
-        let report = CatalogueWorld::run(seed, None, false);
+        let report = CatalogueScenario::run(seed, None, false);
         seeds += 1;
         add(&mut sum, &report);
         if !report.violations.is_empty() {
@@ -57,7 +57,7 @@ fn many(options: &Options) -> ExitCode {
 fn hunt(options: &Options, bugs: &[CatalogueBug]) -> ExitCode {
     run::hunt(options, bugs, |bug| {
         (options.from..options.from + options.seeds).find_map(|seed| {
-            let report = CatalogueWorld::run(seed, Some(bug), false);
+            let report = CatalogueScenario::run(seed, Some(bug), false);
             report.violations.first().map(|violation| (seed, violation.checker))
         })
     })

@@ -1,7 +1,12 @@
 //! Simulated regions with links between them and clients that wait for answers: the same in every world. A world adds its events, faults, workloads and checkers.
 
 mod archive;
+pub(crate) mod call;
+pub(crate) mod client;
 mod machine;
+pub(crate) mod network;
+pub(crate) mod schedule;
+pub(crate) mod waits;
 
 pub(crate) use archive::Archive;
 pub(crate) use machine::Machine;
@@ -13,10 +18,10 @@ use lc_db::{Error, Reply};
 use lc_journal::Position;
 use lc_member::{Member, Outgoing, Settled, Ticket};
 
-use crate::call::Call;
-use crate::client::Mistake;
 use crate::clients::Words;
-use crate::network::Network;
+use crate::cluster::call::Call;
+use crate::cluster::client::Mistake;
+use crate::cluster::network::Network;
 use crate::settings::node;
 
 /// A world's regions. The required methods give access to its parts; the provided ones are how every cluster behaves.

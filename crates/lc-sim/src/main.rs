@@ -1,7 +1,7 @@
 //! `lc-sim`: runs seeds, prints what they found.
 
 mod catalogue;
-mod homes;
+mod failover;
 mod kind;
 mod placement;
 mod run;
@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use lc_sim::{Bug, FaultKind, FaultKinds, Report, Scenario, World};
+use lc_sim::{Bug, FaultKind, FaultKinds, ReplicationOptions, ReplicationScenario, Report};
 use sum::Sum;
 
 /// Runs the real member code in simulated worlds, one per seed.
@@ -51,15 +51,15 @@ struct Options {
     /// Put a bug into the world: a name, or `all` to see how many seeds each needs to be found.
     #[arg(long)]
     bug: Option<String>,
-    /// Run worlds of the control plane instead: the catalogue on its consensus group.
+    /// Run the catalogue scenario instead: the catalogue on its consensus group.
     #[arg(long)]
     catalogue: bool,
-    /// Run worlds of tables that not every region may have instead.
+    /// Run the placement scenario instead: tables that only some regions may hold.
     #[arg(long, conflicts_with = "catalogue")]
     placement: bool,
-    /// Run worlds of tables whose home region is lost instead.
-    #[arg(long, conflicts_with_all = ["catalogue", "placement"])]
-    homes: bool,
+    /// Run the failover scenario instead: home tables whose primary fails.
+    #[arg(long, visible_alias = "homes", conflicts_with_all = ["catalogue", "placement"])]
+    failover: bool,
     /// Print as JSON.
     #[arg(long)]
     json: bool,
@@ -73,8 +73,8 @@ fn main() -> ExitCode {
     if options.placement {
         return kind::start(&options, placement::Placements::new(&options));
     }
-    if options.homes {
-        return kind::start(&options, homes::Homes::new(&options));
+    if options.failover {
+        return kind::start(&options, failover::Failovers::new(&options));
     }
     let faults = match FaultKinds::parse(&options.faults) {
         Ok(faults) => faults,
@@ -85,16 +85,18 @@ fn main() -> ExitCode {
         }
     };
     let busy = Duration::from_secs(options.busy_seconds);
-    let scenario = Scenario {
+    let scenario = ReplicationOptions {
         regions: options.regions,
         nodes_per_region: options.nodes_per_region.map(usize::from),
         busy,
         faults,
         repairs: options.repairs,
-        ..Scenario::default()
+        ..ReplicationOptions::default()
     };
     match (options.seed, options.bug.as_deref()) {
-        (Some(seed), bug) => one(seed, Scenario { keep_trace: true, bug: bug.and_then(Bug::named), ..scenario }),
+        (Some(seed), bug) => {
+            one(seed, ReplicationOptions { keep_trace: true, bug: bug.and_then(Bug::named), ..scenario })
+        }
         (None, Some("all")) => hunt(&options, &scenario, &Bug::ALL),
         (None, Some(name)) => match Bug::named(name) {
             Some(bug) => hunt(&options, &scenario, &[bug]),
@@ -107,15 +109,15 @@ fn main() -> ExitCode {
     }
 }
 
-fn one(seed: u64, scenario: Scenario) -> ExitCode {
-    let report = World::run(seed, &scenario);
+fn one(seed: u64, scenario: ReplicationOptions) -> ExitCode {
+    let report = ReplicationScenario::run(seed, &scenario);
     print!("{}", report.trace);
     print_violations(&report);
     println!("seed {seed}: trace {:032x}, {} violations", report.trace_hash, report.violations.len());
     exit(report.violations.is_empty())
 }
 
-fn many(options: &Options, scenario: &Scenario) -> ExitCode {
+fn many(options: &Options, scenario: &ReplicationOptions) -> ExitCode {
     let mut sum = Sum::default();
     let mut failed = 0;
     let took = run::each(options, scenario, |report| {
@@ -135,9 +137,9 @@ fn many(options: &Options, scenario: &Scenario) -> ExitCode {
 }
 
 /// Runs seeds with each bug until it is found.
-fn hunt(options: &Options, scenario: &Scenario, bugs: &[Bug]) -> ExitCode {
+fn hunt(options: &Options, scenario: &ReplicationOptions, bugs: &[Bug]) -> ExitCode {
     run::hunt(options, bugs, |bug| {
-        let scenario = Scenario { bug: Some(bug), ..scenario.clone() };
+        let scenario = ReplicationOptions { bug: Some(bug), ..scenario.clone() };
         run::first_violation(options, &scenario).map(|(seed, violation)| (seed, violation.checker))
     })
 }

@@ -1,17 +1,17 @@
 //! `sim --placement`: worlds of tables that not every region may have.
 
-use lc_sim::{PlacementBug, PlacementReport, PlacementScenario, PlacementWorld};
+use lc_sim::{PlacementBug, PlacementOptions, PlacementReport, PlacementScenario};
 
 use crate::Options;
 use crate::kind::{Kind, Shown};
 
 #[derive(Clone, Copy)]
-pub(crate) struct Placements(PlacementScenario);
+pub(crate) struct Placements(PlacementOptions);
 
 impl Placements {
     pub(crate) fn new(options: &Options) -> Placements {
         let nodes_per_region = options.nodes_per_region.map(usize::from);
-        Placements(PlacementScenario { nodes_per_region, ..PlacementScenario::default() })
+        Placements(PlacementOptions { nodes_per_region, ..PlacementOptions::default() })
     }
 }
 
@@ -24,7 +24,7 @@ impl Kind for Placements {
     const BUGS: &'static [PlacementBug] = &PlacementBug::ALL;
 
     fn run(self, seed: u64, bug: Option<PlacementBug>, keep_trace: bool) -> PlacementReport {
-        PlacementWorld::run(seed, PlacementScenario { bug, keep_trace, ..self.0 })
+        PlacementScenario::run(seed, PlacementOptions { bug, keep_trace, ..self.0 })
     }
 
     fn shown(report: &PlacementReport) -> Shown<'_> {

@@ -9,12 +9,12 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use lc_env::{Clock, RealClock, spawn_thread};
-use lc_sim::{Report, Scenario, Violation, World};
+use lc_sim::{ReplicationOptions, ReplicationScenario, Report, Violation};
 
 use crate::{Options, exit};
 
 /// Runs all seeds and hands each report to `show`, which returns how many have failed so far. Returns how long it took.
-pub(crate) fn each(options: &Options, scenario: &Scenario, mut show: impl FnMut(&Report) -> u64) -> Duration {
+pub(crate) fn each(options: &Options, scenario: &ReplicationOptions, mut show: impl FnMut(&Report) -> u64) -> Duration {
     let clock = RealClock::new();
     let mut progress = Progress { seeds: options.seeds, done: 0, simulated: Duration::ZERO, told: Duration::ZERO };
     let enough = || options.seconds_max > 0 && clock.monotonic().as_secs() >= options.seconds_max;
@@ -30,7 +30,7 @@ pub(crate) fn each(options: &Options, scenario: &Scenario, mut show: impl FnMut(
 }
 
 /// The lowest seed with a violation, as far as can be told without running all of them.
-pub(crate) fn first_violation(options: &Options, scenario: &Scenario) -> Option<(u64, Violation)> {
+pub(crate) fn first_violation(options: &Options, scenario: &ReplicationOptions) -> Option<(u64, Violation)> {
     let threads = Threads::of_worlds(options, scenario);
     let mut found: Option<(u64, Violation)> = None;
     for report in &threads.reports {
@@ -72,9 +72,9 @@ pub(crate) struct Threads<R> {
 }
 
 impl Threads<Report> {
-    fn of_worlds(options: &Options, scenario: &Scenario) -> Threads<Report> {
+    fn of_worlds(options: &Options, scenario: &ReplicationOptions) -> Threads<Report> {
         let scenario = scenario.clone();
-        Threads::start(options, move |seed| World::run(seed, &scenario))
+        Threads::start(options, move |seed| ReplicationScenario::run(seed, &scenario))
     }
 }
 

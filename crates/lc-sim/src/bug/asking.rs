@@ -8,7 +8,7 @@ use lc_member::{Member, Settled};
 use lc_policy::Copies;
 
 use super::Bug;
-use crate::client::Mistake;
+use crate::cluster::client::Mistake;
 
 impl Mistake for Option<Bug> {
     fn demand(&self, mut demand: Demand, member: &Member, now: Duration) -> Demand {

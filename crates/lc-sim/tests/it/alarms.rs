@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use lc_sim::{Bug, CatalogueBug, CatalogueWorld, Report, Scenario, World};
+use lc_sim::{Bug, CatalogueBug, CatalogueScenario, ReplicationOptions, ReplicationScenario, Report};
 
 #[test]
 fn one_seed_run_twice_is_identical() {
-    let scenario = Scenario { busy: Duration::from_secs(5), keep_trace: true, ..Scenario::default() };
+    let scenario =
+        ReplicationOptions { busy: Duration::from_secs(5), keep_trace: true, ..ReplicationOptions::default() };
     for seed in 1..6 {
-        let (first, second) = (World::run(seed, &scenario), World::run(seed, &scenario));
+        let (first, second) = (ReplicationScenario::run(seed, &scenario), ReplicationScenario::run(seed, &scenario));
         assert!(!first.trace.is_empty());
         assert_eq!(first.trace, second.trace);
         assert_eq!(first.trace_hash, second.trace_hash);
@@ -17,14 +18,14 @@ fn one_seed_run_twice_is_identical() {
 
 #[test]
 fn different_seeds_are_different_worlds() {
-    let scenario = Scenario { busy: Duration::from_secs(2), ..Scenario::default() };
-    assert_ne!(World::run(1, &scenario).trace_hash, World::run(2, &scenario).trace_hash);
+    let scenario = ReplicationOptions { busy: Duration::from_secs(2), ..ReplicationOptions::default() };
+    assert_ne!(ReplicationScenario::run(1, &scenario).trace_hash, ReplicationScenario::run(2, &scenario).trace_hash);
 }
 
 #[test]
 fn some_seeds_are_clean() {
     for seed in 1..6 {
-        let report = World::run(seed, &Scenario::default());
+        let report = ReplicationScenario::run(seed, &ReplicationOptions::default());
         assert_eq!(report.violations, []);
         assert!(
             report.acknowledged > 0 && !report.faults.is_empty(),
@@ -36,8 +37,8 @@ fn some_seeds_are_clean() {
 /// Where no record differs a repair replaces none, whatever is written, breaks and comes back meanwhile.
 #[test]
 fn repairs_at_any_time_change_nothing() {
-    let scenario = Scenario { repairs: true, ..Scenario::default() };
-    let reports: Vec<_> = (1..9).map(|seed| World::run(seed, &scenario)).collect();
+    let scenario = ReplicationOptions { repairs: true, ..ReplicationOptions::default() };
+    let reports: Vec<_> = (1..9).map(|seed| ReplicationScenario::run(seed, &scenario)).collect();
     reports.iter().for_each(|report| assert_eq!(report.violations, [], "seed {}", report.seed));
     assert!(reports.iter().map(|report| report.repairs).sum::<u64>() > 20);
 }
@@ -57,9 +58,10 @@ fn find(bugs: &[Bug]) {
 }
 
 fn found(bug: Bug, noticed: impl Fn(&Report) -> bool) -> bool {
-    let scenario = Scenario { bug: Some(bug), busy: Duration::from_secs(10), ..Scenario::default() };
+    let scenario =
+        ReplicationOptions { bug: Some(bug), busy: Duration::from_secs(10), ..ReplicationOptions::default() };
     let first = first_seed(bug);
-    (first..first + SEEDS).any(|seed| noticed(&World::run(seed, &scenario)))
+    (first..first + SEEDS).any(|seed| noticed(&ReplicationScenario::run(seed, &scenario)))
 }
 
 /// The seeds at which the rarer bugs were found last, to save time. A change of the member's code deals the seeds anew, and
@@ -83,18 +85,18 @@ fn first_seed(bug: Bug) -> u64 {
 #[test]
 fn the_control_plane_is_clean_and_the_same_at_every_run() {
     for seed in 1..4 {
-        let (first, second) = (CatalogueWorld::run(seed, None, true), CatalogueWorld::run(seed, None, true));
+        let (first, second) = (CatalogueScenario::run(seed, None, true), CatalogueScenario::run(seed, None, true));
         assert_eq!(first.violations, []);
         assert!(first.changed > 0 && first.reads > 0, "a world in which nothing happens proves nothing");
         assert_eq!(first.trace, second.trace);
     }
-    assert_ne!(CatalogueWorld::run(1, None, false).trace_hash, CatalogueWorld::run(2, None, false).trace_hash);
+    assert_ne!(CatalogueScenario::run(1, None, false).trace_hash, CatalogueScenario::run(2, None, false).trace_hash);
 }
 
 #[test]
 fn every_seeded_bug_of_the_control_plane_is_found() {
     let found = |&bug: &CatalogueBug| {
-        (1..=SEEDS).any(|seed| !CatalogueWorld::run(seed, Some(bug), false).violations.is_empty())
+        (1..=SEEDS).any(|seed| !CatalogueScenario::run(seed, Some(bug), false).violations.is_empty())
     };
     let missed: Vec<CatalogueBug> = CatalogueBug::ALL.into_iter().filter(|bug| !found(bug)).collect();
     assert!(missed.is_empty(), "not found within {SEEDS} seeds: {missed:?}");

@@ -1,5 +1,5 @@
 //! Integration tests of the simulator: runs are deterministic, clean seeds pass, and seeded bugs are found.
 
 mod alarms;
-mod homes;
+mod failover;
 mod placement;

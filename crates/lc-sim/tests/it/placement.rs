@@ -2,15 +2,15 @@
 
 use std::ops::RangeInclusive;
 
-use lc_sim::{PlacementBug, PlacementScenario, PlacementWorld};
+use lc_sim::{PlacementBug, PlacementOptions, PlacementScenario};
 
 #[test]
 fn one_seed_run_twice_is_identical() {
-    let traced = PlacementScenario { keep_trace: true, ..PlacementScenario::default() };
-    let (first, second) = (PlacementWorld::run(3, traced), PlacementWorld::run(3, traced));
+    let traced = PlacementOptions { keep_trace: true, ..PlacementOptions::default() };
+    let (first, second) = (PlacementScenario::run(3, traced), PlacementScenario::run(3, traced));
     assert!(!first.trace.is_empty());
     assert_eq!(first.trace, second.trace);
-    assert_ne!(first.trace_hash, PlacementWorld::run(4, PlacementScenario::default()).trace_hash);
+    assert_ne!(first.trace_hash, PlacementScenario::run(4, PlacementOptions::default()).trace_hash);
 }
 
 #[test]
@@ -19,7 +19,7 @@ fn twenty_seeds_are_clean() {
     let mut all_at_once = 0;
     // In the world of seed 27 a lost region, a narrowed placement, quorum reads and sessions that move meet.
     for seed in (1..=20).chain([27]) {
-        let report = PlacementWorld::run(seed, PlacementScenario::default());
+        let report = PlacementScenario::run(seed, PlacementOptions::default());
         assert_eq!(report.violations, [], "seed {seed}");
         (stripped, removed) = (stripped + report.stripped, removed + report.rows_removed);
         (held, looks) = (held + report.held, looks + report.looks);
@@ -40,7 +40,7 @@ fn twenty_seeds_are_clean() {
 #[test]
 fn a_lost_region_holds_nobody_up() {
     for seed in [1_020_597, 1_021_439, 1_030_006] {
-        let report = PlacementWorld::run(seed, PlacementScenario::default());
+        let report = PlacementScenario::run(seed, PlacementOptions::default());
         assert_eq!((report.lost, report.violations.as_slice()), (1, [].as_slice()), "seed {seed}");
     }
 }
@@ -67,8 +67,8 @@ mod long_form {
 }
 
 fn find(bugs: &[PlacementBug]) {
-    let with = |bug| PlacementScenario { bug: Some(bug), ..PlacementScenario::default() };
-    let found = |bug| seeds(bug).any(|seed| !PlacementWorld::run(seed, with(bug)).violations.is_empty());
+    let with = |bug| PlacementOptions { bug: Some(bug), ..PlacementOptions::default() };
+    let found = |bug| seeds(bug).any(|seed| !PlacementScenario::run(seed, with(bug)).violations.is_empty());
     let missed: Vec<PlacementBug> = bugs.iter().copied().filter(|&bug| !found(bug)).collect();
     assert!(
         missed.is_empty(),

@@ -1,0 +1,88 @@
+//! `sim --failover`: home tables whose primary fails.
+
+use lc_sim::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, Violation};
+
+use crate::Options;
+use crate::kind::{Kind, Shown};
+
+#[derive(Clone, Copy)]
+pub(crate) struct Failovers(FailoverOptions);
+
+impl Failovers {
+    pub(crate) fn new(options: &Options) -> Failovers {
+        let nodes_per_region = options.nodes_per_region.map(usize::from);
+        Failovers(FailoverOptions { regions: options.regions, nodes_per_region, ..FailoverOptions::default() })
+    }
+}
+
+impl Kind for Failovers {
+    type Bug = FailoverBug;
+    type Report = FailoverReport;
+
+    const OPTION: &'static str = "--failover";
+    const ABOUT: &'static str = "the failover scenario";
+    const BUGS: &'static [FailoverBug] = &FailoverBug::ALL;
+
+    fn run(self, seed: u64, bug: Option<FailoverBug>, keep_trace: bool) -> FailoverReport {
+        FailoverScenario::run(seed, FailoverOptions { bug, keep_trace, ..self.0 })
+    }
+
+    fn shown(report: &FailoverReport) -> Shown<'_> {
+        let FailoverReport { seed, simulated, trace, trace_hash, violations, refused, .. } = report;
+        Shown { seed: *seed, simulated: *simulated, trace, trace_hash: *trace_hash, violations, refused }
+    }
+
+    fn found(report: &FailoverReport) -> Option<&Violation> {
+        report.falsehood()
+    }
+
+    fn add(sum: &mut FailoverReport, report: &FailoverReport) {
+        sum.simulated += report.simulated;
+        sum.commands += report.commands;
+        sum.acknowledged += report.acknowledged;
+        sum.held += report.held;
+        sum.strong_reads += report.strong_reads;
+        sum.transactions += report.transactions;
+        sum.pipelined += report.pipelined;
+        sum.popped += report.popped;
+        sum.hang_ups += report.hang_ups;
+        sum.put_back += report.put_back;
+        sum.failbacks += report.failbacks;
+        sum.disk_faults += report.disk_faults;
+        sum.outages += report.outages;
+        sum.faults += report.faults;
+        sum.seals += report.seals;
+        sum.take_overs += report.take_overs;
+        sum.reopened += report.reopened;
+        sum.handovers += report.handovers;
+        sum.moves += report.moves;
+        sum.stranded += report.stranded;
+        sum.stranded_acknowledged += report.stranded_acknowledged;
+        report.refused.iter().for_each(|(code, count)| *sum.refused.entry(code).or_default() += count);
+    }
+
+    fn counts(sum: &FailoverReport) -> Vec<(&'static str, u64)> {
+        vec![
+            ("commands", sum.commands),
+            ("acknowledged", sum.acknowledged),
+            ("held writes", sum.held),
+            ("strong reads", sum.strong_reads),
+            ("transactions", sum.transactions),
+            ("pipelined", sum.pipelined),
+            ("popped", sum.popped),
+            ("hang-ups", sum.hang_ups),
+            ("put back", sum.put_back),
+            ("failbacks", sum.failbacks),
+            ("disk faults", sum.disk_faults),
+            ("outages", sum.outages),
+            ("faults", sum.faults),
+            ("seals", sum.seals),
+            ("take-overs", sum.take_overs),
+            ("homes back", sum.reopened),
+            ("handovers", sum.handovers),
+            ("planned moves", sum.moves),
+            ("stranded writes", sum.stranded),
+            ("acked, stranded", sum.stranded_acknowledged),
+        ]
+    }
+}

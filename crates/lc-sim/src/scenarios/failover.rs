@@ -1,0 +1,476 @@
+//! A world in which homes are lost: tables with one region that decides their writes, and another that takes its place when it is cut off or down.
+//!
+//! Consensus is not simulated. The catalogue is one list of changes. A region's change is added to it only while the region reaches most of the others, and every
+//! region hears of it in its own time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_catalogue::Change;
+use lc_core::Dot;
+use lc_crdt::Entry;
+use lc_policy::PrimaryStep;
+
+use crate::cluster::Cluster;
+use crate::cluster::call::Call;
+use crate::cluster::network::Network;
+use crate::cluster::schedule::Schedule;
+use crate::layout::Layout;
+use crate::report::Violation;
+use crate::rng::Rng;
+use crate::trace::Trace;
+
+mod batches;
+mod bug;
+mod checkers;
+mod control;
+mod failback;
+mod faults;
+mod fences;
+mod frames;
+mod moves;
+mod outages;
+mod place;
+mod queues;
+mod settling;
+mod stops;
+mod workload;
+mod writes;
+
+pub use bug::FailoverBug;
+
+use control::Control;
+use failback::Failback;
+use fences::Fence;
+use moves::Move;
+use place::{DiskFault, Place};
+use queues::Queues;
+use stops::Stop;
+use workload::About;
+use writes::{Shown, Write};
+
+/// The report of a run.
+#[derive(Clone, Debug, Default)]
+pub struct FailoverReport {
+    /// The seed.
+    pub seed: u64,
+    /// Broken promises; none is good.
+    pub violations: Vec<Violation>,
+    /// How much time passed in the simulated world.
+    pub simulated: Duration,
+    /// Commands that clients sent, repeated ones too.
+    pub commands: u64,
+    /// Writes that were acknowledged.
+    pub acknowledged: u64,
+    /// Among them, those that several regions had to hold.
+    pub held: u64,
+    /// Strong reads that were answered.
+    pub strong_reads: u64,
+    /// Transactions and scripts that were acknowledged.
+    pub transactions: u64,
+    /// Writes that were forwarded while an earlier one of their connection had no reply yet.
+    pub pipelined: u64,
+    /// Blocking pops that got an element.
+    pub popped: u64,
+    /// Clients that disconnected while they were blocked.
+    pub hang_ups: u64,
+    /// Elements that were put back for those clients.
+    pub put_back: u64,
+    /// Times that a table returned to an earlier primary after a failover.
+    pub failbacks: u64,
+    /// Disks that failed, hung or filled up.
+    pub disk_faults: u64,
+    /// Outages during which writes had to resume.
+    pub outages: u64,
+    /// Crashes, partitions, slow links and disk faults.
+    pub faults: u64,
+    /// Times that a node took no more entries of another one.
+    pub seals: u64,
+    /// Times that another region took the place of a home.
+    pub take_overs: u64,
+    /// Times that a sealed home was back before anybody had taken its place.
+    pub reopened: u64,
+    /// Times that a primary handed tables over by itself.
+    pub handovers: u64,
+    /// Planned moves of a table to another home.
+    pub moves: u64,
+    /// Writes that did not count, because another region had taken the place of the one that decided them.
+    pub stranded: u64,
+    /// Among them, those that their clients had been told of.
+    pub stranded_acknowledged: u64,
+    /// Commands that were refused, by the code of the error.
+    pub refused: BTreeMap<&'static str, u64>,
+    /// Hash of the trace.
+    pub trace_hash: u128,
+    /// The trace itself, if it was asked for.
+    pub trace: String,
+}
+
+impl FailoverReport {
+    /// The first broken promise about what clients were told and regions hold. A world that only came to no rest is left out: some do without a seeded mistake.
+    pub fn falsehood(&self) -> Option<&Violation> {
+        self.violations.iter().find(|violation| !matches!(violation.checker, "recovery" | "progress"))
+    }
+}
+
+/// The settings of a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FailoverOptions {
+    /// How many regions there are; `None`: three or five, by the seed.
+    pub regions: Option<usize>,
+    /// How many nodes each region has; `None`: one in most worlds and two in some, by the seed.
+    pub nodes_per_region: Option<usize>,
+    /// A mistake put in on purpose.
+    pub bug: Option<FailoverBug>,
+    /// Keep the trace as text.
+    pub keep_trace: bool,
+}
+
+/// A simulated world of tables with homes.
+pub struct FailoverScenario {
+    rng: Rng,
+    now: Duration,
+    schedule: Schedule<Event>,
+    network: Network,
+    layout: Layout,
+    places: Vec<Place>,
+    calls: Vec<Vec<Call<About>>>,
+    control: Control,
+    moving: Option<Move>,
+    failback: Option<Failback>,
+    fences: Vec<Fence>,
+    /// For each table, the nodes that lost it in a failover and have not got it back.
+    replaced: BTreeSet<(&'static str, usize)>,
+    /// The longest time that records take beyond the link's delay, as if they were large.
+    transfer_delay: Duration,
+    /// How often a region hears of a change of the catalogue late.
+    late_percent: f64,
+    busy: bool,
+    /// Every entry as it was decided.
+    decided: BTreeMap<Dot, Entry>,
+    writes: Vec<Write>,
+    /// The writes that each pipeline sent.
+    pipelines: Vec<Range<usize>>,
+    queues: Queues,
+    /// For each key of the table whose writes several regions hold: the numbers and members that clients know of.
+    shown: BTreeMap<String, Shown>,
+    bug: Option<FailoverBug>,
+    trace: Trace,
+    report: FailoverReport,
+}
+
+enum Event {
+    Request { region: usize },
+    Batch { region: usize },
+    HangUp { worker: usize },
+    Repeat { region: usize, write: usize },
+    Propose { region: usize, change: Box<Change> },
+    Learn { region: usize, version: usize },
+    Tick { region: usize, life: u64 },
+    Frame { from: usize, to: usize, life: u64, frame: Bytes },
+    SyncDone { region: usize, life: u64 },
+    Flush { region: usize, life: u64 },
+    NextFault,
+    Failback,
+    Mend { region: usize },
+    Stop(Stop),
+    Heal { from: usize, to: usize },
+    Start { region: usize },
+    Crash { region: usize },
+    Move,
+    MoveOn,
+    Connect,
+    Down { a: usize, b: usize, connection: u64 },
+}
+
+impl FailoverScenario {
+    /// Runs a whole life: faults, healing, recovery, one more outage, and the final checks.
+    pub fn run(seed: u64, options: FailoverOptions) -> FailoverReport {
+        let mut world = FailoverScenario::new(seed, options);
+        world.begin_life();
+        world.advance_to(BUSY);
+        world.heal();
+        if world.recover() && world.settle() && world.survive_outage() {
+            world.check_rest();
+        }
+        world.finish()
+    }
+
+    fn new(seed: u64, options: FailoverOptions) -> FailoverScenario {
+        let FailoverOptions { regions, nodes_per_region, bug, keep_trace } = options;
+        let rng = Rng::new(seed);
+        let few = if rng.chance(50.0) { 3 } else { 5 };
+        let regions = regions.or(bug.and_then(FailoverBug::regions)).unwrap_or(few);
+        let layout = Layout::drawn(seed, regions, nodes_per_region);
+        let mut network = Network::new(&rng, layout.regions);
+        network.add_neighbours(&rng, layout);
+        let control = Control::new(&rng, layout);
+        let indexes = 0..layout.node_count();
+        FailoverScenario {
+            places: indexes.clone().map(|index| Place::new(&rng, index, layout, control.last(), bug)).collect(),
+            calls: indexes.map(|_| Vec::new()).collect(),
+            moving: None,
+            failback: None,
+            fences: Vec::new(),
+            replaced: BTreeSet::new(),
+            transfer_delay: if rng.chance(50.0) { ms(2000) } else { Duration::ZERO },
+            late_percent: if rng.chance(20.0) { 70.0 } else { 15.0 },
+            busy: true,
+            network,
+            layout,
+            control,
+            now: Duration::ZERO,
+            schedule: Schedule::new(),
+            decided: BTreeMap::new(),
+            writes: Vec::new(),
+            pipelines: Vec::new(),
+            queues: Queues::default(),
+            shown: BTreeMap::new(),
+            bug,
+            trace: Trace::new(keep_trace),
+            report: FailoverReport { seed, ..FailoverReport::default() },
+            rng,
+        }
+    }
+
+    fn begin_life(&mut self) {
+        for region in 0..self.places.len() {
+            self.start(region);
+            self.after(self.rng.between(ms(500), ms(1500)), Event::Request { region });
+            self.after(self.rng.between(ms(500), ms(1500)), Event::Batch { region });
+        }
+        self.after(ms(1), Event::Connect);
+        self.after(self.rng.between(ms(1500), ms(4000)), Event::NextFault);
+        if self.rng.chance(50.0) {
+            self.after(self.rng.between(ms(1500), ms(8000)), Event::Move);
+        }
+    }
+
+    fn finish(mut self) -> FailoverReport {
+        (0..self.places.len()).for_each(|index| self.check_alarms(index));
+        self.report.simulated = self.now;
+        let (hash, lines) = self.trace.finish();
+        (self.report.trace_hash, self.report.trace) = (hash, lines);
+        self.report
+    }
+
+    fn after(&mut self, delay: Duration, event: Event) {
+        self.schedule.plan(self.now + delay, event);
+    }
+
+    fn violation(&mut self, checker: &'static str, what: String) {
+        self.trace.line(self.now, format_args!("VIOLATION {checker}: {what}"));
+        if self.report.violations.len() < VIOLATIONS_MAX {
+            self.report.violations.push(Violation { checker, what: format!("at {:?}: {what}", self.now) });
+        }
+    }
+
+    fn advance_to(&mut self, end: Duration) {
+        while let Some((at, event)) = self.schedule.next(end) {
+            self.now = at;
+            self.on_event(event);
+        }
+        self.now = end;
+    }
+
+    fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Request { region } => self.on_request(region),
+            Event::Batch { region } => self.on_batch(region),
+            Event::HangUp { worker } => self.hang_up(worker),
+            Event::Repeat { region, write } => self.ask_again(region, write),
+            Event::Propose { region, change } => self.on_proposal(region, &change),
+            Event::Learn { region, version } => self.on_learn(region, version),
+            Event::Tick { region, life } => self.on_tick(region, life),
+            Event::Frame { from, to, life, frame } => self.on_frame(from, (to, life), frame),
+            Event::SyncDone { region, life } => self.end_sync(region, life),
+            Event::Flush { region, life } => self.on_flush(region, life),
+            Event::NextFault => self.on_fault(),
+            Event::Failback => self.continue_failback(),
+            Event::Mend { region } => self.mend_disk(region),
+            Event::Stop(stop) => self.continue_stop(stop),
+            Event::Heal { from, to } => self.network.set_cut(from, to, false),
+            Event::Start { region } => self.start(region),
+            Event::Crash { region } => self.crash(region, self.rng.between(ms(20), ms(500))),
+            Event::Move => self.plan_move(),
+            Event::MoveOn => self.move_on(),
+            Event::Connect => {
+                self.connect_all();
+                self.after(self.rng.between(ms(20), ms(400)), Event::Connect);
+            }
+            Event::Down { a, b, connection } => self.part(a, b, connection),
+        }
+    }
+
+    /// Whether a node is up and can talk with nodes in most regions. Without that no change of the catalogue gets through, in either direction.
+    fn reaches_most(&self, index: usize) -> bool {
+        let lives = |index: usize| self.places[index].machine.member.is_some();
+        let reached = |other: usize| other == index || lives(other) && self.network.connectable(index, other);
+        let regions = 0..self.layout.regions;
+        let reached = regions.filter(|region| self.layout.nodes_beside(*region).any(reached)).count();
+        lives(index) && reached > self.layout.regions / 2
+    }
+
+    /// Proposes the steps that a member wants recorded, as a node does until the catalogue shows them.
+    fn propose_steps(&mut self, index: usize) {
+        let place = &mut self.places[index];
+        let now = place.time(self.now);
+        let Some(member) = place.machine.member.as_mut().filter(|_| self.now >= place.proposes_from) else { return };
+        let me = place.machine.settings.node;
+        let steps = member.failover_steps(now).into_iter().map(|step| control::change_of(me, step));
+        let steps = steps.chain(member.primary_steps(now).into_iter().map(Change::Primary));
+        let changes: Vec<Change> = steps.chain(self.control.readiness_of(me, member)).collect();
+        if changes.is_empty() {
+            return;
+        }
+        place.proposes_from = self.now + self.rng.between(ms(20), ms(700));
+        for change in changes.into_iter().map(Box::new) {
+            self.trace.line(self.now, format_args!("{index} proposes {change:?}"));
+            self.schedule.plan(self.now + self.rng.between(ms(5), ms(500)), Event::Propose { region: index, change });
+        }
+    }
+
+    fn on_proposal(&mut self, index: usize, change: &Change) {
+        if !self.reaches_most(index) {
+            return;
+        }
+        match self.control.apply(self.now, change) {
+            Ok(true) => self.spread(change),
+            Ok(false) => {}
+            Err(refused) => self.violation("catalogue", format!("{change:?}: {refused}")),
+        }
+        if let Some(order) = self.control.hasty_order(self.bug)
+            && self.control.apply(self.now, &order) == Ok(true)
+        {
+            self.spread(&order);
+        }
+    }
+
+    /// Tells all regions of the newest version, each in its own time.
+    fn spread(&mut self, change: &Change) {
+        match change {
+            Change::Seal { node, .. } => {
+                self.report.seals += 1;
+                // A node may have forgotten a seal that is not in its copy of the catalogue yet.
+                if self.busy && self.rng.chance(8.0) {
+                    self.after(self.rng.between(ms(10), ms(500)), Event::Crash { region: usize::from(node.0) - 1 });
+                }
+            }
+            Change::TakeOver(_) => self.report.take_overs += 1,
+            Change::Primary(PrimaryStep::FinishHandover { .. }) => self.report.handovers += 1,
+            Change::Reopen { .. } => self.report.reopened += 1,
+            Change::Prepared { .. } => self.report.moves += 1,
+            _ => {}
+        }
+        self.note_fence(change);
+        self.count_failbacks(change);
+        let version = self.control.versions.len() - 1;
+        self.trace.line(self.now, format_args!("version {version}: {change:?}; {}", self.control.shown()));
+        for region in 0..self.places.len() {
+            let late = if self.rng.chance(self.late_percent) { ms(6000) } else { ms(400) };
+            self.after(self.rng.between(ms(1), late), Event::Learn { region, version });
+        }
+    }
+
+    fn on_learn(&mut self, index: usize, version: usize) {
+        if version <= self.places[index].known {
+            return;
+        }
+        if !self.reaches_most(index) {
+            return self.after(self.rng.between(ms(50), ms(400)), Event::Learn { region: index, version });
+        }
+        self.trace.line(self.now, format_args!("{index} learns {version}"));
+        let tables = self.control.versions[version].clone();
+        if let Err(error) = self.places[index].learn(version, &tables, self.bug) {
+            self.on_disk_error(index, &error);
+        }
+    }
+
+    fn on_tick(&mut self, index: usize, life: u64) {
+        let place = &mut self.places[index];
+        let (now, wall_ms) = (place.time(self.now), place.wall_ms(self.now));
+        let Some(member) = place.machine.member.as_mut().filter(|_| place.machine.life == life) else { return };
+        let mut out = Vec::new();
+        member.tick(now, wall_ms, &mut out);
+        self.note_lease(index);
+        self.check_fences(index);
+        self.send(index, out);
+        self.expire_blocked(index);
+        self.serve(index);
+        self.sync_soon(index);
+        self.propose_steps(index);
+        self.after(ms(10), Event::Tick { region: index, life });
+    }
+
+    fn note_lease(&mut self, index: usize) {
+        let place = &mut self.places[index];
+        let lease = place.machine.member.as_ref().and_then(lc_member::Member::lease);
+        if lease != place.lease {
+            place.lease = lease;
+            self.trace.line(self.now, format_args!("{index} has its lease: {lease:?}"));
+        }
+    }
+
+    /// Remembers the entries that a member has decided since the last call.
+    fn note_decided(&mut self, index: usize) -> Option<Dot> {
+        let member = self.places[index].machine.member.as_mut()?;
+        let mut last = None;
+        for (dot, bytes) in member.take_decided() {
+            let entry = Entry::decode(bytes).expect("a member writes what it reads");
+            last = Some(dot);
+            self.note_pop(index, &entry);
+            if self.decided.insert(dot, entry).is_some() {
+                self.violation("dots", format!("{dot} was used twice"));
+            }
+        }
+        last
+    }
+
+    fn on_flush(&mut self, index: usize, life: u64) {
+        let place = &mut self.places[index];
+        let Some(member) = place.machine.member.as_mut().filter(|_| place.machine.life == life) else { return };
+        if !member.wants_sync()
+            && place.disk_fault != Some(DiskFault::Hangs)
+            && let Some((job, _)) = member.begin_flush(true)
+            && let Err(error) = member.finish_flush(job.run())
+        {
+            self.on_disk_error(index, &error);
+        }
+        self.after(self.rng.between(ms(100), ms(2000)), Event::Flush { region: index, life });
+    }
+
+    /// Reports alarms and failures that a member has noticed by itself.
+    fn check_alarms(&mut self, index: usize) {
+        let Some(member) = &self.places[index].machine.member else { return };
+        let health = member.health();
+        let what = match (health.last_alarm(), health.writable()) {
+            (Some(alarm), _) => format!("{index}: {alarm:?}").chars().take(400).collect(),
+            (None, Err(_)) if self.places[index].disk_fault.is_some() => return,
+            (None, Err(why)) => format!("{index}: {why}"),
+            (None, Ok(())) => return,
+        };
+        self.violation("alarms", what);
+    }
+
+    /// The dots of all entries that some journal durably has.
+    fn standing(&mut self) -> BTreeSet<Dot> {
+        let mut standing = BTreeSet::new();
+        for index in 0..self.places.len() {
+            match self.places[index].machine.entries() {
+                Ok(entries) => standing.extend(entries.iter().map(|entry| entry.dot)),
+                Err(error) => self.violation("disk", format!("{index}: {error}")),
+            }
+        }
+        standing
+    }
+}
+
+/// How long clients and faults are busy.
+const BUSY: Duration = Duration::from_secs(20);
+const VIOLATIONS_MAX: usize = 50;
+
+const fn ms(ms: u64) -> Duration {
+    Duration::from_millis(ms)
+}

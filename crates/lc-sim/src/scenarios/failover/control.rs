@@ -1,0 +1,169 @@
+//! The catalogue as one list of changes, in the place of the group that agrees on them in a real cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_catalogue::{Alteration, Catalogue, Change, ClusterId, Command, NodeClaim, Refused, SealedAt, Secret, TakeOver};
+use lc_core::{Level, NodeId};
+use lc_member::{FailoverStep, Member};
+use lc_policy::{Policy, PolicyChange, Tables};
+
+use super::FailoverBug;
+use crate::layout::Layout;
+use crate::rng::Rng;
+use crate::settings::{node, region_name};
+
+pub(super) struct Control {
+    catalogue: Catalogue,
+    /// The tables after each change.
+    pub versions: Vec<Arc<Tables>>,
+}
+
+impl Control {
+    pub(super) fn new(rng: &Rng, layout: Layout) -> Control {
+        let mut control = Control { catalogue: Catalogue::default(), versions: Vec::new() };
+        let nodes: Vec<NodeId> = (0..layout.node_count()).map(node).collect();
+        let claim = |index: usize| {
+            NodeClaim::new(node(index), &layout.region_name_of(index), &format!("10.0.0.{}:7379", index + 1))
+        };
+        control.must(Change::Genesis {
+            cluster: "simulated".to_owned(),
+            cluster_id: ClusterId([9; 16]),
+            session_key: Secret::new([1; 32]),
+            nodes: (0..layout.node_count()).map(claim).collect(),
+        });
+        control.must(Change::Level { level: Level::NEWEST.0, nodes: nodes.clone() });
+        for (name, ack, read) in [(NEAR, "local", "eventual"), (FAR, "regions(2)", "strong")] {
+            let home = match rng.below(4) {
+                0 if name == NEAR => "home(hash)".to_owned(),
+                1 if name == NEAR => "home(segment(2))".to_owned(),
+                _ => format!("home({})", region_name(rng.below(layout.regions as u64) as usize)),
+            };
+            // With the home as first successor, a second failover gives the table back to it.
+            let is_first = home.starts_with("home(region") && rng.chance(60.0);
+            let failover = if is_first { home.replace("home", "auto") } else { "auto".to_owned() };
+            let failback = if rng.chance(30.0) { "auto" } else { "manual" };
+            let dials = [("writers", home.as_str()), ("failover", failover.as_str()), ("failback", failback)];
+            let policy = Policy::from_words(dials.into_iter().chain([("ack", ack), ("read", read)]))
+                .expect("dials of this world");
+            let create = Box::new(Change::CreateTable { name: name.to_owned(), policy, note: String::new() });
+            control.must(Change::Prepare { change: create.clone() });
+            let version = control.catalogue.version();
+            for node in &nodes {
+                control.must(Change::Ready { node: *node, version, decided: Some((node.0, 0)) });
+            }
+            control.must(Change::Prepared { version, change: create });
+        }
+        control.versions = vec![Arc::new(control.catalogue.tables())];
+        control
+    }
+
+    fn must(&mut self, change: Change) {
+        self.apply(Duration::ZERO, &change).expect("a change at the beginning");
+    }
+
+    pub(super) fn last(&self) -> &Arc<Tables> {
+        self.versions.last().expect("there is always one")
+    }
+
+    /// Adds a change to the list; returns whether it made a new version.
+    pub(super) fn apply(&mut self, now: Duration, change: &Change) -> Result<bool, Refused> {
+        let command =
+            Command { at_ms: 1 + now.as_millis() as u64, actor: "simulated".to_owned(), change: change.clone() };
+        let answer = self.catalogue.apply(&command)?;
+        if answer.changed {
+            self.versions.push(Arc::new(self.catalogue.tables()));
+        }
+        Ok(answer.changed)
+    }
+
+    /// The nodes that a change in preparation waits for; `None`: it is not in preparation any more.
+    pub(super) fn awaited(&self, version: u64) -> Option<Vec<NodeId>> {
+        self.catalogue.awaited(version)
+    }
+
+    /// The change by which a node says that it is ready for another home, as soon as it is.
+    pub(super) fn readiness_of(&self, node: NodeId, member: &Member) -> Option<Change> {
+        let version = member.is_ready_for()?;
+        let last = member.decided_before(version)?;
+        let is_awaited = self.awaited(version)?.contains(&node);
+        is_awaited.then_some(Change::Ready { node, version, decided: Some((last.replica.0, last.seq)) })
+    }
+
+    /// Whether no place is about to be taken or changed.
+    pub(super) fn is_settled(&self) -> bool {
+        let is_open = |round: &lc_policy::Round| !round.sealed.is_empty();
+        let homes = self.last().homes();
+        self.last().preparing().is_none() && homes.handovers.is_empty() && !homes.rounds.values().any(is_open)
+    }
+
+    /// A seeded bug: the order to take a place as soon as most regions have sealed its node.
+    pub(super) fn hasty_order(&self, bug: Option<FailoverBug>) -> Option<Change> {
+        let (tables, regions) = (self.last(), self.catalogue.regions().len());
+        let ready = |round: &lc_policy::Round| round.sealed.len() > regions / 2 && !round.is_enough;
+        let (of, round) = tables.homes().rounds.iter().find(|(_, round)| ready(round))?;
+        let decides = tables.primary(key(FAR, "n", 0).as_bytes()).ok()?
+            == lc_policy::Primary::Node(*of, &self.catalogue.node(*of)?.region);
+        let order = TakeOver { of: *of, round: round.number, table: Some(FAR.to_owned()), to: None, accept_loss: true };
+        (bug == Some(FailoverBug::MajorityIsEnough) && decides).then_some(Change::TakeOver(order))
+    }
+
+    /// The homes and the rounds, for the trace.
+    pub(super) fn shown(&self) -> String {
+        let tables = self.last();
+        let homes = tables.homes();
+        let decider =
+            |table: &str, number| tables.primary(key(table, "n", number).as_bytes()).map(|it| format!("{it:?}"));
+        format!("near {:?} and {:?}, far {:?}, {:?}", decider(NEAR, 0), decider(NEAR, 1), decider(FAR, 0), homes.rounds)
+    }
+}
+
+/// The change that records a step of a member, as a node proposes it.
+pub(super) fn change_of(me: NodeId, step: FailoverStep) -> Change {
+    match step {
+        FailoverStep::Seal { of, round, replica, last, version } => {
+            let has = SealedAt { last: (replica.0, last), version };
+            Change::Seal { node: me, of, round, has }
+        }
+        FailoverStep::TakeOver { of, round } => {
+            Change::TakeOver(TakeOver { of, round, table: None, to: None, accept_loss: false })
+        }
+        FailoverStep::Reopen { of, round } => Change::Reopen { of, round },
+    }
+}
+
+/// The change that gives a table another home.
+pub(super) fn move_to(table: &str, region: &str) -> Change {
+    let writers = format!("home({region})");
+    let dials = PolicyChange::from_words([("writers", writers.as_str())]).expect("a dial of this world");
+    Change::AlterTable {
+        name: table.to_owned(),
+        alteration: Alteration::Change(dials),
+        expect_version: None,
+        collapse: false,
+        note: String::new(),
+    }
+}
+
+/// A key of a table, for numbers or sets. Its second part names a region, which is its home where a table goes by that.
+pub(super) fn key(table: &str, kind: &str, number: usize) -> String {
+    format!("{table}:{}:{kind}{number}", region_name(number))
+}
+
+/// A key that has the same primary as every other key of its table and group, under each rule for homes.
+pub(super) fn tagged_key(table: &str, group: usize, name: &str) -> String {
+    format!("{table}:{}:{{{group}}}{name}", region_name(group))
+}
+
+/// The index of the primary for a table's queue and its first group of hashes; `None` during a planned move.
+pub(super) fn primary_in(tables: &Tables, table: &str) -> Option<usize> {
+    match tables.primary(tagged_key(table, 0, "").as_bytes()) {
+        Ok(lc_policy::Primary::Node(node, _)) => Some(usize::from(node.0) - 1),
+        _ => None,
+    }
+}
+
+/// The table whose writes are acknowledged as soon as their home has them.
+pub(super) const NEAR: &str = "near";
+/// The table whose writes are acknowledged once another region has them, too, and whose reads show the latest of them.
+pub(super) const FAR: &str = "far";

@@ -1,0 +1,151 @@
+//! Tables whose dials change while the world runs, and reach regions one by one.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use lc_core::Dot;
+use lc_crdt::{Head, RowKind, head_of};
+use lc_policy::table_of;
+
+use super::{Event, Phase, ReplicationScenario, ms};
+use crate::Bug;
+use crate::cluster::Cluster;
+use crate::report::Violation;
+
+impl ReplicationScenario {
+    /// An operator changes a table.
+    pub(super) fn on_policy(&mut self) {
+        if self.phase != Phase::Busy {
+            return;
+        }
+        self.after(self.rng.between(ms(500), ms(6000)), Event::NextPolicy);
+        let what = self.plan.change(&self.rng);
+        self.announce(&what);
+    }
+
+    /// Often makes a last change after which some keys can be collapsed.
+    pub(super) fn change_policy_at_last(&mut self) {
+        if self.restless && self.rng.chance(60.0) {
+            let what = self.plan.stop_showing_siblings(&self.rng);
+            self.announce(&what);
+        }
+    }
+
+    /// Sends the newest version to all regions, each in its own time.
+    fn announce(&mut self, what: &str) {
+        self.report.policy_changes += 1;
+        let version = self.plan.versions.len() - 1;
+        self.trace.line(self.now, format_args!("tables {version}: {what}"));
+        for region in 0..self.regions.len() {
+            self.after(self.rng.between(ms(1), ms(3000)), Event::Tables { region, version });
+        }
+    }
+
+    /// A version reaches a region; later, if the region is down or cut off.
+    pub(super) fn on_tables(&mut self, index: usize, version: usize) {
+        if self.regions[index].lost {
+            return;
+        }
+        if !self.hears_of_changes(index) {
+            self.after(self.rng.between(ms(50), ms(800)), Event::Tables { region: index, version });
+            return;
+        }
+        let tables = &self.plan.versions[version];
+        // A newer version may have overtaken this one.
+        if tables.version > self.regions[index].machine.tables.version {
+            self.trace.line(self.now, format_args!("{index} has tables {version}"));
+            self.regions[index].set_tables(tables.clone(), self.options.bug);
+        }
+    }
+
+    /// Whether the catalogue's changes reach a node: it is up, and not cut off from all others.
+    pub(super) fn hears_of_changes(&self, index: usize) -> bool {
+        let mut others = (0..self.regions.len()).filter(|&other| other != index);
+        self.regions[index].machine.member.is_some() && others.any(|other| self.network.connectable(index, other))
+    }
+
+    pub(super) fn all_have_last_tables(&self) -> bool {
+        self.living().all(|region| region.machine.tables.version == self.plan.last().version)
+    }
+
+    /// Collapses all keys, at one region, of tables that once kept several values and now keep one.
+    pub(super) fn collapse_all(&mut self) {
+        self.history.merge_changed = self.plan.merge_changed.clone();
+        let index = self.serving(self.rng.below(self.regions.len() as u64) as usize);
+        for table in self.plan.to_collapse() {
+            let old_rule = self.options.bug == Some(Bug::CollapsedUnderOldRule);
+            if old_rule {
+                let tables = self.plan.versions[0].clone();
+                self.regions[index].machine.member.iter_mut().for_each(|member| member.set_tables(tables.clone()));
+            }
+            self.note_collapsible(index, &table);
+            self.collapse(index, &table);
+            if old_rule {
+                let tables = self.plan.last().clone();
+                self.regions[index].machine.member.iter_mut().for_each(|member| member.set_tables(tables.clone()));
+            }
+        }
+    }
+
+    fn collapse(&mut self, index: usize, table: &str) {
+        let mut from: Option<Vec<u8>> = None;
+        loop {
+            let region = &mut self.regions[index];
+            let wall_ms = region.wall_ms(self.now);
+            let Some(member) = &mut region.machine.member else { return };
+            let found = match member.collapsible(table, from.as_deref(), 3) {
+                Ok(found) => found,
+                Err(error) => {
+                    self.report.violations.push(Violation { checker: "collapsed", what: error.to_string() });
+                    return;
+                }
+            };
+            if !found.keys.is_empty() {
+                let decided = member.snapshot().counters.entries_decided;
+                let (reply, _) = member.collapse(wall_ms, 1, &found.keys);
+                self.report.collapsed += found.found.keys;
+                self.trace.line(self.now, format_args!("{index} collapses {:?}: {reply:?}", found.keys));
+                let dot = self.note_decided(index, decided);
+                self.history.acknowledged.extend(dot);
+                self.sync_soon(index);
+            }
+            match found.next {
+                Some(next) => from = Some(next),
+                None => return,
+            }
+        }
+    }
+
+    /// Notes the values that a collapse is going to remove, as the rows show them.
+    fn note_collapsible(&mut self, index: usize, table: &str) {
+        let Some(member) = &self.regions[index].machine.member else { return };
+        let collapsed = &mut self.history.collapsed;
+        let visited = member.each_row(&mut |row, bytes| {
+            let key = head_of(row);
+            if RowKind::of(row) == RowKind::Head
+                && table_of(key) == table.as_bytes()
+                && let Ok(head) = Head::decode(bytes.clone())
+                && head.string.siblings.len() > 1
+            {
+                collapsed.insert(Bytes::copy_from_slice(key), losers(&head));
+            }
+        });
+        if let Err(error) = visited {
+            self.report.violations.push(Violation { checker: "collapsed", what: error.to_string() });
+        }
+    }
+
+    /// How many losses all ledgers hold.
+    pub(super) fn losses(&self) -> u64 {
+        let members = self.regions.iter().filter_map(|region| region.machine.member.as_ref());
+        members.flat_map(lc_member::Member::conflict_totals).map(|(_, totals)| totals.losses).sum()
+    }
+}
+
+/// The writes of all values other than the latest one.
+fn losers(head: &Head) -> BTreeSet<Dot> {
+    let siblings = &head.string.siblings;
+    let latest = siblings.iter().max_by_key(|sibling| (sibling.hlc, sibling.dot));
+    let lost = siblings.iter().filter(|sibling| latest.is_some_and(|latest| latest.value != sibling.value));
+    lost.map(|sibling| sibling.dot).collect()
+}

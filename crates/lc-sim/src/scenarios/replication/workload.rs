@@ -1,0 +1,283 @@
+//! Requests: executed as far as they go, held up by other regions or by the disk, answered.
+
+use std::fmt::Arguments;
+use std::time::Duration;
+
+use lc_db::{Error, Reply, Session, Wish};
+use lc_journal::Position;
+use lc_member::{Outgoing, Request};
+use lc_policy::{Copies, table_of};
+
+use super::{Event, Phase, ReplicationScenario, ms};
+use crate::clients::{self, Words};
+use crate::cluster::call::{About, Call, Decided, Purpose, connection, keys_of};
+use crate::cluster::client::{Client, Mistake};
+use crate::cluster::network::Network;
+use crate::cluster::{Cluster, Machine};
+use crate::history::Promised;
+use crate::report::Violation;
+use crate::tables::HOMED;
+use crate::{Bug, dials};
+
+impl Cluster for ReplicationScenario {
+    type About = About;
+
+    fn region_count(&self) -> usize {
+        self.regions.len()
+    }
+
+    fn network(&mut self) -> &mut Network {
+        &mut self.network
+    }
+
+    fn machine(&mut self, index: usize) -> (&mut Machine, Duration) {
+        let now = self.regions[index].time(self.now);
+        (&mut self.regions[index].machine, now)
+    }
+
+    fn calls(&mut self, index: usize) -> &mut Vec<Call<About>> {
+        &mut self.calls[index]
+    }
+
+    fn mistake(&self) -> &dyn Mistake {
+        &self.options.bug
+    }
+
+    fn note(&mut self, line: Arguments<'_>) {
+        self.trace.line(self.now, line);
+    }
+
+    fn send(&mut self, from: usize, frames: Vec<Outgoing>) {
+        self.post(from, frames);
+    }
+
+    fn sync_ends_later(&mut self, index: usize, life: u64) {
+        let takes = self.disk_takes(index, ms(30));
+        self.after(takes, Event::SyncDone { region: index, life });
+    }
+
+    fn synced(&mut self, index: usize, outcome: Result<(), lc_member::Error>, is_excused: bool) {
+        if let Err(error) = outcome {
+            self.note(format_args!("{index} does not sync: {error}"));
+            if !is_excused {
+                self.report.violations.push(Violation { checker: "disk", what: format!("region {index}: {error}") });
+            }
+        }
+        self.regions[index].note_durable();
+    }
+
+    fn disk_failures(&mut self, index: usize) -> u64 {
+        self.regions[index].disk.failures()
+    }
+
+    fn execute(&mut self, index: usize, call: &mut Call<About>, words: &Words) -> Reply {
+        let region = &mut self.regions[index];
+        let (now, wall_ms) = (region.time(self.now), region.wall_ms(self.now));
+        let Some(member) = &mut region.machine.member else { return Reply::Error(Error::Later) };
+        let decided = member.snapshot().counters.entries_decided;
+        let tables = region.machine.in_use.clone();
+        let (regions, seed, mistake) = (self.history.regions, self.rng.u64(), &self.options.bug);
+        let (mut out, request, settings) = (Vec::new(), &mut call.request, &region.machine.settings);
+        let mut client = Client {
+            member,
+            request,
+            waits: &mut call.waits,
+            out: &mut out,
+            tables,
+            settings,
+            regions,
+            now,
+            wall_ms,
+            seed,
+            mistake,
+        };
+        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        let reply = call.session.execute(&words, &mut client);
+        if let Some(dot) = self.note_decided(index, decided) {
+            let tables = &self.regions[index].machine.tables;
+            let need = dials::ack_needed(tables, call.keys(), &call.about.wish, regions);
+            call.about.decided = Some(Decided { dot, need });
+            self.note_numbered(call);
+        }
+        self.send(index, out);
+        reply
+    }
+
+    /// A client that was shown siblings replaces exactly those.
+    fn executed(&mut self, call: &mut Call<About>) {
+        let (Purpose::Resolve { key, value }, [Reply::Array(shown)]) = (&call.about.purpose, call.replies.as_slice())
+        else {
+            return;
+        };
+        if call.steps.len() == 1
+            && let Some(Reply::Bulk(context)) = shown.first()
+        {
+            let line = format!("RESOLVE {key} {} {value}", String::from_utf8_lossy(context));
+            call.steps.push(clients::words(&line));
+        }
+    }
+
+    fn answers_upto(&mut self, index: usize) -> Option<Position> {
+        let early = self.options.bug == Some(Bug::AcknowledgeBeforeDurable);
+        let member = self.regions[index].machine.member.as_ref()?;
+        Some(if early { member.appended() } else { member.durable() })
+    }
+
+    fn served(&mut self, index: usize) {
+        self.look_after(index);
+    }
+
+    fn answer(&mut self, index: usize, mut call: Call<About>) {
+        let refused = call.refused.take();
+        if let Some(decided) = call.about.decided {
+            self.history.acknowledged.push(decided.dot);
+            self.note_promise(index, decided, refused.as_ref());
+        }
+        let errors = call.replies.iter().filter_map(|reply| match reply {
+            Reply::Error(error) => Some(error.code()),
+            _ => None,
+        });
+        for code in errors.chain(refused.as_ref().map(Error::code)) {
+            *self.report.refused.entry(code).or_default() += 1;
+        }
+        match call.about.purpose.clone() {
+            Purpose::Roam { roamer, doing, again } => {
+                self.answer_roamer(index, roamer, (&doing, again.as_ref()), call, refused)
+            }
+            Purpose::Crowd | Purpose::Resolve { .. } => {
+                if let Some((key, value)) = counter_told(&call.steps, &call.replies) {
+                    self.check_counter(index, key, value);
+                }
+                if let Some((key, value)) = homed_told(&call.steps, &call.replies) {
+                    self.check_homed(key, value);
+                }
+            }
+        }
+    }
+}
+
+impl ReplicationScenario {
+    pub(super) fn on_request(&mut self, index: usize) {
+        if self.phase != Phase::Busy {
+            return;
+        }
+        self.after(self.rng.between(ms(1), ms(120)), Event::Request { region: index });
+        let index = self.serving(index);
+        let region = &self.regions[index];
+        if region.machine.member.is_none() {
+            return;
+        }
+        self.report.commands += 1;
+        let (serial, wall_ms) = (self.report.commands, region.right_ms(self.now));
+        let (purpose, steps) = match self.habits.tables && self.rng.chance(4.0) {
+            true => {
+                let (key, value) = clients::resolution(&self.rng, serial);
+                let first = clients::words(&format!("SIBLINGS {key}"));
+                (Purpose::Resolve { key, value }, vec![first])
+            }
+            false => {
+                let request = clients::request(&self.rng, self.habits, serial, wall_ms);
+                self.history.flushed |= request.iter().any(|words| words[0] == b"FLUSHALL");
+                (Purpose::Crowd, as_transaction(request))
+            }
+        };
+        self.begin(index, purpose, steps, connection(), Wish::default());
+    }
+
+    /// Starts a request.
+    pub(super) fn begin(
+        &mut self,
+        index: usize,
+        purpose: Purpose,
+        steps: Vec<Words>,
+        (session, request): (Session, Request),
+        wish: Wish,
+    ) {
+        let about = About { purpose, wish, decided: None };
+        let call = Call::new(about, steps, self.now, self.regions[index].machine.tables.clone());
+        self.carry_on(index, Call { session, request, ..call });
+        self.serve(index);
+        self.sync_soon(index);
+    }
+
+    /// Compares the answer that a client gets about its write with how many regions or zones have the write at this moment.
+    fn note_promise(&mut self, index: usize, decided: Decided, refused: Option<&Error>) {
+        let Decided { dot, need } = decided;
+        if need <= Copies::ONE {
+            return;
+        }
+        let have = match refused {
+            Some(Error::NoAck { have, .. }) => {
+                Some(usize::from(*have) + usize::from(self.options.bug == Some(Bug::RefusalClaimsMore)))
+            }
+            Some(_) => Some(0),
+            None => None,
+        };
+        let holders = (0..self.regions.len()).filter(|&other| self.regions[other].durable.covers(dot));
+        let truth = self.layout.places_of(index, holders, need);
+        self.history.promises.push(Promised { dot, need, have, truth });
+    }
+
+    /// A pure counter only grows. After a crash a region may show less for a while, until peers' entries that it had
+    /// applied but not made durable have come again; no increment may be gone in the end.
+    fn check_counter(&mut self, index: usize, key: Vec<u8>, value: i64) {
+        let most = self.history.counters_max.entry(key.clone()).or_default();
+        *most = value.max(*most);
+        let told = self.history.counters_told.entry((index, key.clone())).or_default();
+        if value < *told && !self.history.flushed {
+            let what = format!("region {index}: {} went from {told} back to {value}", String::from_utf8_lossy(&key));
+            self.report.violations.push(Violation { checker: "counters", what });
+        }
+        *told = value.max(*told);
+    }
+
+    /// One node decides the increments of a home table, so no two clients are told the same number.
+    fn check_homed(&mut self, key: Vec<u8>, value: i64) {
+        self.report.passed_on += 1;
+        if !self.history.homed.insert((key.clone(), value)) {
+            let what = format!("two increments of {} both made it {value}", String::from_utf8_lossy(&key));
+            self.report.violations.push(Violation { checker: "homes", what });
+        }
+    }
+
+    /// A region is gone, and with it every connection to it.
+    pub(super) fn drop_calls(&mut self, index: usize) {
+        for call in std::mem::take(&mut self.calls[index]) {
+            if let Purpose::Roam { roamer, doing, .. } = call.about.purpose {
+                self.roamers[roamer].lost(Some(&doing));
+            }
+        }
+        for roamer in &mut self.roamers {
+            if roamer.connection.as_ref().is_some_and(|connection| connection.region == index) {
+                roamer.lost(None);
+            }
+        }
+    }
+}
+
+fn as_transaction(request: Vec<Words>) -> Vec<Words> {
+    if request.len() == 1 {
+        return request;
+    }
+    let (multi, exec) = (clients::words("MULTI"), clients::words("EXEC"));
+    std::iter::once(multi).chain(request).chain([exec]).collect()
+}
+
+/// The value to which a client's only command has incremented a counter of the home table.
+fn homed_told(steps: &[Words], replies: &[Reply]) -> Option<(Vec<u8>, i64)> {
+    let ([words], [Reply::Int(value)]) = (steps, replies) else { return None };
+    let key = keys_of(words).next().filter(|key| table_of(key) == HOMED.as_bytes())?;
+    Some((key.to_vec(), *value))
+}
+
+/// The value of a pure counter that a client was told: keys of `count:` are only ever incremented or flushed.
+fn counter_told(steps: &[Words], replies: &[Reply]) -> Option<(Vec<u8>, i64)> {
+    let ([words], [reply]) = (steps, replies) else { return None };
+    let key = keys_of(words).next().filter(|key| key.starts_with(b"count:"))?;
+    let value = match reply {
+        Reply::Int(value) => *value,
+        Reply::Bulk(text) => std::str::from_utf8(text).ok()?.parse().ok()?,
+        _ => return None,
+    };
+    Some((key.to_vec(), value))
+}

@@ -1,0 +1,99 @@
+//! The failover scenario can be trusted: it is the same at every run, it exercises what it claims to, and every seeded bug makes it fail.
+
+use std::ops::RangeInclusive;
+
+use lc_sim::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario};
+
+#[test]
+fn one_seed_run_twice_is_identical() {
+    let traced = FailoverOptions { keep_trace: true, ..FailoverOptions::default() };
+    let (first, second) = (FailoverScenario::run(3, traced), FailoverScenario::run(3, traced));
+    assert!(!first.trace.is_empty());
+    assert_eq!(first.trace, second.trace);
+    assert_ne!(first.trace_hash, FailoverScenario::run(4, FailoverOptions::default()).trace_hash);
+}
+
+#[test]
+fn a_dozen_seeds_are_clean() {
+    clean(1..=12);
+}
+
+#[test]
+fn a_delayed_request_that_runs_again_after_a_failback_is_found() {
+    assert_found(FailoverBug::TermIgnored, "twice");
+}
+
+#[test]
+fn half_a_transaction_after_a_failback_is_found() {
+    assert_found(FailoverBug::MissingRecordsSkipped, "atomicity");
+}
+
+#[test]
+fn a_reordered_pipeline_is_found() {
+    assert_found(FailoverBug::PredecessorIgnored, "order");
+}
+
+#[test]
+fn a_pop_for_a_client_that_is_gone_is_found() {
+    assert_found(FailoverBug::PopUnconfirmed, "pops");
+}
+
+#[test]
+fn a_refused_write_that_was_applied_is_found() {
+    assert_found(FailoverBug::UnknownCalledRefused, "refused");
+}
+
+#[test]
+fn a_primary_that_keeps_its_lease_without_a_disk_is_found() {
+    assert_found(FailoverBug::BrokenDiskKeepsLease, "disk outage");
+}
+
+#[test]
+fn discarded_writes_that_still_count_are_found() {
+    assert_found(FailoverBug::VoidsCount, "counted");
+}
+
+#[test]
+fn a_fence_that_a_restart_forgets_is_found() {
+    assert_found(FailoverBug::SealForgottenAtStart, "fences");
+}
+
+/// Minutes: see tests/README.md.
+mod long_form {
+    #[test]
+    fn a_hundred_seeds_are_clean() {
+        super::clean(13..=112);
+    }
+}
+
+/// Runs seeds with a bug until this checker reports it. A fixed seed would stop showing the bug whenever the protocol changes.
+fn assert_found(bug: FailoverBug, checker: &str) {
+    let with = FailoverOptions { bug: Some(bug), ..FailoverOptions::default() };
+    let finds =
+        |seed| FailoverScenario::run(seed, with).violations.iter().any(|violation| violation.checker == checker);
+    assert!((1..=100).any(finds), "see whether it shows at all: cargo xtask sim --failover --bug {bug:?} --seeds 2000");
+}
+
+fn clean(seeds: RangeInclusive<u64>) {
+    let reports: Vec<FailoverReport> =
+        seeds.map(|seed| FailoverScenario::run(seed, FailoverOptions::default())).collect();
+    reports.iter().for_each(|report| assert_eq!(report.violations, [], "seed {}", report.seed));
+    let happened = |count: fn(&FailoverReport) -> u64| reports.iter().any(|report| count(report) > 0);
+    for (what, has_happened) in [
+        ("held writes", happened(|report| report.held)),
+        ("strong reads", happened(|report| report.strong_reads)),
+        ("transactions", happened(|report| report.transactions)),
+        ("pipelined writes", happened(|report| report.pipelined)),
+        ("blocking pops", happened(|report| report.popped)),
+        ("elements put back", happened(|report| report.put_back)),
+        ("failovers", happened(|report| report.take_overs)),
+        ("failovers called off", happened(|report| report.reopened)),
+        ("failbacks", happened(|report| report.failbacks)),
+        ("handovers", happened(|report| report.handovers)),
+        ("disk faults", happened(|report| report.disk_faults)),
+        ("outages", happened(|report| report.outages)),
+        ("stranded writes", happened(|report| report.stranded)),
+    ] {
+        assert!(has_happened, "these seeds have no {what}, and so prove nothing about them");
+    }
+}

@@ -59,15 +59,12 @@ pub(crate) struct Region {
     pub filled: bool,
     /// Every entry that was ever durable here: a crash cannot take it away.
     pub durable: VersionVector,
-    /// Whether its machine and its disk are gone for good.
-    pub lost: bool,
 }
 
 impl Region {
     pub(crate) fn new(settings: Settings, skew_ms: i64, disk_seed: u64) -> Region {
         Region {
             durable: VersionVector::new(),
-            lost: false,
             node: settings.node,
             machine: Machine::new(settings),
             disk: SimDisk::new(disk_seed),

@@ -3,14 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_core::Dot;
-use lc_db::{Error, Reply, Session, Wish};
+use lc_db::{Error, Reply, Session};
 use lc_member::Request;
-use lc_policy::{Copies, Tables};
+use lc_policy::Tables;
 
 use crate::clients::Words;
 use crate::cluster::waits::Waits;
-use crate::roamer::{Again, Doing};
 
 /// Commands of one connection, carried out one after the other and answered together.
 pub(crate) struct Call<A> {
@@ -27,32 +25,6 @@ pub(crate) struct Call<A> {
     pub tables: Arc<Tables>,
     /// Why the client is to be told that too few regions hold its write.
     pub refused: Option<Error>,
-}
-
-/// The notes of a world of mixed commands about a call.
-pub(crate) struct About {
-    pub purpose: Purpose,
-    pub wish: Wish,
-    /// The write that the call decided, if it did.
-    pub decided: Option<Decided>,
-}
-
-#[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) struct Decided {
-    pub dot: Dot,
-    /// The copies that it must have.
-    pub need: Copies,
-}
-
-/// The client that asks.
-#[derive(Clone, Debug)]
-pub(crate) enum Purpose {
-    /// Any client, with one request.
-    Crowd,
-    /// A client that replaces the siblings that it is shown.
-    Resolve { key: String, value: String },
-    /// A client that goes from region to region.
-    Roam { roamer: usize, doing: Doing, again: Option<Again> },
 }
 
 impl<A> Call<A> {
@@ -74,6 +46,15 @@ impl<A> Call<A> {
     /// Whether all steps are done.
     pub(crate) fn is_done(&self) -> bool {
         self.replies.len() == self.steps.len()
+    }
+
+    /// The errors that the client receives.
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &Error> {
+        let replies = self.replies.iter().filter_map(|reply| match reply {
+            Reply::Error(error) => Some(error),
+            _ => None,
+        });
+        replies.chain(&self.refused)
     }
 
     /// The keys of all steps.

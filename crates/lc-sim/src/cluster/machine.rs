@@ -25,12 +25,34 @@ pub(crate) struct Machine {
     pub in_use: Arc<Tables>,
     /// All entries that the journal ever had.
     pub archive: Archive,
+    /// True once the machine and its disk are permanently lost.
+    pub lost: bool,
 }
 
 impl Machine {
     pub(crate) fn new(settings: Settings) -> Machine {
         let (tables, in_use) = (settings.tables.clone(), settings.tables.clone());
-        Machine { settings, member: None, life: 0, sync_job: None, tables, in_use, archive: Archive::default() }
+        Machine {
+            settings,
+            member: None,
+            life: 0,
+            sync_job: None,
+            tables,
+            in_use,
+            archive: Archive::default(),
+            lost: false,
+        }
+    }
+
+    /// True if the member is running, and has not restarted since this life.
+    pub(crate) fn is_running(&self, life: u64) -> bool {
+        self.life == life && self.member.is_some()
+    }
+
+    /// Flushes the rows at once, unless the journal has unsynced entries, which the store must not be ahead of.
+    pub(crate) fn flush(&mut self) -> Result<(), lc_member::Error> {
+        let Some(member) = self.member.as_mut().filter(|member| !member.wants_sync()) else { return Ok(()) };
+        member.begin_flush(true).map_or(Ok(()), |(job, _)| member.finish_flush(job.run()).map(drop))
     }
 
     /// Begins the next life; [`Machine::open`] starts its member.

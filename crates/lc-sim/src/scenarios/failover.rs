@@ -1,4 +1,4 @@
-//! A world in which homes are lost: tables with one region that decides their writes, and another that takes its place when it is cut off or down.
+//! The failover scenario: clients write to home tables while their primaries crash, are partitioned or lose their disks.
 //!
 //! Consensus is not simulated. The catalogue is one list of changes. A region's change is added to it only while the region reaches most of the others, and every
 //! region hears of it in its own time.
@@ -7,20 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use bytes::Bytes;
 use lc_catalogue::Change;
 use lc_core::Dot;
 use lc_crdt::Entry;
 use lc_policy::PrimaryStep;
 
-use crate::cluster::Cluster;
-use crate::cluster::call::Call;
+use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
-use crate::cluster::schedule::Schedule;
+use crate::cluster::{
+    Calls, ClusterEvent, EventLoop, Faults, Harness, Links, Machine, Nodes, Outcome, Scenario, Timing, ms,
+};
 use crate::layout::Layout;
 use crate::report::Violation;
 use crate::rng::Rng;
-use crate::trace::Trace;
 
 mod batches;
 mod bug;
@@ -45,7 +44,7 @@ use control::Control;
 use failback::Failback;
 use fences::Fence;
 use moves::Move;
-use place::{DiskFault, Place};
+use place::Place;
 use queues::Queues;
 use stops::Stop;
 use workload::About;
@@ -128,15 +127,10 @@ pub struct FailoverOptions {
     pub keep_trace: bool,
 }
 
-/// A simulated world of tables with homes.
+/// One run of the failover scenario.
 pub struct FailoverScenario {
-    rng: Rng,
-    now: Duration,
-    schedule: Schedule<Event>,
-    network: Network,
-    layout: Layout,
+    sim: Harness<Event, About>,
     places: Vec<Place>,
-    calls: Vec<Vec<Call<About>>>,
     control: Control,
     moving: Option<Move>,
     failback: Option<Failback>,
@@ -147,7 +141,6 @@ pub struct FailoverScenario {
     transfer_delay: Duration,
     /// How often a region hears of a change of the catalogue late.
     late_percent: f64,
-    busy: bool,
     /// Every entry as it was decided.
     decided: BTreeMap<Dot, Entry>,
     writes: Vec<Write>,
@@ -157,32 +150,91 @@ pub struct FailoverScenario {
     /// For each key of the table whose writes several regions hold: the numbers and members that clients know of.
     shown: BTreeMap<String, Shown>,
     bug: Option<FailoverBug>,
-    trace: Trace,
     report: FailoverReport,
 }
 
-enum Event {
-    Request { region: usize },
+pub(crate) enum Event {
     Batch { region: usize },
     HangUp { worker: usize },
     Repeat { region: usize, write: usize },
     Propose { region: usize, change: Box<Change> },
     Learn { region: usize, version: usize },
-    Tick { region: usize, life: u64 },
-    Frame { from: usize, to: usize, life: u64, frame: Bytes },
-    SyncDone { region: usize, life: u64 },
-    Flush { region: usize, life: u64 },
-    NextFault,
     Failback,
     Mend { region: usize },
     Stop(Stop),
-    Heal { from: usize, to: usize },
-    Start { region: usize },
     Crash { region: usize },
     Move,
     MoveOn,
-    Connect,
-    Down { a: usize, b: usize, connection: u64 },
+}
+
+impl Nodes for FailoverScenario {
+    type Event = Event;
+    type About = About;
+
+    fn harness(&self) -> &Harness<Event, About> {
+        &self.sim
+    }
+
+    fn harness_mut(&mut self) -> &mut Harness<Event, About> {
+        &mut self.sim
+    }
+
+    fn machine(&self, index: usize) -> &Machine {
+        &self.places[index].machine
+    }
+
+    fn machine_mut(&mut self, index: usize) -> &mut Machine {
+        &mut self.places[index].machine
+    }
+
+    fn clocks(&self, index: usize) -> (Duration, u64) {
+        (self.places[index].time(self.sim.now), self.places[index].wall_ms(self.sim.now))
+    }
+
+    fn mistake(&self) -> impl Mistake + 'static {
+        self.bug
+    }
+}
+
+impl Scenario for FailoverScenario {
+    fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Batch { region } => self.on_batch(region),
+            Event::HangUp { worker } => self.hang_up(worker),
+            Event::Repeat { region, write } => self.ask_again(region, write),
+            Event::Propose { region, change } => self.on_proposal(region, &change),
+            Event::Learn { region, version } => self.on_learn(region, version),
+            Event::Failback => self.continue_failback(),
+            Event::Mend { region } => self.mend_disk(region),
+            Event::Stop(stop) => self.continue_stop(stop),
+            Event::Crash { region } => self.crash(region, self.sim.rng.between(ms(20), ms(500))),
+            Event::Move => self.plan_move(),
+            Event::MoveOn => self.move_on(),
+        }
+    }
+
+    fn on_tick(&mut self, index: usize) {
+        let place = &mut self.places[index];
+        let (now, wall_ms) = (place.time(self.sim.now), place.wall_ms(self.sim.now));
+        let Some(member) = &mut place.machine.member else { return };
+        let mut out = Vec::new();
+        member.tick(now, wall_ms, &mut out);
+        self.note_lease(index);
+        self.check_fences(index);
+        self.send(index, out);
+        self.expire_blocked(index);
+        self.serve(index);
+        self.sync_soon(index);
+        self.propose_steps(index);
+    }
+
+    fn on_flush(&mut self, index: usize) {
+        if !self.disk_hangs(index)
+            && let Err(error) = self.places[index].machine.flush()
+        {
+            self.on_disk_error(index, &error);
+        }
+    }
 }
 
 impl FailoverScenario {
@@ -209,115 +261,60 @@ impl FailoverScenario {
         let control = Control::new(&rng, layout);
         let indexes = 0..layout.node_count();
         FailoverScenario {
-            places: indexes.clone().map(|index| Place::new(&rng, index, layout, control.last(), bug)).collect(),
-            calls: indexes.map(|_| Vec::new()).collect(),
+            places: indexes.map(|index| Place::new(&rng, index, layout, control.last(), bug)).collect(),
             moving: None,
             failback: None,
             fences: Vec::new(),
             replaced: BTreeSet::new(),
             transfer_delay: if rng.chance(50.0) { ms(2000) } else { Duration::ZERO },
             late_percent: if rng.chance(20.0) { 70.0 } else { 15.0 },
-            busy: true,
-            network,
-            layout,
             control,
-            now: Duration::ZERO,
-            schedule: Schedule::new(),
             decided: BTreeMap::new(),
             writes: Vec::new(),
             pipelines: Vec::new(),
             queues: Queues::default(),
             shown: BTreeMap::new(),
             bug,
-            trace: Trace::new(keep_trace),
             report: FailoverReport { seed, ..FailoverReport::default() },
-            rng,
+            sim: Harness::new(rng, layout, network, TIMING, keep_trace),
         }
     }
 
     fn begin_life(&mut self) {
         for region in 0..self.places.len() {
             self.start(region);
-            self.after(self.rng.between(ms(500), ms(1500)), Event::Request { region });
-            self.after(self.rng.between(ms(500), ms(1500)), Event::Batch { region });
+            self.sim.plan(self.sim.rng.between(ms(500), ms(1500)), ClusterEvent::Request { index: region });
+            self.sim.after(self.sim.rng.between(ms(500), ms(1500)), Event::Batch { region });
         }
-        self.after(ms(1), Event::Connect);
-        self.after(self.rng.between(ms(1500), ms(4000)), Event::NextFault);
-        if self.rng.chance(50.0) {
-            self.after(self.rng.between(ms(1500), ms(8000)), Event::Move);
+        self.sim.plan(ms(1), ClusterEvent::Connect);
+        self.sim.plan(self.sim.rng.between(ms(1500), ms(4000)), ClusterEvent::NextFault);
+        if self.sim.rng.chance(50.0) {
+            self.sim.after(self.sim.rng.between(ms(1500), ms(8000)), Event::Move);
         }
     }
 
     fn finish(mut self) -> FailoverReport {
         (0..self.places.len()).for_each(|index| self.check_alarms(index));
-        self.report.simulated = self.now;
-        let (hash, lines) = self.trace.finish();
-        (self.report.trace_hash, self.report.trace) = (hash, lines);
-        self.report
-    }
-
-    fn after(&mut self, delay: Duration, event: Event) {
-        self.schedule.plan(self.now + delay, event);
-    }
-
-    fn violation(&mut self, checker: &'static str, what: String) {
-        self.trace.line(self.now, format_args!("VIOLATION {checker}: {what}"));
-        if self.report.violations.len() < VIOLATIONS_MAX {
-            self.report.violations.push(Violation { checker, what: format!("at {:?}: {what}", self.now) });
-        }
-    }
-
-    fn advance_to(&mut self, end: Duration) {
-        while let Some((at, event)) = self.schedule.next(end) {
-            self.now = at;
-            self.on_event(event);
-        }
-        self.now = end;
-    }
-
-    fn on_event(&mut self, event: Event) {
-        match event {
-            Event::Request { region } => self.on_request(region),
-            Event::Batch { region } => self.on_batch(region),
-            Event::HangUp { worker } => self.hang_up(worker),
-            Event::Repeat { region, write } => self.ask_again(region, write),
-            Event::Propose { region, change } => self.on_proposal(region, &change),
-            Event::Learn { region, version } => self.on_learn(region, version),
-            Event::Tick { region, life } => self.on_tick(region, life),
-            Event::Frame { from, to, life, frame } => self.on_frame(from, (to, life), frame),
-            Event::SyncDone { region, life } => self.end_sync(region, life),
-            Event::Flush { region, life } => self.on_flush(region, life),
-            Event::NextFault => self.on_fault(),
-            Event::Failback => self.continue_failback(),
-            Event::Mend { region } => self.mend_disk(region),
-            Event::Stop(stop) => self.continue_stop(stop),
-            Event::Heal { from, to } => self.network.set_cut(from, to, false),
-            Event::Start { region } => self.start(region),
-            Event::Crash { region } => self.crash(region, self.rng.between(ms(20), ms(500))),
-            Event::Move => self.plan_move(),
-            Event::MoveOn => self.move_on(),
-            Event::Connect => {
-                self.connect_all();
-                self.after(self.rng.between(ms(20), ms(400)), Event::Connect);
-            }
-            Event::Down { a, b, connection } => self.part(a, b, connection),
-        }
+        let Outcome { simulated, violations, refused, trace_hash, trace } = self.sim.finish();
+        FailoverReport { simulated, violations, refused, trace_hash, trace, ..self.report }
     }
 
     /// Whether a node is up and can talk with nodes in most regions. Without that no change of the catalogue gets through, in either direction.
     fn reaches_most(&self, index: usize) -> bool {
         let lives = |index: usize| self.places[index].machine.member.is_some();
-        let reached = |other: usize| other == index || lives(other) && self.network.connectable(index, other);
-        let regions = 0..self.layout.regions;
-        let reached = regions.filter(|region| self.layout.nodes_beside(*region).any(reached)).count();
-        lives(index) && reached > self.layout.regions / 2
+        let reached = |other: usize| other == index || lives(other) && self.sim.network.connectable(index, other);
+        let regions = 0..self.sim.layout.regions;
+        let reached = regions.filter(|region| self.sim.layout.nodes_beside(*region).any(reached)).count();
+        lives(index) && reached > self.sim.layout.regions / 2
     }
 
     /// Proposes the steps that a member wants recorded, as a node does until the catalogue shows them.
     fn propose_steps(&mut self, index: usize) {
         let place = &mut self.places[index];
-        let now = place.time(self.now);
-        let Some(member) = place.machine.member.as_mut().filter(|_| self.now >= place.proposes_from) else { return };
+        let now = place.time(self.sim.now);
+        let Some(member) = place.machine.member.as_mut().filter(|_| self.sim.now >= place.proposes_from) else {
+            return;
+        };
         let me = place.machine.settings.node;
         let steps = member.failover_steps(now).into_iter().map(|step| control::change_of(me, step));
         let steps = steps.chain(member.primary_steps(now).into_iter().map(Change::Primary));
@@ -325,10 +322,10 @@ impl FailoverScenario {
         if changes.is_empty() {
             return;
         }
-        place.proposes_from = self.now + self.rng.between(ms(20), ms(700));
+        place.proposes_from = self.sim.now + self.sim.rng.between(ms(20), ms(700));
         for change in changes.into_iter().map(Box::new) {
-            self.trace.line(self.now, format_args!("{index} proposes {change:?}"));
-            self.schedule.plan(self.now + self.rng.between(ms(5), ms(500)), Event::Propose { region: index, change });
+            self.sim.note(format_args!("{index} proposes {change:?}"));
+            self.sim.after(self.sim.rng.between(ms(5), ms(500)), Event::Propose { region: index, change });
         }
     }
 
@@ -336,13 +333,13 @@ impl FailoverScenario {
         if !self.reaches_most(index) {
             return;
         }
-        match self.control.apply(self.now, change) {
+        match self.control.apply(self.sim.now, change) {
             Ok(true) => self.spread(change),
             Ok(false) => {}
-            Err(refused) => self.violation("catalogue", format!("{change:?}: {refused}")),
+            Err(refused) => self.sim.violation("catalogue", format!("{change:?}: {refused}")),
         }
         if let Some(order) = self.control.hasty_order(self.bug)
-            && self.control.apply(self.now, &order) == Ok(true)
+            && self.control.apply(self.sim.now, &order) == Ok(true)
         {
             self.spread(&order);
         }
@@ -354,8 +351,9 @@ impl FailoverScenario {
             Change::Seal { node, .. } => {
                 self.report.seals += 1;
                 // A node may have forgotten a seal that is not in its copy of the catalogue yet.
-                if self.busy && self.rng.chance(8.0) {
-                    self.after(self.rng.between(ms(10), ms(500)), Event::Crash { region: usize::from(node.0) - 1 });
+                if self.sim.is_busy() && self.sim.rng.chance(8.0) {
+                    self.sim
+                        .after(self.sim.rng.between(ms(10), ms(500)), Event::Crash { region: usize::from(node.0) - 1 });
                 }
             }
             Change::TakeOver(_) => self.report.take_overs += 1,
@@ -367,10 +365,10 @@ impl FailoverScenario {
         self.note_fence(change);
         self.count_failbacks(change);
         let version = self.control.versions.len() - 1;
-        self.trace.line(self.now, format_args!("version {version}: {change:?}; {}", self.control.shown()));
+        self.sim.note(format_args!("version {version}: {change:?}; {}", self.control.shown()));
         for region in 0..self.places.len() {
-            let late = if self.rng.chance(self.late_percent) { ms(6000) } else { ms(400) };
-            self.after(self.rng.between(ms(1), late), Event::Learn { region, version });
+            let late = if self.sim.rng.chance(self.late_percent) { ms(6000) } else { ms(400) };
+            self.sim.after(self.sim.rng.between(ms(1), late), Event::Learn { region, version });
         }
     }
 
@@ -379,29 +377,13 @@ impl FailoverScenario {
             return;
         }
         if !self.reaches_most(index) {
-            return self.after(self.rng.between(ms(50), ms(400)), Event::Learn { region: index, version });
+            return self.sim.after(self.sim.rng.between(ms(50), ms(400)), Event::Learn { region: index, version });
         }
-        self.trace.line(self.now, format_args!("{index} learns {version}"));
+        self.sim.note(format_args!("{index} learns {version}"));
         let tables = self.control.versions[version].clone();
         if let Err(error) = self.places[index].learn(version, &tables, self.bug) {
             self.on_disk_error(index, &error);
         }
-    }
-
-    fn on_tick(&mut self, index: usize, life: u64) {
-        let place = &mut self.places[index];
-        let (now, wall_ms) = (place.time(self.now), place.wall_ms(self.now));
-        let Some(member) = place.machine.member.as_mut().filter(|_| place.machine.life == life) else { return };
-        let mut out = Vec::new();
-        member.tick(now, wall_ms, &mut out);
-        self.note_lease(index);
-        self.check_fences(index);
-        self.send(index, out);
-        self.expire_blocked(index);
-        self.serve(index);
-        self.sync_soon(index);
-        self.propose_steps(index);
-        self.after(ms(10), Event::Tick { region: index, life });
     }
 
     fn note_lease(&mut self, index: usize) {
@@ -409,7 +391,7 @@ impl FailoverScenario {
         let lease = place.machine.member.as_ref().and_then(lc_member::Member::lease);
         if lease != place.lease {
             place.lease = lease;
-            self.trace.line(self.now, format_args!("{index} has its lease: {lease:?}"));
+            self.sim.note(format_args!("{index} has its lease: {lease:?}"));
         }
     }
 
@@ -422,23 +404,10 @@ impl FailoverScenario {
             last = Some(dot);
             self.note_pop(index, &entry);
             if self.decided.insert(dot, entry).is_some() {
-                self.violation("dots", format!("{dot} was used twice"));
+                self.sim.violation("dots", format!("{dot} was used twice"));
             }
         }
         last
-    }
-
-    fn on_flush(&mut self, index: usize, life: u64) {
-        let place = &mut self.places[index];
-        let Some(member) = place.machine.member.as_mut().filter(|_| place.machine.life == life) else { return };
-        if !member.wants_sync()
-            && place.disk_fault != Some(DiskFault::Hangs)
-            && let Some((job, _)) = member.begin_flush(true)
-            && let Err(error) = member.finish_flush(job.run())
-        {
-            self.on_disk_error(index, &error);
-        }
-        self.after(self.rng.between(ms(100), ms(2000)), Event::Flush { region: index, life });
     }
 
     /// Reports alarms and failures that a member has noticed by itself.
@@ -451,7 +420,7 @@ impl FailoverScenario {
             (None, Err(why)) => format!("{index}: {why}"),
             (None, Ok(())) => return,
         };
-        self.violation("alarms", what);
+        self.sim.violation("alarms", what);
     }
 
     /// The dots of all entries that some journal durably has.
@@ -460,7 +429,7 @@ impl FailoverScenario {
         for index in 0..self.places.len() {
             match self.places[index].machine.entries() {
                 Ok(entries) => standing.extend(entries.iter().map(|entry| entry.dot)),
-                Err(error) => self.violation("disk", format!("{index}: {error}")),
+                Err(error) => self.sim.violation("disk", format!("{index}: {error}")),
             }
         }
         standing
@@ -469,8 +438,9 @@ impl FailoverScenario {
 
 /// How long clients and faults are busy.
 const BUSY: Duration = Duration::from_secs(20);
-const VIOLATIONS_MAX: usize = 50;
-
-const fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
+const TIMING: Timing = Timing {
+    request: (ms(5), ms(200)),
+    fault: (ms(300), ms(5000)),
+    flush: (ms(100), ms(2000)),
+    detection: (ms(50), ms(3000)),
+};

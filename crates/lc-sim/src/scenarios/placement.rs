@@ -1,5 +1,5 @@
-//! A world of tables that not every region may have: regions that learn of placements at different times, links that are
-//! cut, crashes; and every frame, row and journal entry is searched for data that must not be there.
+//! The placement scenario: placements change during partitions and crashes, and regions learn of them at different times.
+//! Every frame, row and journal entry is searched for data that must not be there.
 //!
 //! Every key and every value names its table, so that its bytes can be found without knowing their meaning.
 
@@ -10,17 +10,16 @@ use bytes::Bytes;
 use lc_core::Dot;
 use lc_crdt::Entry;
 
-use crate::cluster::Cluster;
-use crate::cluster::call::Call;
+use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
-use crate::cluster::schedule::Schedule;
+use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Machine, Nodes, Outcome, Scenario, Timing, ms};
 use crate::layout::Layout;
 use crate::report::Violation;
 use crate::rng::Rng;
-use crate::trace::Trace;
 
 mod bug;
 mod checkers;
+mod faults;
 mod frames;
 mod kept;
 mod loss;
@@ -94,20 +93,14 @@ pub struct PlacementOptions {
     pub keep_trace: bool,
 }
 
-/// A simulated world of placements.
+/// One run of the placement scenario.
 pub struct PlacementScenario {
-    rng: Rng,
-    now: Duration,
-    schedule: Schedule<Event>,
-    network: Network,
-    layout: Layout,
+    sim: Harness<Event, About>,
     places: Vec<Place>,
-    calls: Vec<Vec<Call<About>>>,
     plan: Plan,
     flushes: bool,
     /// Whether journals keep little.
     forgetful: bool,
-    busy: bool,
     /// Every entry as it was decided.
     decided: BTreeMap<Dot, Entry>,
     acknowledged: Vec<Dot>,
@@ -119,29 +112,91 @@ pub struct PlacementScenario {
     /// Pairs of regions whose digests were compared since everything settled.
     compared: BTreeSet<(usize, usize)>,
     bug: Option<PlacementBug>,
-    trace: Trace,
     report: PlacementReport,
 }
 
-enum Event {
-    Request { region: usize },
+pub(crate) enum Event {
     Travel { region: usize, traveller: Traveller },
     NextChange,
     Ready { region: usize, version: u64 },
     GiveUp { version: u64 },
     Learn { region: usize, version: usize },
-    Tick { region: usize, life: u64 },
-    Frame { from: usize, to: usize, frame: Bytes },
-    SyncDone { region: usize, life: u64 },
-    Flush { region: usize, life: u64 },
-    NextFault,
     Fade,
     Die { region: usize },
     Leave { region: usize },
-    Heal { from: usize, to: usize },
-    Start { region: usize },
-    Connect,
-    Down { a: usize, b: usize, connection: u64 },
+}
+
+impl Nodes for PlacementScenario {
+    type Event = Event;
+    type About = About;
+
+    fn harness(&self) -> &Harness<Event, About> {
+        &self.sim
+    }
+
+    fn harness_mut(&mut self) -> &mut Harness<Event, About> {
+        &mut self.sim
+    }
+
+    fn machine(&self, index: usize) -> &Machine {
+        &self.places[index].machine
+    }
+
+    fn machine_mut(&mut self, index: usize) -> &mut Machine {
+        &mut self.places[index].machine
+    }
+
+    fn clocks(&self, index: usize) -> (Duration, u64) {
+        (self.places[index].time(self.sim.now), self.places[index].wall_ms(self.sim.now))
+    }
+
+    fn mistake(&self) -> impl Mistake + 'static {
+        self.bug
+    }
+}
+
+impl Scenario for PlacementScenario {
+    fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Travel { region, traveller } => self.on_traveller(region, &traveller),
+            Event::NextChange => self.on_change(),
+            Event::Ready { region, version } => self.on_ready(region, version),
+            Event::GiveUp { version } => {
+                if self.plan.give_up(version) {
+                    self.spread();
+                }
+            }
+            Event::Learn { region, version } => self.on_learn(region, version),
+            Event::Fade => self.fade(),
+            Event::Die { region } => self.die(region),
+            Event::Leave { region } => self.leave(region),
+        }
+    }
+
+    fn on_tick(&mut self, index: usize) {
+        let place = &mut self.places[index];
+        let (now, wall_ms) = (place.time(self.sim.now), place.wall_ms(self.sim.now));
+        let Some(member) = &mut place.machine.member else { return };
+        let (before, mut out) = (member.last_dot(), Vec::new());
+        let adopted = member.counters().catch_ups;
+        member.tick(now, wall_ms, &mut out);
+        if member.counters().catch_ups > adopted {
+            self.sim.note(format_args!("{index} goes on from records"));
+        }
+        self.note_decided(index, before);
+        self.follow_up(index, out);
+        self.note_arrivals(index);
+        self.note_ready(index);
+        if let Err(error) = self.places[index].machine.truncate() {
+            self.sim.violation("disk", format!("{index}: {error}"));
+        }
+    }
+
+    fn on_flush(&mut self, index: usize) {
+        if let Err(error) = self.places[index].machine.flush() {
+            self.sim.violation("disk", format!("{index}: {error}"));
+        }
+    }
 }
 
 impl PlacementScenario {
@@ -171,18 +226,13 @@ impl PlacementScenario {
         let mut plan = Plan::new(&rng, layout);
         plan.first_speaks = bug == Some(PlacementBug::FirstNodeSpeaks);
         let forgetful = rng.chance(40.0);
-        let nodes = || 0..layout.node_count();
         PlacementScenario {
-            places: nodes().map(|index| Place::new(&rng, forgetful, index, layout, plan.last())).collect(),
-            calls: nodes().map(|_| Vec::new()).collect(),
+            places: (0..layout.node_count())
+                .map(|index| Place::new(&rng, forgetful, index, layout, plan.last()))
+                .collect(),
             flushes: rng.chance(25.0),
-            busy: true,
             forgetful,
-            network,
-            layout,
             plan,
-            now: Duration::ZERO,
-            schedule: Schedule::new(),
             decided: BTreeMap::new(),
             acknowledged: Vec::new(),
             outlasting: BTreeSet::new(),
@@ -190,20 +240,19 @@ impl PlacementScenario {
             asked: BTreeMap::new(),
             compared: BTreeSet::new(),
             bug,
-            trace: Trace::new(keep_trace),
             report: PlacementReport { seed, ..PlacementReport::default() },
-            rng,
+            sim: Harness::new(rng, layout, network, TIMING, keep_trace),
         }
     }
 
     fn begin_life(&mut self) {
         for region in 0..self.places.len() {
             self.start(region);
-            self.after(self.rng.between(ms(1), ms(100)), Event::Request { region });
+            self.sim.plan(self.sim.rng.between(ms(1), ms(100)), ClusterEvent::Request { index: region });
         }
-        self.after(ms(1), Event::Connect);
-        self.after(self.rng.between(ms(100), ms(2000)), Event::NextFault);
-        self.after(self.rng.between(ms(100), ms(3000)), Event::NextChange);
+        self.sim.plan(ms(1), ClusterEvent::Connect);
+        self.sim.plan(self.sim.rng.between(ms(100), ms(2000)), ClusterEvent::NextFault);
+        self.sim.after(self.sim.rng.between(ms(100), ms(3000)), Event::NextChange);
         self.plan_loss();
     }
 
@@ -214,65 +263,17 @@ impl PlacementScenario {
             self.report.incomplete += self.places[index].incomplete_in_all();
         }
         self.report.acknowledged = self.acknowledged.len() as u64;
-        self.report.simulated = self.now;
-        let (hash, lines) = self.trace.finish();
-        (self.report.trace_hash, self.report.trace) = (hash, lines);
-        self.report
-    }
-
-    fn after(&mut self, delay: Duration, event: Event) {
-        self.schedule.plan(self.now + delay, event);
-    }
-
-    fn violation(&mut self, checker: &'static str, what: String) {
-        self.trace.line(self.now, format_args!("VIOLATION {checker}: {what}"));
-        if self.report.violations.len() < VIOLATIONS_MAX {
-            self.report.violations.push(Violation { checker, what: format!("at {:?}: {what}", self.now) });
-        }
-    }
-
-    fn advance_to(&mut self, end: Duration) {
-        while let Some((at, event)) = self.schedule.next(end) {
-            self.now = at;
-            self.on_event(event);
-        }
-        self.now = end;
-    }
-
-    fn on_event(&mut self, event: Event) {
-        match event {
-            Event::Request { region } => self.on_request(region),
-            Event::Travel { region, traveller } => self.on_traveller(region, &traveller),
-            Event::NextChange => self.on_change(),
-            Event::Ready { region, version } => self.on_ready(region, version),
-            Event::GiveUp { version } => {
-                if self.plan.give_up(version) {
-                    self.spread();
-                }
-            }
-            Event::Learn { region, version } => self.on_learn(region, version),
-            Event::Tick { region, life } => self.on_tick(region, life),
-            Event::Frame { from, to, frame } => self.on_frame(from, to, frame),
-            Event::SyncDone { region, life } => self.on_sync_done(region, life),
-            Event::Flush { region, life } => self.on_flush(region, life),
-            Event::NextFault => self.on_fault(),
-            Event::Fade => self.fade(),
-            Event::Die { region } => self.die(region),
-            Event::Leave { region } => self.leave(region),
-            Event::Heal { from, to } => self.network.set_cut(from, to, false),
-            Event::Start { region } => self.start(region),
-            Event::Connect => self.on_connect(),
-            Event::Down { a, b, connection } => self.part(a, b, connection),
-        }
+        let Outcome { simulated, violations, refused, trace_hash, trace } = self.sim.finish();
+        PlacementReport { simulated, violations, refused, trace_hash, trace, ..self.report }
     }
 
     /// The catalogue changes; each region hears of the change in its own time.
     fn on_change(&mut self) {
-        if !self.busy {
+        if !self.sim.is_busy() {
             return;
         }
         let before = self.plan.versions.len();
-        self.plan.change(&self.rng);
+        self.plan.change(&self.sim.rng);
         if self.bug == Some(PlacementBug::MovedUnprepared)
             && let Some(version) = self.plan.last().preparing().map(|preparing| preparing.version)
         {
@@ -282,9 +283,9 @@ impl PlacementScenario {
             self.spread();
         }
         if let Some(version) = self.plan.last().preparing().map(|preparing| preparing.version) {
-            self.after(self.rng.between(ms(1000), ms(8000)), Event::GiveUp { version });
+            self.sim.after(self.sim.rng.between(ms(1000), ms(8000)), Event::GiveUp { version });
         }
-        self.after(self.rng.between(ms(200), ms(4000)), Event::NextChange);
+        self.sim.after(self.sim.rng.between(ms(200), ms(4000)), Event::NextChange);
     }
 
     /// Tells the catalogue that a region is ready for the change in preparation.
@@ -298,8 +299,8 @@ impl PlacementScenario {
         };
         if let Some(version) = ready.filter(|version| *version > place.ready) {
             place.ready = version;
-            self.trace.line(self.now, format_args!("{index} is ready for {version}"));
-            self.after(self.rng.between(ms(1), ms(500)), Event::Ready { region: index, version });
+            self.sim.note(format_args!("{index} is ready for {version}"));
+            self.sim.after(self.sim.rng.between(ms(1), ms(500)), Event::Ready { region: index, version });
         }
     }
 
@@ -312,15 +313,15 @@ impl PlacementScenario {
     /// Sends the newest version to all regions, each in its own time.
     fn spread(&mut self) {
         self.report.changes += 1;
-        self.trace.line(self.now, format_args!("{}", plan::shown(self.plan.last())));
-        if self.busy && self.rng.chance(40.0) {
+        self.sim.note(format_args!("{}", plan::shown(self.plan.last())));
+        if self.sim.is_busy() && self.sim.rng.chance(40.0) {
             // A change can forget frames that are on their way just then.
             self.fail();
         }
         let version = self.plan.versions.len() - 1;
         for region in 0..self.places.len() {
-            let late = if self.rng.chance(20.0) { ms(6000) } else { ms(500) };
-            self.after(self.rng.between(ms(1), late), Event::Learn { region, version });
+            let late = if self.sim.rng.chance(20.0) { ms(6000) } else { ms(500) };
+            self.sim.after(self.sim.rng.between(ms(1), late), Event::Learn { region, version });
         }
     }
 
@@ -339,41 +340,19 @@ impl PlacementScenario {
     fn on_learn(&mut self, index: usize, version: usize) {
         let place = &mut self.places[index];
         // A region that is not part of the cluster hears of no version.
-        if place.lost || Some(index) == self.plan.left.map(|(left, _)| left) {
+        if place.machine.lost || Some(index) == self.plan.left.map(|(left, _)| left) {
             return;
         }
         if place.machine.member.is_none() {
-            return self.after(ms(50), Event::Learn { region: index, version });
+            return self.sim.after(ms(50), Event::Learn { region: index, version });
         }
         if version > place.known {
             place.learn(version, &self.plan.versions[version], self.bug);
             if let Some((left, _)) = self.plan.left.filter(|(left, since)| version >= *since && *left != index) {
                 place.part_from(left);
             }
-            self.trace.line(self.now, format_args!("{index} learns {version}"));
+            self.sim.note(format_args!("{index} learns {version}"));
         }
-    }
-
-    fn on_tick(&mut self, index: usize, life: u64) {
-        let place = &mut self.places[index];
-        let (now, wall_ms) = (place.time(self.now), place.wall_ms(self.now));
-        let Some(member) = place.machine.member.as_mut().filter(|_| place.machine.life == life) else { return };
-        let (before, mut out) = (member.last_dot(), Vec::new());
-        let adopted = member.counters().catch_ups;
-        member.tick(now, wall_ms, &mut out);
-        if member.counters().catch_ups > adopted {
-            self.trace.line(self.now, format_args!("{index} goes on from records"));
-        }
-        self.note_decided(index, before);
-        self.send(index, out);
-        self.serve(index);
-        self.sync_soon(index);
-        self.note_arrivals(index);
-        self.note_ready(index);
-        if let Err(error) = self.places[index].machine.truncate() {
-            self.violation("disk", format!("{index}: {error}"));
-        }
-        self.after(ms(10), Event::Tick { region: index, life });
     }
 
     /// Remembers an entry that a member has just decided; returns whether there was one.
@@ -389,31 +368,20 @@ impl PlacementScenario {
         let astray = checkers::decided_astray(&entry, &place.machine.tables, &place.name);
         let twice = self.decided.insert(dot, entry).is_some();
         if let Some(table) = astray {
-            self.violation("residency", format!("{index} decided {dot} on {table}"));
+            self.sim.violation("residency", format!("{index} decided {dot} on {table}"));
         }
         if twice {
-            self.violation("dots", format!("{dot} was used twice"));
+            self.sim.violation("dots", format!("{dot} was used twice"));
         }
         true
-    }
-
-    fn on_flush(&mut self, index: usize, life: u64) {
-        let place = &mut self.places[index];
-        let Some(member) = place.machine.member.as_mut().filter(|_| place.machine.life == life) else { return };
-        if !member.wants_sync()
-            && let Some((job, _)) = member.begin_flush(true)
-            && let Err(error) = member.finish_flush(job.run())
-        {
-            self.violation("disk", format!("{index}: {error}"));
-        }
-        self.after(self.rng.between(ms(100), ms(2000)), Event::Flush { region: index, life });
     }
 }
 
 /// How long clients and faults are busy.
 const BUSY: Duration = Duration::from_secs(12);
-const VIOLATIONS_MAX: usize = 50;
-
-const fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
+const TIMING: Timing = Timing {
+    request: (ms(1), ms(80)),
+    fault: (ms(100), ms(2500)),
+    flush: (ms(100), ms(2000)),
+    detection: (ms(50), ms(1500)),
+};

@@ -1,4 +1,4 @@
-//! The world: regions, links, clients and faults on one queue of events, driven by one seed.
+//! The replication scenario: random commands of every type under network, power, disk and clock faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,20 +11,18 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::bug::Said;
 use crate::clients::Habits;
-use crate::cluster::Cluster;
-use crate::cluster::call::{About, Call};
+use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
-use crate::cluster::schedule::Schedule;
+use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Machine, Nodes, Outcome, Scenario, Timing, ms};
 use crate::faults::FaultKinds;
 use crate::history::{History, Step};
 use crate::layout::Layout;
 use crate::region::Region;
-use crate::report::{Report, Violation};
+use crate::report::Report;
 use crate::rng::Rng;
 use crate::roamer::Roamer;
 use crate::settings::settings;
 use crate::tables::Plan;
-use crate::trace::Trace;
 use crate::{Bug, checkers};
 
 mod clocks;
@@ -35,6 +33,8 @@ mod policies;
 mod roaming;
 mod settling;
 mod workload;
+
+use workload::About;
 
 /// The settings of a run.
 #[derive(Clone, Debug)]
@@ -69,17 +69,11 @@ impl Default for ReplicationOptions {
     }
 }
 
-/// A simulated world.
+/// One run of the replication scenario.
 pub struct ReplicationScenario {
-    rng: Rng,
-    now: Duration,
-    schedule: Schedule<Event>,
-    network: Network,
-    layout: Layout,
+    sim: Harness<Event, About>,
     /// The nodes of all regions. Most worlds have one node in each region, so a node goes by the name of its region in events, faults and traces.
     regions: Vec<Region>,
-    /// Requests that are not answered yet, per region, oldest first.
-    calls: Vec<Vec<Call<About>>>,
     roamers: Vec<Roamer>,
     plan: Plan,
     habits: Habits,
@@ -90,10 +84,8 @@ pub struct ReplicationScenario {
     /// The last questions and records of state transfer, for a seeded bug, too.
     said: Said,
     history: History,
-    trace: Trace,
     report: Report,
     options: ReplicationOptions,
-    phase: Phase,
     calm_since: Duration,
     /// The numbered keys that were written last, the last one first.
     newest: Vec<String>,
@@ -102,33 +94,13 @@ pub struct ReplicationScenario {
     bad_clock: Option<usize>,
     /// About how many bytes of records an answer of state transfer holds; `None`: the members choose.
     answer_bytes: Option<u32>,
-    /// The longest time between two faults.
-    calm_max: Duration,
 }
 
-/// The phase of a run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Phase {
-    /// Clients, faults, changes of policy.
-    Busy,
-    /// No new events; those under way end.
-    Settling,
-    /// Clients that go from region to region, in a world where nothing is wrong.
-    Calm,
-}
-
-enum Event {
-    Request { region: usize },
+pub(crate) enum Event {
     Roam { roamer: usize },
     NextPolicy,
     Tables { region: usize, version: usize },
-    Tick { region: usize, life: u64 },
-    Frame { from: usize, to: usize, frame: Bytes },
-    SyncDone { region: usize, life: u64 },
-    Flush { region: usize, life: u64 },
     Flushed { region: usize, life: u64 },
-    NextFault,
-    Heal { from: usize, to: usize },
     Mend { region: usize },
     ClockRight { region: usize },
     Restart { region: usize, life: u64 },
@@ -136,9 +108,94 @@ enum Event {
     Die { region: usize },
     Leave { region: usize },
     Part { region: usize },
-    Start { region: usize },
-    Connect,
-    Down { a: usize, b: usize, connection: u64 },
+}
+
+impl Nodes for ReplicationScenario {
+    type Event = Event;
+    type About = About;
+
+    fn harness(&self) -> &Harness<Event, About> {
+        &self.sim
+    }
+
+    fn harness_mut(&mut self) -> &mut Harness<Event, About> {
+        &mut self.sim
+    }
+
+    fn machine(&self, index: usize) -> &Machine {
+        &self.regions[index].machine
+    }
+
+    fn machine_mut(&mut self, index: usize) -> &mut Machine {
+        &mut self.regions[index].machine
+    }
+
+    fn clocks(&self, index: usize) -> (Duration, u64) {
+        (self.regions[index].time(self.sim.now), self.regions[index].wall_ms(self.sim.now))
+    }
+
+    fn mistake(&self) -> impl Mistake + 'static {
+        self.options.bug
+    }
+}
+
+impl Scenario for ReplicationScenario {
+    fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Roam { roamer } => self.on_roam(roamer),
+            Event::NextPolicy => self.on_policy(),
+            Event::Tables { region, version } => self.on_tables(region, version),
+            Event::Flushed { region, life } => self.on_flushed(region, life),
+            Event::Mend { region } => self.on_mend(region),
+            Event::ClockRight { region } => self.on_clock_right(region),
+            Event::Restart { region, life } => self.on_restart(region, life),
+            Event::Fade { region } => self.fade(region),
+            Event::Die { region } => self.die(region),
+            Event::Leave { region } => self.leave(region),
+            Event::Part { region } => self.on_part(region),
+        }
+    }
+
+    fn on_tick(&mut self, index: usize) {
+        let repairs_from = self.repairs_from(index);
+        let region = &mut self.regions[index];
+        let (now, wall_ms) = (region.time(self.sim.now), region.wall_ms(self.sim.now));
+        let Some(member) = &mut region.machine.member else { return };
+        let (decided, before) = (member.counters().entries_decided, removed(member));
+        let mut out = Vec::new();
+        if let Some(from) = repairs_from {
+            // A member refuses a repair if anything stands in its way.
+            let _ = member.begin_repair(now, from);
+        }
+        member.tick(now, wall_ms, &mut out);
+        let (after, early) = removed(member);
+        let removed = after > before.0 && early == before.1;
+        region.filled |= member.filling().is_some();
+        if region.filled {
+            region.note_durable();
+        }
+        let dot = self.note_decided(index, decided);
+        self.history.removals.extend(dot.filter(|_| removed));
+        self.follow_up(index, out);
+        if let Err(error) = self.regions[index].machine.truncate()
+            && self.regions[index].failures() == self.regions[index].failures_at_start
+        {
+            self.sim.violation("disk", format!("region {index}: {error}"));
+        }
+        self.look_after(index);
+        self.check_claims(index);
+    }
+
+    fn on_flush(&mut self, index: usize) {
+        let region = &mut self.regions[index];
+        let Some(member) = region.machine.member.as_mut().filter(|_| region.flush.is_none()) else { return };
+        region.flush = member.begin_flush(true);
+        if region.flush.is_some() {
+            let (life, takes) = (region.machine.life, self.disk_takes(index, ms(50)));
+            self.sim.after(takes, Event::Flushed { region: index, life });
+            self.end_soon(index, life);
+        }
+    }
 }
 
 impl ReplicationScenario {
@@ -184,7 +241,6 @@ impl ReplicationScenario {
         });
         ReplicationScenario {
             regions: regions.collect(),
-            calls: (0..layout.node_count()).map(|_| Vec::new()).collect(),
             roamers: (0..roamers).map(|_| Roamer::default()).collect(),
             habits: Habits {
                 tables: plan.has_tables(),
@@ -193,39 +249,35 @@ impl ReplicationScenario {
             },
             restless: plan.has_tables() && rng.chance(60.0),
             plan,
-            network,
-            layout,
-            now: Duration::ZERO,
-            schedule: Schedule::new(),
             pulses: BTreeMap::new(),
             said: Said::default(),
             history: History { regions: count, ..History::default() },
-            trace: Trace::new(options.keep_trace),
             report: Report { seed, regions: count, ..Report::default() },
             options: options.clone(),
-            phase: Phase::Busy,
             calm_since: Duration::ZERO,
             newest: Vec::new(),
             started_last: 0,
             bad_clock: None,
             answer_bytes: forgetful.then(|| 512 << rng.below(10)),
-            calm_max: ms(1000 << rng.below(3)),
-            rng,
+            sim: {
+                let timing = Timing { fault: (ms(100), ms(1000 << rng.below(3))), ..TIMING };
+                Harness::new(rng, layout, network, timing, options.keep_trace)
+            },
         }
     }
 
     fn start_all(&mut self) {
         for region in 0..self.regions.len() {
             self.start(region);
-            self.after(self.rng.between(ms(1), ms(100)), Event::Request { region });
+            self.sim.plan(self.sim.rng.between(ms(1), ms(100)), ClusterEvent::Request { index: region });
         }
         for roamer in 0..self.roamers.len() {
-            self.after(self.rng.between(ms(1), ms(500)), Event::Roam { roamer });
+            self.sim.after(self.sim.rng.between(ms(1), ms(500)), Event::Roam { roamer });
         }
-        self.after(ms(1), Event::Connect);
-        self.after(self.rng.between(ms(100), ms(3000)), Event::NextFault);
+        self.sim.plan(ms(1), ClusterEvent::Connect);
+        self.sim.plan(self.sim.rng.between(ms(100), ms(3000)), ClusterEvent::NextFault);
         if self.restless {
-            self.after(self.rng.between(ms(100), ms(4000)), Event::NextPolicy);
+            self.sim.after(self.sim.rng.between(ms(100), ms(4000)), Event::NextPolicy);
         }
         self.plan_loss();
     }
@@ -234,109 +286,32 @@ impl ReplicationScenario {
         (0..self.regions.len()).for_each(|index| self.count_life(index));
         self.leave_out_lost();
         let violations = checkers::check_all(&self.regions, &self.history);
-        self.report.violations.extend(violations);
+        self.sim.violations(violations);
         self.report.acknowledged = self.history.acknowledged.len() as u64;
         self.report.numbered_reads =
             self.history.steps.iter().filter(|step| matches!(step, Step::Shown { .. })).count() as u64;
         self.report.held = self.history.promises.len() as u64;
         self.report.losses = self.losses();
-        self.report.simulated = self.now;
-        let (hash, lines) = self.trace.finish();
-        self.report.trace_hash = hash;
-        self.report.trace = lines;
-        self.report
-    }
-
-    fn after(&mut self, delay: Duration, event: Event) {
-        self.schedule.plan(self.now + delay, event);
-    }
-
-    fn advance_to(&mut self, end: Duration) {
-        while let Some((at, event)) = self.schedule.next(end) {
-            self.now = at;
-            self.on_event(event);
-        }
-        self.now = end;
-    }
-
-    fn on_event(&mut self, event: Event) {
-        match event {
-            Event::Request { region } => self.on_request(region),
-            Event::Roam { roamer } => self.on_roam(roamer),
-            Event::NextPolicy => self.on_policy(),
-            Event::Tables { region, version } => self.on_tables(region, version),
-            Event::Tick { region, life } => self.on_tick(region, life),
-            Event::Frame { from, to, frame } => self.on_frame(from, to, frame),
-            Event::SyncDone { region, life } => self.on_sync_done(region, life),
-            Event::Flush { region, life } => self.on_flush(region, life),
-            Event::Flushed { region, life } => self.on_flushed(region, life),
-            Event::Mend { region } => self.on_mend(region),
-            Event::ClockRight { region } => self.on_clock_right(region),
-            Event::Restart { region, life } => self.on_restart(region, life),
-            Event::Fade { region } => self.fade(region),
-            Event::Die { region } => self.die(region),
-            Event::Leave { region } => self.leave(region),
-            Event::Part { region } => self.on_part(region),
-            Event::NextFault => self.on_fault(),
-            Event::Heal { from, to } => self.network.set_cut(from, to, false),
-            Event::Start { region } => self.start(region),
-            Event::Connect => self.on_connect(),
-            Event::Down { a, b, connection } => self.part(a, b, connection),
-        }
-    }
-
-    fn on_tick(&mut self, index: usize, life: u64) {
-        let repairs_from = self.repairs_from(index);
-        let region = &mut self.regions[index];
-        let (now, wall_ms) = (region.time(self.now), region.wall_ms(self.now));
-        let Some(member) = region.machine.member.as_mut().filter(|_| region.machine.life == life) else { return };
-        let (decided, before) = (member.counters().entries_decided, removed(member));
-        let mut out = Vec::new();
-        if let Some(from) = repairs_from {
-            // A member refuses a repair if anything stands in its way.
-            let _ = member.begin_repair(now, from);
-        }
-        member.tick(now, wall_ms, &mut out);
-        let (after, early) = removed(member);
-        let removed = after > before.0 && early == before.1;
-        region.filled |= member.filling().is_some();
-        if region.filled {
-            region.note_durable();
-        }
-        let dot = self.note_decided(index, decided);
-        self.history.removals.extend(dot.filter(|_| removed));
-        self.send(index, out);
-        self.serve(index);
-        self.sync_soon(index);
-        if let Err(error) = self.regions[index].machine.truncate()
-            && self.regions[index].failures() == self.regions[index].failures_at_start
-        {
-            self.report.violations.push(Violation { checker: "disk", what: format!("region {index}: {error}") });
-        }
-        self.look_after(index);
-        self.check_claims(index);
-        self.after(ms(10), Event::Tick { region: index, life });
+        let Outcome { simulated, violations, refused, trace_hash, trace } = self.sim.finish();
+        Report { simulated, violations, refused, trace_hash, trace, ..self.report }
     }
 
     /// Compares a region's rows with those that it claims to have: now and then, and more often during a state transfer.
     fn check_claims(&mut self, index: usize) {
-        let turn = self.now.as_millis() as u64 / 10 + 7 * index as u64;
+        let turn = self.sim.now.as_millis() as u64 / 10 + 7 * index as u64;
         let Some(member) = &self.regions[index].machine.member else { return };
         self.history.merged |= member.counters().merges > 0;
         if !turn.is_multiple_of(if member.is_filling() { CLAIMS_EVERY_FILLING } else { CLAIMS_EVERY }) {
             return;
         }
         let wrong = checkers::claims(&self.regions[index], &self.history.entries, self.history.merged);
-        if !wrong.is_empty() {
-            self.trace.line(self.now, format_args!("{index} claims what it does not have: {wrong:?}"));
-        }
-        self.report.violations.extend(wrong);
+        self.sim.violations(wrong);
     }
 
     /// The node from which a region is to be repaired now, if it is. Chosen without the random numbers, so that other worlds stay as they are.
     fn repairs_from(&self, index: usize) -> Option<NodeId> {
-        let turn = self.now.as_millis() as usize / 10 + 31 * index;
-        let due = self.options.repairs && self.now < self.options.busy && turn.is_multiple_of(97);
+        let turn = self.sim.now.as_millis() as usize / 10 + 31 * index;
+        let due = self.options.repairs && self.sim.now < self.options.busy && turn.is_multiple_of(97);
         due.then(|| self.regions[(index + 1 + turn / 97 % (self.regions.len() - 1)) % self.regions.len()].node)
     }
 
@@ -355,12 +330,10 @@ impl ReplicationScenario {
         let hash = xxh3_128(bytes);
         if self.regions[index].given_up {
             let what = format!("region {index} decided {dot} after it had given up");
-            self.report.violations.push(Violation { checker: "health", what });
+            self.sim.violation("health", what);
         }
         if self.history.decided.insert(dot, hash).is_some_and(|before| before != hash) {
-            self.report
-                .violations
-                .push(Violation { checker: "dots", what: format!("{dot} was used for two different entries") });
+            self.sim.violation("dots", format!("{dot} was used for two different entries"));
         }
         if let Ok(entry) = Entry::decode(bytes.clone()) {
             self.check_clock(index, &entry);
@@ -370,24 +343,10 @@ impl ReplicationScenario {
 
     /// How long the next operation of a region's disk takes.
     fn disk_takes(&self, index: usize, at_most: Duration) -> Duration {
-        match self.now < self.regions[index].slow_until {
-            true => self.rng.between(ms(100), ms(5000)),
-            false => self.rng.between(Duration::from_micros(100), at_most),
+        match self.sim.now < self.regions[index].slow_until {
+            true => self.sim.rng.between(ms(100), ms(5000)),
+            false => self.sim.rng.between(Duration::from_micros(100), at_most),
         }
-    }
-
-    fn on_flush(&mut self, index: usize, life: u64) {
-        let region = &mut self.regions[index];
-        let Some(member) = region.machine.member.as_mut().filter(|_| region.machine.life == life) else { return };
-        if region.flush.is_none() {
-            region.flush = member.begin_flush(true);
-            if region.flush.is_some() {
-                let takes = self.disk_takes(index, ms(50));
-                self.after(takes, Event::Flushed { region: index, life });
-                self.end_soon(index, life);
-            }
-        }
-        self.after(self.rng.between(ms(200), ms(4000)), Event::Flush { region: index, life });
     }
 
     fn on_flushed(&mut self, index: usize, life: u64) {
@@ -397,15 +356,15 @@ impl ReplicationScenario {
         // The store must not know of a write that the journal may still lose; waiting for that is the driver's part.
         if position > member.durable() && self.options.bug != Some(Bug::StoreAheadOfJournal) {
             region.flush = Some((job, position));
-            return self.after(ms(5), Event::Flushed { region: index, life });
+            return self.sim.after(ms(5), Event::Flushed { region: index, life });
         }
         let failures = region.store.failures();
         let flushed = member.finish_flush(job.run());
-        self.trace.line(self.now, format_args!("{index} flush {}", flushed.is_ok()));
+        self.sim.note(format_args!("{index} flush {}", flushed.is_ok()));
         if let Err(error) = flushed
             && self.regions[index].store.failures() == failures
         {
-            self.report.violations.push(Violation { checker: "disk", what: format!("region {index}: {error}") });
+            self.sim.violation("disk", format!("region {index}: {error}"));
         }
         self.look_after(index);
     }
@@ -424,7 +383,9 @@ const FORGETFUL_PERCENT: f64 = 40.0;
 /// How many ticks of a region lie between two comparisons of its rows with its claims.
 const CLAIMS_EVERY: u64 = 200;
 const CLAIMS_EVERY_FILLING: u64 = 10;
-
-const fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
+const TIMING: Timing = Timing {
+    request: (ms(1), ms(120)),
+    fault: (ms(100), ms(1000)),
+    flush: (ms(200), ms(4000)),
+    detection: (ms(50), ms(3000)),
+};

@@ -14,17 +14,18 @@ use super::control::tagged_key;
 use super::workload::About;
 use super::writes::Kind;
 use crate::clients::{Words, words};
+use crate::cluster::Calls;
 use crate::cluster::call::Call;
 
 impl FailoverScenario {
     /// A client changes two or three keys with `MULTI` or with a script.
     pub(super) fn send_transaction(&mut self, index: usize, table: &'static str) {
         let (group, first, count) =
-            (self.rng.below(2) as usize, self.rng.below(HASHES), 2 + self.rng.below(2) as usize);
+            (self.sim.rng.below(2) as usize, self.sim.rng.below(HASHES), 2 + self.sim.rng.below(2) as usize);
         let keys: Vec<String> = (first..).take(count).map(|number| hash_key(table, group, number % HASHES)).collect();
         let write = self.add_write(table, keys[0].clone(), Kind::Transaction { keys: count });
         let name = &self.writes[write].name;
-        let steps = if self.rng.chance(75.0) {
+        let steps = if self.sim.rng.chance(75.0) {
             let increments = keys.iter().map(|key| words(&format!("HINCRBY {key} {name} 1")));
             [words("MULTI")].into_iter().chain(increments).chain([words("EXEC")]).collect()
         } else {
@@ -35,9 +36,9 @@ impl FailoverScenario {
 
     /// A client sends up to eight writes with one primary, without waiting for replies in between.
     pub(super) fn send_pipeline(&mut self, index: usize, table: &'static str) {
-        let (group, first) = (self.rng.below(2) as usize, self.writes.len());
-        for _ in 0..=self.rng.below(8) {
-            self.add_write(table, hash_key(table, group, self.rng.below(HASHES)), Kind::Increment);
+        let (group, first) = (self.sim.rng.below(2) as usize, self.writes.len());
+        for _ in 0..=self.sim.rng.below(8) {
+            self.add_write(table, hash_key(table, group, self.sim.rng.below(HASHES)), Kind::Increment);
         }
         let writes = first..self.writes.len();
         let steps: Vec<Words> = self.writes[writes.clone()].iter().map(|write| write.words()).collect();
@@ -65,7 +66,7 @@ impl FailoverScenario {
             }
             Reply::Error(_) => self.on_write_reply(write, reply),
             // No command of these transactions can fail by itself. If all failed, the client must be told so as a whole.
-            _ => self.violation("atomicity", format!("{} was answered with {reply:?}", self.writes[write].name)),
+            _ => self.sim.violation("atomicity", format!("{} was answered with {reply:?}", self.writes[write].name)),
         }
     }
 
@@ -81,7 +82,7 @@ impl FailoverScenario {
             let keys = sizes.get(name).filter(|keys| **keys != changed)?;
             Some(format!("{name} changed {changed} of its {keys} keys in {}", one.dot))
         });
-        partial.collect::<Vec<_>>().into_iter().for_each(|what| self.violation("atomicity", what));
+        partial.collect::<Vec<_>>().into_iter().for_each(|what| self.sim.violation("atomicity", what));
     }
 
     /// The writes of one connection that count were executed in the order in which they were sent.
@@ -97,7 +98,7 @@ impl FailoverScenario {
             Some(format!("{} ({}) ran after {} ({})", pair[0].0, pair[0].1.dot, pair[1].0, pair[1].1.dot))
         };
         let swaps: Vec<String> = self.pipelines.iter().filter_map(first_swap).collect();
-        swaps.into_iter().for_each(|what| self.violation("order", what));
+        swaps.into_iter().for_each(|what| self.sim.violation("order", what));
     }
 }
 

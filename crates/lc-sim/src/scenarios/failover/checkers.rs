@@ -12,6 +12,7 @@ use super::control::{FAR, NEAR, key};
 use super::workload::{About, number_of};
 use super::{FailoverScenario, writes};
 use crate::clients::words;
+use crate::cluster::Calls;
 use crate::cluster::call::Call;
 
 /// A decided write of a client.
@@ -81,7 +82,7 @@ impl FailoverScenario {
                 found.push(format!("{} on {} was acknowledged and {fate}", write.name, write.key));
             }
         }
-        found.into_iter().for_each(|what| self.violation("acknowledged", what));
+        found.into_iter().for_each(|what| self.sim.violation("acknowledged", what));
     }
 
     /// No request is carried out twice.
@@ -95,7 +96,7 @@ impl FailoverScenario {
                 found.push(format!("{name} on {} counts as {other} and as {}", one.key, one.dot));
             }
         }
-        found.into_iter().for_each(|what| self.violation("twice", what));
+        found.into_iter().for_each(|what| self.sim.violation("twice", what));
     }
 
     /// A write whose client was told that it was not applied does not count.
@@ -106,7 +107,7 @@ impl FailoverScenario {
             let name = one.name.as_ref().filter(|name| refused.contains(name))?;
             Some(format!("{name} on {} was refused and counts as {}", one.key, one.dot))
         });
-        applied.collect::<Vec<_>>().into_iter().for_each(|what| self.violation("refused", what));
+        applied.collect::<Vec<_>>().into_iter().for_each(|what| self.sim.violation("refused", what));
     }
 
     /// Every counter is the number of increments that count.
@@ -117,7 +118,7 @@ impl FailoverScenario {
             for index in 0..self.places.len() {
                 let line = words(&format!("WITH READ eventual GET {key}"));
                 let tables = self.places[index].machine.tables.clone();
-                let mut call = Call::new(About::Any, Vec::new(), self.now, tables);
+                let mut call = Call::new(About::Any, Vec::new(), self.sim.now, tables);
                 let line: Vec<&[u8]> = line.iter().map(Vec::as_slice).collect();
                 let reply = self.with_client(index, &mut call, |session, client| session.execute(&line, client));
                 let shown = match &reply {
@@ -127,7 +128,7 @@ impl FailoverScenario {
                 };
                 if shown != counted {
                     let what = format!("{index} shows {reply:?} for {key}, and {counted} increments count");
-                    self.violation("counted", what);
+                    self.sim.violation("counted", what);
                 }
             }
         }
@@ -164,7 +165,7 @@ impl FailoverScenario {
                 found.push(format!("{index} {wrongly} {:?}", Bytes::copy_from_slice(row)));
             }
         }
-        found.into_iter().for_each(|what| self.violation("stranded", what));
+        found.into_iter().for_each(|what| self.sim.violation("stranded", what));
     }
 
     fn check_equal(&mut self) {
@@ -174,7 +175,7 @@ impl FailoverScenario {
             .map(|place| place.machine.member.as_ref().map(|member| member.snapshot().digest))
             .collect();
         if digests.iter().any(|digest| *digest != digests[0]) {
-            self.violation("digests", format!("{digests:x?}"));
+            self.sim.violation("digests", format!("{digests:x?}"));
         }
     }
 }

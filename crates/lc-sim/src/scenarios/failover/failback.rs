@@ -9,7 +9,8 @@ use std::time::Duration;
 use lc_catalogue::Change;
 
 use super::control::{FAR, NEAR, primary_in};
-use super::{Event, FailoverScenario, ms};
+use super::{Event, FailoverScenario};
+use crate::cluster::{ClusterEvent, InFlight, ms};
 
 pub(super) struct Failback {
     table: &'static str,
@@ -18,7 +19,7 @@ pub(super) struct Failback {
     /// The node whose link to the first primary is slow.
     slow: usize,
     /// The frames that wait on that link; `None`: the link is not slow in this failback.
-    delayed: Option<Vec<Event>>,
+    delayed: Option<Vec<InFlight>>,
     step: Step,
     give_up_at: Duration,
 }
@@ -41,16 +42,16 @@ impl FailoverScenario {
     pub(super) fn begin_failback(&mut self, table: &'static str) {
         let Some(node) = self.primary_of(table) else { return };
         let slow = self.in_another_region(node);
-        self.trace.line(self.now, format_args!("failback of {table} to {node} begins"));
-        let delayed = self.rng.chance(70.0).then(Vec::new);
+        self.sim.note(format_args!("failback of {table} to {node} begins"));
+        let delayed = self.sim.rng.chance(70.0).then(Vec::new);
         self.failback =
-            Some(Failback { table, node, slow, delayed, step: Step::Partition, give_up_at: self.now + PATIENCE });
+            Some(Failback { table, node, slow, delayed, step: Step::Partition, give_up_at: self.sim.now + PATIENCE });
         self.send_pipeline(slow, table);
-        self.after(self.rng.between(ms(1), ms(600)), Event::Failback);
+        self.sim.after(self.sim.rng.between(ms(1), ms(600)), Event::Failback);
     }
 
     /// The queue of a link that delays its frames until the failback is over.
-    pub(super) fn delayed_frames(&mut self, from: usize, to: usize) -> Option<&mut Vec<Event>> {
+    pub(super) fn delayed_frames(&mut self, from: usize, to: usize) -> Option<&mut Vec<InFlight>> {
         self.failback.as_mut().filter(|failback| (failback.slow, failback.node) == (from, to))?.delayed.as_mut()
     }
 
@@ -59,44 +60,46 @@ impl FailoverScenario {
         let Failback { table, node, slow, step, give_up_at, .. } = failback;
         let others: Vec<usize> = (0..self.places.len()).filter(|&other| other != node && other != slow).collect();
         let successor = self.primary_of(table).filter(|primary| *primary != node);
-        let is_over = !self.busy || self.now >= give_up_at;
-        let mut pause = self.rng.between(ms(20), ms(200));
+        let is_over = !self.sim.is_busy() || self.sim.now >= give_up_at;
+        let mut pause = self.sim.rng.between(ms(20), ms(200));
         match step {
             Step::Partition if !is_over => {
-                others.iter().for_each(|&other| self.partition(node, other, PATIENCE));
-                self.cut(node, slow, PATIENCE);
+                others.iter().for_each(|&other| self.sim.partition(node, other, PATIENCE));
+                self.sim.cut(node, slow, PATIENCE);
                 failback.step = Step::AwaitFailover;
             }
             Step::AwaitFailover if successor.is_some() || is_over => {
                 failback.step = Step::Return;
-                pause = self.rng.between(ms(20), ms(1500));
+                pause = self.sim.rng.between(ms(20), ms(1500));
             }
             Step::Return => {
                 for other in others.into_iter().chain([slow]) {
-                    self.network.set_cut(node, other, false);
-                    self.network.set_cut(other, node, false);
+                    self.sim.network.set_cut(node, other, false);
+                    self.sim.network.set_cut(other, node, false);
                 }
-                failback.step = if self.rng.chance(60.0) { Step::MoveBack } else { Step::FailOverAgain };
+                failback.step = if self.sim.rng.chance(60.0) { Step::MoveBack } else { Step::FailOverAgain };
             }
             Step::AwaitFailover => {}
             Step::End => {
                 // The frames arrive in order, a little apart.
                 let frames = failback.delayed.into_iter().flatten().zip(0..);
-                return frames.for_each(|(frame, place)| self.after(Duration::from_micros(100) * place, frame));
+                return frames.for_each(|(frame, place)| {
+                    self.sim.plan(Duration::from_micros(100) * place, ClusterEvent::Frame(frame))
+                });
             }
             _ if is_over || self.primary_of(table) == Some(node) => {
                 failback.step = Step::End;
-                pause = self.rng.between(ms(20), ms(2000));
+                pause = self.sim.rng.between(ms(20), ms(2000));
             }
             Step::MoveBack if successor.is_some() => self.begin_move(table, node),
             Step::FailOverAgain => {
-                successor.into_iter().for_each(|next| self.crash(next, self.rng.between(ms(3000), ms(7000))));
+                successor.into_iter().for_each(|next| self.crash(next, self.sim.rng.between(ms(3000), ms(7000))));
                 failback.step = Step::AwaitFailback;
             }
             Step::Partition | Step::MoveBack | Step::AwaitFailback => {}
         }
         self.failback = Some(failback);
-        self.after(pause, Event::Failback);
+        self.sim.after(pause, Event::Failback);
     }
 
     /// Counts the tables that the newest catalogue version gives back to a primary that lost them in a failover.

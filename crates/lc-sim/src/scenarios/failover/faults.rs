@@ -5,40 +5,55 @@ use std::time::Duration;
 use super::control::{FAR, NEAR, primary_in};
 use super::place::DiskFault;
 use super::workload::About;
-use super::{BUSY, Event, FailoverScenario, ms};
+use super::{BUSY, Event, FailoverScenario};
+use crate::cluster::{ClusterEvent, EventLoop, Faults, Phase, ms};
 
-impl FailoverScenario {
-    pub(super) fn on_fault(&mut self) {
-        if !self.busy {
-            return;
-        }
-        self.after(self.rng.between(ms(300), ms(5000)), Event::NextFault);
+impl Faults for FailoverScenario {
+    fn on_fault(&mut self) {
         // Most further faults would only keep a failback from completing.
-        if self.failback.is_some() && self.rng.chance(85.0) {
+        if self.failback.is_some() && self.sim.rng.chance(85.0) {
             return;
         }
         let is_first = self.report.faults == 0;
-        if self.failback.is_none() && self.now < BUSY / 2 && self.rng.chance(if is_first { 40.0 } else { 10.0 }) {
+        if self.failback.is_none() && self.sim.now < BUSY / 2 && self.sim.rng.chance(if is_first { 40.0 } else { 10.0 })
+        {
             self.report.faults += 1;
-            return self.begin_failback(if self.rng.chance(50.0) { NEAR } else { FAR });
+            return self.begin_failback(if self.sim.rng.chance(50.0) { NEAR } else { FAR });
         }
-        let first = if self.rng.chance(60.0) { self.a_home() } else { self.any() };
-        let lasts = self.rng.between(ms(100), ms(7000));
+        let first = if self.sim.rng.chance(60.0) { self.a_home() } else { self.any() };
+        let lasts = self.sim.rng.between(ms(100), ms(7000));
         self.strike(first, lasts);
-        if self.rng.chance(25.0) {
+        if self.sim.rng.chance(25.0) {
             // The region that alone has the last writes may be lost with their home.
             let second = self.any();
             self.strike(second, lasts);
         }
     }
 
+    fn boot(&mut self, index: usize) {
+        let outcome = self.places[index].start(self.bug);
+        self.started(index, outcome);
+    }
+
+    fn synced(&mut self, index: usize, outcome: Result<(), lc_member::Error>, _is_excused: bool) {
+        if let Err(error) = outcome {
+            self.on_disk_error(index, &error);
+        }
+    }
+
+    fn disk_hangs(&self, index: usize) -> bool {
+        self.places[index].disk_fault == Some(DiskFault::Hangs)
+    }
+}
+
+impl FailoverScenario {
     pub(super) fn any(&self) -> usize {
-        self.rng.below(self.places.len() as u64) as usize
+        self.sim.rng.below(self.places.len() as u64) as usize
     }
 
     /// A region that decides one of the tables, by the latest version of the catalogue.
     fn a_home(&self) -> usize {
-        let table = if self.rng.chance(50.0) { NEAR } else { FAR };
+        let table = if self.sim.rng.chance(50.0) { NEAR } else { FAR };
         self.primary_of(table).unwrap_or_else(|| self.any())
     }
 
@@ -49,27 +64,27 @@ impl FailoverScenario {
 
     /// A random node outside the region of this one.
     pub(super) fn in_another_region(&self, index: usize) -> usize {
-        let is_apart = |other: &usize| self.layout.region_of(*other) != self.layout.region_of(index);
+        let is_apart = |other: &usize| self.sim.layout.region_of(*other) != self.sim.layout.region_of(index);
         let others: Vec<usize> = (0..self.places.len()).filter(is_apart).collect();
-        others[self.rng.below(others.len() as u64) as usize]
+        others[self.sim.rng.below(others.len() as u64) as usize]
     }
 
     fn strike(&mut self, region: usize, lasts: Duration) {
         self.report.faults += 1;
-        let other = (region + 1 + self.rng.below(self.places.len() as u64 - 1) as usize) % self.places.len();
-        match self.rng.below(16) {
-            0 => self.partition(region, other, lasts),
-            1 => self.cut(region, other, lasts),
+        let other = (region + 1 + self.sim.rng.below(self.places.len() as u64 - 1) as usize) % self.places.len();
+        match self.sim.rng.below(16) {
+            0 => self.sim.partition(region, other, lasts),
+            1 => self.sim.cut(region, other, lasts),
             2 => self.stall(region, lasts),
             3..6 => {
                 // Now and then only what the region sends, or only what it is sent, is lost.
-                let ways = self.rng.below(5);
+                let ways = self.sim.rng.below(5);
                 for other in (0..self.places.len()).filter(|&other| other != region) {
                     if ways != 0 {
-                        self.cut(region, other, lasts);
+                        self.sim.cut(region, other, lasts);
                     }
                     if ways != 1 {
-                        self.cut(other, region, lasts);
+                        self.sim.cut(other, region, lasts);
                     }
                 }
             }
@@ -79,47 +94,42 @@ impl FailoverScenario {
                 self.delay_link(other, region, lasts * 2);
                 self.delay_link(region, other, lasts * 2);
             }
-            9 | 10 => self.break_disk(region, DiskFault::ALL[self.rng.below(3) as usize], lasts),
+            9 | 10 => self.break_disk(region, DiskFault::ALL[self.sim.rng.below(3) as usize], lasts),
             11 | 12 => self.begin_stop(region, lasts),
             _ => self.crash(region, lasts),
         }
     }
 
-    pub(super) fn partition(&mut self, a: usize, b: usize, lasts: Duration) {
-        self.cut(a, b, lasts);
-        self.cut(b, a, lasts);
-    }
-
     /// Partitions the regions of two nodes from each other, and from no other region.
     pub(super) fn partition_regions(&mut self, a: usize, b: usize, lasts: Duration) {
-        let layout = self.layout;
+        let layout = self.sim.layout;
         for one in layout.nodes_beside(a) {
-            layout.nodes_beside(b).for_each(|other| self.partition(one, other, lasts));
+            layout.nodes_beside(b).for_each(|other| self.sim.partition(one, other, lasts));
         }
     }
 
     /// One direction of a link delivers nothing for a while, and everything afterwards. The link stays up.
     pub(super) fn delay_link(&mut self, from: usize, to: usize, lasts: Duration) {
-        self.trace.line(self.now, format_args!("{from} is slow towards {to} for {lasts:?}"));
-        self.network.stall(from, to, self.now, self.now + lasts);
+        self.sim.note(format_args!("{from} is slow towards {to} for {lasts:?}"));
+        self.sim.network.stall(from, to, self.sim.now, self.sim.now + lasts);
     }
 
     pub(super) fn break_disk(&mut self, index: usize, fault: DiskFault, lasts: Duration) {
         if self.places[index].disk_fault.is_some() || self.places[index].machine.member.is_none() {
             return;
         }
-        self.trace.line(self.now, format_args!("{index} has a disk fault for {lasts:?}: {fault:?}"));
+        self.sim.note(format_args!("{index} has a disk fault for {lasts:?}: {fault:?}"));
         self.report.disk_faults += 1;
         self.places[index].break_disk(fault);
-        self.after(lasts, Event::Mend { region: index });
+        self.sim.after(lasts, Event::Mend { region: index });
     }
 
     /// Repairs a disk. A node restarts if its disk has failed, and must resume by itself after any other fault.
     pub(super) fn mend_disk(&mut self, index: usize) {
         let Some(fault) = self.places[index].disk_fault else { return };
-        self.trace.line(self.now, format_args!("{index} has a working disk again"));
+        self.sim.note(format_args!("{index} has a working disk again"));
         if fault == DiskFault::Fails {
-            self.crash(index, self.rng.between(ms(20), ms(500)));
+            self.crash(index, self.sim.rng.between(ms(20), ms(500)));
         }
         self.places[index].mend_disk();
     }
@@ -127,30 +137,17 @@ impl FailoverScenario {
     /// Only a disk with a fault may return errors.
     pub(super) fn on_disk_error(&mut self, index: usize, error: &lc_member::Error) {
         match self.places[index].disk_fault {
-            Some(_) => self.trace.line(self.now, format_args!("{index} cannot write: {error}")),
-            None => self.violation("disk", format!("{index}: {error}")),
+            Some(_) => self.sim.note(format_args!("{index} cannot write: {error}")),
+            None => self.sim.violation("disk", format!("{index}: {error}")),
         }
     }
 
     /// All frames of a region are late.
     fn stall(&mut self, region: usize, lasts: Duration) {
-        self.trace.line(self.now, format_args!("{region} is slow for {lasts:?}"));
+        self.sim.note(format_args!("{region} is slow for {lasts:?}"));
         for other in (0..self.places.len()).filter(|&other| other != region) {
-            self.network.stall(region, other, self.now, self.now + lasts);
+            self.sim.network.stall(region, other, self.sim.now, self.sim.now + lasts);
         }
-    }
-
-    pub(super) fn cut(&mut self, from: usize, to: usize, lasts: Duration) {
-        self.trace.line(self.now, format_args!("{from} cut from {to} for {lasts:?}"));
-        self.network.set_cut(from, to, true);
-        self.after(lasts, Event::Heal { from, to });
-        self.notice_down(from, to);
-    }
-
-    fn notice_down(&mut self, a: usize, b: usize) {
-        let connection = self.network.connection(a, b);
-        let delay = self.rng.between(ms(50), ms(3000));
-        self.after(delay, Event::Down { a, b, connection });
     }
 
     pub(super) fn crash(&mut self, index: usize, lasts: Duration) {
@@ -159,47 +156,27 @@ impl FailoverScenario {
         if self.places[index].machine.member.is_none() {
             return;
         }
-        let by_power = self.rng.chance(60.0);
-        self.places[index].end(&self.rng, by_power);
-        self.trace.line(self.now, format_args!("{index} ends, by power: {by_power}"));
-        for call in std::mem::take(&mut self.calls[index]) {
+        let by_power = self.sim.rng.chance(60.0);
+        self.places[index].end(&self.sim.rng, by_power);
+        self.sim.note(format_args!("{index} ends, by power: {by_power}"));
+        for call in std::mem::take(&mut self.sim.calls[index]) {
             match call.about {
                 About::Write(write) => self.think_again(write),
                 About::Pop(worker) => self.on_worker_lost(worker),
                 _ => {}
             }
         }
-        for other in (0..self.places.len()).filter(|&other| other != index) {
-            self.notice_down(index, other);
-        }
-        self.after(lasts, Event::Start { region: index });
-    }
-
-    pub(super) fn start(&mut self, index: usize) {
-        let place = &mut self.places[index];
-        if place.machine.member.is_some() {
-            return;
-        }
-        let started = place.start(self.bug);
-        let life = place.machine.life;
-        self.trace.line(self.now, format_args!("{index} starts"));
-        match started {
-            Ok(()) => {
-                self.after(ms(1), Event::Tick { region: index, life });
-                self.after(self.rng.between(ms(100), ms(2000)), Event::Flush { region: index, life });
-            }
-            Err(error) => self.violation("start", format!("{index}: {error}")),
-        }
+        self.sim.restart_after(index, lasts);
     }
 
     /// Ends all faults.
     pub(super) fn heal(&mut self) {
-        self.busy = false;
-        self.network.calm();
-        self.trace.line(self.now, format_args!("all is healed"));
+        self.sim.phase = Phase::Settling;
+        self.sim.network.calm();
+        self.sim.note(format_args!("all is healed"));
         for region in 0..self.places.len() {
             self.mend_disk(region);
-            self.after(ms(1), Event::Start { region });
+            self.sim.plan(ms(1), ClusterEvent::Start { index: region });
         }
     }
 }

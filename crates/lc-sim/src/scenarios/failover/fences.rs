@@ -31,7 +31,7 @@ impl FailoverScenario {
             fence.index == index && member.has_applied(&fence.beyond) && !member.adopted().covers_all(&fence.beyond)
         };
         for Fence { of, beyond, .. } in self.fences.extract_if(.., is_broken).collect::<Vec<_>>() {
-            self.violation("fences", format!("{index} has fenced node {of}, and has applied {beyond} since"));
+            self.sim.violation("fences", format!("{index} has fenced node {of}, and has applied {beyond} since"));
         }
     }
 }

@@ -1,56 +1,39 @@
-//! Frames on their way between regions.
+//! Frames between nodes: slow state transfers, frames that are held back across a failback, and seeded bugs.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use lc_member::{Frame, Outgoing, wire};
 
-use super::{Event, FailoverScenario};
-use crate::cluster::Cluster;
-use crate::cluster::network;
-use crate::settings::node;
+use super::FailoverScenario;
+use crate::cluster::{Frames, InFlight, Links};
 
-impl FailoverScenario {
-    /// Puts frames on their way, with the faults of the network.
-    pub(super) fn post(&mut self, from: usize, frames: Vec<Outgoing>) {
-        for Outgoing { to, frame, .. } in frames {
-            let to = usize::from(to.0) - 1;
-            if !self.network.is_up(from, to) || self.network.is_cut(from, to) {
-                continue;
-            }
-            let (weather, held_up) = (self.network.weather(from, to), self.network.held_up(from, to, self.now));
-            let is_transfer = !self.transfer_delay.is_zero() && self.busy && carries_records(&frame);
-            let held_up = held_up
-                + if is_transfer { self.rng.between(Duration::ZERO, self.transfer_delay) } else { Duration::ZERO };
-            let life = self.places[to].machine.life;
-            if let Some(delayed) = self.delayed_frames(from, to) {
-                delayed.push(Event::Frame { from, to, life, frame });
-                continue;
-            }
-            for delay in network::arrivals(&self.rng, &weather) {
-                self.after(delay + held_up, Event::Frame { from, to, life, frame: frame.clone() });
-            }
+impl Frames for FailoverScenario {
+    fn before_send(&mut self, from: usize, _frames: &mut Vec<Outgoing>) {
+        self.note_decided(from);
+    }
+
+    fn on_send(&mut self, from: usize, to: usize, frame: Bytes) {
+        let is_transfer = !self.transfer_delay.is_zero() && self.sim.is_busy() && carries_records(&frame);
+        let extra =
+            if is_transfer { self.sim.rng.between(Duration::ZERO, self.transfer_delay) } else { Duration::ZERO };
+        // No connection outlives a process, so a forwarded write never reaches the receiver's next process.
+        let frame = InFlight { from, to, life: Some(self.places[to].machine.life), frame };
+        match self.delayed_frames(from, to) {
+            Some(delayed) => delayed.push(frame),
+            None => self.transmit(frame, extra),
         }
     }
 
-    /// `life`: that of the receiver when the frame was sent. No connection outlives a process, so a write that was passed on does not reach the next one.
-    pub(super) fn on_frame(&mut self, from: usize, (to, life): (usize, u64), frame: Bytes) {
-        if self.network.is_cut(from, to) || self.places[to].machine.life != life {
-            return;
-        }
-        let place = &mut self.places[to];
-        let (now, wall_ms) = (place.time(self.now), place.wall_ms(self.now));
-        let Some(member) = &mut place.machine.member else { return };
-        let frame = self.bug.and_then(|bug| bug.falsified(&frame, member, &place.machine.in_use)).unwrap_or(frame);
+    fn on_frame(&mut self, from: usize, to: usize, frame: Bytes) -> Vec<Outgoing> {
+        let machine = &mut self.places[to].machine;
+        let Some(member) = &mut machine.member else { return Vec::new() };
+        let frame = self.bug.and_then(|bug| bug.falsified(&frame, member, &machine.in_use)).unwrap_or(frame);
         self.queues.delivering = Some(frame.clone());
-        let mut out = Vec::new();
-        if let Err(error) = member.frame(now, wall_ms, node(from), frame, &mut out) {
-            self.violation("frames", format!("{from} to {to}: {error}"));
-        }
-        self.send(to, out);
+        let out = self.receive(from, to, frame);
+        self.note_decided(to);
         self.queues.delivering = None;
-        self.serve(to);
-        self.sync_soon(to);
+        out
     }
 }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use lc_catalogue::Change;
 
 use super::control::{self, FAR, NEAR};
-use super::{Event, FailoverScenario, ms};
+use super::{Event, FailoverScenario};
+use crate::cluster::ms;
 
 /// A planned move that waits until every node is ready for it.
 pub(super) struct Move {
@@ -16,11 +17,11 @@ pub(super) struct Move {
 
 impl FailoverScenario {
     pub(super) fn plan_move(&mut self) {
-        if !self.busy {
+        if !self.sim.is_busy() {
             return;
         }
-        self.after(self.rng.between(ms(2000), ms(9000)), Event::Move);
-        let table = if self.rng.chance(50.0) { NEAR } else { FAR };
+        self.sim.after(self.sim.rng.between(ms(2000), ms(9000)), Event::Move);
+        let table = if self.sim.rng.chance(50.0) { NEAR } else { FAR };
         if self.failback.is_none() {
             self.begin_move(table, self.any());
         }
@@ -28,19 +29,19 @@ impl FailoverScenario {
 
     /// An operator asks to move a table to the region of node `to`.
     pub(super) fn begin_move(&mut self, table: &str, to: usize) {
-        let change = Box::new(control::move_to(table, &self.layout.region_name_of(to)));
+        let change = Box::new(control::move_to(table, &self.sim.layout.region_name_of(to)));
         let asked = self.any();
         if self.moving.is_some() || !self.reaches_most(asked) {
             return;
         }
         let prepare = Change::Prepare { change: change.clone() };
         // An operator hears why a move is refused: the table may be there already.
-        if self.control.apply(self.now, &prepare) == Ok(true)
+        if self.control.apply(self.sim.now, &prepare) == Ok(true)
             && let Some(version) = self.control.last().preparing().map(|preparing| preparing.version)
         {
-            self.moving = Some(Move { version, change, until: self.now + PATIENCE });
+            self.moving = Some(Move { version, change, until: self.sim.now + PATIENCE });
             self.spread(&prepare);
-            self.after(ms(50), Event::MoveOn);
+            self.sim.after(ms(50), Event::MoveOn);
         }
     }
 
@@ -52,16 +53,16 @@ impl FailoverScenario {
         let is_agreed = (0..self.places.len()).any(|index| self.reaches_most(index));
         let next = match awaited.is_empty() {
             true if is_agreed => Change::Prepared { version: moving.version, change: moving.change },
-            false if is_agreed && self.now >= moving.until => Change::CallOff { version: moving.version },
+            false if is_agreed && self.sim.now >= moving.until => Change::CallOff { version: moving.version },
             _ => {
                 self.moving = Some(moving);
-                return self.after(self.rng.between(ms(20), ms(200)), Event::MoveOn);
+                return self.sim.after(self.sim.rng.between(ms(20), ms(200)), Event::MoveOn);
             }
         };
-        match self.control.apply(self.now, &next) {
+        match self.control.apply(self.sim.now, &next) {
             Ok(true) => self.spread(&next),
             Ok(false) => {}
-            Err(refused) => self.trace.line(self.now, format_args!("the move is refused: {refused}")),
+            Err(refused) => self.sim.note(format_args!("the move is refused: {refused}")),
         }
     }
 }

@@ -1,10 +1,11 @@
 //! Outages that writes must survive. Each begins in a healthy cluster and lasts until the clients are answered, so
 //! healing cannot hide a failover that never happens.
 
+use super::FailoverScenario;
 use super::control::FAR;
 use super::place::DiskFault;
 use super::settling::RECOVER_MAX;
-use super::{FailoverScenario, ms};
+use crate::cluster::ms;
 
 /// A single failure at the primary of a table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -17,13 +18,13 @@ pub(super) enum Outage {
 impl FailoverScenario {
     /// Runs one outage in half of the worlds; returns whether the cluster is settled afterwards.
     pub(super) fn survive_outage(&mut self) -> bool {
-        let outage = match self.rng.below(8) {
+        let outage = match self.sim.rng.below(8) {
             0 => Outage::Partition,
             number @ 1..4 => Outage::Disk(DiskFault::ALL[number as usize - 1]),
             _ => return true,
         };
         let Some(primary) = self.primary_of(FAR) else { return true };
-        self.trace.line(self.now, format_args!("outage at {primary}: {outage:?}"));
+        self.sim.note(format_args!("outage at {primary}: {outage:?}"));
         self.report.outages += 1;
         let lasts = RECOVER_MAX + ms(1000);
         let (checker, clients): (_, Vec<usize>) = match outage {

@@ -16,10 +16,10 @@ use super::checkers::Decided;
 use super::control::tagged_key;
 use super::workload::About;
 use super::writes::{Kind, was_not_applied};
-use super::{Event, FailoverScenario, ms};
+use super::{Event, FailoverScenario};
 use crate::clients::words;
-use crate::cluster::Cluster;
 use crate::cluster::call::Call;
+use crate::cluster::{Calls, ms};
 
 #[derive(Default)]
 pub(super) struct Queues {
@@ -51,11 +51,11 @@ impl FailoverScenario {
     pub(super) fn start_worker(&mut self, index: usize, table: &'static str) {
         let worker = self.queues.workers.len();
         let key = tagged_key(table, 0, &format!("worker{worker};"));
-        let timeout_ms = if self.rng.chance(30.0) { 0 } else { 200 + self.rng.below(3000) };
+        let timeout_ms = if self.sim.rng.chance(30.0) { 0 } else { 200 + self.sim.rng.below(3000) };
         let pop = words(&format!("BLPOP {key} {} {}", queue_key(table), timeout_ms as f64 / 1000.0));
         self.queues.workers.push(Worker { node: index, key, is_gone: false, reply: None });
-        if timeout_ms == 0 || self.rng.chance(30.0) {
-            self.after(self.rng.between(ms(1), ms(4000)), Event::HangUp { worker });
+        if timeout_ms == 0 || self.sim.rng.chance(30.0) {
+            self.sim.after(self.sim.rng.between(ms(1), ms(4000)), Event::HangUp { worker });
         }
         self.begin(index, vec![pop], About::Pop(worker));
     }
@@ -64,17 +64,17 @@ impl FailoverScenario {
     pub(super) fn hang_up(&mut self, worker: usize) {
         let index = self.queues.workers[worker].node;
         let is_blocked = |call: &Call<About>| call.about.worker() == Some(worker) && call.session.is_waiting();
-        let Some(at) = self.calls[index].iter().position(is_blocked) else { return };
-        self.trace.line(self.now, format_args!("{index} loses worker {worker}"));
+        let Some(at) = self.sim.calls[index].iter().position(is_blocked) else { return };
+        self.sim.note(format_args!("{index} loses worker {worker}"));
         self.queues.workers[worker].is_gone = true;
         self.report.hang_ups += 1;
-        let mut call = self.calls[index].remove(at);
+        let mut call = self.sim.calls[index].remove(at);
         if call.session.waits_elsewhere() {
             self.with_client(index, &mut call, |session, client| {
                 client.request.cancel(client.member, client.now, client.out);
                 session.give_up();
             });
-            self.calls[index].push(call);
+            self.sim.calls[index].push(call);
         } else {
             self.queues.workers[worker].reply = Some(Reply::NilArray);
             self.close(index, &mut call);
@@ -84,7 +84,7 @@ impl FailoverScenario {
 
     /// Closes the connections of all workers of a node.
     pub(super) fn hang_up_all(&mut self, index: usize) {
-        let workers: Vec<usize> = self.calls[index].iter().filter_map(|call| call.about.worker()).collect();
+        let workers: Vec<usize> = self.sim.calls[index].iter().filter_map(|call| call.about.worker()).collect();
         workers.into_iter().for_each(|worker| self.hang_up(worker));
     }
 
@@ -114,13 +114,13 @@ impl FailoverScenario {
         }
         let named = entry.ops.iter().filter_map(Op::key).find_map(|key| worker_of(key));
         let Some(number) = named.or(self.queues.executing) else {
-            return self.violation("pops", format!("{} pops an element for no worker", entry.dot));
+            return self.sim.violation("pops", format!("{} pops an element for no worker", entry.dot));
         };
         self.queues.pops.insert(entry.dot, number);
         let Worker { node, key, is_gone, .. } = &self.queues.workers[number];
         let is_requested = self.queues.delivering.clone().is_some_and(|frame| asks_to_pop(frame, key));
         if *is_gone && *node != index && !is_requested {
-            self.violation("pops", format!("{index} pops for worker {number} of node {node}, which is gone"));
+            self.sim.violation("pops", format!("{index} pops for worker {number} of node {node}, which is gone"));
         }
     }
 
@@ -149,7 +149,7 @@ impl FailoverScenario {
                 found.push(("pops", format!("{dot} popped {job:?} for worker {worker}, whose reply was {reply:?}")));
             }
         }
-        found.into_iter().for_each(|(checker, what)| self.violation(checker, what));
+        found.into_iter().for_each(|(checker, what)| self.sim.violation(checker, what));
     }
 }
 

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use super::{Event, FailoverScenario, ms};
+use super::{Event, FailoverScenario};
+use crate::cluster::{ClusterEvent, ms};
 
 /// A stop in progress.
 #[derive(Clone, Copy)]
-pub(super) struct Stop {
+pub(crate) struct Stop {
     node: usize,
     life: u64,
     /// The current step ends at this time at the latest.
@@ -21,32 +22,35 @@ impl FailoverScenario {
         let machine = &mut self.places[node].machine;
         let Some(member) = &mut machine.member else { return };
         member.begin_stop();
-        let stop = Stop { node, life: machine.life, until: self.now + HAND_OVER_WITHIN, lasts };
-        self.trace.line(self.now, format_args!("{node} begins to stop"));
-        self.after(self.rng.between(ms(1), ms(500)), Event::Stop(stop));
+        let stop = Stop { node, life: machine.life, until: self.sim.now + HAND_OVER_WITHIN, lasts };
+        self.sim.note(format_args!("{node} begins to stop"));
+        self.sim.after(self.sim.rng.between(ms(1), ms(500)), Event::Stop(stop));
     }
 
     pub(super) fn continue_stop(&mut self, mut stop: Stop) {
         let place = &mut self.places[stop.node];
-        let (now, is_overdue) = (place.time(self.now), self.now >= stop.until);
+        let (now, is_overdue) = (place.time(self.sim.now), self.sim.now >= stop.until);
         let Some(member) = place.machine.member.as_mut().filter(|_| place.machine.life == stop.life) else { return };
         if place.is_closed && (is_overdue || member.is_drained(now)) {
             return self.exit(stop);
         }
         if !place.is_closed && (is_overdue || !member.has_tables_to_hand_over(now)) {
             member.refuse_clients(Some("it is stopping".to_owned()));
-            (place.is_closed, stop.until) = (true, self.now + DRAIN_WITHIN);
+            (place.is_closed, stop.until) = (true, self.sim.now + DRAIN_WITHIN);
             self.hang_up_all(stop.node);
         }
-        self.after(self.rng.between(ms(1), ms(300)), Event::Stop(stop));
+        self.sim.after(self.sim.rng.between(ms(1), ms(300)), Event::Stop(stop));
     }
 
     /// The node closes its links, so its peers notice at once.
     fn exit(&mut self, Stop { node, lasts, .. }: Stop) {
         self.crash(node, lasts);
         for other in (0..self.places.len()).filter(|&other| other != node) {
-            let connection = self.network.connection(node, other);
-            self.after(self.network.weather(node, other).one_way, Event::Down { a: node, b: other, connection });
+            let connection = self.sim.network.connection(node, other);
+            self.sim.plan(
+                self.sim.network.weather(node, other).one_way,
+                ClusterEvent::Down { a: node, b: other, connection },
+            );
         }
     }
 }

@@ -1,21 +1,15 @@
 //! Clients in every region: their commands, as far as a member can carry them out, and the answers, compared with what others were told before.
 
-use std::fmt::Arguments;
 use std::ops::Range;
-use std::time::Duration;
 
-use lc_db::{Error, Reply, Session};
-use lc_member::Outgoing;
+use lc_db::{Error, Reply};
 
 use super::control::{FAR, NEAR, key};
-use super::place::DiskFault;
 use super::writes::{Kind, Write, was_not_applied};
-use super::{Event, FailoverScenario, ms};
+use super::{Event, FailoverScenario};
 use crate::clients::{Words, words};
 use crate::cluster::call::Call;
-use crate::cluster::client::{Client, Mistake};
-use crate::cluster::network::Network;
-use crate::cluster::{Cluster, Machine};
+use crate::cluster::{Calls, Commits, Workload, ms};
 
 /// The client's aim.
 #[derive(Clone, Debug)]
@@ -46,56 +40,29 @@ impl About {
     }
 }
 
-impl Cluster for FailoverScenario {
-    type About = About;
-
-    fn region_count(&self) -> usize {
-        self.places.len()
-    }
-
-    fn network(&mut self) -> &mut Network {
-        &mut self.network
-    }
-
-    fn machine(&mut self, index: usize) -> (&mut Machine, Duration) {
-        let now = self.places[index].time(self.now);
-        (&mut self.places[index].machine, now)
-    }
-
-    fn calls(&mut self, index: usize) -> &mut Vec<Call<About>> {
-        &mut self.calls[index]
-    }
-
-    fn mistake(&self) -> &dyn Mistake {
-        &self.bug
-    }
-
-    fn note(&mut self, line: Arguments<'_>) {
-        self.trace.line(self.now, line);
-    }
-
-    fn send(&mut self, from: usize, frames: Vec<Outgoing>) {
-        self.note_decided(from);
-        self.post(from, frames);
-    }
-
-    fn sync_ends_later(&mut self, index: usize, life: u64) {
-        let takes = self.rng.between(Duration::from_micros(100), ms(30));
-        self.after(takes, Event::SyncDone { region: index, life });
-    }
-
-    fn synced(&mut self, index: usize, outcome: Result<(), lc_member::Error>, _is_excused: bool) {
-        if let Err(error) = outcome {
-            self.on_disk_error(index, &error);
+impl Workload for FailoverScenario {
+    fn on_request(&mut self, index: usize) {
+        let table = if self.sim.rng.chance(65.0) { FAR } else { NEAR };
+        if self.sim.rng.chance(70.0) {
+            let write = self.new_write(table, None);
+            return self.ask_again(index, write);
         }
+        let is_number = self.sim.rng.chance(60.0);
+        let key = key_of(&self.sim.rng, table, if is_number { "n" } else { "m" });
+        let shown = self.shown.get(&key);
+        let about = match (table, is_number) {
+            (NEAR, _) => About::Any,
+            (_, true) => About::Number { least: shown.map_or(0, |shown| shown.highest), key: key.clone() },
+            (_, false) => About::Members { least: shown.map_or(0, |shown| shown.members.len()), key: key.clone() },
+        };
+        let command = if is_number { "GET" } else { "SMEMBERS" };
+        self.begin(index, vec![words(&format!("{command} {key}"))], about);
     }
 
-    fn execute(&mut self, index: usize, call: &mut Call<About>, words: &Words) -> Reply {
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+    fn note_commits(&mut self, index: usize, call: &mut Call<About>, _before: Commits) {
         self.queues.executing = call.about.worker();
-        let reply = self.with_client(index, call, |session, client| session.execute(&words, client));
+        self.note_decided(index);
         self.queues.executing = None;
-        reply.unwrap_or(Reply::Error(Error::Later))
     }
 
     fn executed(&mut self, call: &mut Call<About>) {
@@ -116,12 +83,7 @@ impl Cluster for FailoverScenario {
 
     fn answer(&mut self, index: usize, mut call: Call<About>) {
         self.close(index, &mut call);
-        for reply in &call.replies {
-            if let Reply::Error(error) = reply {
-                *self.report.refused.entry(error.code()).or_default() += 1;
-            }
-        }
-        self.trace.line(self.now, format_args!("{index} answers {}: {:?}", call.shown(), call.replies));
+        self.sim.note(format_args!("{index} answers {}: {:?}", call.shown(), call.replies));
         let last = call.replies.last().cloned().unwrap_or(Reply::Nil);
         match (call.about, last) {
             (About::Write(write), reply) => self.on_write_reply(write, &reply),
@@ -138,42 +100,20 @@ impl Cluster for FailoverScenario {
                 self.check_members(index, &key, least, &shown);
             }
             (_, Reply::Error(_)) | (About::Any, _) => {}
-            (about, reply) => self.violation("replies", format!("{index} answered {about:?} with {reply:?}")),
+            (about, reply) => self.sim.violation("replies", format!("{index} answered {about:?} with {reply:?}")),
         }
     }
 }
 
 impl FailoverScenario {
-    pub(super) fn on_request(&mut self, index: usize) {
-        if !self.busy {
-            return;
-        }
-        self.after(self.rng.between(ms(5), ms(200)), Event::Request { region: index });
-        let table = if self.rng.chance(65.0) { FAR } else { NEAR };
-        if self.rng.chance(70.0) {
-            let write = self.new_write(table, None);
-            return self.ask_again(index, write);
-        }
-        let is_number = self.rng.chance(60.0);
-        let key = key_of(&self.rng, table, if is_number { "n" } else { "m" });
-        let shown = self.shown.get(&key);
-        let about = match (table, is_number) {
-            (NEAR, _) => About::Any,
-            (_, true) => About::Number { least: shown.map_or(0, |shown| shown.highest), key: key.clone() },
-            (_, false) => About::Members { least: shown.map_or(0, |shown| shown.members.len()), key: key.clone() },
-        };
-        let command = if is_number { "GET" } else { "SMEMBERS" };
-        self.begin(index, vec![words(&format!("{command} {key}"))], about);
-    }
-
     /// Starts a client with a transaction, a pipeline, a job, or a blocking pop.
     pub(super) fn on_batch(&mut self, index: usize) {
-        if !self.busy {
+        if !self.sim.is_busy() {
             return;
         }
-        self.after(self.rng.between(ms(5), ms(300)), Event::Batch { region: index });
-        let table = if self.rng.chance(50.0) { FAR } else { NEAR };
-        match self.rng.below(10) {
+        self.sim.after(self.sim.rng.between(ms(5), ms(300)), Event::Batch { region: index });
+        let table = if self.sim.rng.chance(50.0) { FAR } else { NEAR };
+        match self.sim.rng.below(10) {
             0..3 => self.send_transaction(index, table),
             3..5 => self.send_pipeline(index, table),
             5..7 => self.send_job(index, table),
@@ -181,22 +121,14 @@ impl FailoverScenario {
         }
     }
 
-    /// Completes a sync, unless the disk hangs.
-    pub(super) fn end_sync(&mut self, index: usize, life: u64) {
-        match self.places[index].disk_fault {
-            Some(DiskFault::Hangs) => self.after(ms(50), Event::SyncDone { region: index, life }),
-            _ => self.on_sync_done(index, life),
-        }
-    }
-
     pub(super) fn new_write(&mut self, table: &'static str, insists_at: Option<usize>) -> usize {
-        let kind = match self.rng.below(10) {
+        let kind = match self.sim.rng.below(10) {
             0..6 => Kind::Count,
             6..8 => Kind::Add { with_id: true },
             _ if insists_at.is_some() => Kind::Count,
             _ => Kind::Add { with_id: false },
         };
-        let key = key_of(&self.rng, table, if kind == Kind::Count { "n" } else { "m" });
+        let key = key_of(&self.sim.rng, table, if kind == Kind::Count { "n" } else { "m" });
         let write = self.add_write(table, key, kind);
         self.writes[write].insists_at = insists_at;
         write
@@ -223,7 +155,7 @@ impl FailoverScenario {
 
     /// A client sends its write, for the first time or once more.
     pub(super) fn ask_again(&mut self, index: usize, write: usize) {
-        if self.writes[write].acknowledged.is_some() || !self.busy && self.writes[write].insists_at.is_none() {
+        if self.writes[write].acknowledged.is_some() || !self.sim.is_busy() && self.writes[write].insists_at.is_none() {
             return;
         }
         self.writes[write].attempts += 1;
@@ -238,10 +170,10 @@ impl FailoverScenario {
     pub(super) fn think_again(&mut self, write: usize) {
         let Write { insists_at, attempts, .. } = self.writes[write];
         if insists_at.is_some()
-            || self.writes[write].is_repeatable() && attempts < ATTEMPTS_MAX && self.rng.chance(70.0)
+            || self.writes[write].is_repeatable() && attempts < ATTEMPTS_MAX && self.sim.rng.chance(70.0)
         {
             let region = insists_at.unwrap_or_else(|| self.any());
-            self.after(self.rng.between(ms(10), ms(1500)), Event::Repeat { region, write });
+            self.sim.after(self.sim.rng.between(ms(10), ms(1500)), Event::Repeat { region, write });
         }
     }
 
@@ -254,39 +186,8 @@ impl FailoverScenario {
             return;
         }
         self.report.commands += steps.len() as u64;
-        let call = Call::new(about, steps, self.now, self.places[index].machine.tables.clone());
-        self.carry_on(index, call);
-        self.serve(index);
-        self.sync_soon(index);
-    }
-
-    pub(super) fn with_client<T>(
-        &mut self,
-        index: usize,
-        call: &mut Call<About>,
-        run: impl FnOnce(&mut Session, &mut Client<'_>) -> T,
-    ) -> Option<T> {
-        let place = &mut self.places[index];
-        let (now, wall_ms, tables) = (place.time(self.now), place.wall_ms(self.now), place.machine.in_use.clone());
-        let (regions, seed, bug) = (self.layout.regions, self.rng.u64(), self.bug);
-        let member = place.machine.member.as_mut()?;
-        let (mut out, settings, request, mistake) = (Vec::new(), &place.machine.settings, &mut call.request, &bug);
-        let mut client = Client {
-            member,
-            request,
-            waits: &mut call.waits,
-            out: &mut out,
-            tables,
-            settings,
-            regions,
-            now,
-            wall_ms,
-            seed,
-            mistake,
-        };
-        let outcome = run(&mut call.session, &mut client);
-        self.send(index, out);
-        Some(outcome)
+        let call = Call::new(about, steps, self.sim.now, self.places[index].machine.tables.clone());
+        self.submit(index, call);
     }
 
     pub(super) fn on_write_reply(&mut self, write: usize, reply: &Reply) {
@@ -296,7 +197,7 @@ impl FailoverScenario {
                 self.writes[write].is_refused = was_not_applied(error) && !self.writes[write].is_repeatable();
                 self.think_again(write);
             }
-            _ => self.violation("replies", format!("{} was answered with {reply:?}", self.writes[write].name)),
+            _ => self.sim.violation("replies", format!("{} was answered with {reply:?}", self.writes[write].name)),
         }
     }
 
@@ -321,11 +222,11 @@ impl FailoverScenario {
         shown.highest = shown.highest.max(number);
         let twice = shown.told.insert(number, write).map(|other| self.writes[other].name.clone());
         if let Some(other) = twice {
-            self.violation("numbers", format!("{name} and {other} were both told {number} of {key}"));
+            self.sim.violation("numbers", format!("{name} and {other} were both told {number} of {key}"));
         }
         if number <= least {
             let what = format!("{name} was told {number} of {key}, and somebody had been told {least} before it asked");
-            self.violation("numbers", what);
+            self.sim.violation("numbers", what);
         }
     }
 
@@ -333,7 +234,7 @@ impl FailoverScenario {
         self.report.strong_reads += 1;
         if number < least {
             let what = format!("{index} read {number} of {key}, and somebody had been told {least} before it asked");
-            return self.violation("strong reads", what);
+            return self.sim.violation("strong reads", what);
         }
         let shown = self.shown.entry(key.to_owned()).or_default();
         shown.highest = shown.highest.max(number);
@@ -344,7 +245,7 @@ impl FailoverScenario {
         let known = self.shown.get(key).map(|shown| &shown.members[..least]).unwrap_or_default();
         let has = |member: &String| shown.iter().any(|reply| matches!(reply, Reply::Bulk(name) if name == member));
         if let Some(missing) = known.iter().find(|member| !has(member)).cloned() {
-            self.violation(
+            self.sim.violation(
                 "strong reads",
                 format!("{index} read {key} without {missing}, which was acknowledged before"),
             );

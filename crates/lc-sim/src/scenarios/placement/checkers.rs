@@ -23,18 +23,18 @@ impl PlacementScenario {
         let acknowledged: Vec<Dot> = self.acknowledged.iter().filter(must_be_there).copied().collect();
         let tables = self.plan.last().clone();
         let mut found = Vec::new();
-        for place in self.places.iter_mut().filter(|place| !place.lost) {
+        for place in self.places.iter_mut().filter(|place| !place.machine.lost) {
             check_residency(place, &mut found);
             check_entries(place, &tables, (&entries, &remains), &acknowledged, &mut found);
             check_rows(place, &tables, (&entries, &remains), &mut found);
         }
-        found.into_iter().for_each(|(checker, what)| self.violation(checker, what));
+        found.into_iter().for_each(|(checker, what)| self.sim.violation(checker, what));
     }
 
     /// Every entry that its origin still has, as it was decided. A crash takes entries that were not durable, and that no region has.
     fn standing_entries(&mut self) -> Vec<Entry> {
         let mut standing = BTreeSet::new();
-        for place in self.places.iter_mut().filter(|place| !place.lost) {
+        for place in self.places.iter_mut().filter(|place| !place.machine.lost) {
             standing.extend(place.dots());
         }
         let mut entries: Vec<Entry> =
@@ -53,7 +53,7 @@ impl PlacementScenario {
             (None, Err(why)) => format!("{index}: {why}"),
             (None, Ok(())) => return,
         };
-        self.violation("alarms", what);
+        self.sim.violation("alarms", what);
     }
 }
 

@@ -5,19 +5,16 @@ use lc_crdt::{Entry, KeyRows};
 use lc_member::wire::{self, Answer, Ask};
 use lc_member::{Frame, Outgoing};
 use lc_repl::Message;
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::bug::notes;
 use super::place::receives;
 use super::plan::{RESTRICTED, tells};
-use super::{Event, PlacementBug, PlacementScenario, ms};
-use crate::cluster::Cluster;
-use crate::cluster::network;
+use super::{PlacementBug, PlacementScenario};
+use crate::cluster::{Frames, Links};
 use crate::settings::node;
 
-impl PlacementScenario {
-    /// Puts frames on their way, with the faults of the network and of a seeded bug.
-    pub(super) fn post(&mut self, from: usize, mut frames: Vec<Outgoing>) {
+impl Frames for PlacementScenario {
+    fn before_send(&mut self, from: usize, frames: &mut Vec<Outgoing>) {
         if self.bug == Some(PlacementBug::QuestionToEverybody) {
             let asks = |sent: &&Outgoing| matches!(wire::decode(sent.frame.clone()), Ok(Frame::Ask { .. }));
             if let Some(sent) = frames.iter().find(asks).cloned() {
@@ -25,21 +22,27 @@ impl PlacementScenario {
                 frames.extend(others.map(|to| Outgoing { to, ..sent.clone() }));
             }
         }
-        for Outgoing { to, frame, .. } in frames {
-            let to = usize::from(to.0) - 1;
-            if !self.network.is_up(from, to) || self.network.is_cut(from, to) {
-                continue;
-            }
-            let frame = self.mistaken(from, to, frame);
-            self.check_sent(from, to, &frame);
-            self.trace.line(self.now, format_args!("{from} => {to} {} bytes {:032x}", frame.len(), xxh3_128(&frame)));
-            let weather = self.network.weather(from, to);
-            for delay in network::arrivals(&self.rng, &weather) {
-                self.after(delay, Event::Frame { from, to, frame: frame.clone() });
-            }
-        }
     }
 
+    fn on_send(&mut self, from: usize, to: usize, frame: Bytes) {
+        let frame = self.mistaken(from, to, frame);
+        self.check_sent(from, to, &frame);
+        self.trace_and_transmit(from, to, frame);
+    }
+
+    fn on_frame(&mut self, from: usize, to: usize, frame: Bytes) -> Vec<Outgoing> {
+        let frame = match self.bug {
+            Some(bug) => bug.change_arrived(frame, &self.places[to].machine.tables),
+            None => frame,
+        };
+        let mut out = self.receive(from, to, frame.clone());
+        // The request must be recorded before its response is sent.
+        self.note_arrived(from, to, frame, &mut out);
+        out
+    }
+}
+
+impl PlacementScenario {
     /// The frame as a seeded bug changes it.
     fn mistaken(&self, from: usize, to: usize, frame: Bytes) -> Bytes {
         let (Some(bug), Some(member)) = (self.bug, &self.places[from].machine.member) else { return frame };
@@ -59,7 +62,7 @@ impl PlacementScenario {
         let (sender, receiver) = (&self.places[from], self.places[to].name.clone());
         let told = |table: &&str| !receives(&sender.machine.tables, &receiver, table) && tells(frame, table);
         if let Some(table) = RESTRICTED.into_iter().find(told) {
-            self.violation("residency", format!("{from} sent {to} something of {table}: {}", shown(frame)));
+            self.sim.violation("residency", format!("{from} sent {to} something of {table}: {}", shown(frame)));
         }
         match wire::decode(frame.clone()) {
             Ok(Frame::Entries { entries, .. }) => self.check_entries(from, to, entries),
@@ -76,7 +79,7 @@ impl PlacementScenario {
         let lacking = entries.iter().find(lacks).filter(|_| !sender.knows_of_a_loss());
         let what = lacking.map(|entry| format!("{from} sent {to} {} with less than it should have", entry.dot));
         self.report.stripped += entries.iter().filter(|entry| notes(entry).next().is_some()).count() as u64;
-        what.into_iter().for_each(|what| self.violation("relays", what));
+        what.into_iter().for_each(|what| self.sim.violation("relays", what));
     }
 
     /// A region that must not have a key does not answer for it.
@@ -85,32 +88,9 @@ impl PlacementScenario {
         let answers = !matches!(answer, Answer::Refused { .. });
         let lacks = |table: &&str| !self.places[from].holds(table) && tells(asked, table);
         if answers && let Some(table) = RESTRICTED.into_iter().find(lacks) {
-            self.violation("answers", format!("{from} must not have {table} and answered {to} about it"));
+            self.sim.violation("answers", format!("{from} must not have {table} and answered {to} about it"));
         }
         self.report.answers += u64::from(answers);
-    }
-
-    pub(super) fn on_frame(&mut self, from: usize, to: usize, frame: Bytes) {
-        if self.network.is_cut(from, to) {
-            return;
-        }
-        let place = &mut self.places[to];
-        let (now, wall_ms) = (place.time(self.now), place.wall_ms(self.now));
-        let Some(member) = &mut place.machine.member else { return };
-        let frame = match self.bug {
-            Some(bug) => bug.change_arrived(frame, &place.machine.tables),
-            None => frame,
-        };
-        let mut out = Vec::new();
-        let outcome = member.frame(now, wall_ms, node(from), frame.clone(), &mut out);
-        // The question must be noted before its answer leaves.
-        self.note_arrived(from, to, frame, &mut out);
-        if let Err(error) = outcome {
-            self.violation("frames", format!("{from} to {to}: {error}"));
-        }
-        self.send(to, out);
-        self.serve(to);
-        self.sync_soon(to);
     }
 
     /// Remembers questions, and which digests were compared.
@@ -148,11 +128,6 @@ impl PlacementScenario {
         });
         let message = Message::Entries { entries: entries.collect(), urgent: false };
         out.push(Outgoing { to: node(from), frame: wire::encode(&message), label: lc_member::Label::Entries });
-    }
-
-    pub(super) fn on_connect(&mut self) {
-        self.connect_all();
-        self.after(self.rng.between(ms(20), ms(400)), Event::Connect);
     }
 }
 

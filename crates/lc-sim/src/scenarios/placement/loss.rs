@@ -8,7 +8,8 @@ use lc_crdt::{Entry, Op};
 
 use super::place::holds;
 use super::plan::{RESTRICTED, tells};
-use super::{Event, PlacementScenario, ms};
+use super::{Event, PlacementScenario};
+use crate::cluster::ms;
 use crate::rng::Rng;
 use crate::settings::node;
 
@@ -39,7 +40,7 @@ impl PlacementScenario {
         if !rng.chance(30.0) {
             return;
         }
-        self.after(rng.between(ms(1500), ms(9000)), Event::Fade);
+        self.sim.after(rng.between(ms(1500), ms(9000)), Event::Fade);
     }
 
     /// A region goes whose last writes only some regions have heard, mostly those that may not have all of their contents.
@@ -50,35 +51,28 @@ impl PlacementScenario {
             let held = self.places.iter().filter(|place| holds(&tables, &place.name, table)).count();
             (2..count).contains(&held)
         });
-        let layout = self.layout;
+        let layout = self.sim.layout;
         let holds = |place: usize| shared.is_some_and(|table| holds(&tables, &layout.region_name_of(place), table));
         let holders: Vec<usize> = (0..count).filter(|&place| shared.is_none() || holds(place)).collect();
-        let region = holders[self.rng.below(holders.len() as u64) as usize];
+        let region = holders[self.sim.rng.below(holders.len() as u64) as usize];
         for other in (0..count).filter(|&other| other != region) {
-            if self.rng.chance(if holds(other) && !layout.are_neighbours(region, other) { 80.0 } else { 20.0 }) {
-                self.cut(region, other, ms(5000));
-                self.cut(other, region, ms(5000));
+            if self.sim.rng.chance(if holds(other) && !layout.are_neighbours(region, other) { 80.0 } else { 20.0 }) {
+                self.sim.partition(region, other, ms(5000));
             }
         }
-        self.after(self.rng.between(ms(50), ms(2000)), Event::Die { region });
-        self.after(self.rng.between(ms(1), ms(4000)), Event::Leave { region });
+        self.sim.after(self.sim.rng.between(ms(50), ms(2000)), Event::Die { region });
+        self.sim.after(self.sim.rng.between(ms(1), ms(4000)), Event::Leave { region });
     }
 
     pub(super) fn die(&mut self, region: usize) {
-        self.trace.line(self.now, format_args!("{region} is lost for good"));
+        self.sim.note(format_args!("{region} is lost for good"));
         self.crash(region, ms(0));
-        self.places[region].lost = true;
+        self.places[region].machine.lost = true;
         self.report.lost += 1;
     }
 
-    /// The node that serves the clients of this one: a neighbour, once it is lost.
-    pub(super) fn serving(&self, index: usize) -> usize {
-        let neighbour = || self.layout.nodes_beside(index).find(|&node| !self.places[node].lost);
-        if self.places[index].lost { neighbour().unwrap_or(index) } else { index }
-    }
-
     pub(super) fn leave(&mut self, region: usize) {
-        self.plan.lose(&self.rng, region);
+        self.plan.lose(&self.sim.rng, region);
         self.spread();
     }
 
@@ -112,7 +106,10 @@ impl PlacementScenario {
                 let Some(table) = RESTRICTED.into_iter().find(|table| tells(key, table)) else { return true };
                 let kept = journals.iter().any(has);
                 if !kept
-                    && self.places.iter().any(|place| !place.lost && (place.was_given(key) || place.took_over(dot)))
+                    && self
+                        .places
+                        .iter()
+                        .any(|place| !place.machine.lost && (place.was_given(key) || place.took_over(dot)))
                 {
                     remains.unsure.insert(table);
                 }

@@ -30,8 +30,6 @@ pub(super) struct Place {
     pub before: BTreeMap<&'static str, VersionVector>,
     /// The last preparation that the region was ready for.
     pub ready: u64,
-    /// Whether its machine is gone for good.
-    pub lost: bool,
     rows_removed: u64,
     incomplete: u64,
     disk: MemoryDisk,
@@ -55,7 +53,6 @@ impl Place {
             known: 0,
             before: BTreeMap::new(),
             ready: 0,
-            lost: false,
             rows_removed: 0,
             incomplete: 0,
             disk: MemoryDisk::new(),

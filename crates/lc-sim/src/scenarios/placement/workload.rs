@@ -1,22 +1,18 @@
 //! Requests: executed as far as they go, held up by other regions or by the disk, answered; and the answers compared
 //! with the truth.
 
-use std::fmt::Arguments;
 use std::time::Duration;
 
 use lc_core::Dot;
-use lc_db::{Error, Reply, Session};
-use lc_member::Outgoing;
+use lc_db::{Error, Reply};
 use lc_policy::{Copies, Placement, Policy, Read, Tables};
 
 use super::place::Place;
 use super::plan::{RESTRICTED, tells};
 use super::requests::{self, Words};
-use super::{Event, PlacementScenario, ms};
+use super::{Event, PlacementScenario};
 use crate::cluster::call::Call;
-use crate::cluster::client::{Client, Mistake};
-use crate::cluster::network::Network;
-use crate::cluster::{Cluster, Machine};
+use crate::cluster::{Calls, Commits, Workload, ms};
 
 /// The notes of a world of placements about a call.
 pub(crate) struct About {
@@ -56,70 +52,43 @@ pub(super) struct Grown {
 
 /// A client that was answered its write and goes on in another region.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Traveller {
+pub(crate) struct Traveller {
     pub table: &'static str,
     pub key: String,
     pub member: String,
     pub token: String,
 }
 
-impl Cluster for PlacementScenario {
-    type About = About;
-
-    fn region_count(&self) -> usize {
-        self.places.len()
-    }
-
-    fn network(&mut self) -> &mut Network {
-        &mut self.network
-    }
-
-    fn machine(&mut self, index: usize) -> (&mut Machine, Duration) {
-        let now = self.places[index].time(self.now);
-        (&mut self.places[index].machine, now)
-    }
-
-    fn calls(&mut self, index: usize) -> &mut Vec<Call<About>> {
-        &mut self.calls[index]
-    }
-
-    fn mistake(&self) -> &dyn Mistake {
-        &self.bug
-    }
-
-    fn note(&mut self, line: Arguments<'_>) {
-        self.trace.line(self.now, line);
-    }
-
-    fn send(&mut self, from: usize, frames: Vec<Outgoing>) {
-        self.post(from, frames);
-    }
-
-    fn sync_ends_later(&mut self, index: usize, life: u64) {
-        let takes = self.rng.between(Duration::from_micros(100), ms(30));
-        self.after(takes, Event::SyncDone { region: index, life });
-    }
-
-    fn synced(&mut self, index: usize, outcome: Result<(), lc_member::Error>, _is_excused: bool) {
-        // Disks of these worlds fail only together with their machine.
-        if let Err(error) = outcome {
-            self.violation("disk", format!("{index}: {error}"));
+impl Workload for PlacementScenario {
+    fn on_request(&mut self, index: usize) {
+        let index = self.serving(index);
+        if self.places[index].machine.member.is_none() {
+            return;
+        }
+        let (serial, wall_ms) = (self.report.commands, self.places[index].wall_ms(self.sim.now));
+        if self.flushes || self.sim.rng.chance(70.0) {
+            let steps = requests::request(&self.sim.rng, self.flushes, serial, wall_ms);
+            return self.begin(index, steps, Purpose::Crowd, None);
+        }
+        let (table, key) = requests::growing(&self.sim.rng);
+        if self.sim.rng.chance(50.0) {
+            let member = requests::member(table, serial);
+            let steps = vec![requests::words(&format!("SADD {key} {member}"))];
+            self.begin(index, steps, Purpose::Grow { table, key, member }, None);
+        } else {
+            self.look(index, table, key, None);
         }
     }
 
-    fn execute(&mut self, index: usize, call: &mut Call<About>, words: &Words) -> Reply {
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        let reply = self.with_client(index, call, |session, client| session.execute(&words, client));
-        reply.unwrap_or(Reply::Error(Error::Later))
+    fn note_commits(&mut self, index: usize, call: &mut Call<About>, before: Commits) {
+        if self.note_decided(index, before.last) {
+            call.about.decided = self.places[index].machine.member.as_ref().map(|member| member.last_dot());
+        }
     }
 
     fn answer(&mut self, index: usize, mut call: Call<About>) {
+        let codes: Vec<&'static str> = call.errors().map(Error::code).collect();
         let refused = call.refused.take();
-        let errors = call.replies.iter().filter_map(error_of).chain(&refused);
-        let codes: Vec<&'static str> = errors.map(Error::code).collect();
-        for code in &codes {
-            *self.report.refused.entry(code).or_default() += 1;
-        }
         self.check_elsewhere(index, &call, codes.contains(&"ELSEWHERE"));
         if let Some(dot) = call.about.decided {
             self.acknowledged.push(dot);
@@ -137,30 +106,6 @@ impl Cluster for PlacementScenario {
 }
 
 impl PlacementScenario {
-    pub(super) fn on_request(&mut self, index: usize) {
-        if !self.busy {
-            return;
-        }
-        self.after(self.rng.between(ms(1), ms(80)), Event::Request { region: index });
-        let index = self.serving(index);
-        if self.places[index].machine.member.is_none() {
-            return;
-        }
-        let (serial, wall_ms) = (self.report.commands, self.places[index].wall_ms(self.now));
-        if self.flushes || self.rng.chance(70.0) {
-            let steps = requests::request(&self.rng, self.flushes, serial, wall_ms);
-            return self.begin(index, steps, Purpose::Crowd, None);
-        }
-        let (table, key) = requests::growing(&self.rng);
-        if self.rng.chance(50.0) {
-            let member = requests::member(table, serial);
-            let steps = vec![requests::words(&format!("SADD {key} {member}"))];
-            self.begin(index, steps, Purpose::Grow { table, key, member }, None);
-        } else {
-            self.look(index, table, key, None);
-        }
-    }
-
     /// A client reads a growing key; the members that it must be shown are worked out now.
     fn look(&mut self, index: usize, table: &'static str, key: String, traveller: Option<&Traveller>) {
         let place = &self.places[index];
@@ -193,12 +138,12 @@ impl PlacementScenario {
             return None;
         }
         let regions = match &policy.placement {
-            Placement::Everywhere => self.layout.regions,
+            Placement::Everywhere => self.sim.layout.regions,
             Placement::Regions(names) => names.len(),
         };
         match policy.read {
             Read::Quorum(read) if usize::from(read) + grown.need.regions() > regions => Some("quorum"),
-            Read::Bounded(bound_ms) if grown.acked_at + ms(bound_ms) < self.now => Some("bound"),
+            Read::Bounded(bound_ms) if grown.acked_at + ms(bound_ms) < self.sim.now => Some("bound"),
             _ if grown.region == index => Some("own region"),
             _ => None,
         }
@@ -206,7 +151,7 @@ impl PlacementScenario {
 
     pub(super) fn on_traveller(&mut self, index: usize, traveller: &Traveller) {
         let index = self.serving(index);
-        if self.places[index].machine.member.is_some() && self.busy {
+        if self.places[index].machine.member.is_some() && self.sim.is_busy() {
             self.report.travels += 1;
             self.look(index, traveller.table, traveller.key.clone(), Some(traveller));
         }
@@ -216,7 +161,7 @@ impl PlacementScenario {
         self.report.commands += 1;
         let place = &self.places[index];
         let about = About { purpose, known: place.known, decided: None };
-        let mut call = Call::new(about, steps, self.now, place.machine.tables.clone());
+        let mut call = Call::new(about, steps, self.sim.now, place.machine.tables.clone());
         if let Some(token) = token {
             let resumed =
                 self.with_client(index, &mut call, |session, client| session.resume(client, token.as_bytes()));
@@ -225,42 +170,7 @@ impl PlacementScenario {
                 return;
             }
         }
-        self.carry_on(index, call);
-        self.serve(index);
-        self.sync_soon(index);
-    }
-
-    fn with_client<T>(
-        &mut self,
-        index: usize,
-        call: &mut Call<About>,
-        run: impl FnOnce(&mut Session, &mut Client<'_>) -> T,
-    ) -> Option<T> {
-        let place = &mut self.places[index];
-        let (now, wall_ms, tables) = (place.time(self.now), place.wall_ms(self.now), place.machine.in_use.clone());
-        let (regions, seed, bug) = (self.layout.regions, self.rng.u64(), self.bug);
-        let member = place.machine.member.as_mut()?;
-        let before = member.last_dot();
-        let (mut out, settings, request, mistake) = (Vec::new(), &place.machine.settings, &mut call.request, &bug);
-        let mut client = Client {
-            member,
-            request,
-            waits: &mut call.waits,
-            out: &mut out,
-            tables,
-            settings,
-            regions,
-            now,
-            wall_ms,
-            seed,
-            mistake,
-        };
-        let outcome = run(&mut call.session, &mut client);
-        if self.note_decided(index, before) {
-            call.about.decided = self.places[index].machine.member.as_ref().map(|member| member.last_dot());
-        }
-        self.send(index, out);
-        Some(outcome)
+        self.submit(index, call);
     }
 
     /// A region that must not have a table refuses all commands on it, and no other region does.
@@ -277,7 +187,7 @@ impl PlacementScenario {
             _ => return,
         };
         let what = format!("{what}: {} -> {:?}", call.shown(), call.replies);
-        self.violation("refusals", what);
+        self.sim.violation("refusals", what);
     }
 
     /// Compares the answer that a client gets about its write with the journals that have all of its bytes at this moment.
@@ -292,7 +202,7 @@ impl PlacementScenario {
         let ops = self.decided[&dot].ops.len();
         let whole = |place: &mut Place| place.ops_of(dot).is_some_and(|have| have >= ops);
         let holds: Vec<bool> = self.places.iter_mut().map(whole).collect();
-        let truth = self.layout.places_of(index, (0..holds.len()).filter(|&node| holds[node]), need);
+        let truth = self.sim.layout.places_of(index, (0..holds.len()).filter(|&node| holds[node]), need);
         let what = match refused {
             None if truth < need.count() => format!("{dot} was acknowledged for {need:?} and {truth} had its bytes"),
             Some(Error::NoAck { have, .. }) if usize::from(*have) > truth => {
@@ -300,7 +210,7 @@ impl PlacementScenario {
             }
             _ => return,
         };
-        self.violation("acknowledgements", what);
+        self.sim.violation("acknowledgements", what);
     }
 
     fn note_grown(&mut self, index: usize, mut call: Call<About>, table: &'static str, key: String, member: String) {
@@ -309,17 +219,17 @@ impl PlacementScenario {
         if call.about.known == self.places[index].known {
             let (need, placement) = (call.request.promised(), policy.placement.clone());
             let (key, member) = (key.clone(), member.clone());
-            self.grown.push(Grown { key, member, region: index, acked_at: self.now, need, placement });
+            self.grown.push(Grown { key, member, region: index, acked_at: self.sim.now, need, placement });
         }
         let Some(Ok(token)) = self.with_client(index, &mut call, |session, client| session.token(client)) else {
             return;
         };
         // A token that names writes which are not durable yet would have to wait; the next one does as well.
         let durable = self.places[index].machine.member.as_ref().map(|member| member.durable());
-        if durable.is_some_and(|durable| call.request.may_leave(durable)) && self.rng.chance(60.0) {
-            let region = self.rng.below(self.places.len() as u64) as usize;
-            let delay = self.rng.between(ms(1), ms(1500));
-            self.after(delay, Event::Travel { region, traveller: Traveller { table, key, member, token } });
+        if durable.is_some_and(|durable| call.request.may_leave(durable)) && self.sim.rng.chance(60.0) {
+            let region = self.sim.rng.below(self.places.len() as u64) as usize;
+            let delay = self.sim.rng.between(ms(1), ms(1500));
+            self.sim.after(delay, Event::Travel { region, traveller: Traveller { table, key, member, token } });
         }
     }
 
@@ -357,7 +267,7 @@ impl PlacementScenario {
         });
         if let Some((member, why)) = missing {
             let what = format!("{index} read {key} of {table}, asked at {:?}, without {member} ({why})", call.asked_at);
-            self.violation("reads", what);
+            self.sim.violation("reads", what);
         }
     }
 
@@ -371,7 +281,7 @@ impl PlacementScenario {
     fn check_look_refusal(&mut self, index: usize, call: &Call<About>, key: &str) {
         if call.replies.first().and_then(error_of).is_none() {
             let what = format!("{index} read {key} and was shown {:?}", call.replies);
-            self.violation("reads", what);
+            self.sim.violation("reads", what);
         }
     }
 }

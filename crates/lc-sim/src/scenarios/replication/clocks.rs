@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use lc_crdt::Entry;
 
-use super::{ReplicationScenario, ms};
+use super::ReplicationScenario;
+use crate::cluster::ms;
 use crate::region::{EPOCH_MS, WallClock};
-use crate::report::Violation;
 
 impl ReplicationScenario {
     /// The world's bad clock goes wrong for a while, but only if its member can notice. A member that has never heard most of the others
@@ -19,15 +19,15 @@ impl ReplicationScenario {
         if heard * 2 <= others + 1 || region.wall != WallClock::Right {
             return;
         }
-        let hours = 1 + self.rng.below(1 << self.rng.below(8)) as i64;
-        let by_ms = hours * HOUR_MS + self.rng.below(HOUR_MS as u64) as i64;
-        region.wall = match self.rng.below(3) {
-            0 => WallClock::Off { by_ms, since: self.now },
-            1 => WallClock::Off { by_ms: -by_ms, since: self.now },
-            _ => WallClock::Frozen { at: self.now },
+        let hours = 1 + self.sim.rng.below(1 << self.sim.rng.below(8)) as i64;
+        let by_ms = hours * HOUR_MS + self.sim.rng.below(HOUR_MS as u64) as i64;
+        region.wall = match self.sim.rng.below(3) {
+            0 => WallClock::Off { by_ms, since: self.sim.now },
+            1 => WallClock::Off { by_ms: -by_ms, since: self.sim.now },
+            _ => WallClock::Frozen { at: self.sim.now },
         };
-        self.trace.line(self.now, format_args!("the clock of {index} is {:?}", region.wall));
-        self.after(lasts, super::Event::ClockRight { region: index });
+        self.sim.note(format_args!("the clock of {index} is {:?}", region.wall));
+        self.sim.after(lasts, super::Event::ClockRight { region: index });
     }
 
     pub(super) fn on_clock_right(&mut self, index: usize) {
@@ -37,15 +37,17 @@ impl ReplicationScenario {
     /// No write is stamped far ahead of the world's time, and a region whose clock is hours off decides nothing once it has
     /// looked at the clock.
     pub(super) fn check_clock(&mut self, index: usize, entry: &Entry) {
-        let ahead_ms = entry.hlc.ms().saturating_sub(EPOCH_MS + self.now.as_millis() as u64);
-        let mut report = |what: String| self.report.violations.push(Violation { checker: "clocks", what });
+        let ahead_ms = entry.hlc.ms().saturating_sub(EPOCH_MS + self.sim.now.as_millis() as u64);
         if ahead_ms > AHEAD_MS_MAX {
-            report(format!("region {index} stamped {} {ahead_ms} ms ahead", entry.dot));
+            self.sim.violation("clocks", format!("region {index} stamped {} {ahead_ms} ms ahead", entry.dot));
         }
         if let WallClock::Off { by_ms, since } = self.regions[index].wall
-            && self.now > since + LOOKS_WITHIN
+            && self.sim.now > since + LOOKS_WITHIN
         {
-            report(format!("region {index} decided {} although its clock is {by_ms} ms off", entry.dot));
+            self.sim.violation(
+                "clocks",
+                format!("region {index} decided {} although its clock is {by_ms} ms off", entry.dot),
+            );
         }
     }
 }

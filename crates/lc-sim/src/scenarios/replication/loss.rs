@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use lc_core::{Dot, VersionVector};
 
 use super::faults::Ending;
-use super::{Event, Phase, ReplicationScenario, ms};
+use super::{Event, ReplicationScenario};
 use crate::cluster::client::seen_by;
+use crate::cluster::ms;
 use crate::faults::FaultKind;
 use crate::region::Region;
 use crate::rng::Rng;
@@ -17,82 +18,77 @@ impl ReplicationScenario {
         // Where journals forget, the end does not tell which writes are lost.
         let forgets = self.regions.iter().any(|region| region.machine.settings.disk.journal_truncate);
         let rng = Rng::new(self.report.seed ^ 0x1057);
-        let has_neighbours = self.layout.nodes_per_region > 1;
+        let has_neighbours = self.sim.layout.nodes_per_region > 1;
         if has_neighbours && !forgets && self.options.faults.has(FaultKind::Loss) && rng.chance(LOSS_PERCENT) {
             let region = rng.below(self.regions.len() as u64) as usize;
             let busy = self.options.busy;
-            self.after(rng.between(busy / 8, busy * 3 / 4), Event::Fade { region });
+            self.sim.after(rng.between(busy / 8, busy * 3 / 4), Event::Fade { region });
         }
     }
 
     /// The machine's last writes reach its neighbours, and often no other region.
     pub(super) fn fade(&mut self, index: usize) {
-        let (lasts, layout) = (self.rng.between(ms(20), ms(2000)), self.layout);
+        let (lasts, layout) = (self.sim.rng.between(ms(20), ms(2000)), self.sim.layout);
         for other in (0..self.regions.len()).filter(|&other| !layout.are_neighbours(index, other)) {
-            if self.rng.chance(80.0) {
-                self.cut(index, other, lasts);
-                self.cut(other, index, lasts);
+            if self.sim.rng.chance(80.0) {
+                self.sim.partition(index, other, lasts);
             }
         }
-        self.after(lasts, Event::Die { region: index });
+        self.sim.after(lasts, Event::Die { region: index });
     }
 
     pub(super) fn die(&mut self, index: usize) {
-        if self.phase != Phase::Busy {
+        if !self.sim.is_busy() {
             return;
         }
-        self.trace.line(self.now, format_args!("{index} is lost for good"));
+        self.sim.note(format_args!("{index} is lost for good"));
         *self.report.faults.entry(FaultKind::Loss.name()).or_default() += 1;
         self.end(index, ms(0), Ending::Power);
-        self.regions[index].lost = true;
-        self.after(self.rng.between(ms(100), ms(5000)), Event::Leave { region: index });
+        self.regions[index].machine.lost = true;
+        self.sim.after(self.sim.rng.between(ms(100), ms(5000)), Event::Leave { region: index });
     }
 
     /// An operator takes the lost machine out of the cluster; each node hears of that in its own time.
     pub(super) fn leave(&mut self, index: usize) {
         for region in (0..self.regions.len()).filter(|&region| region != index) {
-            self.after(self.rng.between(ms(1), ms(3000)), Event::Part { region });
+            self.sim.after(self.sim.rng.between(ms(1), ms(3000)), Event::Part { region });
         }
     }
 
     pub(super) fn on_part(&mut self, index: usize) {
-        let Some(lost) = self.regions.iter().find(|region| region.lost).map(|region| region.node) else { return };
+        let Some(lost) = self.regions.iter().find(|region| region.machine.lost).map(|region| region.node) else {
+            return;
+        };
         if !self.hears_of_changes(index) {
-            return self.after(self.rng.between(ms(50), ms(800)), Event::Part { region: index });
+            return self.sim.after(self.sim.rng.between(ms(50), ms(800)), Event::Part { region: index });
         }
-        self.trace.line(self.now, format_args!("{index} hears that node {} is gone", lost.0));
+        self.sim.note(format_args!("{index} hears that node {} is gone", lost.0));
         self.regions[index].machine.part_from(lost);
     }
 
     /// Lets every node hear soon of a machine that was lost.
     pub(super) fn part_from_lost(&mut self) {
-        if let Some(lost) = self.regions.iter().position(|region| region.lost) {
+        if let Some(lost) = self.regions.iter().position(|region| region.machine.lost) {
             for region in (0..self.regions.len()).filter(|&region| region != lost) {
-                self.after(ms(2), Event::Part { region });
+                self.sim.after(ms(2), Event::Part { region });
             }
         }
     }
 
     pub(super) fn all_know_of_loss(&self) -> bool {
-        let lost = self.regions.iter().find(|region| region.lost);
+        let lost = self.regions.iter().find(|region| region.machine.lost);
         lost.is_none_or(|lost| self.living().all(|region| region.machine.settings.left.contains(&lost.node)))
     }
 
     /// The nodes that are not lost.
     pub(super) fn living(&self) -> impl Iterator<Item = &Region> {
-        self.regions.iter().filter(|region| !region.lost)
-    }
-
-    /// The node that serves the clients of this one: a neighbour, once it is lost.
-    pub(super) fn serving(&self, index: usize) -> usize {
-        let neighbour = || self.layout.nodes_beside(index).find(|&node| !self.regions[node].lost);
-        if self.regions[index].lost { neighbour().unwrap_or(index) } else { index }
+        self.regions.iter().filter(|region| !region.machine.lost)
     }
 
     /// Sessions that have seen a lost write begin anew: every node would refuse them for ever.
     pub(super) fn leave_lost_sessions(&mut self) {
         let applied = self.living().find_map(|region| Some(region.machine.member.as_ref()?.snapshot().applied));
-        let Some(applied) = applied.filter(|_| self.regions.iter().any(|region| region.lost)) else { return };
+        let Some(applied) = applied.filter(|_| self.regions.iter().any(|region| region.machine.lost)) else { return };
         for roamer in &mut self.roamers {
             if roamer.token.as_deref().and_then(seen_by).is_some_and(|seen| !applied.covers_all(&seen)) {
                 roamer.lost(None);
@@ -103,7 +99,7 @@ impl ReplicationScenario {
 
     /// Takes a lost machine out of the world, and out of its history what only that machine had.
     pub(super) fn leave_out_lost(&mut self) {
-        let Some(at) = self.regions.iter().position(|region| region.lost) else { return };
+        let Some(at) = self.regions.iter().position(|region| region.machine.lost) else { return };
         let lost = self.regions.remove(at).node;
         let (mut left, mut adopted) = (BTreeSet::<Dot>::new(), VersionVector::new());
         for region in &self.regions {

@@ -7,26 +7,25 @@ use lc_core::Dot;
 use lc_crdt::{Head, RowKind, head_of};
 use lc_policy::table_of;
 
-use super::{Event, Phase, ReplicationScenario, ms};
+use super::{Event, ReplicationScenario};
 use crate::Bug;
-use crate::cluster::Cluster;
-use crate::report::Violation;
+use crate::cluster::{Calls, EventLoop, ms};
 
 impl ReplicationScenario {
     /// An operator changes a table.
     pub(super) fn on_policy(&mut self) {
-        if self.phase != Phase::Busy {
+        if !self.sim.is_busy() {
             return;
         }
-        self.after(self.rng.between(ms(500), ms(6000)), Event::NextPolicy);
-        let what = self.plan.change(&self.rng);
+        self.sim.after(self.sim.rng.between(ms(500), ms(6000)), Event::NextPolicy);
+        let what = self.plan.change(&self.sim.rng);
         self.announce(&what);
     }
 
     /// Often makes a last change after which some keys can be collapsed.
     pub(super) fn change_policy_at_last(&mut self) {
-        if self.restless && self.rng.chance(60.0) {
-            let what = self.plan.stop_showing_siblings(&self.rng);
+        if self.restless && self.sim.rng.chance(60.0) {
+            let what = self.plan.stop_showing_siblings(&self.sim.rng);
             self.announce(&what);
         }
     }
@@ -35,25 +34,25 @@ impl ReplicationScenario {
     fn announce(&mut self, what: &str) {
         self.report.policy_changes += 1;
         let version = self.plan.versions.len() - 1;
-        self.trace.line(self.now, format_args!("tables {version}: {what}"));
+        self.sim.note(format_args!("tables {version}: {what}"));
         for region in 0..self.regions.len() {
-            self.after(self.rng.between(ms(1), ms(3000)), Event::Tables { region, version });
+            self.sim.after(self.sim.rng.between(ms(1), ms(3000)), Event::Tables { region, version });
         }
     }
 
     /// A version reaches a region; later, if the region is down or cut off.
     pub(super) fn on_tables(&mut self, index: usize, version: usize) {
-        if self.regions[index].lost {
+        if self.regions[index].machine.lost {
             return;
         }
         if !self.hears_of_changes(index) {
-            self.after(self.rng.between(ms(50), ms(800)), Event::Tables { region: index, version });
+            self.sim.after(self.sim.rng.between(ms(50), ms(800)), Event::Tables { region: index, version });
             return;
         }
         let tables = &self.plan.versions[version];
         // A newer version may have overtaken this one.
         if tables.version > self.regions[index].machine.tables.version {
-            self.trace.line(self.now, format_args!("{index} has tables {version}"));
+            self.sim.note(format_args!("{index} has tables {version}"));
             self.regions[index].set_tables(tables.clone(), self.options.bug);
         }
     }
@@ -61,7 +60,7 @@ impl ReplicationScenario {
     /// Whether the catalogue's changes reach a node: it is up, and not cut off from all others.
     pub(super) fn hears_of_changes(&self, index: usize) -> bool {
         let mut others = (0..self.regions.len()).filter(|&other| other != index);
-        self.regions[index].machine.member.is_some() && others.any(|other| self.network.connectable(index, other))
+        self.regions[index].machine.member.is_some() && others.any(|other| self.sim.network.connectable(index, other))
     }
 
     pub(super) fn all_have_last_tables(&self) -> bool {
@@ -71,7 +70,7 @@ impl ReplicationScenario {
     /// Collapses all keys, at one region, of tables that once kept several values and now keep one.
     pub(super) fn collapse_all(&mut self) {
         self.history.merge_changed = self.plan.merge_changed.clone();
-        let index = self.serving(self.rng.below(self.regions.len() as u64) as usize);
+        let index = self.serving(self.sim.rng.below(self.regions.len() as u64) as usize);
         for table in self.plan.to_collapse() {
             let old_rule = self.options.bug == Some(Bug::CollapsedUnderOldRule);
             if old_rule {
@@ -91,12 +90,12 @@ impl ReplicationScenario {
         let mut from: Option<Vec<u8>> = None;
         loop {
             let region = &mut self.regions[index];
-            let wall_ms = region.wall_ms(self.now);
+            let wall_ms = region.wall_ms(self.sim.now);
             let Some(member) = &mut region.machine.member else { return };
             let found = match member.collapsible(table, from.as_deref(), 3) {
                 Ok(found) => found,
                 Err(error) => {
-                    self.report.violations.push(Violation { checker: "collapsed", what: error.to_string() });
+                    self.sim.violation("collapsed", error.to_string());
                     return;
                 }
             };
@@ -104,7 +103,7 @@ impl ReplicationScenario {
                 let decided = member.snapshot().counters.entries_decided;
                 let (reply, _) = member.collapse(wall_ms, 1, &found.keys);
                 self.report.collapsed += found.found.keys;
-                self.trace.line(self.now, format_args!("{index} collapses {:?}: {reply:?}", found.keys));
+                self.sim.note(format_args!("{index} collapses {:?}: {reply:?}", found.keys));
                 let dot = self.note_decided(index, decided);
                 self.history.acknowledged.extend(dot);
                 self.sync_soon(index);
@@ -131,7 +130,7 @@ impl ReplicationScenario {
             }
         });
         if let Err(error) = visited {
-            self.report.violations.push(Violation { checker: "collapsed", what: error.to_string() });
+            self.sim.violation("collapsed", error.to_string());
         }
     }
 

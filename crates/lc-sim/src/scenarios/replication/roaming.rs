@@ -5,24 +5,25 @@ use lc_db::{Error, Reply, Session, Wish};
 use lc_member::Request;
 use lc_policy::{Copies, Read};
 
-use super::{Event, Phase, ReplicationScenario, ms};
+use super::workload::{About, Decided, Purpose};
+use super::{Event, ReplicationScenario};
 use crate::clients::{self, Words};
-use crate::cluster::call::{About, Call, Decided, Purpose, connection};
+use crate::cluster::call::{Call, connection};
+use crate::cluster::{Calls, Phase, ms};
 use crate::dials;
 use crate::history::Step;
-use crate::report::Violation;
 use crate::roamer::{Again, Connection, Doing};
 
 impl ReplicationScenario {
     pub(super) fn on_roam(&mut self, index: usize) {
-        let longest = if self.rng.chance(60.0) { ms(8) } else { ms(200) };
-        self.after(self.rng.between(ms(1), longest), Event::Roam { roamer: index });
-        if self.phase == Phase::Settling || self.roamers[index].busy {
+        let longest = if self.sim.rng.chance(60.0) { ms(8) } else { ms(200) };
+        self.sim.after(self.sim.rng.between(ms(1), longest), Event::Roam { roamer: index });
+        if self.sim.phase == Phase::Settling || self.roamers[index].busy {
             return;
         }
         let Some((region, mut steps, connection)) = self.connected(index) else { return };
         let generations: Vec<u64> = self.roamers.iter().map(crate::roamer::Roamer::generation).collect();
-        let request = self.roamers[index].next(&self.rng, index, &generations, &self.newest, self.layout);
+        let request = self.roamers[index].next(&self.sim.rng, index, &generations, &self.newest, self.sim.layout);
         self.report.commands += 1;
         self.roamers[index].busy = true;
         self.roamers[index].last = Some(request.doing.clone());
@@ -36,11 +37,11 @@ impl ReplicationScenario {
 
     /// A connection for a roamer: the one it has, or a new one, with the commands that must come first on it.
     fn connected(&mut self, index: usize) -> Option<(usize, Vec<Words>, (Session, Request))> {
-        let moves = self.rng.chance(25.0);
+        let moves = self.sim.rng.chance(25.0);
         // A region that has just started knows least about the others, so it is read most.
-        let elsewhere = match self.rng.chance(30.0) {
+        let elsewhere = match self.sim.rng.chance(30.0) {
             true => self.started_last,
-            false => self.rng.below(self.regions.len() as u64) as usize,
+            false => self.sim.rng.below(self.regions.len() as u64) as usize,
         };
         let elsewhere = self.serving(elsewhere);
         let roamer = &mut self.roamers[index];
@@ -50,7 +51,7 @@ impl ReplicationScenario {
             return Some((connection.region, Vec::new(), (connection.session, connection.request)));
         }
         roamer.connection = None;
-        if self.rng.chance(15.0) {
+        if self.sim.rng.chance(15.0) {
             roamer.begin_anew();
         }
         self.regions[elsewhere].machine.member.as_ref()?;
@@ -89,7 +90,7 @@ impl ReplicationScenario {
         for resumed in call.replies.iter().filter(|reply| **reply != Reply::OK) {
             self.violate_session(format!("session {roamer} was refused at region {index}: {resumed:?}"));
         }
-        self.trace.line(self.now, format_args!("{index} tells {roamer} {reply:?} {refused:?}, {again:?}"));
+        self.sim.note(format_args!("{index} tells {roamer} {reply:?} {refused:?}, {again:?}"));
         let wish = call.about.wish;
         match doing {
             Doing::Write { table, key, number, removes } => {
@@ -115,7 +116,7 @@ impl ReplicationScenario {
     }
 
     fn violate_session(&mut self, what: String) {
-        self.report.violations.push(Violation { checker: "sessions", what });
+        self.sim.violation("sessions", what);
     }
 
     fn note_told(
@@ -130,13 +131,13 @@ impl ReplicationScenario {
         match call.about.decided {
             Some(decided) => {
                 let held_by = if refused { 0 } else { decided.need.regions() };
-                self.history.steps.push(Step::Told { session, key, number, held_by, at: self.now });
+                self.history.steps.push(Step::Told { session, key, number, held_by, at: self.sim.now });
                 self.roamers[roamer].wrote(table, number, removes);
             }
             // There was no value to remove, although this session itself had written one.
             None if *reply == Reply::Int(0) => {
                 let (level, glimpsed) = (Read::Session, false);
-                let (number, asked_at, at) = (None, call.asked_at, self.now);
+                let (number, asked_at, at) = (None, call.asked_at, self.sim.now);
                 self.history.steps.push(Step::Shown { session, key, number, level, glimpsed, asked_at, at });
             }
             None => {}
@@ -167,7 +168,7 @@ impl ReplicationScenario {
                 self.violate_session(format!("session {session} was shown {shown:?} of {key} at region {index}"));
                 continue;
             };
-            let (key, asked_at, at) = (key.clone(), call.asked_at, self.now);
+            let (key, asked_at, at) = (key.clone(), call.asked_at, self.sim.now);
             self.history.steps.push(Step::Shown { session, key, number, level, glimpsed, asked_at, at });
         }
     }
@@ -187,18 +188,18 @@ impl ReplicationScenario {
         }) else {
             return;
         };
-        if self.phase != Phase::Calm || call.asked_at < self.calm_since {
+        if self.sim.phase != Phase::Calm || call.asked_at < self.calm_since {
             return;
         }
         let too_short = read.is_some_and(|(keys, wish)| {
             let mut levels = dials::read_levels(&call.tables, keys, wish).into_iter();
-            levels.any(|level| matches!(level, Read::Bounded(ms) if ms < self.network.news_take_ms()))
+            levels.any(|level| matches!(level, Read::Bounded(ms) if ms < self.sim.network.news_take_ms()))
         });
         // No other node can make up for a region's second zone.
         let no_such_zone = read.is_none() && {
-            let need = dials::ack_needed(&call.tables, call.keys(), &call.about.wish, self.layout.regions);
-            let nodes = self.layout.nodes_beside(index).filter(|&node| !self.regions[node].lost);
-            let there = self.layout.places_of(index, nodes, need);
+            let need = dials::ack_needed(&call.tables, call.keys(), &call.about.wish, self.sim.layout.regions);
+            let nodes = self.sim.layout.nodes_beside(index).filter(|&node| !self.regions[node].machine.lost);
+            let there = self.sim.layout.places_of(index, nodes, need);
             matches!(need, Copies::Zones(zones) if there < zones)
         };
         if !too_short && !no_such_zone {

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use super::faults::Ending;
-use super::{Event, Phase, ReplicationScenario};
-use crate::report::Violation;
+use super::{Event, ReplicationScenario};
+use crate::cluster::{ClusterEvent, EventLoop, Phase, Settling, ms};
 
 impl ReplicationScenario {
     /// Ends all faults, and lets all regions learn of the newest tables.
     pub(super) fn heal(&mut self) {
-        self.network.calm();
+        self.sim.network.calm();
         self.change_policy_at_last();
         let version = self.plan.versions.len() - 1;
-        self.phase = Phase::Settling;
+        self.sim.phase = Phase::Settling;
         self.part_from_lost();
         for region in 0..self.regions.len() {
             self.regions[region].mend();
@@ -21,76 +21,42 @@ impl ReplicationScenario {
             if self.regions[region].given_up {
                 self.end(region, Duration::from_millis(1), Ending::Kill);
             }
-            self.after(Duration::from_millis(1), Event::Start { region });
-            self.after(Duration::from_millis(2), Event::Tables { region, version });
+            self.sim.plan(Duration::from_millis(1), ClusterEvent::Start { index: region });
+            self.sim.after(Duration::from_millis(2), Event::Tables { region, version });
         }
     }
 
     pub(super) fn settle(&mut self) {
-        self.phase = Phase::Settling;
-        let begun = self.now;
-        while self.now < begun + SETTLE_MAX {
-            let next = self.now + LOOK_EVERY;
-            self.advance_to(next);
-            if self.settled() && !self.expiry_pending() {
-                return;
-            }
+        self.sim.phase = Phase::Settling;
+        if !self.run_until(SETTLE_MAX, |run| run.is_settled() && !run.expiry_pending()) {
+            let what = format!("not settled {} s after all faults ended: {}", SETTLE_MAX.as_secs(), self.node_states());
+            self.sim.violation("convergence", what);
         }
-        let what = format!("not settled {} s after everything healed: {}", SETTLE_MAX.as_secs(), self.standings());
-        self.report.violations.push(Violation { checker: "convergence", what });
     }
 
     /// Clients go on for a while in a world where nothing is wrong.
     pub(super) fn live_calmly(&mut self) {
-        self.phase = Phase::Calm;
+        self.sim.phase = Phase::Calm;
         self.leave_lost_sessions();
-        self.calm_since = self.now;
+        self.calm_since = self.sim.now;
         let quiet = self.roamers.is_empty();
-        self.advance_to(self.now + if quiet { LOOK_EVERY } else { CALM });
+        self.advance_to(self.sim.now + if quiet { ms(500) } else { CALM });
     }
 
-    fn settled(&self) -> bool {
-        let answered = self.calls.iter().all(Vec::is_empty);
-        // A member that has given up is started again soon, which parts it from the others once more.
-        let given_up = self.living().any(|region| region.given_up);
-        if !answered || given_up || !self.all_have_last_tables() || !self.all_know_of_loss() {
-            return false;
-        }
-        let mut vectors = self.living().map(|region| {
-            region.machine.member.as_ref().map(|member| {
-                let snapshot = member.snapshot();
-                let still = snapshot.applied == snapshot.durable && !member.is_filling();
-                still.then_some(snapshot.applied)
-            })
-        });
-        let Some(Some(Some(first))) = vectors.next() else { return false };
-        vectors.all(|vector| vector.flatten().is_some_and(|vector| vector == first))
+    fn is_settled(&self) -> bool {
+        // A member that has stopped with a failure is restarted soon, which disconnects it once more.
+        let has_failed = self.living().any(|region| region.given_up);
+        let is_informed = self.all_have_last_tables() && self.all_know_of_loss();
+        !has_failed && is_informed && !self.is_transferring() && self.converged().is_some()
     }
 
     /// Whether a key may still end, which changes the world once more: checks must wait for that.
     fn expiry_pending(&self) -> bool {
-        self.now < self.options.busy + EXPIRIES_DONE
-    }
-
-    fn standings(&self) -> String {
-        let standing = |region: &crate::region::Region| match &region.machine.member {
-            Some(member) => {
-                let snapshot = member.snapshot();
-                let calls = self.calls[usize::from(region.node.0) - 1].len();
-                let filling = member.filling().map_or_else(String::new, |filling| format!(", {filling:?}"));
-                format!(
-                    "{} applied {} durable {}, {calls} requests wait{filling}",
-                    region.node, snapshot.applied, snapshot.durable
-                )
-            }
-            None => format!("{} is down", region.node),
-        };
-        self.living().map(standing).collect::<Vec<_>>().join(", ")
+        self.sim.now < self.options.busy + EXPIRIES_DONE
     }
 }
 
 const SETTLE_MAX: Duration = Duration::from_secs(120);
 const CALM: Duration = Duration::from_secs(4);
-const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The longest expiry that clients choose is 5.1 s, clocks are at most 0.4 s apart, and looks are 0.1 s apart.
 const EXPIRIES_DONE: Duration = Duration::from_secs(7);

@@ -1,106 +1,77 @@
 //! Requests: executed as far as they go, held up by other regions or by the disk, answered.
 
-use std::fmt::Arguments;
-use std::time::Duration;
-
+use lc_core::Dot;
 use lc_db::{Error, Reply, Session, Wish};
 use lc_journal::Position;
-use lc_member::{Outgoing, Request};
+use lc_member::Request;
 use lc_policy::{Copies, table_of};
 
-use super::{Event, Phase, ReplicationScenario, ms};
+use super::ReplicationScenario;
 use crate::clients::{self, Words};
-use crate::cluster::call::{About, Call, Decided, Purpose, connection, keys_of};
-use crate::cluster::client::{Client, Mistake};
-use crate::cluster::network::Network;
-use crate::cluster::{Cluster, Machine};
+use crate::cluster::call::{Call, connection, keys_of};
+use crate::cluster::{Calls, Commits, Workload};
 use crate::history::Promised;
-use crate::report::Violation;
+use crate::roamer::{Again, Doing};
 use crate::tables::HOMED;
 use crate::{Bug, dials};
 
-impl Cluster for ReplicationScenario {
-    type About = About;
+/// The scenario's notes on a call.
+pub(crate) struct About {
+    pub purpose: Purpose,
+    pub wish: Wish,
+    /// The write that the call decided, if it did.
+    pub decided: Option<Decided>,
+}
 
-    fn region_count(&self) -> usize {
-        self.regions.len()
-    }
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) struct Decided {
+    pub dot: Dot,
+    /// The copies that it must have.
+    pub need: Copies,
+}
 
-    fn network(&mut self) -> &mut Network {
-        &mut self.network
-    }
+/// The client that asks.
+#[derive(Clone, Debug)]
+pub(crate) enum Purpose {
+    /// Any client, with one request.
+    Crowd,
+    /// A client that replaces the siblings that it is shown.
+    Resolve { key: String, value: String },
+    /// A client that goes from region to region.
+    Roam { roamer: usize, doing: Doing, again: Option<Again> },
+}
 
-    fn machine(&mut self, index: usize) -> (&mut Machine, Duration) {
-        let now = self.regions[index].time(self.now);
-        (&mut self.regions[index].machine, now)
-    }
-
-    fn calls(&mut self, index: usize) -> &mut Vec<Call<About>> {
-        &mut self.calls[index]
-    }
-
-    fn mistake(&self) -> &dyn Mistake {
-        &self.options.bug
-    }
-
-    fn note(&mut self, line: Arguments<'_>) {
-        self.trace.line(self.now, line);
-    }
-
-    fn send(&mut self, from: usize, frames: Vec<Outgoing>) {
-        self.post(from, frames);
-    }
-
-    fn sync_ends_later(&mut self, index: usize, life: u64) {
-        let takes = self.disk_takes(index, ms(30));
-        self.after(takes, Event::SyncDone { region: index, life });
-    }
-
-    fn synced(&mut self, index: usize, outcome: Result<(), lc_member::Error>, is_excused: bool) {
-        if let Err(error) = outcome {
-            self.note(format_args!("{index} does not sync: {error}"));
-            if !is_excused {
-                self.report.violations.push(Violation { checker: "disk", what: format!("region {index}: {error}") });
-            }
+impl Workload for ReplicationScenario {
+    fn on_request(&mut self, index: usize) {
+        let index = self.serving(index);
+        let region = &self.regions[index];
+        if region.machine.member.is_none() {
+            return;
         }
-        self.regions[index].note_durable();
-    }
-
-    fn disk_failures(&mut self, index: usize) -> u64 {
-        self.regions[index].disk.failures()
-    }
-
-    fn execute(&mut self, index: usize, call: &mut Call<About>, words: &Words) -> Reply {
-        let region = &mut self.regions[index];
-        let (now, wall_ms) = (region.time(self.now), region.wall_ms(self.now));
-        let Some(member) = &mut region.machine.member else { return Reply::Error(Error::Later) };
-        let decided = member.snapshot().counters.entries_decided;
-        let tables = region.machine.in_use.clone();
-        let (regions, seed, mistake) = (self.history.regions, self.rng.u64(), &self.options.bug);
-        let (mut out, request, settings) = (Vec::new(), &mut call.request, &region.machine.settings);
-        let mut client = Client {
-            member,
-            request,
-            waits: &mut call.waits,
-            out: &mut out,
-            tables,
-            settings,
-            regions,
-            now,
-            wall_ms,
-            seed,
-            mistake,
+        self.report.commands += 1;
+        let (serial, wall_ms) = (self.report.commands, region.right_ms(self.sim.now));
+        let (purpose, steps) = match self.habits.tables && self.sim.rng.chance(4.0) {
+            true => {
+                let (key, value) = clients::resolution(&self.sim.rng, serial);
+                let first = clients::words(&format!("SIBLINGS {key}"));
+                (Purpose::Resolve { key, value }, vec![first])
+            }
+            false => {
+                let request = clients::request(&self.sim.rng, self.habits, serial, wall_ms);
+                self.history.flushed |= request.iter().any(|words| words[0] == b"FLUSHALL");
+                (Purpose::Crowd, as_transaction(request))
+            }
         };
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        let reply = call.session.execute(&words, &mut client);
-        if let Some(dot) = self.note_decided(index, decided) {
+        self.begin(index, purpose, steps, connection(), Wish::default());
+    }
+
+    fn note_commits(&mut self, index: usize, call: &mut Call<About>, before: Commits) {
+        if let Some(dot) = self.note_decided(index, before.count) {
             let tables = &self.regions[index].machine.tables;
-            let need = dials::ack_needed(tables, call.keys(), &call.about.wish, regions);
+            let need = dials::ack_needed(tables, call.keys(), &call.about.wish, self.history.regions);
             call.about.decided = Some(Decided { dot, need });
             self.note_numbered(call);
         }
-        self.send(index, out);
-        reply
     }
 
     /// A client that was shown siblings replaces exactly those.
@@ -117,7 +88,7 @@ impl Cluster for ReplicationScenario {
         }
     }
 
-    fn answers_upto(&mut self, index: usize) -> Option<Position> {
+    fn answers_upto(&self, index: usize) -> Option<Position> {
         let early = self.options.bug == Some(Bug::AcknowledgeBeforeDurable);
         let member = self.regions[index].machine.member.as_ref()?;
         Some(if early { member.appended() } else { member.durable() })
@@ -132,13 +103,6 @@ impl Cluster for ReplicationScenario {
         if let Some(decided) = call.about.decided {
             self.history.acknowledged.push(decided.dot);
             self.note_promise(index, decided, refused.as_ref());
-        }
-        let errors = call.replies.iter().filter_map(|reply| match reply {
-            Reply::Error(error) => Some(error.code()),
-            _ => None,
-        });
-        for code in errors.chain(refused.as_ref().map(Error::code)) {
-            *self.report.refused.entry(code).or_default() += 1;
         }
         match call.about.purpose.clone() {
             Purpose::Roam { roamer, doing, again } => {
@@ -157,33 +121,6 @@ impl Cluster for ReplicationScenario {
 }
 
 impl ReplicationScenario {
-    pub(super) fn on_request(&mut self, index: usize) {
-        if self.phase != Phase::Busy {
-            return;
-        }
-        self.after(self.rng.between(ms(1), ms(120)), Event::Request { region: index });
-        let index = self.serving(index);
-        let region = &self.regions[index];
-        if region.machine.member.is_none() {
-            return;
-        }
-        self.report.commands += 1;
-        let (serial, wall_ms) = (self.report.commands, region.right_ms(self.now));
-        let (purpose, steps) = match self.habits.tables && self.rng.chance(4.0) {
-            true => {
-                let (key, value) = clients::resolution(&self.rng, serial);
-                let first = clients::words(&format!("SIBLINGS {key}"));
-                (Purpose::Resolve { key, value }, vec![first])
-            }
-            false => {
-                let request = clients::request(&self.rng, self.habits, serial, wall_ms);
-                self.history.flushed |= request.iter().any(|words| words[0] == b"FLUSHALL");
-                (Purpose::Crowd, as_transaction(request))
-            }
-        };
-        self.begin(index, purpose, steps, connection(), Wish::default());
-    }
-
     /// Starts a request.
     pub(super) fn begin(
         &mut self,
@@ -194,10 +131,8 @@ impl ReplicationScenario {
         wish: Wish,
     ) {
         let about = About { purpose, wish, decided: None };
-        let call = Call::new(about, steps, self.now, self.regions[index].machine.tables.clone());
-        self.carry_on(index, Call { session, request, ..call });
-        self.serve(index);
-        self.sync_soon(index);
+        let call = Call::new(about, steps, self.sim.now, self.regions[index].machine.tables.clone());
+        self.submit(index, Call { session, request, ..call });
     }
 
     /// Compares the answer that a client gets about its write with how many regions or zones have the write at this moment.
@@ -214,7 +149,7 @@ impl ReplicationScenario {
             None => None,
         };
         let holders = (0..self.regions.len()).filter(|&other| self.regions[other].durable.covers(dot));
-        let truth = self.layout.places_of(index, holders, need);
+        let truth = self.sim.layout.places_of(index, holders, need);
         self.history.promises.push(Promised { dot, need, have, truth });
     }
 
@@ -226,7 +161,7 @@ impl ReplicationScenario {
         let told = self.history.counters_told.entry((index, key.clone())).or_default();
         if value < *told && !self.history.flushed {
             let what = format!("region {index}: {} went from {told} back to {value}", String::from_utf8_lossy(&key));
-            self.report.violations.push(Violation { checker: "counters", what });
+            self.sim.violation("counters", what);
         }
         *told = value.max(*told);
     }
@@ -236,13 +171,13 @@ impl ReplicationScenario {
         self.report.passed_on += 1;
         if !self.history.homed.insert((key.clone(), value)) {
             let what = format!("two increments of {} both made it {value}", String::from_utf8_lossy(&key));
-            self.report.violations.push(Violation { checker: "homes", what });
+            self.sim.violation("homes", what);
         }
     }
 
     /// A region is gone, and with it every connection to it.
     pub(super) fn drop_calls(&mut self, index: usize) {
-        for call in std::mem::take(&mut self.calls[index]) {
+        for call in std::mem::take(&mut self.sim.calls[index]) {
             if let Purpose::Roam { roamer, doing, .. } = call.about.purpose {
                 self.roamers[roamer].lost(Some(&doing));
             }

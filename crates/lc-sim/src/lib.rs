@@ -4,7 +4,7 @@
 //! Out:   a report: the violations, if there are any, and a trace that is the same at every run of the seed.
 //! Never: real time, threads, sockets, files; a second implementation of the member.
 //! Proof: tests/it/alarms.rs: every seeded bug is found, and one seed run twice is identical.
-//! Start: [`ReplicationScenario::run`] in scenarios/replication.rs, then cluster.rs.
+//! Start: cluster.rs for the harness, then [`ReplicationScenario::run`] in scenarios/replication.rs.
 
 mod bug;
 pub mod checkers;

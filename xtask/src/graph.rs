@@ -35,6 +35,7 @@ const ROOMS: &[Room] = &[
     Room { name: "lc-catalogue", ring: Ring::Decide, below: &["lc-core", "lc-policy"] },
     Room { name: "lc-plan", ring: Ring::Decide, below: &["lc-core", "lc-policy"] },
     Room { name: "lc-script", ring: Ring::Decide, below: &[] },
+    Room { name: "lc-api", ring: Ring::Decide, below: &[] },
     Room { name: "lc-watch", ring: Ring::Decide, below: &[] },
     Room { name: "lc-db", ring: Ring::Decide, below: &["lc-core", "lc-crdt", "lc-policy", "lc-script"] },
     Room { name: "lc-env", ring: Ring::Engine, below: &["lc-core"] },
@@ -52,6 +53,7 @@ const ROOMS: &[Room] = &[
         name: "lc-node",
         ring: Ring::World,
         below: &[
+            "lc-api",
             "lc-core",
             "lc-crdt",
             "lc-policy",
@@ -71,7 +73,7 @@ const ROOMS: &[Room] = &[
     Room {
         name: "lc-http",
         ring: Ring::World,
-        below: &["lc-core", "lc-policy", "lc-catalogue", "lc-db", "lc-env", "lc-node"],
+        below: &["lc-api", "lc-core", "lc-policy", "lc-catalogue", "lc-db", "lc-env", "lc-node"],
     },
     Room {
         name: "lc-sim",
@@ -95,6 +97,7 @@ const ROOMS: &[Room] = &[
         name: "lightcone",
         ring: Ring::World,
         below: &[
+            "lc-api",
             "lc-core",
             "lc-policy",
             "lc-catalogue",

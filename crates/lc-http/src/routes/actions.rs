@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use lc_node::Node;
 use lc_node::admin::Refusal;
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::Problem;
@@ -14,20 +15,22 @@ use crate::asked::Asked;
 use crate::errors::Kind;
 
 /// Answers with what the node says, for actions that change nothing.
-pub(super) async fn look<A, F>(asked: &mut Asked, action: A) -> Result<Response, Problem>
+pub(super) async fn look<A, F, T>(asked: &mut Asked, action: A) -> Result<Response, Problem>
 where
     A: FnOnce(Arc<Node>) -> F,
-    F: Future<Output = Result<Value, Refusal>> + Send + 'static,
+    F: Future<Output = Result<T, Refusal>> + Send + 'static,
+    T: Serialize + Send + 'static,
 {
     let answer = carry_out(asked, action).await?;
     asked.answer(StatusCode::OK, &answer)
 }
 
 /// Answers with the result of a change, or with its preview. The answer names the cluster, so that nobody changes the wrong one by mistake.
-pub(super) async fn change<A, F>(asked: &mut Asked, status: StatusCode, action: A) -> Result<Response, Problem>
+pub(super) async fn change<A, F, T>(asked: &mut Asked, status: StatusCode, action: A) -> Result<Response, Problem>
 where
     A: FnOnce(Arc<Node>) -> F,
-    F: Future<Output = Result<Value, Refusal>> + Send + 'static,
+    F: Future<Output = Result<T, Refusal>> + Send + 'static,
+    T: Serialize + Send + 'static,
 {
     let cluster = asked.exchange.node()?.config().cluster.clone();
     let mut answer = carry_out(asked, action).await?;
@@ -37,14 +40,15 @@ where
     asked.answer(status, &answer)
 }
 
-/// The result of an action.
-pub(super) async fn carry_out<A, F>(asked: &mut Asked, action: A) -> Result<Value, Problem>
+/// The result of an action, as JSON. A new action returns a type of `lc-api`.
+pub(super) async fn carry_out<A, F, T>(asked: &mut Asked, action: A) -> Result<Value, Problem>
 where
     A: FnOnce(Arc<Node>) -> F,
-    F: Future<Output = Result<Value, Refusal>> + Send + 'static,
+    F: Future<Output = Result<T, Refusal>> + Send + 'static,
+    T: Serialize + Send + 'static,
 {
     let work = tokio::spawn(action(asked.exchange.node()?));
     let done =
         work.await.map_err(|error| Problem::new(Kind::INTERNAL, format!("the request's task failed: {error}")))?;
-    Ok(done?)
+    Ok(lc_api::to_json(&done?))
 }

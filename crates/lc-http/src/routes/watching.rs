@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_api::alarms::Silence;
 use serde::Deserialize;
 
 use crate::asked::Asked;
@@ -137,19 +138,6 @@ pub(super) static ROUTES: &[Route] = &[
     },
 ];
 
-/// The body of `POST /v1/alarms/{alarm}/silence`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Silence {
-    for_ms: u64,
-}
-
-impl Default for Silence {
-    fn default() -> Silence {
-        Silence { for_ms: HOUR_MS }
-    }
-}
-
 /// The body of `POST /v1/commands`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -211,5 +199,3 @@ async fn order(asked: &mut Asked) -> Result<Response, Problem> {
     let body = asked.order_json().await?;
     watch(asked, WatchRequest::Order { body }).await
 }
-
-const HOUR_MS: u64 = 60 * 60 * 1000;

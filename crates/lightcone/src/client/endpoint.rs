@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::http::{Answer, Target, Trust};
@@ -133,6 +134,14 @@ impl Body {
         })
     }
 
+    /// The response as a type of `lc-api`.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        serde_json::from_value(self.json()?).map_err(|error| {
+            let why = printable(&error.to_string());
+            Error::Asked(format!("{} sent an unexpected response ({why}); does it run another version?", self.from))
+        })
+    }
+
     /// The named list in the answer.
     pub fn list(&self, name: &str) -> Result<Vec<Value>, Error> {
         match self.json()?.get_mut(name).map(Value::take) {
@@ -257,6 +266,8 @@ mod tests {
         let error = body("[]").list("tables").expect_err("no list").to_string();
         assert_eq!(error, "the response from http://node has no tables; check that the node runs a compatible version");
         assert_eq!(body(r#"{"cluster":"shop"}"#).in_cluster("done".to_owned()), "cluster shop: done");
+        let error = body("{}").parse::<lc_api::alarms::Alarms>().expect_err("no alarms").to_string();
+        assert!(error.starts_with("http://node sent an unexpected response (missing field `alarms`)"), "{error}");
         assert_eq!(body("[]").in_cluster("listed".to_owned()), "listed");
         assert!(body("<html>").json().expect_err("no JSON").to_string().contains("is it a Lightcone node?"));
     }

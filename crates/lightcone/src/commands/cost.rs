@@ -1,12 +1,12 @@
 //! `lightcone cost`: what a node sends to other regions, by table, and what that costs.
 
-use serde_json::Value;
+use lc_api::cost::{Cost, TableTraffic};
 
 use super::status::bytes;
 use crate::Error;
 use crate::cli::CostOptions;
 use crate::client::endpoint::NodeDoor;
-use crate::output::shown::shown;
+use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 
@@ -19,25 +19,25 @@ pub async fn run(options: CostOptions) -> Result<(), Error> {
     let answer = door.ask("GET", "/v1/cost", None, &[]).await?;
     let text = match options.door.json {
         true => format!("{}\n", answer.text),
-        false => text(&answer.json()?, options.price_per_gb, terminal::bold()),
+        false => text(&answer.parse()?, options.price_per_gb, terminal::bold()),
     };
     terminal::print(&text)
 }
 
-fn text(cost: &Value, price: f64, bold: bool) -> String {
+fn text(cost: &Cost, price: f64, bold: bool) -> String {
     let money = |bytes: f64| format!("{:.2}", bytes / 1e9 * price);
     let mut tables =
         TextTable::new(["table", "writes", "sent", "per write", "cost", "per million writes", "budget used"]);
-    let mut rows: Vec<&Value> = cost["tables"].as_array().into_iter().flatten().collect();
-    rows.sort_by_key(|table| std::cmp::Reverse(table["bytes"].as_u64()));
+    let mut rows: Vec<&TableTraffic> = cost.tables.iter().collect();
+    rows.sort_by_key(|table| std::cmp::Reverse(table.bytes));
     for table in rows {
-        let (writes, sent) = (table["writes"].as_f64().unwrap_or(0.0), table["bytes"].as_f64().unwrap_or(0.0));
+        let (writes, sent) = (table.writes as f64, table.bytes as f64);
         let each = sent / writes.max(1.0);
-        let budget = table["budget_bytes_per_month"].as_f64();
+        let budget = table.budget_bytes_per_month.map(|budget| budget as f64);
         tables.row([
-            shown(&table["table"]),
-            shown(&table["writes"]),
-            bytes(&table["bytes"]),
+            printable(&table.table),
+            table.writes.to_string(),
+            bytes(&table.bytes.into()),
             format!("{each:.0} B"),
             money(sent),
             money(each * 1e6),
@@ -45,16 +45,16 @@ fn text(cost: &Value, price: f64, bold: bool) -> String {
         ]);
     }
     let mut links = TextTable::new(["to", "node", "sent since startup"]);
-    for link in cost["links"].as_array().into_iter().flatten() {
-        links.row([shown(&link["to"]), shown(&link["node"]), bytes(&link["bytes"])]);
+    for link in &cost.links {
+        links.row([printable(&link.to), link.node.to_string(), bytes(&link.bytes.into())]);
     }
     format!(
         "{} (node {}) in {}, at {price} per GB. Bytes per table are estimates before compression.\n\n\
          {}\nOn the wire, after compression:\n\
          {}",
-        shown(&cost["region"]),
-        shown(&cost["node"]),
-        shown(&cost["month"]),
+        printable(&cost.region),
+        cost.node,
+        printable(&cost.month),
         tables.text(bold),
         links.text(bold)
     )
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn what_costs_most_comes_first() {
         let cost = json!({
-            "region": "oslo", "node": 1, "month": "2026-12",
+            "region": "oslo", "node": 1, "month": "2026-12", "now_ms": 2, "links_since_ms": 1,
             "tables": [
                 { "table": "users", "writes": 10, "bytes": 1000, "budget_bytes_per_month": null },
                 { "table": "orders", "writes": 1_000_000, "bytes": 2_000_000_000_u64, "budget_bytes_per_month": 4_000_000_000_u64 },
@@ -87,7 +87,7 @@ On the wire, after compression:
 to    node  sent since startup
 rome     2  1.5 MB
 ";
-        let page = text(&cost, 0.05, false);
+        let page = text(&serde_json::from_value(cost).expect("a cost"), 0.05, false);
         let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(squeezed(&page), squeezed(right), "{page}");
     }

@@ -5,6 +5,8 @@ pub(crate) mod options;
 
 use std::collections::HashSet;
 
+use lc_api::stranded::{StrandedWrite, StrandedWrites, TableElsewhere};
+use lc_api::to_json;
 use serde_json::{Value, json};
 
 use crate::Error;
@@ -60,8 +62,8 @@ async fn export(door: &NodeDoor, print: Print<'_>) -> Result<String, Error> {
 async fn each_page(
     door: &NodeDoor,
     table: Option<&str>,
-    visit: &mut dyn FnMut(&[Value]) -> Result<(), Error>,
-) -> Result<Vec<Value>, Error> {
+    visit: &mut dyn FnMut(&[StrandedWrite]) -> Result<(), Error>,
+) -> Result<Vec<TableElsewhere>, Error> {
     let of_table = table.map_or(String::new(), |table| format!("&table={}", segment(table)));
     let mut path = format!("/v1/stranded-writes?limit={PAGE_WRITES}{of_table}");
     // A node of an older release refuses `limit`, and answers with the whole list without it.
@@ -71,15 +73,14 @@ async fn each_page(
         Err(_) => door.ask("GET", &unpaged, None, &[]).await?.text.into_bytes(),
     };
     loop {
-        let page: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        let Some(writes) = page["writes"].as_array() else {
+        let Ok(page) = serde_json::from_slice::<StrandedWrites>(&bytes) else {
             return Err(Error::Asked(
                 "the response is not a list of stranded writes; is it a Lightcone node?".to_owned(),
             ));
         };
-        visit(writes)?;
-        let Some(next) = page["next"].as_str() else {
-            return Ok(page["tables_elsewhere"].as_array().cloned().unwrap_or_default());
+        visit(&page.writes)?;
+        let Some(next) = &page.next else {
+            return Ok(page.tables_elsewhere);
         };
         path = format!("/v1/stranded-writes?limit={PAGE_WRITES}{of_table}&after={}", segment(next));
         bytes = door.fetch(&path, &[]).await?;
@@ -89,12 +90,12 @@ async fn each_page(
 /// Prints the operations of writes that failovers discarded.
 async fn export_noted(door: &NodeDoor, print: Print<'_>) -> Result<usize, Error> {
     let mut count = 0;
-    let mut print_page = |writes: &[Value]| {
+    let mut print_page = |writes: &[StrandedWrite]| {
         let mut lines = String::new();
         for write in writes {
-            for mut operation in write["operations"].as_array().cloned().unwrap_or_default() {
-                (operation["table"], operation["decided_ms"]) = (write["table"].clone(), write["decided_ms"].clone());
-                (operation["dot"], operation["elsewhere"]) = (write["id"].clone(), "no".into());
+            for mut operation in write.operations.clone() {
+                (operation["table"], operation["decided_ms"]) = (json!(write.table), json!(write.decided_ms));
+                (operation["dot"], operation["elsewhere"]) = (json!(write.id), "no".into());
                 lines += &format!("{operation}\n");
                 count += 1;
             }
@@ -108,14 +109,14 @@ async fn export_noted(door: &NodeDoor, print: Print<'_>) -> Result<usize, Error>
 /// Prints the list page by page. As JSON it is one object, however many pages there are.
 async fn list(door: &NodeDoor, table: Option<&str>, is_json: bool, print: Print<'_>) -> Result<(), Error> {
     let mut count = 0;
-    let mut print_page = |writes: &[Value]| {
+    let mut print_page = |writes: &[StrandedWrite]| {
         let is_first = count == 0;
         count += writes.len();
         match (writes, is_json) {
             ([], _) => Ok(()),
             (_, false) => print(&format!("{}{}", if is_first { "" } else { "\n" }, rows(writes, terminal::bold()))),
             (_, true) => {
-                let writes: Vec<String> = writes.iter().map(Value::to_string).collect();
+                let writes: Vec<String> = writes.iter().map(|write| to_json(write).to_string()).collect();
                 print(&format!("{}{}", if is_first { JSON_START } else { "," }, writes.join(",")))
             }
         }
@@ -123,7 +124,7 @@ async fn list(door: &NodeDoor, table: Option<&str>, is_json: bool, print: Print<
     let elsewhere = each_page(door, table, &mut print_page).await?;
     if is_json {
         let start = if count == 0 { JSON_START } else { "" };
-        return print(&format!("{start}],\"tables_elsewhere\":{}}}\n", json!(elsewhere)));
+        return print(&format!("{start}],\"tables_elsewhere\":{}}}\n", to_json(&elsewhere)));
     }
     print(&footer(count, &elsewhere))
 }
@@ -138,10 +139,10 @@ async fn settle(
     let mut chosen: Vec<(String, String)> = Vec::new();
     // The writes that share a key with an earlier one.
     let (mut keys, mut repeats) = (HashSet::new(), Vec::new());
-    let mut choose = |writes: &[Value]| {
-        for write in writes.iter().filter(|write| wanted.is_empty() || wanted.contains(&shown(&write["id"]))) {
-            let name = (shown(&write["table"]), shown(&write["id"]));
-            let operations = write["operations"].as_array().into_iter().flatten();
+    let mut choose = |writes: &[StrandedWrite]| {
+        for write in writes.iter().filter(|write| wanted.is_empty() || wanted.contains(&write.id)) {
+            let name = (printable(&write.table), printable(&write.id));
+            let operations = write.operations.iter();
             let own: HashSet<String> = operations.map(|operation| operation["key"].to_string()).collect();
             if !own.is_disjoint(&keys) {
                 repeats.push(name.clone());
@@ -222,32 +223,31 @@ fn outcome(done: &Value) -> &'static str {
 }
 
 /// Says that the list is empty, and which tables it leaves out.
-fn footer(count: usize, elsewhere: &[Value]) -> String {
+fn footer(count: usize, elsewhere: &[TableElsewhere]) -> String {
     let mut text = match (count, elsewhere) {
         (0, []) => "no stranded writes\n".to_owned(),
         (0, _) => "no stranded writes in the tables of this region\n".to_owned(),
         _ => String::new(),
     };
     for table in elsewhere {
-        let regions: Vec<String> = table["regions"].as_array().into_iter().flatten().map(shown).collect();
-        let (table, regions) = (shown(&table["table"]), regions.join(", "));
+        let (table, regions) = (printable(&table.table), printable(&table.regions.join(", ")));
         text += &format!("table {table} is not placed in this region; list its stranded writes in {regions}\n");
     }
     text
 }
 
-fn rows(writes: &[Value], bold: bool) -> String {
+fn rows(writes: &[StrandedWrite], bold: bool) -> String {
     let mut table = TextTable::new(["write", "table", "acknowledged", "commands"]);
     for write in writes {
-        let commands: Vec<String> = match write["commands"].as_array() {
-            Some(commands) => commands.iter().map(|command| printable(&shown(command))).collect(),
+        let commands: Vec<String> = match &write.commands {
+            Some(commands) => commands.iter().map(|command| printable(command)).collect(),
             // A node of an older release sends only the operations.
-            None => write["operations"].as_array().into_iter().flatten().map(operation).collect(),
+            None => write.operations.iter().map(operation).collect(),
         };
         table.row([
-            shown(&write["id"]),
-            shown(&write["table"]),
-            utc(write["decided_ms"].as_u64().unwrap_or(0)),
+            printable(&write.id),
+            printable(&write.table),
+            utc(write.decided_ms),
             shortened(&commands.join("; "), COMMANDS_CHARS),
         ]);
     }
@@ -283,11 +283,12 @@ fn summary(count: usize, unsure: usize, complete: bool) -> String {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
-    use super::{NodeDoor, export, summary};
+    use super::{NodeDoor, export, list, summary};
     use crate::cli::{Cli, Command};
-    use crate::client::test_endpoint::TestDoor;
+    use crate::client::http::Trust;
+    use crate::client::test_endpoint::{TestDoor, problem};
 
     #[tokio::test]
     async fn every_page_is_printed_one_operation_a_line() {
@@ -319,6 +320,44 @@ mod tests {
         );
         let asked: Vec<String> = door.asked().into_iter().map(|(asked, _)| asked).collect();
         assert_eq!(asked, ["GET /v1/stranded", "GET /v1/stranded?after=77", "GET /v1/stranded-writes?limit=10000"]);
+    }
+
+    /// The output of `stranded list` for a node that responds like this.
+    async fn listed(is_json: bool, respond: impl Fn(&str, &Value) -> (u16, Value) + Send + Sync + 'static) -> String {
+        let node = TestDoor::open(respond).await;
+        let node = NodeDoor::at("--at", &node.url(), Trust::Nobody, None).expect("a valid URL");
+        let mut printed = String::new();
+        let mut print = |text: &str| {
+            printed += text;
+            Ok(())
+        };
+        list(&node, None, is_json, &mut print).await.expect("a list");
+        printed
+    }
+
+    #[tokio::test]
+    async fn the_list_of_an_older_node_is_read() {
+        let older = include_str!("../../../lc-api/tests/golden/9eb22f9/stranded_writes.json");
+        let respond = |request: &str, _: &Value| match request.contains("limit") {
+            true => problem(400, "invalid", "unknown parameter"),
+            false => (200, serde_json::from_str(older).expect("JSON")),
+        };
+        let text = listed(false, respond).await;
+        assert!(text.contains("increment t:n by 1") && text.contains("delete t:a"), "{text}");
+        let json = listed(true, respond).await;
+        assert_eq!(json.replace(",\"tables_elsewhere\":[]", ""), older);
+    }
+
+    #[tokio::test]
+    async fn json_output_keeps_the_fields_of_a_newer_node_on_every_page() {
+        let write = |id: &str| json!({ "id": id, "table": "t", "decided_ms": 5, "operations": [{ "new": 1 }], "client": { "name": id } });
+        let elsewhere = json!([{ "table": "eu", "regions": ["oslo"], "count": 7 }]);
+        let last = json!({ "writes": [write("2-2")], "next": null, "tables_elsewhere": elsewhere });
+        let first = json!({ "writes": [write("2-1")], "next": "7", "tables_elsewhere": elsewhere });
+        let json =
+            listed(true, move |request, _| (200, if request.contains("after") { &last } else { &first }.clone()));
+        let json: Value = serde_json::from_str(&json.await).expect("one JSON object");
+        assert_eq!(json, json!({ "writes": [write("2-1"), write("2-2")], "tables_elsewhere": elsewhere }));
     }
 
     #[test]

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
+use lc_api::alarms::Alarm;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::alarms::headline;
@@ -60,13 +62,14 @@ fn page(overview: &Value, busiest: &[(String, u64)], bold: bool) -> String {
     let rate =
         |name: &str| overview["rates"][name].as_f64().map_or_else(|| "-".to_owned(), |rate| format!("{rate:.0}"));
     let now_ms = overview["now_ms"].as_u64().unwrap_or_default();
+    let alarms = Vec::<Alarm>::deserialize(&overview["alarms"]);
     let mut text = format!(
         "{} seen from {} (node {}): {}\n\
          {} commands/s, {} writes/s, {} conflicts/s, {}/s to other regions; {} clients, {} keys\n\n",
         shown(&overview["cluster"]),
         shown(&overview["region"]),
         shown(&overview["node"]),
-        headline(&overview["alarms"], now_ms),
+        alarms.map_or_else(|_| "alarms unknown".to_owned(), |alarms| headline(&alarms, now_ms)),
         rate("commands_per_s"),
         rate("writes_per_s"),
         rate("conflicts_per_s"),
@@ -136,7 +139,7 @@ mod tests {
         let overview = json!({
             "cluster": "shop", "region": "oslo", "node": 1, "now_ms": 60_000, "keys": 7, "clients": 2,
             "rates": { "commands_per_s": 120, "writes_per_s": 3, "conflicts_per_s": null, "wan_bytes_per_s": 5120 },
-            "alarms": [{ "severity": "critical", "text": "rome is unreachable from this node", "since_ms": 50_000, "silenced_until_ms": null }],
+            "alarms": [{ "id": "region-lost:rome", "kind": "region-lost", "subject": "rome", "state": "firing", "action": "see rpo", "severity": "critical", "text": "rome is unreachable from this node", "since_ms": 50_000, "silenced_until_ms": null }],
             "regions": [
                 { "name": "oslo", "nodes": [{ "node": 1, "zone": "a", "reachable": true, "takes_writes": true }] },
                 { "name": "rome", "nodes": [{ "node": 2, "zone": "node-2", "reachable": false, "takes_writes": null }] },

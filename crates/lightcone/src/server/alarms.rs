@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use lc_api::alarms::{Alarm, Alarms, Silenced};
+use lc_api::cost::{Cost, LinkTraffic, TableTraffic};
 use lc_http::Problem;
 use lc_node::Node;
 use lc_watch::{FIGURES, FILE_BYTES, Figures, News, ROW_BYTES, Reading, Watch};
@@ -117,26 +119,26 @@ impl Watcher {
         }
     }
 
-    /// `{"alarms": [...]}`, the gravest first.
-    pub fn alarms(&self) -> Value {
-        json!({ "alarms": self.state.lock().watch.alarms() })
+    /// The active alarms, the most severe first.
+    pub fn alarms(&self) -> Alarms {
+        Alarms { alarms: self.state.lock().watch.alarms().into_iter().map(api_alarm).collect() }
     }
 
     /// Tells nobody of an alarm for some time.
-    pub async fn silence(&self, id: &str, for_ms: u64) -> Value {
+    pub async fn silence(&self, id: &str, for_ms: u64) -> Silenced {
         let until_ms = self.node.right_ms().saturating_add(for_ms.min(SILENCE_MS_MAX));
         self.state.lock().watch.silence(id, until_ms);
         self.keep().await;
-        json!({ "id": id, "silenced_until_ms": until_ms })
+        Silenced { id: id.to_owned(), silenced_until_ms: Some(until_ms) }
     }
 
     /// Tells of an alarm again.
-    pub async fn unsilence(&self, id: &str) -> Result<Value, Problem> {
+    pub async fn unsilence(&self, id: &str) -> Result<Silenced, Problem> {
         if !self.state.lock().watch.unsilence(id) {
             return Err(Problem::not_found(format!("alarm {id} is not silenced on this node")));
         }
         self.keep().await;
-        Ok(json!({ "id": id, "silenced_until_ms": null }))
+        Ok(Silenced { id: id.to_owned(), silenced_until_ms: None })
     }
 
     /// The last 24 hours of each figure, a value for each minute.
@@ -154,30 +156,45 @@ impl Watcher {
     }
 
     /// Bytes that went to other regions: by link since the start, by table in this month.
-    pub fn cost(&self) -> Value {
+    pub fn cost(&self) -> Cost {
         let (now_ms, status) = (self.node.right_ms(), self.node.status());
         let other = status.peers.iter().filter(|peer| peer.region != status.region);
-        let links = other.map(|peer| json!({ "to": peer.region, "node": peer.node_id, "bytes": peer.wire_sent_bytes }));
+        let links =
+            other.map(|peer| LinkTraffic { to: peer.region.clone(), node: peer.node_id, bytes: peer.wire_sent_bytes });
         let state = self.state.lock();
         let tables = state.month.tables().map(|(table, sent)| {
             let budget = self.budgets.iter().find(|budget| budget.table == table);
-            json!({
-                "table": table,
-                "writes": sent.writes,
-                "bytes": sent.bytes,
-                "budget_bytes_per_month": budget.map(|budget| budget.bytes_per_month),
-            })
+            TableTraffic {
+                table: table.to_owned(),
+                writes: sent.writes,
+                bytes: sent.bytes,
+                budget_bytes_per_month: budget.map(|budget| budget.bytes_per_month),
+            }
         });
-        json!({
-            "region": status.region,
-            "node": status.node_id,
-            "now_ms": now_ms,
-            "links_since_ms": now_ms.saturating_sub(status.uptime_s * 1000),
-            "links": links.collect::<Vec<_>>(),
-            "month": state.month.name(),
-            "tables": tables.collect::<Vec<_>>(),
-        })
+        Cost {
+            region: status.region.clone(),
+            node: status.node_id,
+            now_ms,
+            links_since_ms: now_ms.saturating_sub(status.uptime_s * 1000),
+            links: links.collect(),
+            month: state.month.name().to_owned(),
+            tables: tables.collect(),
+        }
     }
+}
+
+fn api_alarm(alarm: lc_watch::Alarm) -> Alarm {
+    let lc_watch::Alarm { id, kind, severity, state, subject, since_ms, text, action, silenced_until_ms } = alarm;
+    let severity = match severity {
+        lc_watch::Severity::Warning => "warning",
+        lc_watch::Severity::Critical => "critical",
+    };
+    let state = match state {
+        lc_watch::State::Firing => "firing",
+        lc_watch::State::Unknown => "unknown",
+    };
+    let (kind, severity, state) = (kind.name().to_owned(), severity.to_owned(), state.to_owned());
+    Alarm { id, kind, severity, state, subject, since_ms, text, action, silenced_until_ms }
 }
 
 impl State {
@@ -210,3 +227,19 @@ const EVERY: Duration = Duration::from_secs(1);
 const MINUTE_MS: u64 = 60_000;
 /// A month. Whoever wants to hear nothing for longer should mend the cause.
 const SILENCE_MS_MAX: u64 = 31 * 24 * 60 * 60 * 1000;
+
+#[cfg(test)]
+mod tests {
+    use super::api_alarm;
+
+    #[test]
+    fn the_api_shows_an_alarm_as_webhooks_receive_it() {
+        let golden: serde_json::Value =
+            serde_json::from_str(include_str!("../../../lc-api/tests/golden/current/alarms.json")).expect("JSON");
+        let critical = golden["alarms"][0].to_string();
+        for text in [critical.replace("critical", "warning").replace("firing", "unknown"), critical] {
+            let alarm: lc_watch::Alarm = serde_json::from_str(&text).expect("an alarm");
+            assert_eq!(lc_api::to_json(&api_alarm(alarm)).to_string(), text);
+        }
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use lc_api::to_json;
 use lc_http::{Problem, WatchRequest};
 use serde_json::{Value, json};
 
@@ -13,14 +14,14 @@ pub async fn answer(operated: &Operated, request: WatchRequest) -> Result<Value,
     match request {
         WatchRequest::Overview => {
             let mut overview = operated.node.overview();
-            overview["alarms"] = watcher.alarms()["alarms"].take();
+            overview["alarms"] = to_json(&watcher.alarms().alarms);
             Ok(overview)
         }
-        WatchRequest::Alarms => Ok(watcher.alarms()),
-        WatchRequest::Silence { id, for_ms } => Ok(watcher.silence(&id, for_ms).await),
-        WatchRequest::Unsilence { id } => watcher.unsilence(&id).await,
+        WatchRequest::Alarms => Ok(to_json(&watcher.alarms())),
+        WatchRequest::Silence { id, for_ms } => Ok(to_json(&watcher.silence(&id, for_ms).await)),
+        WatchRequest::Unsilence { id } => Ok(to_json(&watcher.unsilence(&id).await?)),
         WatchRequest::Figures => Ok(watcher.figures()),
-        WatchRequest::Cost => Ok(watcher.cost()),
+        WatchRequest::Cost => Ok(to_json(&watcher.cost())),
         WatchRequest::Plan { text } => forecast(text),
         WatchRequest::World => ask_world(operated, "GET", "/world", None).await,
         WatchRequest::Order { body } => ask_world(operated, "POST", "/orders", Some(body.to_string())).await,

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use lc_api::stranded::{StrandedWrite, StrandedWrites, TableElsewhere};
 use lc_crdt::{Entry, Op};
 use lc_db::Reply;
 use lc_policy::{Placement, Tables, stranded_key};
-use serde_json::{Value, json};
+use serde_json::Map;
 
 use super::readable::commands;
 use crate::Node;
@@ -21,7 +22,7 @@ impl Node {
         table: Option<&str>,
         after: Option<&str>,
         limit: Option<usize>,
-    ) -> Result<Value, Refusal> {
+    ) -> Result<StrandedWrites, Refusal> {
         let (tables, region) = (self.tables(), &self.config.region);
         if let Some(table) = table {
             self.check_holds(table)?;
@@ -36,9 +37,9 @@ impl Node {
         }
         // Older clients limit the size of a response, so a long unpaged list must not grow.
         let has_commands = is_paged || page.bytes <= PAGE_BYTES;
-        let writes: Vec<Value> = page.writes.iter().map(|(at, (entry, _))| shown(at, entry, has_commands)).collect();
-        let elsewhere = if table.is_none() { unlisted(&tables, region) } else { Vec::new() };
-        Ok(json!({ "writes": writes, "next": page.next(), "tables_elsewhere": elsewhere }))
+        let writes = page.writes.iter().map(|(at, (entry, _))| shown(at, entry, has_commands)).collect();
+        let tables_elsewhere = if table.is_none() { unlisted(&tables, region) } else { Vec::new() };
+        Ok(StrandedWrites { writes, next: page.next(), tables_elsewhere })
     }
 
     /// Refuses a table that does not exist, or whose placement excludes this region.
@@ -90,10 +91,12 @@ pub(super) fn may_show(tables: &Tables, region: &str, entry: &Entry) -> bool {
 }
 
 /// Tables that have had a failover and cannot be listed in this region, with the regions that can list them.
-fn unlisted(tables: &Tables, region: &str) -> Vec<Value> {
+fn unlisted(tables: &Tables, region: &str) -> Vec<TableElsewhere> {
     let failed_over = tables.withheld_from(region).filter(|table| tables.homes().voids.contains_key(&table.name));
     let shown = failed_over.filter_map(|table| match &table.policy.placement {
-        Placement::Regions(regions) => Some(json!({ "table": table.name, "regions": regions })),
+        Placement::Regions(regions) => {
+            Some(TableElsewhere { table: table.name.clone(), regions: regions.clone(), unknown: Map::new() })
+        }
         Placement::Everywhere => None,
     });
     shown.collect()
@@ -114,14 +117,16 @@ fn scanned(reply: Reply) -> Result<(Vec<u8>, Vec<Stored>), Refusal> {
     Ok((next.to_vec(), found.chunks(2).filter_map(write).collect()))
 }
 
-fn shown(at: &Cursor, entry: &Entry, has_commands: bool) -> Value {
+fn shown(at: &Cursor, entry: &Entry, has_commands: bool) -> StrandedWrite {
     let ops: Vec<&Op> = entry.ops.iter().filter(|op| op.key().is_none_or(|key| !lc_policy::is_mark(key))).collect();
-    let operations: Vec<Value> = ops.iter().copied().filter_map(line).collect();
-    let mut write = json!({ "id": at.id, "table": at.table, "decided_ms": entry.hlc.ms(), "operations": operations });
-    if has_commands {
-        write["commands"] = json!(commands(&ops, entry.hlc));
+    StrandedWrite {
+        id: at.id.clone(),
+        table: at.table.clone(),
+        decided_ms: entry.hlc.ms(),
+        operations: ops.iter().copied().filter_map(line).collect(),
+        commands: has_commands.then(|| commands(&ops, entry.hlc)),
+        unknown: Map::new(),
     }
-    write
 }
 
 /// A position in the list. It stays valid while writes are replayed or dropped.

@@ -1,0 +1,65 @@
+//! Responses that real nodes sent. `golden/current/` is the API as clients know it: a file there may gain fields, and
+//! never loses one. Each other folder is named after a release, and never changes.
+
+use lc_api::alarms::{Alarms, Silence, Silenced};
+use lc_api::cost::Cost;
+use lc_api::stranded::StrandedWrites;
+use lc_api::to_json;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+#[test]
+fn alarms_are_compatible() {
+    assert_compatible::<Alarms>("alarms");
+    assert_compatible::<Silenced>("silenced");
+    assert_compatible::<Silenced>("unsilenced");
+}
+
+#[test]
+fn cost_is_compatible() {
+    assert_compatible::<Cost>("cost");
+}
+
+#[test]
+fn stranded_writes_are_compatible() {
+    assert_compatible::<StrandedWrites>("stranded_writes");
+}
+
+#[test]
+fn an_alarm_of_a_new_kind_is_read() {
+    let newer = golden("current", "alarms").replace("region-lost", "flood").replace("critical", "fatal");
+    let alarm = serde_json::from_str::<Alarms>(&newer).expect("readable").alarms.remove(0);
+    assert_eq!((alarm.kind.as_str(), alarm.severity.as_str()), ("flood", "fatal"));
+}
+
+#[test]
+fn a_request_with_an_unknown_field_is_refused() {
+    assert_eq!(to_json(&Silence { for_ms: 5 }), json!({ "for_ms": 5 }));
+    assert!(serde_json::from_value::<Silence>(json!({ "for_ms": 5, "everywhere": true })).is_err());
+}
+
+/// The type writes the current body byte for byte, and reads the bodies of older and newer nodes.
+fn assert_compatible<T: Serialize + DeserializeOwned>(name: &str) {
+    let rewritten = |text: &str| to_json(&serde_json::from_str::<T>(text).expect(name));
+    let parsed = |text: &str| serde_json::from_str::<Value>(text).expect(name);
+    let current = golden("current", name);
+    assert_eq!(rewritten(&current).to_string(), current);
+    for release in RELEASES {
+        let older = golden(release, name);
+        let read = rewritten(&older);
+        for (field, value) in parsed(&older).as_object().expect("an object") {
+            assert_eq!(read[field], *value, "{field} of {release}/{name}");
+        }
+    }
+    let newer = current.replace("{\"", "{\"added_later\":1,\"");
+    assert_eq!(rewritten(&newer).to_string().replace("\"added_later\":1,", ""), current);
+}
+
+fn golden(release: &str, name: &str) -> String {
+    let path = format!("{}/tests/golden/{release}/{name}.json", env!("CARGO_MANIFEST_DIR"));
+    std::fs::read_to_string(&path).expect(&path).trim_end().to_owned()
+}
+
+/// The earlier releases that have these routes.
+const RELEASES: [&str; 1] = ["9eb22f9"];

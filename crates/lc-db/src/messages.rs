@@ -20,6 +20,9 @@ pub enum Topic {
 }
 
 impl Topic {
+    /// All topics, in the order of their discriminants.
+    pub(crate) const ALL: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
+
     /// The words of Redis for a new subscription and for its end.
     fn words(self) -> [&'static str; 2] {
         match self {
@@ -124,22 +127,22 @@ impl Subscriptions {
         self.clients.get(&(topic, name.clone()))
     }
 
-    /// The clients that get a message, each with what it gets. A client with several subscriptions that match gets it as often.
-    pub fn receivers(&self, message: &Message) -> Vec<(u64, Reply)> {
+    /// The replies that a message causes, each with the clients that get it. A client gets one for each subscription that matches.
+    pub fn receivers(&self, message: &Message) -> Vec<(Vec<u64>, Reply)> {
         let (topic, word) = if message.is_sharded { (Topic::Shard, "smessage") } else { (Topic::Channel, "message") };
         let Message { channel, payload, .. } = message;
         let (channel, payload) = (Reply::Bulk(channel.clone()), Reply::Bulk(payload.clone()));
         let mut receivers = Vec::new();
         if let Some(clients) = self.clients.get(&(topic, message.channel.clone())) {
             let told = Reply::Push(vec![Reply::Bulk(word.into()), channel.clone(), payload.clone()]);
-            receivers.extend(clients.clients.keys().map(|client| (*client, told.clone())));
+            receivers.push((clients.clients.keys().copied().collect(), told));
         }
         if !message.is_sharded {
             for (pattern, clients) in self.of(Topic::Pattern) {
                 if glob::matches(pattern, &message.channel) {
                     let named = Reply::Bulk(pattern.clone());
                     let told = Reply::Push(vec![Reply::bulk("pmessage"), named, channel.clone(), payload.clone()]);
-                    receivers.extend(clients.clients.keys().map(|client| (*client, told.clone())));
+                    receivers.push((clients.clients.keys().copied().collect(), told));
                 }
             }
         }
@@ -170,10 +173,15 @@ impl Audience {
         }
     }
 
+    /// How many clients have subscribed to one name.
+    pub fn count(&self, topic: Topic, name: &Bytes) -> usize {
+        self.0.get(&(topic, name.clone())).copied().unwrap_or_default()
+    }
+
     /// How many of them get a message.
     pub fn receivers(&self, message: &Message) -> usize {
         let topic = if message.is_sharded { Topic::Shard } else { Topic::Channel };
-        let named = self.0.get(&(topic, message.channel.clone())).copied().unwrap_or_default();
+        let named = self.count(topic, &message.channel);
         let patterns = self.of(Topic::Pattern).filter(|(pattern, _)| glob::matches(pattern, &message.channel));
         named + if message.is_sharded { 0 } else { patterns.map(|(_, count)| count).sum() }
     }
@@ -220,7 +228,8 @@ mod tests {
         let told = |subscriptions: &Subscriptions, is_sharded| {
             let message = Message { is_sharded, channel: name("news"), payload: name("hi"), database: 0 };
             let receivers = subscriptions.receivers(&message);
-            receivers.iter().map(|(client, told)| format!("{client} {}", show(told))).collect::<Vec<_>>()
+            let each = receivers.iter().flat_map(|(clients, told)| clients.iter().map(move |client| (client, told)));
+            each.map(|(client, told)| format!("{client} {}", show(told))).collect::<Vec<_>>()
         };
         assert_eq!(
             told(&subscriptions, false),

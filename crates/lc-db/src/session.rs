@@ -83,7 +83,7 @@ pub struct Session {
     /// The vector that was applied here when the first of them was watched.
     watched_since: VersionVector,
     /// The connection's subscriptions.
-    pub(crate) subscribed: BTreeSet<(Topic, Bytes)>,
+    pub(crate) subscribed: [BTreeSet<Bytes>; Topic::ALL.len()],
     routing: Routing,
     /// The command waits for an element.
     waiting: Option<Waiting>,
@@ -270,7 +270,7 @@ impl Session {
 
     /// Whether the connection has subscriptions, so that messages come to it between replies.
     pub fn has_subscribed(&self) -> bool {
-        !self.subscribed.is_empty()
+        self.subscribed.iter().any(|names| !names.is_empty())
     }
 
     /// Whether the client could not tell a message from a reply, so that it does little else.
@@ -280,19 +280,19 @@ impl Session {
 
     /// How many subscriptions there are of the kinds that Redis counts together.
     pub fn subscriptions_beside(&self, topic: Topic) -> usize {
-        self.subscribed.iter().filter(|(other, _)| (*other == Topic::Shard) == (topic == Topic::Shard)).count()
+        let [channels, patterns, shards] = self.subscriptions();
+        if topic == Topic::Shard { shards } else { channels + patterns }
     }
 
     /// How many channels, patterns and sharded channels the connection has subscribed to.
     pub fn subscriptions(&self) -> [usize; 3] {
-        let count = |topic| self.subscribed.iter().filter(|(of, _)| *of == topic).count();
-        if self.subscribed.is_empty() { [0; 3] } else { [Topic::Channel, Topic::Pattern, Topic::Shard].map(count) }
+        self.subscribed.each_ref().map(BTreeSet::len)
     }
 
     /// Ends all subscriptions.
     pub fn end_subscriptions(&mut self, host: &dyn Host) {
-        for (topic, name) in std::mem::take(&mut self.subscribed) {
-            host.unsubscribe(self.id, topic, &name);
+        for (topic, names) in Topic::ALL.into_iter().zip(std::mem::take(&mut self.subscribed)) {
+            names.iter().for_each(|name| host.unsubscribe(self.id, topic, name));
         }
     }
 

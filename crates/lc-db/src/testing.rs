@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use lc_core::{Dot, HlcClock, Level, ReplicaId, VersionVector};
@@ -23,9 +24,15 @@ pub struct MapRows {
     rows: BTreeMap<Vec<u8>, Bytes>,
     digest: Digest,
     version: u64,
+    visited: Arc<AtomicU64>,
 }
 
 impl MapRows {
+    /// How many rows all scans have visited.
+    pub fn visited(&self) -> u64 {
+        self.visited.load(Ordering::Relaxed)
+    }
+
     /// The digest of heads and elements.
     pub fn digest(&self) -> Digest {
         self.digest
@@ -49,6 +56,7 @@ impl Rows for MapRows {
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
         for (row, value) in self.rows.range(from.to_vec()..to.to_vec()) {
+            self.visited.fetch_add(1, Ordering::Relaxed);
             if !visit(row, value) {
                 break;
             }
@@ -58,6 +66,7 @@ impl Rows for MapRows {
 
     fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
         for (row, value) in self.rows.range(from.to_vec()..to.to_vec()).rev() {
+            self.visited.fetch_add(1, Ordering::Relaxed);
             if !visit(row, value) {
                 break;
             }
@@ -537,7 +546,7 @@ impl Host for Replica {
     }
     fn publish(&self, message: Message) -> usize {
         self.published.borrow_mut().push(String::from_utf8_lossy(&message.payload).into_owned());
-        self.subscriptions.borrow().receivers(&message).len()
+        self.subscriptions.borrow().receivers(&message).iter().map(|(clients, _)| clients.len()).sum()
     }
     fn subscriptions(&self, topic: Topic) -> Vec<(Bytes, usize)> {
         self.subscriptions.borrow().of(topic).map(|(name, clients)| (name.clone(), clients.count())).collect()

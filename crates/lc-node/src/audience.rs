@@ -38,6 +38,11 @@ impl Others {
         }
     }
 
+    /// The number of subscribers of one name on the other nodes.
+    pub(crate) fn count(&self, topic: Topic, name: &Bytes) -> usize {
+        self.0.read().values().map(|of_node| of_node.count(topic, name)).sum()
+    }
+
     /// Forgets a node that cannot be reached.
     pub(crate) fn forget(&self, peer: u16) {
         self.0.write().remove(&peer);

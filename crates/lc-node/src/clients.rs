@@ -15,7 +15,7 @@ mod rate;
 
 pub(crate) use rate::Rate;
 
-use crate::messages::Inbox;
+use crate::inbox::Inbox;
 
 /// A client's details, as known by its door.
 #[derive(Clone, Debug, Default)]
@@ -206,6 +206,10 @@ impl Clients {
 
     pub(crate) fn of(&self, id: u64) -> Option<Arc<Client>> {
         self.connected.lock().get(&id).cloned()
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<Client>> {
+        self.connected.lock().values().cloned().collect()
     }
 
     pub(crate) fn leave(&self, id: u64) {

@@ -147,6 +147,11 @@ impl Host for Node {
         all.into_iter().collect()
     }
 
+    fn subscriber_count(&self, topic: Topic, name: &Bytes) -> usize {
+        let own = self.messages.subscriptions.read().subscribers(topic, name).map_or(0, |clients| clients.count());
+        own + self.messages.others.count(topic, name)
+    }
+
     fn reached_at(&self, client: u64) -> Option<SocketAddr> {
         self.clients.reached_at(client)
     }

@@ -21,6 +21,7 @@ mod drill;
 mod durable;
 mod error;
 mod host;
+mod inbox;
 mod info;
 mod latencies;
 mod line;

@@ -38,6 +38,10 @@ pub struct MemoryStatus {
     pub client_buffers_bytes: u64,
     /// Above this, they wait or are refused.
     pub client_buffers_bytes_max: u64,
+    /// Pub/sub messages that subscribers have not read yet.
+    pub unread_messages_bytes: u64,
+    /// Above this, the subscribers that are furthest behind are disconnected.
+    pub unread_messages_bytes_max: u64,
     /// Frames that wait to be sent, all peers together.
     pub links_queued_bytes: u64,
     /// Bound for each peer.
@@ -79,6 +83,8 @@ impl Node {
             inbox_bytes_max: config.queues.inbox_bytes_max as u64,
             client_buffers_bytes: self.clients.buffer_bytes.load(Ordering::Relaxed),
             client_buffers_bytes_max: config.client_buffers_bytes_max as u64,
+            unread_messages_bytes: self.messages.unread.bytes() as u64,
+            unread_messages_bytes_max: self.unread_messages_bytes_max() as u64,
             links_queued_bytes: links.iter().map(|link| link.queued_bytes as u64).sum(),
             link_queue_bytes_max: config.link.queue_bytes_max as u64,
             links_unread_bytes: links.iter().map(|link| link.unread_bytes as u64).sum(),

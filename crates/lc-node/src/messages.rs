@@ -15,13 +15,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, NodeId, ReplicaId, VersionVector, limits};
-use lc_db::{Message, Reply, Subscriptions};
+use lc_db::{Message, Subscriptions};
 use lc_env::{Random, RealRandom};
 use lc_member::{Label, Outgoing};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::Notify;
 
 use crate::audience::Others;
+use crate::clients::Client;
+use crate::inbox::Unread;
 use crate::{ClientExcess, Node};
 
 mod tallies;
@@ -31,6 +32,7 @@ use tallies::{TALLY_FRAME, Tally};
 #[derive(Default)]
 pub(crate) struct Messages {
     pub subscriptions: RwLock<Subscriptions>,
+    pub unread: Unread,
     /// Subscriptions of other nodes' clients.
     pub others: Others,
     /// The catalogue version under which subscriptions were last announced with restricted tables; 0: there were none.
@@ -67,44 +69,6 @@ struct Held {
     /// The write that must be applied first.
     after: VersionVector,
     until: Duration,
-}
-
-/// The messages that a client has not been sent yet.
-#[derive(Default)]
-pub(crate) struct Inbox {
-    messages: Mutex<(VecDeque<Reply>, usize)>,
-    news: Notify,
-}
-
-impl Inbox {
-    /// Adds a message; false: there are too many.
-    fn put(&self, message: Reply) -> bool {
-        let mut messages = self.messages.lock();
-        messages.1 += message.bytes() + MESSAGE_COST_BYTES;
-        messages.0.push_back(message);
-        let has_room = messages.1 <= INBOX_BYTES_MAX;
-        drop(messages);
-        self.news.notify_one();
-        has_room
-    }
-
-    pub(crate) fn take(&self) -> Option<Reply> {
-        let mut messages = self.messages.lock();
-        let message = messages.0.pop_front()?;
-        messages.1 -= message.bytes() + MESSAGE_COST_BYTES;
-        Some(message)
-    }
-
-    /// Resolves once there are messages.
-    pub(crate) async fn has_messages(&self) {
-        loop {
-            let news = self.news.notified();
-            if !self.messages.lock().0.is_empty() {
-                return;
-            }
-            news.await;
-        }
-    }
 }
 
 impl Node {
@@ -144,18 +108,44 @@ impl Node {
 
     fn deliver(&self, message: &Message) -> usize {
         let receivers = self.messages.subscriptions.read().receivers(message);
-        let count = receivers.len();
-        for (client, told) in receivers {
-            let Some(client) = self.clients.of(client) else { continue };
-            if !client.inbox.put(told) && !client.killed.swap(true, Ordering::Relaxed) {
-                tracing::info!(client = client.id, "disconnected a subscriber that is not reading its messages");
-                self.messages.dropped.fetch_add(client.inbox.messages.lock().0.len() as u64, Ordering::Relaxed);
-                self.client_exceeded(ClientExcess::Unread);
-                client.kill.notify_one();
+        let count = receivers.iter().map(|(clients, _)| clients.len()).sum();
+        for (clients, reply) in receivers {
+            let shared = self.messages.unread.share(reply);
+            for client in clients.into_iter().filter_map(|client| self.clients.of(client)) {
+                if !client.inbox.put(&shared) {
+                    self.disconnect_subscriber(&client);
+                }
             }
+        }
+        if self.messages.unread.bytes() > self.unread_messages_bytes_max() {
+            self.disconnect_slowest_subscribers();
         }
         self.messages.delivered.fetch_add(count as u64, Ordering::Relaxed);
         count
+    }
+
+    /// The limit for the unread messages of all subscribers together.
+    pub(crate) fn unread_messages_bytes_max(&self) -> usize {
+        (self.config.client_buffers_bytes_max / UNREAD_PART_OF_BUFFERS).max(UNREAD_BYTES_MIN)
+    }
+
+    /// Frees a quarter of the limit, so that the next message does not have to sort all clients again.
+    #[cold]
+    fn disconnect_slowest_subscribers(&self) {
+        let mut clients = self.clients.all();
+        clients.retain(|client| client.inbox.bytes() > 0);
+        clients.sort_by_cached_key(|client| std::cmp::Reverse(client.inbox.bytes()));
+        let is_over = |_: &_| self.messages.unread.bytes() > self.unread_messages_bytes_max() / 4 * 3;
+        clients.iter().take_while(is_over).for_each(|client| self.disconnect_subscriber(client));
+    }
+
+    fn disconnect_subscriber(&self, client: &Client) {
+        self.messages.dropped.fetch_add(client.inbox.close() as u64, Ordering::Relaxed);
+        if !client.killed.swap(true, Ordering::Relaxed) {
+            tracing::info!(client = client.id, "disconnected a subscriber that does not read its messages");
+            self.client_exceeded(ClientExcess::Unread);
+            client.kill.notify_one();
+        }
     }
 
     /// Delivers messages of other nodes whose writes are applied by now, or have not come in time.
@@ -267,8 +257,10 @@ const MESSAGE_FRAME: u8 = 18;
 const HELD_FOR: Duration = Duration::from_secs(1);
 /// Messages of one node that wait.
 const LATE_BYTES_MAX: usize = 4 << 20;
-/// Messages that a client has not read.
-const INBOX_BYTES_MAX: usize = 8 << 20;
+/// Unread messages may use this part of `client_buffers_bytes_max`, in addition to it.
+const UNREAD_PART_OF_BUFFERS: usize = 4;
+/// Enough for a few messages of the largest size.
+const UNREAD_BYTES_MIN: usize = 32 << 20;
 /// Memory of a message beside its bytes.
 const MESSAGE_COST_BYTES: usize = 150;
 
@@ -276,9 +268,9 @@ const MESSAGE_COST_BYTES: usize = 150;
 mod tests {
     use bytes::Bytes;
     use lc_core::{Dot, ReplicaId};
-    use lc_db::{Message, Reply};
+    use lc_db::Message;
 
-    use super::{INBOX_BYTES_MAX, Inbox, decode, encode};
+    use super::{decode, encode};
 
     #[test]
     fn a_message_is_read_as_it_was_written_and_garbage_is_refused() {
@@ -293,14 +285,5 @@ mod tests {
         let (read, after) = decode(frame.clone()).expect("its own bytes");
         assert_eq!((read, after.get(ReplicaId(3))), (message, 300));
         (0..9).for_each(|length| assert!(decode(frame.slice(..length)).is_err(), "{length}"));
-    }
-
-    #[test]
-    fn an_inbox_says_when_it_is_full() {
-        let inbox = Inbox::default();
-        let large = || Reply::Bulk(Bytes::from(vec![0; INBOX_BYTES_MAX / 2]));
-        assert!(inbox.put(large()) && !inbox.put(large()));
-        assert!(inbox.take().is_some() && inbox.take().is_some() && inbox.take().is_none());
-        assert!(inbox.put(large()));
     }
 }

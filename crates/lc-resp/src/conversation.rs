@@ -379,12 +379,35 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         }
         let protocol = Protocol::of(self.session.protocol);
         while let Some(message) = self.client.next_message() {
-            encode(&message, protocol, &mut self.output);
-            if self.output.len() >= PROGRESS_BYTES {
+            match &message {
+                Reply::Push(parts) if message.bytes() > OWN_BYTES => self.send_large_message(parts, protocol).await?,
+                _ => encode(&message, protocol, &mut self.output),
+            }
+            // A subscriber that stops reading keeps its buffer, and no limit counts that.
+            if self.output.len() >= OWN_BYTES {
                 self.send_output().await?;
             }
         }
         if self.output.is_empty() { Ok(()) } else { self.send_output().await }
+    }
+
+    /// Sends a message from the bytes that all of its subscribers share, instead of a copy.
+    async fn send_large_message(&mut self, parts: &[Reply], protocol: Protocol) -> Result<(), Error> {
+        let marker = if protocol == Protocol::of(3) { '>' } else { '*' };
+        self.output.extend_from_slice(format!("{marker}{}\r\n", parts.len()).as_bytes());
+        for part in parts {
+            match part {
+                Reply::Bulk(bytes) if bytes.len() > OWN_BYTES => {
+                    self.output.extend_from_slice(format!("${}\r\n", bytes.len()).as_bytes());
+                    self.send_output().await?;
+                    self.client.count_bytes(0, bytes.len() as u64);
+                    send_bytes(&mut self.stream, bytes, self.settings.stall_timeout).await?;
+                    self.output.extend_from_slice(b"\r\n");
+                }
+                part => encode(part, protocol, &mut self.output),
+            }
+        }
+        Ok(())
     }
 
     async fn send_output(&mut self) -> Result<(), Error> {
@@ -647,18 +670,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     /// Sends the output in parts, each within the time limit for a client's progress.
     async fn send(&mut self) -> Result<(), Error> {
-        for part in self.output.chunks(PROGRESS_BYTES) {
-            let stream = &mut self.stream;
-            let sent = async {
-                stream.write_all(part).await?;
-                stream.flush().await
-            };
-            match self.settings.stall_timeout {
-                None => sent.await?,
-                Some(limit) => timeout(limit, sent).await.map_err(|_| Error::Excess(Excess::Unread))??,
-            }
-        }
-        Ok(())
+        send_bytes(&mut self.stream, &self.output, self.settings.stall_timeout).await
     }
 
     /// Inserts the replies that waited for other regions at their places, or errors instead of them.
@@ -728,6 +740,25 @@ impl<S, C: Client> Drop for Conversation<S, C> {
 /// Whether a line comes from HTTP: a browser that was tricked into posting commands sends these words first.
 fn is_http(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
+}
+
+/// Fails if the client takes longer than `stall_timeout` to read a part.
+async fn send_bytes(
+    stream: &mut (impl AsyncWrite + Unpin),
+    bytes: &[u8],
+    stall_timeout: Option<Duration>,
+) -> Result<(), Error> {
+    for part in bytes.chunks(PROGRESS_BYTES) {
+        let sent = async {
+            stream.write_all(part).await?;
+            stream.flush().await
+        };
+        match stall_timeout {
+            None => sent.await?,
+            Some(limit) => timeout(limit, sent).await.map_err(|_| Error::Excess(Excess::Unread))??,
+        }
+    }
+    Ok(())
 }
 
 /// How long, and how much, a closing connection is still read.

@@ -60,6 +60,11 @@ pub trait Host {
         let _ = topic;
         Vec::new()
     }
+
+    /// How many clients have subscribed to one name.
+    fn subscriber_count(&self, topic: Topic, name: &Bytes) -> usize {
+        self.subscriptions(topic).into_iter().find(|(other, _)| other == name).map_or(0, |(_, count)| count)
+    }
     /// The node's id for clients in cluster mode: 40 hexadecimal digits, the same after every start. `None`: cluster
     /// support is disabled.
     fn cluster_node_id(&self) -> Option<String> {

@@ -68,8 +68,7 @@ fn pubsub(host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
             Ok(Reply::Array(names.map(Reply::Bulk).collect()))
         }
         "numsub" | "shardnumsub" => {
-            let known = host.subscriptions(topic);
-            let count = |name: &[u8]| known.iter().find(|(other, _)| other == name).map_or(0, |(_, count)| *count);
+            let count = |name: &[u8]| host.subscriber_count(topic, &Bytes::copy_from_slice(name));
             let counts = sub.args.iter().flat_map(|name| [Reply::bulk(name), Reply::count(count(name))]);
             Ok(Reply::Array(counts.collect()))
         }

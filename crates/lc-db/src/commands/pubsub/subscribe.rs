@@ -59,12 +59,12 @@ fn begin(session: &mut Session, host: &dyn Host, topic: Topic, names: Args<'_>) 
     let mut told = Vec::with_capacity(names.len());
     for name in names {
         let name = Bytes::copy_from_slice(name);
-        if !session.subscribed.contains(&(topic, name.clone())) {
-            if session.subscribed.len() >= SUBSCRIPTIONS_MAX {
+        if !session.subscribed[topic as usize].contains(&name) {
+            if session.subscriptions().iter().sum::<usize>() >= SUBSCRIPTIONS_MAX {
                 return Err(Error::caller(format!("a connection can have at most {SUBSCRIPTIONS_MAX} subscriptions")));
             }
             host.subscribe(session.id, topic, &name, session.database())?;
-            session.subscribed.insert((topic, name.clone()));
+            session.subscribed[topic as usize].insert(name.clone());
         }
         told.push(topic.told(false, Some(&name), session.subscriptions_beside(topic)));
     }
@@ -74,14 +74,13 @@ fn begin(session: &mut Session, host: &dyn Host, topic: Topic, names: Args<'_>) 
 fn end(session: &mut Session, host: &dyn Host, topic: Topic, names: Args<'_>) -> Result<Reply, Error> {
     let mut names: Vec<Bytes> = names.iter().map(|name| Bytes::copy_from_slice(name)).collect();
     if names.is_empty() {
-        let all = session.subscribed.iter().filter(|(of, _)| *of == topic);
-        names = all.map(|(_, name)| name.clone()).collect();
+        names = session.subscribed[topic as usize].iter().cloned().collect();
     }
     if names.is_empty() {
         return Ok(Reply::Several(vec![topic.told(true, None, session.subscriptions_beside(topic))]));
     }
     let told = names.iter().map(|name| {
-        if session.subscribed.remove(&(topic, name.clone())) {
+        if session.subscribed[topic as usize].remove(name) {
             host.unsubscribe(session.id, topic, name);
         }
         topic.told(true, Some(name), session.subscriptions_beside(topic))

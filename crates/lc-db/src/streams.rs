@@ -7,6 +7,7 @@
 //! group            g  length varint, name  0               -> the id after which it began
 //! entries read     g  length varint, name  0 r             -> decimal text: by how much ENTRIESREAD differed from the entries up to that id
 //! place of a node  g  length varint, name  1 node          -> the last id that it has looked at, in the order in which entries came to it; then its epoch
+//! low-water mark   g  length varint, name  1 "all"         -> an id up to which every entry was delivered while the table had a home
 //! given out        g  length varint, name  2 writer scope  -> the last id of that writer's entries that was given to a consumer
 //! pending          g  length varint, name  3 id            -> when Unix ms varint, how often varint, consumer
 //! consumer         g  length varint, name  4 consumer      -> when it was last seen, Unix ms varint
@@ -182,6 +183,10 @@ impl GroupNames {
 
     pub(crate) fn place(&self, node: u16) -> Vec<u8> {
         self.with(1, &node.to_be_bytes())
+    }
+
+    pub(crate) fn low_water_mark(&self) -> Vec<u8> {
+        self.with(1, b"all")
     }
 
     pub(crate) fn given(&self, writer: u16, scope: &[u8]) -> Vec<u8> {

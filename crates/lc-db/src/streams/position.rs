@@ -200,6 +200,38 @@ mod tests {
     }
 
     #[test]
+    fn a_new_primary_does_not_scan_the_entries_that_were_delivered() {
+        let mut regions = Regions::new("home(paris)", "everywhere");
+        let mut ids = 1..;
+        for (old, new, writers) in [(PARIS, TOKYO, "home(tokyo)"), (TOKYO, PARIS, "home(paris)")] {
+            for id in ids.by_ref().take(3000) {
+                regions.replicas[old].run(&format!("XADD t:log {id}-0 f v"));
+                regions.replicas[old].run("XREADGROUP GROUP g me NOACK STREAMS t:log >");
+            }
+            let id = ids.next().unwrap();
+            regions.run(old, &format!("XADD t:log {id}-0 f v"));
+            regions.alter(writers, "everywhere");
+            let before = regions.replicas[new].rows.visited();
+            let reply = regions.run(new, "XREADGROUP GROUP g me NOACK STREAMS t:log >");
+            assert_eq!(reply, format!("[[t:log [[{id}-0 [f v]]]]]"));
+            let visited = regions.replicas[new].rows.visited() - before;
+            assert!(visited < 600, "{visited} rows");
+        }
+    }
+
+    #[test]
+    fn a_late_entry_that_was_not_delivered_stays_above_the_low_water_mark() {
+        let mut regions = Regions::new("any", "everywhere");
+        regions.replicas[TOKYO].run("XADD t:log 1-0 f late");
+        (2..2000).for_each(|id| _ = regions.replicas[PARIS].run(&format!("XADD t:log {id}-0 f v")));
+        regions.run(PARIS, "PING");
+        regions.alter("home(paris)", "everywhere");
+        regions.run(PARIS, "XREADGROUP GROUP g me COUNT 1998 NOACK STREAMS t:log >");
+        regions.alter("home(tokyo)", "everywhere");
+        assert_eq!(regions.run(TOKYO, "XREADGROUP GROUP g me STREAMS t:log >"), "[[t:log [[1-0 [f late]]]]]");
+    }
+
+    #[test]
     fn the_position_follows_the_table_to_other_regions_and_back() {
         let mut regions = Regions::new("any", "everywhere");
         assert_eq!(regions.add_and_read(PARIS, 1), "1");

@@ -1,6 +1,7 @@
 //! Changing streams and their groups.
 
 use bytes::Bytes;
+use lc_core::Level;
 use lc_crdt::{Cell, Kind, LAST_ID, Op};
 
 use super::Txn;
@@ -142,28 +143,32 @@ impl<'a> Txn<'a> {
         let view = self.view();
         // Read at the first entry, so that polling an idle stream stays cheap.
         let mut position = None;
-        let (mut given, mut last) = (Vec::new(), began);
+        let (mut given, mut last, mut is_mark_due) = (Vec::new(), began, false);
         let mut give = |id: Id, cell: Cell| {
             let Some(latest) = cell.winner() else { return true };
             let read = || Position::read(&view, (key, names), began, (self.catalogue, self.region));
             let Ok(position) = position.get_or_insert_with(read) else { return false };
-            last = id;
+            (last, is_mark_due) = (id, is_mark_due || is_milestone(id));
             if position.advance(latest.dot.replica.0, id) {
                 given.push((id, cell.visible().map(text_of).unwrap_or_default()));
             }
             given.len() < count
         };
-        match cursor {
-            Some(cursor) => view.each_arrived(key, Id::leading(&cursor), &mut give)?,
+        let start = match cursor {
+            Some(cursor) => view.place_of(key, Id::leading(&cursor))?,
             // A group begins by id, which is the same in every region, as the order of arrival is not.
-            None => view.each_behind(key, &began.bytes(), &mut give)?,
-        }
+            None => began.bytes().to_vec(),
+        };
+        view.each_behind(key, &start.max(self.low_water_mark(key, names)?.bytes().to_vec()), &mut give)?;
         drop(view);
         let Some(position) = position.transpose()? else { return Ok(given) };
         // Stored even if every entry was skipped, so that the next read does not scan them again.
         self.put_of_group(key, &place, &[last.bytes().as_slice(), &epoch].concat())?;
         for (name, id) in position.changes(names) {
             self.put_of_group(key, &name, &id.bytes())?;
+        }
+        if is_mark_due {
+            self.raise_low_water_mark(key, names, last)?;
         }
         if is_noted {
             let pending = Pending { given_ms: self.now_ms(), count: 1, consumer: Bytes::copy_from_slice(consumer) };
@@ -173,7 +178,28 @@ impl<'a> Txn<'a> {
         Ok(given)
     }
 
+    /// The id after which a new primary, whose cursor is missing or old, starts looking for undelivered entries.
+    fn low_water_mark(&self, key: &[u8], names: &GroupNames) -> Result<Id, Error> {
+        let mark = if self.has_home(key) { self.view().of_group(key, &names.low_water_mark())? } else { None };
+        Ok(mark.map_or(Id::default(), |mark| Id::of(&mark)))
+    }
+
+    /// Records that every entry up to the cursor `last` is delivered. Only a primary knows that no other region has more of them.
+    fn raise_low_water_mark(&mut self, key: &[u8], names: &GroupNames, last: Id) -> Result<(), Error> {
+        let is_known = self.catalogue.is_some_and(|tables| tables.level() >= Level::HANDOVER);
+        if is_known && self.has_home(key) && self.view().is_past_late_entries(key, last)? {
+            self.put_of_group(key, &names.low_water_mark(), &last.bytes())?;
+        }
+        Ok(())
+    }
+
     fn has_home(&self, key: &[u8]) -> bool {
         self.tables.is_some_and(|tables| tables.primary(key) != Ok(lc_policy::Primary::Anybody))
     }
+}
+
+/// True for about one id in 128, however the ids are spaced. Raising the low-water mark at every delivery would add an op to each.
+fn is_milestone(id: Id) -> bool {
+    const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
+    (id.ms.wrapping_mul(SPREAD) ^ id.seq).wrapping_mul(SPREAD) >> 57 == 0
 }

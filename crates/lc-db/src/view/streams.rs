@@ -72,8 +72,12 @@ impl View<'_> {
 
     /// Visits the entries behind one of them in the order in which they came here: by id, but for those from other regions that came late.
     pub(crate) fn each_arrived(&self, key: &[u8], after: Id, visit: &mut Visit<'_>) -> Result<(), Error> {
-        let place = place_of_late(self.rows, key, &after.bytes())?;
-        self.each_behind(key, place.as_deref().unwrap_or(&after.bytes()), visit)
+        self.each_behind(key, &self.place_of(key, after)?, visit)
+    }
+
+    /// The place of an entry in the order of arrival.
+    pub(crate) fn place_of(&self, key: &[u8], id: Id) -> Result<Vec<u8>, Error> {
+        Ok(place_of_late(self.rows, key, &id.bytes())?.map_or_else(|| id.bytes().to_vec(), Vec::from))
     }
 
     /// The same from a place in the order of arrival. An id is one, too: all entries with higher ids stand behind it.
@@ -126,6 +130,11 @@ impl View<'_> {
         let last = self.last_id(key)?;
         let late = last_late(self.rows, key)?.filter(|late| Id::leading(&late.place) == last);
         Ok(late.map_or(last, |late| Id::of(&late.id)))
+    }
+
+    /// True if every entry that arrived after this one has a higher id.
+    pub(crate) fn is_past_late_entries(&self, key: &[u8], id: Id) -> Result<bool, Error> {
+        Ok(last_late(self.rows, key)?.is_none_or(|late| Id::leading(&late.place) < id))
     }
 
     /// The counts of a stream's entries that are gone.

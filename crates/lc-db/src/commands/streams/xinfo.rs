@@ -82,7 +82,7 @@ fn stream(view: &View<'_>, key: &[u8]) -> Result<Reply, Error> {
         ("max-deleted-entry-id", Reply::bulk(view.removed(key)?.deleted_max.to_string())),
         ("entries-added", Reply::Int(view.entries_added(key)?)),
         ("recorded-first-entry-id", Reply::bulk(first_id.to_string())),
-        ("groups", Reply::count(groups(view, key)?.len())),
+        ("groups", Reply::count(names_of_groups(view, key)?.len())),
         ("first-entry", shown(first)),
         ("last-entry", shown(last)),
     ]))
@@ -154,12 +154,18 @@ fn groups(view: &View<'_>, key: &[u8]) -> Result<Vec<Reply>, Error> {
 
 /// The groups of a stream, each with the entry after which it began.
 fn names_of_groups(view: &View<'_>, key: &[u8]) -> Result<Vec<(Bytes, Bytes)>, Error> {
-    let mut found = Vec::new();
-    view.each_named(key, Kind::Group, (b"g", b"h"), false, &mut |name, cell| {
-        found.extend(group_of(name).map(|group| (group, cell.visible().map(text_of).unwrap_or_default())));
-        true
-    })?;
-    Ok(found)
+    let (mut found, mut from) = (Vec::new(), b"g".to_vec());
+    loop {
+        let mut next = None;
+        view.each_named(key, Kind::Group, (&from, b"h"), false, &mut |name, cell| {
+            next = group_of(name).map(|group| (group, cell.visible().map(text_of).unwrap_or_default()));
+            next.is_none()
+        })?;
+        let Some((group, began)) = next else { return Ok(found) };
+        // Skips the group's pending entries and consumers.
+        from = GroupNames::of(&group).span(0, 5).1;
+        found.push((group, began));
+    }
 }
 
 fn about(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8]) -> Result<Reply, Error> {

@@ -105,7 +105,7 @@ impl<'de> Visitor<'de> for SentVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Sent, A::Error> {
-        let wrong = || de::Error::custom("bytes are {\"base64\": \"...\"}, in the standard alphabet, with padding");
+        let wrong = || de::Error::custom("bytes must be {\"base64\": \"...\"}, in the standard alphabet, with padding");
         let bytes = match map.next_key::<String>()?.as_deref() {
             Some("base64") => BASE64_STANDARD.decode(map.next_value::<String>()?).map_err(|_| wrong())?,
             _ => return Err(wrong()),

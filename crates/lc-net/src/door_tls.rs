@@ -51,7 +51,7 @@ impl DoorTls {
         let provider = provider();
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&TLS13])
-            .map_err(|e| unusable("offer TLS 1.3", &e))?;
+            .map_err(|e| unusable("enable TLS 1.3", &e))?;
         let builder = match client_authority {
             None => builder.with_no_client_auth(),
             Some(authority) => {
@@ -75,9 +75,10 @@ impl DoorTls {
         let newer = newer.shown.read().clone();
         let mut shown = self.shown.write();
         match newer.validity.trouble(now_ms) {
-            Some(trouble) if shown.validity.trouble(now_ms).is_none() => {
-                Err(Error::Certificate { what: "renew the certificate", reason: format!("the new one {trouble}") })
-            }
+            Some(trouble) if shown.validity.trouble(now_ms).is_none() => Err(Error::Certificate {
+                what: "renew the certificate",
+                reason: format!("the new certificate {trouble}"),
+            }),
             _ => {
                 *shown = newer;
                 Ok(())
@@ -129,7 +130,7 @@ impl VisitorTls {
         let provider = provider();
         let config = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&TLS13])
-            .map_err(|e| unusable("speak TLS 1.3", &e))?
+            .map_err(|e| unusable("enable TLS 1.3", &e))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(invited::ByFingerprint::new(fingerprint_beginning, provider)))
             .with_no_client_auth();
@@ -153,7 +154,7 @@ fn provider() -> Arc<CryptoProvider> {
 fn roots(authority: &Path) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(authority)? {
-        roots.add(certificate).map_err(|e| unusable("trust the authority", &e))?;
+        roots.add(certificate).map_err(|e| unusable("trust the CA", &e))?;
     }
     Ok(roots)
 }

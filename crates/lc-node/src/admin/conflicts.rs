@@ -32,7 +32,10 @@ impl Node {
         };
         let record = self.member.read().conflict(id).map_err(|error| Refusal::unavailable(error.to_string()))?;
         record.map(|record| record.cursor).ok_or_else(|| {
-            Refusal::new(RefusalKind::NotFound, format!("no conflict {id} is kept here: list from the beginning"))
+            Refusal::new(
+                RefusalKind::NotFound,
+                format!("conflict {id} is not in this node's ledger; list from the beginning"),
+            )
         })
     }
 
@@ -44,7 +47,9 @@ impl Node {
         let record = record.ok_or_else(|| {
             Refusal::new(
                 RefusalKind::NotFound,
-                format!("no conflict {id} is kept here: it may have been let go by age or size"),
+                format!(
+                    "conflict {id} is not in this node's ledger; it may have been evicted by the age or size limit"
+                ),
             )
         })?;
         let (outcome, wait) = self.member.write().restore_conflict(self.wall_ms(), self.seed(), id);

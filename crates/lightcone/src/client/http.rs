@@ -56,9 +56,10 @@ impl Target {
             let likely = likely(url);
             let needs = matches!(trust, Trust::Nobody) && likely.starts_with("https");
             let authority = if needs { format!(", with {NAME_AUTHORITY}") } else { String::new() };
-            Error::Usage(format!("{option} {url}: {why}; right would be {likely}{authority}"))
+            Error::Usage(format!("{option} {url}: {why}; use {likely}{authority}"))
         };
-        let (scheme, rest) = url.split_once("://").ok_or_else(|| wrong("no http:// or https:// in front"))?;
+        let (scheme, rest) =
+            url.split_once("://").ok_or_else(|| wrong("the URL must start with http:// or https://"))?;
         let (tls, port) = match (scheme, trust) {
             ("http", _) => (None, 80),
             ("https", Trust::Signer(authority)) => (Some(VisitorTls::load(authority)?), 443),
@@ -66,13 +67,13 @@ impl Target {
             ("https", Trust::Nobody) => {
                 return Err(Error::Usage(format!("{option} {url}: https needs {NAME_AUTHORITY}")));
             }
-            _ => return Err(wrong("neither http nor https")),
+            _ => return Err(wrong("the scheme must be http or https")),
         };
         let rest = rest.trim_end_matches('/');
         if rest.is_empty() || rest.contains(['/', '?', '#', '@', ' ']) {
-            return Err(wrong("only a host and a port may follow"));
+            return Err(wrong("the URL may contain only a host and a port"));
         }
-        let (host, port) = split_port(rest, port).ok_or_else(|| wrong("the port is no number from 1 to 65535"))?;
+        let (host, port) = split_port(rest, port).ok_or_else(|| wrong("the port must be a number from 1 to 65535"))?;
         Ok(Target { host: host.to_owned(), port, tls, token })
     }
 
@@ -116,7 +117,7 @@ impl Target {
     ) -> Result<Response, String> {
         let request = self.request(method, path, body).map_err(|error| format!("the request is invalid: {error}"))?;
         let response = tokio::time::timeout(limit, self.connect_and_send(request, body_bytes_max)).await;
-        response.map_err(|_| format!("no answer within {} s", limit.as_secs_f64()))?
+        response.map_err(|_| format!("no response within {} s", limit.as_secs_f64()))?
     }
 
     async fn connect_and_send(&self, request: Request<Full<Bytes>>, body_bytes_max: usize) -> Result<Response, String> {
@@ -140,7 +141,7 @@ impl Target {
 
     fn other_scheme(&self, right: &str, wrong: &str, with: &str) -> String {
         let place = format!("{}:{}", self.host, self.port);
-        format!("this door speaks {right}, not {wrong}\nname it as {right}://{place}{with}")
+        format!("this endpoint uses {right}, not {wrong}\nconnect to {right}://{place}{with}")
     }
 
     fn request(&self, method: &str, path: &str, body: Option<&str>) -> hyper::http::Result<Request<Full<Bytes>>> {
@@ -212,13 +213,14 @@ fn untrusted(text: String) -> String {
         return text;
     }
     format!(
-        "{text}: its certificate is of another authority than the one that is trusted here; --authority FILE names that of the node's"
+        "{text}: the node's certificate is not signed by the trusted CA; pass the node's CA certificate with \
+         --authority FILE"
     )
 }
 
 /// Names the ways to say whom to trust.
-const NAME_AUTHORITY: &str = "--authority FILE or LIGHTCONE_AUTHORITY, the certificate that signed the node's; in a shell that has read `operator.sh` from \
-     the node's directory, where `lightcone cluster init` wrote it, all of this is set";
+const NAME_AUTHORITY: &str = "--authority FILE or LIGHTCONE_AUTHORITY, the CA certificate that signed the node's certificate; to set all of \
+    this, source the `operator.sh` that `lightcone cluster init` wrote to the node's directory";
 /// Enough for a status with 63 peers, which takes a hundredth of this.
 const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// A piece of a backup has about 4 MiB, or more if it contains a larger record.
@@ -245,8 +247,8 @@ mod tests {
         assert_eq!(target("http://node.example/").as_deref(), Ok("http://node.example:80"));
         assert_eq!(target("http://[::1]:8001").as_deref(), Ok("http://[::1]:8001"));
         for (url, why) in [
-            ("localhost:8001", "in front"),
-            ("ftp://a", "neither"),
+            ("localhost:8001", "must start with"),
+            ("ftp://a", "the scheme must be"),
             ("http://a:b", "port"),
             ("http://a/b", "only a host"),
             ("https://a", "--authority"),
@@ -285,7 +287,7 @@ mod tests {
         let url = plain.url().replace("http://", "https://");
         let target = Target::parse("--at", &url, Trust::Signer(&authority), None).expect("a right URL");
         let error = target.ask("GET", "/status", None, Duration::from_secs(5)).await.expect_err("no TLS there");
-        let said = format!("this door speaks http, not https\nname it as {}", plain.url());
+        let said = format!("this endpoint uses http, not https\nconnect to {}", plain.url());
         assert!(error.to_string().ends_with(&said), "{error}");
 
         let secured = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -298,7 +300,7 @@ mod tests {
         let target = Target::parse("--at", &url, Trust::Nobody, None).expect("a right URL");
         let (answer, ()) = tokio::join!(target.ask("GET", "/status", None, Duration::from_secs(5)), alert);
         let error = answer.expect_err("TLS there").to_string();
-        assert!(error.contains("this door speaks https, not http\nname it as https://127.0.0.1:"), "{error}");
+        assert!(error.contains("this endpoint uses https, not http\nconnect to https://127.0.0.1:"), "{error}");
     }
 
     #[tokio::test]
@@ -323,7 +325,7 @@ mod tests {
             assert_eq!(sent.err().map(|error| error.to_string()), expected);
         }
         let silence = target.notify("/secret", "{}", Duration::from_millis(50)).await.expect_err("no response");
-        assert_eq!(silence.to_string(), format!("POST {}: no answer within 0.05 s", target.shown()));
+        assert_eq!(silence.to_string(), format!("POST {}: no response within 0.05 s", target.shown()));
     }
 
     #[test]

@@ -41,7 +41,7 @@ impl Webhook {
     pub fn tell(&self, node: &Node, news: &News) {
         let config = node.config();
         let (alarm, is_over) = (news.alarm(), matches!(news, News::Ends(_)));
-        let word = if is_over { "over: " } else { "" };
+        let word = if is_over { "resolved: " } else { "" };
         let mut body = json!({
             // Chat services show this member.
             "text": format!("{word}{} ({} of {}, node {})", alarm.text, config.region, config.cluster, config.node_id),
@@ -68,7 +68,7 @@ impl Webhook {
                 pause = PAUSE_MIN;
                 continue;
             };
-            tracing::warn!(%error, again_in_s = pause.as_secs(), "the webhook did not take an alarm");
+            tracing::warn!(%error, again_in_s = pause.as_secs(), "cannot deliver an alarm to the webhook");
             // News that came meanwhile is newer.
             self.waiting.lock().entry(id).or_insert(body);
             tokio::time::sleep(pause).await;

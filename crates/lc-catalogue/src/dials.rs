@@ -69,14 +69,16 @@ pub(crate) fn drain(old: &Policy, new: &Policy) -> Option<Drain> {
 fn check_encoding(policy: &Policy) -> Result<(), Refused> {
     let json = serde_json::to_vec(policy).expect("a policy is plain data");
     if json.len() > limits::POLICY_BYTES_MAX {
-        let right = format!("at most {} bytes are kept", limits::POLICY_BYTES_MAX);
+        let right = format!("the limit is {} bytes", limits::POLICY_BYTES_MAX);
         return Err(Refused::bounds("policy", format!("{} bytes as JSON", json.len()), right));
     }
     match serde_json::from_slice::<Policy>(&json) {
         Ok(read) if read == *policy => Ok(()),
-        Ok(_) => {
-            Err(Refused::bounds("policy", "reads differently from how it is written", "write it in its usual form"))
-        }
-        Err(error) => Err(Refused::bounds("policy", "cannot be read again", error)),
+        Ok(_) => Err(Refused::bounds(
+            "policy",
+            "changes when it is stored and read back",
+            "it must be written in its canonical form",
+        )),
+        Err(error) => Err(Refused::bounds("policy", "cannot be read back", error)),
     }
 }

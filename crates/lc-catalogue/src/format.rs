@@ -90,10 +90,10 @@ fn encode(version: u8, value: &impl Serialize) -> Vec<u8> {
 fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8], known: u8, bytes_max: usize) -> Result<T, Refused> {
     let malformed = |why: String| Refused::Malformed { why: shown(&why) };
     if bytes.len() > bytes_max {
-        return Err(malformed(format!("{what} of {} bytes, at most {bytes_max} are read", bytes.len())));
+        return Err(malformed(format!("{what} of {} bytes; the limit is {bytes_max}", bytes.len())));
     }
     match bytes.split_first() {
-        None => Err(malformed(format!("{what} of no bytes"))),
+        None => Err(malformed(format!("empty {what}"))),
         Some((0, _)) => Err(malformed(format!("{what} of format version 0"))),
         Some((&version, _)) if version > known => Err(Refused::Newer { what: what.to_owned(), version, known }),
         Some((_, json)) => serde_json::from_slice(json).map_err(|error| malformed(format!("{what}: {error}"))),

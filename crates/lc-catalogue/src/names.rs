@@ -88,7 +88,7 @@ mod tests {
         }
         assert_eq!(
             check_table("a:b").expect_err("a colon").to_string(),
-            "table \"a:b\" cannot be one: 1 to 64 of a-z, 0-9, - _ and ., beginning with a letter"
+            "invalid table \"a:b\": expected 1 to 64 of a-z, 0-9, - _ and ., beginning with a letter"
         );
     }
 

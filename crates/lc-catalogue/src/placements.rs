@@ -96,8 +96,9 @@ impl Placed {
         dials::check(table, &self.policy, topology).map_err(|refused| match refused {
             Refused::Policy { table, why, not_yet } => {
                 let why = format!(
-                    "{why}; until others have arrived, dials are kept by the regions that hold the table now, {lies}: widen \
-                     it first by placement={target} alone, and turn the other dials once they have"
+                    "{why}; until the records have been copied to the new regions, the dials must be valid for the \
+                        current placement, {lies}: widen it first with only placement={target}, and change the other \
+                        dials after the copy"
                 );
                 Refused::Policy { table, why, not_yet }
             }
@@ -121,8 +122,9 @@ pub(crate) fn check_dropped(table: &str, default: &Placed, old: &Placed, regions
         if let Some(target) = &placed.target {
             let (arriving, lies) = (names(placed.arriving(regions)), &placed.policy.placement);
             let why = format!(
-                "its keys would go back to table {DEFAULT_TABLE:?} while table {name:?} is on its way to {target}: wait until \
-                 {arriving} has arrived, or give {name:?} placement={lies} to stay there"
+                "its keys would return to table {DEFAULT_TABLE:?} while table {name:?} is moving to {target}: wait \
+                    until the records have been copied to {arriving}, or give {name:?} placement={lies} to cancel the \
+                    move"
             );
             return Err(refused(table, why));
         }
@@ -130,7 +132,8 @@ pub(crate) fn check_dropped(table: &str, default: &Placed, old: &Placed, regions
     if old.policy.writers != default.policy.writers {
         let (writers, now) = (&default.policy.writers, &old.policy.writers);
         let why = format!(
-            "its writes are decided by writers={now}, and its keys would go back to table {DEFAULT_TABLE:?}, where writers={writers}: give it writers={writers} first"
+            "it has writers={now}, and its keys would return to table {DEFAULT_TABLE:?}, which has writers={writers}: \
+                give it writers={writers} first"
         );
         return Err(refused(table, why));
     }
@@ -140,8 +143,8 @@ pub(crate) fn check_dropped(table: &str, default: &Placed, old: &Placed, regions
     }
     let here = &old.policy.placement;
     let why = format!(
-        "it lies in {here}, and its keys would go back to table {DEFAULT_TABLE:?}, which lies in {lies}: give it \
-         placement={lies} first"
+        "it is stored in {here}, and its keys would return to table {DEFAULT_TABLE:?}, which is stored in {lies}: give \
+            it placement={lies} first"
     );
     Err(refused(table, why))
 }
@@ -150,12 +153,13 @@ pub(crate) fn check_dropped(table: &str, default: &Placed, old: &Placed, regions
 pub(crate) fn refuse_last(table: &str, placed: &Placed, region: &str, regions: &Regions) -> Refused {
     let instead = match names(placed.arriving(regions)) {
         none if none.is_empty() => {
-            "widen its placement first, and remove the region once another one has arrived".to_owned()
+            "widen its placement first, and remove the region after the records have been copied".to_owned()
         }
-        arriving => format!("wait until {arriving} has arrived"),
+        arriving => format!("wait until the records have been copied to {arriving}"),
     };
-    let lost = "if it is lost for good, say in which region the table begins anew, without records (--anew-in REGION)";
-    refused(table, format!("region {region} alone holds its records: {instead}; {lost}"))
+    let lost = "if the region has failed permanently, name a region in which to reinitialize the table without records \
+        (--anew-in REGION)";
+    refused(table, format!("only region {region} stores its records: {instead}; {lost}"))
 }
 
 /// Whether the placement names only existing regions.

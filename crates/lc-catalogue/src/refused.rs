@@ -10,7 +10,7 @@ use crate::ClusterId;
 #[serde(deny_unknown_fields)]
 pub enum Refused {
     /// Bytes that cannot be decoded.
-    #[error("the catalogue cannot read this: {why}")]
+    #[error("malformed catalogue data: {why}")]
     Malformed {
         /// The expected content, and where the bytes deviate.
         why: String,
@@ -26,7 +26,7 @@ pub enum Refused {
         known: u8,
     },
     /// An invalid name or text.
-    #[error("{what} {name:?} cannot be one: {right}")]
+    #[error("invalid {what} {name:?}: expected {right}")]
     Name {
         /// The kind of name.
         what: String,
@@ -46,10 +46,10 @@ pub enum Refused {
         right: String,
     },
     /// A command before the founding of the cluster.
-    #[error("the cluster has not begun yet: wait until its first nodes have found each other")]
+    #[error("the cluster is not initialized yet: wait until its first nodes have connected to each other")]
     NotFounded,
     /// A second founding.
-    #[error("the cluster has begun already, as {cluster:?} with id {cluster_id}: join that one")]
+    #[error("the cluster is already initialized, as {cluster:?} with id {cluster_id}: join that cluster")]
     Founded {
         /// The cluster's name.
         cluster: String,
@@ -58,8 +58,9 @@ pub enum Refused {
     },
     /// Two data directories with one node id.
     #[error(
-        "node id {node} is claimed by two data directories: {known:016x} has it, {claimed:016x} asks for it; stop one of \
-         them, or if the data of {known:016x} is lost, remove node {node} and join anew under another id"
+        "node id {node} is claimed by two data directories: it belongs to {known:016x}, and {claimed:016x} also claims \
+            it; stop one of them, or if the data of {known:016x} is lost, remove node {node} and join again with \
+            another id"
     )]
     TwoDirectories {
         /// The node id.
@@ -71,7 +72,8 @@ pub enum Refused {
     },
     /// A node that claims to be in another region than before.
     #[error(
-        "node {node} is in region {known:?}, but says that it is in {claimed:?}: a node never moves, join a new one there"
+        "node {node} is registered in region {known:?}, but is configured for {claimed:?}: a node cannot change its \
+            region, so add a new node there"
     )]
     WrongRegion {
         /// The node's id.
@@ -82,20 +84,20 @@ pub enum Refused {
         claimed: String,
     },
     /// The id of a removed node.
-    #[error("node {node} has left the cluster, and its id is never used again: join anew under another id")]
+    #[error("node {node} has left the cluster, and its id is never reused: join again with another id")]
     Left {
         /// The node id.
         node: u16,
     },
     /// The id of an existing node.
-    #[error("node id {node} is taken: leave it out, and the lowest free one is taken")]
+    #[error("node id {node} is taken: omit the id to get the lowest free one")]
     NodeTaken {
         /// The node id.
         node: u16,
     },
     /// An id that is reserved for another invited node.
     #[error(
-        "node id {node} is reserved for who was invited to region {region:?}: take another id, or join with that invitation"
+        "node id {node} is reserved by an invitation to region {region:?}: choose another id, or join with that invitation"
     )]
     Reserved {
         /// The node id.
@@ -104,7 +106,7 @@ pub enum Refused {
         region: String,
     },
     /// All node ids are used.
-    #[error("all node ids from 1 to {max} were used or are reserved, and none is given twice")]
+    #[error("all node ids from 1 to {max} are used or reserved, and ids are never reused")]
     NoNodeIdLeft {
         /// The highest node id.
         max: u16,
@@ -116,7 +118,7 @@ pub enum Refused {
         node: u16,
     },
     /// An unknown region.
-    #[error("no region is called {region:?}; there are {}", known.join(", "))]
+    #[error("region {region:?} does not exist; regions: {}", known.join(", "))]
     NoSuchRegion {
         /// The region's name.
         region: String,
@@ -124,13 +126,15 @@ pub enum Refused {
         known: Vec<String>,
     },
     /// The last node or region cannot be removed.
-    #[error("{what} is all that is left of the cluster: join another node first, or stop it and remove its data")]
+    #[error("{what} is the last one in the cluster: add another node first, or stop it and delete its data")]
     Last {
         /// The node or region.
         what: String,
     },
     /// A table's dials prevent a region's removal.
-    #[error("with region {region:?} {event}, table {table:?} could not keep its dials ({why}): change the table first")]
+    #[error(
+        "with region {region:?} {event}, the dials of table {table:?} would be invalid ({why}): change the table first"
+    )]
     TableInTheWay {
         /// The region.
         region: String,
@@ -143,7 +147,8 @@ pub enum Refused {
     },
     /// A table's dials prevent the removal of the last node of a zone.
     #[error(
-        "without node {node}, table {table:?} could not keep its dials ({why}): change the table first, or add a node in that zone"
+        "without node {node}, the dials of table {table:?} would be invalid ({why}): change the table first, or add a \
+            node in that zone"
     )]
     ZoneInTheWay {
         /// The node.
@@ -154,7 +159,7 @@ pub enum Refused {
         why: String,
     },
     /// A table that is not declared.
-    #[error("no table is called {table:?}: create it first")]
+    #[error("table {table:?} does not exist: create it first")]
     NoSuchTable {
         /// The table's name.
         table: String,
@@ -169,7 +174,7 @@ pub enum Refused {
     },
     /// Another change came first.
     #[error(
-        "table {table:?} has version {version}, not {expected}: look at what changed, then ask again with {version}"
+        "table {table:?} has version {version}, not {expected}: review the changes, then retry with version {version}"
     )]
     TableChanged {
         /// The table's name.
@@ -180,7 +185,7 @@ pub enum Refused {
         version: u64,
     },
     /// The default table cannot be dropped.
-    #[error("table {table:?} holds the keys of no other table and cannot be dropped: alter it")]
+    #[error("table {table:?} stores all keys that belong to no other table and cannot be dropped: alter it instead")]
     DefaultStays {
         /// The table's name.
         table: String,
@@ -197,8 +202,8 @@ pub enum Refused {
     },
     /// A change of merge rule that would hide values.
     #[error(
-        "table {table:?}: with merge {from} changed to {to}, concurrent values become one: count them with a dry run, then \
-         ask again and agree to collapse them"
+        "table {table:?}: changing merge from {from} to {to} collapses concurrent values into one: count them with a \
+            dry run, then retry and confirm the collapse"
     )]
     NeedsCollapse {
         /// The table.
@@ -209,19 +214,19 @@ pub enum Refused {
         to: String,
     },
     /// Another placement change is being prepared.
-    #[error("where table {table:?} lies, or who decides its writes, is being changed: ask again once that is done")]
+    #[error("the placement or home of table {table:?} is being changed: retry when that change is complete")]
     Preparing {
         /// The table of the other change.
         table: String,
     },
     /// The situation changed while nodes got ready.
-    #[error("something else changed while the regions got ready for the new placement of table {table:?}: ask again")]
+    #[error("the catalogue changed while the regions were preparing the new placement of table {table:?}: retry")]
     NotPrepared {
         /// The table.
         table: String,
     },
     /// The catalogue has no room.
-    #[error("the catalogue has no room for {what}: {right}")]
+    #[error("the catalogue has no space for {what}: {right}")]
     Full {
         /// The kind of content that found no room.
         what: String,
@@ -230,30 +235,29 @@ pub enum Refused {
     },
     /// An invitation that never existed, or was forgotten.
     #[error(
-        "no such invitation: it was never made here, was taken back with its region, or ran out long ago; ask for a new one"
+        "no such invitation: it was not issued by this cluster, was revoked when its region was removed, or expired \
+            long ago; request a new one"
     )]
     NoInvitation,
     /// An expired invitation.
-    #[error("the invitation ran out {ago_s} s ago: ask for a new one")]
+    #[error("the invitation expired {ago_s} s ago: request a new one")]
     InvitationExpired {
         /// Time since the expiry, s.
         ago_s: u64,
     },
     /// A revoked invitation.
-    #[error("the invitation was taken back: ask for a new one")]
+    #[error("the invitation was revoked: request a new one")]
     InvitationRevoked,
     /// A used invitation, which cannot be revoked.
-    #[error(
-        "the invitation was used, by who is now node {node}: it cannot be taken back, but node {node} can be removed"
-    )]
+    #[error("the invitation was used by node {node}: it cannot be revoked, but node {node} can be removed")]
     InvitationSpent {
         /// The node that used the invitation.
         node: u16,
     },
     /// The address of another node.
     #[error(
-        "link address {address} is that of node {node} in region {region:?}: say another one, or remove node {node} first \
-         if it is gone"
+        "link address {address} belongs to node {node} in region {region:?}: use another address, or remove node \
+            {node} first if it no longer exists"
     )]
     AddressTaken {
         /// The address.
@@ -264,13 +268,13 @@ pub enum Refused {
         region: String,
     },
     /// An invitation that another node used.
-    #[error("the invitation was used already, by who is now node {node}: ask for a new one")]
+    #[error("the invitation was used already, by node {node}: request a new one")]
     InvitationUsed {
         /// The node that used the invitation.
         node: u16,
     },
     /// The token of an existing invitation.
-    #[error("an invitation of this token exists, for node {node} in region {region:?}: draw a new token")]
+    #[error("an invitation with this token exists, for node {node} in region {region:?}: generate a new token")]
     InvitationExists {
         /// The id reserved by the existing invitation.
         node: u16,
@@ -278,7 +282,7 @@ pub enum Refused {
         region: String,
     },
     /// Another rotation came first.
-    #[error("the session key is number {current}, not {replaces}: somebody else rotated it; look again")]
+    #[error("the session key is number {current}, not {replaces}: it was rotated concurrently; check the current key")]
     KeyChanged {
         /// Id of the key that signs.
         current: u64,
@@ -286,7 +290,7 @@ pub enum Refused {
         replaces: u64,
     },
     /// A session key that was used before.
-    #[error("the new session key is one that was in use: draw a new one")]
+    #[error("the new session key was used before: generate a new one")]
     KeyReused,
 }
 
@@ -353,11 +357,12 @@ mod tests {
         let refused = Refused::TwoDirectories { node: 2, known: 0xab, claimed: 0xcd };
         assert_eq!(
             refused.to_string(),
-            "node id 2 is claimed by two data directories: 00000000000000ab has it, 00000000000000cd asks for it; stop one \
-             of them, or if the data of 00000000000000ab is lost, remove node 2 and join anew under another id"
+            "node id 2 is claimed by two data directories: it belongs to 00000000000000ab, and 00000000000000cd also \
+                claims it; stop one of them, or if the data of 00000000000000ab is lost, remove node 2 and join again \
+                with another id"
         );
         let refused =
             Refused::NoSuchRegion { region: "mars".to_owned(), known: vec!["oslo".to_owned(), "kyiv".to_owned()] };
-        assert_eq!(refused.to_string(), "no region is called \"mars\"; there are oslo, kyiv");
+        assert_eq!(refused.to_string(), "region \"mars\" does not exist; regions: oslo, kyiv");
     }
 }

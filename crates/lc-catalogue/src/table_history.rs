@@ -38,7 +38,8 @@ pub struct Version {
     pub at_ms: u64,
     /// The proposer.
     pub actor: String,
-    /// The reason for the change.
+    /// The reason for the change. Its length counts towards the history's size limit, on which all releases must agree, so the
+    /// notes that the catalogue writes itself must keep their lengths.
     pub note: String,
 }
 

@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Malformed {
     /// The bytes end too early.
-    #[error("bytes end inside {0}")]
+    #[error("data is truncated in {0}")]
     Truncated(&'static str),
     /// A number is outside its bounds.
     #[error("{0} is out of bounds")]
@@ -27,7 +27,7 @@ pub enum Malformed {
         known: u8,
     },
     /// More bytes than the value needs.
-    #[error("bytes left over after {0}")]
+    #[error("trailing bytes after {0}")]
     LeftOver(&'static str),
 }
 

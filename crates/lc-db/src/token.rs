@@ -83,9 +83,9 @@ pub const SECRET_BYTES: usize = 32;
 enum Refusal {
     #[error("this is not a session token")]
     NotAToken,
-    #[error("it has version {0}, and this node reads version {VERSION}: upgrade the node, or begin a new session")]
+    #[error("it has version {0}, and this node reads version {VERSION}: upgrade the node, or start a new session")]
     Newer(u8),
-    #[error("it belongs to another cluster, or its key has expired: begin a new session")]
+    #[error("it belongs to another cluster, or its key has expired: start a new session")]
     Foreign,
     #[error("it is forged or damaged: its signature does not match")]
     Forged,

@@ -31,7 +31,7 @@ pub enum Error {
     },
     /// The operating system lacked something for the moment, such as file descriptors or memory, which other programs may have taken. The
     /// disk is well, and nothing that was written before is harmed.
-    #[error("{doing} {file}: {source}; it is tried again")]
+    #[error("{doing} {file}: {source}; the operation will be retried")]
     Passing {
         /// The operation that failed, as a verb.
         doing: &'static str,
@@ -41,7 +41,7 @@ pub enum Error {
         source: io::Error,
     },
     /// Another process works in this directory.
-    #[error("{dir} is in use by another process; one data directory belongs to one node")]
+    #[error("{dir} is in use by another process; each node needs its own data directory")]
     InUse {
         /// The directory.
         dir: String,

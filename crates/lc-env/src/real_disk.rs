@@ -23,7 +23,7 @@ impl RealDisk {
     pub fn open(dir: impl Into<PathBuf>) -> Result<RealDisk> {
         let dir = dir.into();
         std::fs::create_dir_all(&dir)
-            .map_err(|source| Error::io("make directory", dir.display().to_string(), source))?;
+            .map_err(|source| Error::io("create directory", dir.display().to_string(), source))?;
         let names =
             File::open(&dir).map_err(|source| Error::io("open directory", dir.display().to_string(), source))?;
         Ok(RealDisk { dir, names, lock: Mutex::new(None) })

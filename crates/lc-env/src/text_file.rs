@@ -68,7 +68,7 @@ fn oddity(line: &str, number: usize, known: fn(char) -> Option<Oddity>) -> Optio
 
 fn unseen(character: char) -> Option<Oddity> {
     match character {
-        '\u{a0}' | '\u{2007}' | '\u{202f}' => Some(("a no-break space", "type a blank in its place, or nothing")),
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => Some(("a no-break space", "replace it with a space, or delete it")),
         '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}' => Some(("an invisible character", "delete it")),
         _ => None,
     }
@@ -77,9 +77,9 @@ fn unseen(character: char) -> Option<Oddity> {
 /// Recognizes the characters that word processors substitute for typed ones.
 fn typeset(character: char) -> Option<Oddity> {
     match character {
-        '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' => Some(("a typographic quote", "type \" in its place")),
-        '\u{2018}'..='\u{201b}' => Some(("a typographic quote", "type ' in its place")),
-        '\u{2010}'..='\u{2015}' | '\u{2212}' => Some(("a dash that is no hyphen", "type - in its place")),
+        '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' => Some(("a typographic quote", "replace it with \"")),
+        '\u{2018}'..='\u{201b}' => Some(("a typographic quote", "replace it with '")),
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => Some(("a typographic dash", "replace it with -")),
         _ => None,
     }
 }
@@ -88,25 +88,28 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
     let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
     let whole = bytes.len().is_multiple_of(2);
     let text = String::from_utf16(&units).ok().filter(|_| whole);
-    text.ok_or_else(|| format!("it begins as UTF-16 and is damaged: {SAVE_ANEW}"))
+    text.ok_or_else(|| format!("it starts with a UTF-16 byte order mark but is not valid UTF-16: {SAVE_ANEW}"))
 }
 
 fn utf_8(bytes: &[u8]) -> Result<String, String> {
     let line_of = |at: usize| 1 + bytes[..at].iter().filter(|&&byte| byte == b'\n').count();
     if let Some(at) = bytes.iter().position(|&byte| byte == 0) {
-        return Err(format!("line {} has a zero byte, as UTF-16 without its mark has: {SAVE_ANEW}", line_of(at)));
+        return Err(format!(
+            "line {} has a zero byte, which suggests UTF-16 without a byte order mark: {SAVE_ANEW}",
+            line_of(at)
+        ));
     }
     match std::str::from_utf8(bytes) {
         Ok(text) => Ok(text.to_owned()),
         // The byte is left out of the message, because it may be part of a secret.
         Err(error) => {
             let line = line_of(error.valid_up_to());
-            Err(format!("line {line} is not UTF-8, but perhaps of a Windows code page: {SAVE_ANEW}"))
+            Err(format!("line {line} is not UTF-8, and may use a Windows code page: {SAVE_ANEW}"))
         }
     }
 }
 
-const SAVE_ANEW: &str = "save it anew as UTF-8";
+const SAVE_ANEW: &str = "save it as UTF-8";
 
 #[cfg(test)]
 mod tests {
@@ -139,12 +142,12 @@ mod tests {
     fn bytes_that_are_no_text_are_told_with_their_line() {
         for (bytes, said) in [
             (&b"a = 1\nb = \"Z\xfcrich\"\n"[..], "line 2 is not UTF-8"),
-            (b"a\0=\0", "line 1 has a zero byte, as UTF-16 without its mark"),
-            (b"\xff\xfea\0=", "UTF-16 and is damaged"),
+            (b"a\0=\0", "line 1 has a zero byte, which suggests UTF-16 without a byte order mark"),
+            (b"\xff\xfea\0=", "is not valid UTF-16"),
             (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
         ] {
             let error = text_of(bytes).expect_err(said);
-            assert!(error.contains(said) && error.ends_with("save it anew as UTF-8"), "{error}");
+            assert!(error.contains(said) && error.ends_with("save it as UTF-8"), "{error}");
         }
         let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("a.toml");
@@ -155,9 +158,9 @@ mod tests {
     #[test]
     fn a_character_that_only_looks_right_is_named() {
         assert_eq!(look_alike("a = \"1\"\r\nb - 'c'\n", 0), None);
-        let said = "line 2 has a no-break space (U+00A0): type a blank in its place, or nothing";
+        let said = "line 2 has a no-break space (U+00A0): replace it with a space, or delete it";
         assert_eq!(look_alike("# “1”\nb\u{a0}= 2\n", 10).as_deref(), Some(said));
-        let said = "line 1 has a typographic quote (U+201C): type \" in its place";
+        let said = "line 1 has a typographic quote (U+201C): replace it with \"";
         assert_eq!(look_alike("a = \u{201c}1\u{201d}", 4).as_deref(), Some(said));
         assert_eq!((look_alike("# “1”\nb = \n", 12), look_alike("", 0)), (None, None));
         assert_eq!(
@@ -175,7 +178,7 @@ mod tests {
         assert!(
             error
                 .to_string()
-                .ends_with("; the path has a no-break space (U+00A0): type a blank in its place, or nothing"),
+                .ends_with("; the path has a no-break space (U+00A0): replace it with a space, or delete it"),
             "{error}"
         );
         let error = read_text(&dir.path().join("tokens")).expect_err("no such file");

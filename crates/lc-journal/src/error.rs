@@ -11,7 +11,7 @@ pub enum Error {
     #[error(transparent)]
     Disk(#[from] lc_env::Error),
     /// Bytes that were durable are not what was written.
-    #[error("journal segment {file}: bytes at {offset} are not what was written")]
+    #[error("journal segment {file}: corrupt data at offset {offset}")]
     Corrupt {
         /// The segment's file.
         file: String,
@@ -19,7 +19,10 @@ pub enum Error {
         offset: u64,
     },
     /// A segment is missing between two others, or the journal does not begin where it should.
-    #[error("journal segment {file} begins at {found}, expected {expected}; a segment is missing or foreign")]
+    #[error(
+        "journal segment {file} begins at {found}, expected {expected}; a segment is missing or belongs to another \
+        journal"
+    )]
     Gap {
         /// The segment's file.
         file: String,
@@ -37,7 +40,7 @@ pub enum Error {
         version: u32,
     },
     /// Too much waits to become durable; sync first.
-    #[error("{pending_bytes_max} bytes wait for the journal's disk already")]
+    #[error("{pending_bytes_max} bytes are already waiting for the journal's disk")]
     Full {
         /// The bound, in bytes.
         pending_bytes_max: usize,
@@ -57,20 +60,20 @@ pub enum Error {
         why: String,
     },
     /// The disk is full. Nothing is lost or done: the next [`crate::SyncJob`] tries to write the waiting entries again.
-    #[error("no room for the journal: {why}")]
+    #[error("no disk space for the journal: {why}")]
     NoRoom {
         /// The disk's error.
         why: String,
     },
     /// The system lacked a resource for the moment, such as file descriptors; the disk is well. As with [`Error::NoRoom`], nothing is lost or
     /// done.
-    #[error("the journal waits: {why}")]
+    #[error("the journal is temporarily blocked: {why}")]
     Waits {
         /// The system's error.
         why: String,
     },
     /// The position was truncated away.
-    #[error("journal position {asked} is gone; the journal begins at {first}")]
+    #[error("journal position {asked} has been truncated; the journal begins at {first}")]
     Gone {
         /// The position that was asked for.
         asked: Position,
@@ -78,13 +81,13 @@ pub enum Error {
         first: Position,
     },
     /// The position is not one where a record begins, or not durable yet.
-    #[error("journal position {asked} is not where a durable record begins")]
+    #[error("journal position {asked} is not the start of a durable record")]
     NotARecord {
         /// The position that was asked for.
         asked: Position,
     },
     /// A job is still out: it has not come back to the journal.
-    #[error("a sync or a truncation of the journal is under way")]
+    #[error("a sync or a truncation of the journal is in progress")]
     Busy,
 }
 

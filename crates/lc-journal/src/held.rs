@@ -29,8 +29,8 @@ impl fmt::Display for Damage {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Damage { file, offset, bytes } = self;
         match bytes {
-            0 => write!(out, "journal segment {file}: its header is not what was written"),
-            _ => write!(out, "journal segment {file}: {bytes} bytes at {offset} are not what was written"),
+            0 => write!(out, "journal segment {file}: its header is corrupt"),
+            _ => write!(out, "journal segment {file}: {bytes} bytes at offset {offset} are corrupt"),
         }
     }
 }

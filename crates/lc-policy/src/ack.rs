@@ -95,8 +95,8 @@ impl FromStr for Ack {
         let words = Words::of(Dial::Ack, text)?;
         match (words.word.as_str(), words.argument) {
             ("local", None) => Ok(Ack::Local),
-            ("regions", Some(count)) => words.count(count, ("deciding", "region")).map(Ack::Regions),
-            ("zones", Some(count)) => words.count(count, ("deciding", "zone")).map(Ack::Zones),
+            ("regions", Some(count)) => words.count(count, ("executing", "region")).map(Ack::Regions),
+            ("zones", Some(count)) => words.count(count, ("executing", "zone")).map(Ack::Zones),
             ("majority", None) => Ok(Ack::Majority),
             ("all", None) => Ok(Ack::All),
             _ => Err(words.unknown(SETTINGS)),
@@ -143,13 +143,13 @@ mod tests {
     #[test]
     fn a_wrong_setting_is_told_what_would_be_right() {
         for (text, why) in [
-            ("regions(0)", "the deciding region is counted, so the least is regions(1)"),
-            ("zones(0)", "the deciding zone is counted, so the least is zones(1)"),
+            ("regions(0)", "the executing region counts as one, so the minimum is regions(1)"),
+            ("zones(0)", "the executing zone counts as one, so the minimum is zones(1)"),
             ("zones(two)", "must be a whole number of zones, such as zones(2)"),
             ("zone(2)", "unknown setting; did you mean zones(n)? settings: local, zones(n), regions(n), majority, all"),
             ("regions(two)", "must be a whole number of regions, such as regions(2)"),
             ("regions(-1)", "must be a whole number of regions, such as regions(2)"),
-            ("regions(300)", "no cluster has that many regions"),
+            ("regions(300)", "too many regions"),
             ("regions", "write regions(n)"),
             ("regions(2", "a bracket is not closed"),
             ("local(1)", "write local"),

@@ -70,7 +70,7 @@ fn everywhere(policy: &Policy) -> Policy {
 
 fn placement_names_a_region(policy: &Policy, _: &Topology) -> Option<Problem> {
     let names = named(policy)?;
-    let reason = || "names no region, so nobody could keep the records".to_owned();
+    let reason = || "names no region, so the records could not be stored anywhere".to_owned();
     names.is_empty().then(|| contradiction(Dial::Placement, reason(), everywhere(policy)))?
 }
 
@@ -113,7 +113,8 @@ fn a_home_is_said(policy: &Policy, topology: &Topology) -> Option<Problem> {
     if policy.writers != Writers::Home(Home::Unsaid) {
         return None;
     }
-    let reason = "does not say which region decides: home(REGION) for the whole table, home(segment(2)) for the region that each key names, or home(hash) to spread keys over all";
+    let reason = "does not specify the home region: use home(REGION) for the whole table, home(segment(2)) for a \
+        region named in each key, or home(hash) to spread keys over all regions";
     let instead = match policy.regions(topology).first() {
         Some(first) => homed(policy, Home::Region(first.name.clone())),
         None => Policy { writers: Writers::Any, ..policy.clone() },
@@ -132,7 +133,7 @@ fn a_home_holds_the_table(policy: &Policy, topology: &Topology) -> Option<Proble
         (Some(near), _) => homed(policy, Home::Region(near.to_owned())),
     };
     let reason = format!(
-        "no region {} holds the table{}regions that do: {}",
+        "no region {} stores the table{}regions that do: {}",
         clipped(stranger),
         after(&suggestion(stranger, holders.iter().copied())),
         clipped(&holders.join(", "))
@@ -174,13 +175,13 @@ fn ack_counts_the_decider(policy: &Policy, _: &Topology) -> Option<Problem> {
         Ack::Zones(0) => ("zone", Ack::Zones(1)),
         _ => return None,
     };
-    let reason = format!("the deciding {what} is counted, so the least is {least}");
+    let reason = format!("the executing {what} counts as one, so the minimum is {least}");
     contradiction(Dial::Ack, reason, Policy { ack: least, ..policy.clone() })
 }
 
 fn ack_finds_enough_regions(policy: &Policy, topology: &Topology) -> Option<Problem> {
     let count = policy.region_count(topology);
-    let reason = || format!("asks for {} regions, the table has {count}", policy.ack.needed(count));
+    let reason = || format!("needs {} regions, but the table has {count}", policy.ack.needed(count));
     let instead = || Policy { ack: Ack::Regions(narrow(count)), ..policy.clone() };
     (policy.ack.needed(count) > count).then(|| contradiction(Dial::Ack, reason(), instead()))?
 }
@@ -209,7 +210,7 @@ fn ack_of_consensus_is_a_majority(policy: &Policy, topology: &Topology) -> Optio
     let fewer = policy.writers == Writers::Consensus && policy.ack.needed(count) < Ack::Majority.needed(count);
     let reason = || {
         format!(
-            "writers=consensus decides a write once {} of {count} regions hold it, so no client can hear OK earlier",
+            "writers=consensus commits a write once {} of {count} regions have it, so it cannot be acknowledged earlier",
             Ack::Majority.needed(count)
         )
     };
@@ -218,14 +219,14 @@ fn ack_of_consensus_is_a_majority(policy: &Policy, topology: &Topology) -> Optio
 }
 
 fn read_counts_the_asked(policy: &Policy, _: &Topology) -> Option<Problem> {
-    let reason = "the asked region is counted, so the least is quorum(1)".to_owned();
+    let reason = "the local region counts as one, so the minimum is quorum(1)".to_owned();
     let instead = || Policy { read: Read::Quorum(1), ..policy.clone() };
     (policy.read == Read::Quorum(0)).then(|| contradiction(Dial::Read, reason, instead()))?
 }
 
 fn read_finds_enough_regions(policy: &Policy, topology: &Topology) -> Option<Problem> {
     let count = policy.region_count(topology);
-    let reason = || format!("asks for {} regions, the table has {count}", policy.read.answers());
+    let reason = || format!("needs {} regions, but the table has {count}", policy.read.answers());
     let instead = || Policy { read: Read::Quorum(narrow(count)), ..policy.clone() };
     (policy.read.answers() > count).then(|| contradiction(Dial::Read, reason(), instead()))?
 }
@@ -244,10 +245,11 @@ fn a_read_is_no_fresher_than_news(policy: &Policy, topology: &Topology) -> Optio
         return None;
     }
     let reason = match ms {
-        0 => "news takes time".to_owned(),
+        0 => "replication always takes time".to_owned(),
         _ if ms > BOUND_MS_MAX => format!("at most {}", Read::Bounded(BOUND_MS_MAX)),
         _ => format!(
-            "light needs {least} ms to the farthest region and back even from the most central one, so no region could know in time what all others acknowledged"
+            "at the speed of light, a round trip from even the most central region to the farthest one takes {least} \
+                ms, so no region could meet this bound"
         ),
     };
     let read = Read::Bounded(ms.clamp(least, BOUND_MS_MAX));
@@ -262,8 +264,7 @@ fn a_strong_read_has_one_decider(policy: &Policy, topology: &Topology) -> Option
     let acks = policy.ack.needed(count).min(count);
     // The smallest read quorum that includes every acknowledged write: W + R = N + 1.
     let read = Read::Quorum(narrow(count + 1 - acks));
-    let reason =
-        "with writers=any no region knows the latest write of all; strong needs one decider, writers=home or consensus";
+    let reason = "with writers=any no region is sure to have the latest write; strong needs a primary, with writers=home or consensus";
     contradiction(Dial::Read, reason.to_owned(), Policy { read, ..policy.clone() })
 }
 
@@ -274,7 +275,7 @@ fn a_takeover_needs_a_majority(policy: &Policy, topology: &Topology) -> Option<P
         return None;
     }
     if !matches!(policy.writers, Writers::Home(_)) {
-        let reason = "only a table with a home has one to be replaced, see writers";
+        let reason = "only a table with a home can fail over, see writers";
         return contradiction(Dial::Failover, reason.to_owned(), instead());
     }
     let count = topology.regions.len();
@@ -291,7 +292,7 @@ fn failback_needs_a_home(policy: &Policy, _: &Topology) -> Option<Problem> {
     if policy.failback == Failback::Manual || matches!(policy.writers, Writers::Home(_)) {
         return None;
     }
-    let reason = "only a table with a home can return to it, see writers".to_owned();
+    let reason = "only a table with a home can fail back, see writers".to_owned();
     contradiction(Dial::Failback, reason, Policy { failback: Failback::Manual, ..policy.clone() })
 }
 
@@ -301,7 +302,7 @@ fn successors_hold_the_table(policy: &Policy, topology: &Topology) -> Option<Pro
     let stranger = successors.iter().find(|name| !holders.contains(&name.as_str()))?;
     let left = successors.iter().filter(|name| holders.contains(&name.as_str())).cloned().collect();
     let reason = format!(
-        "no region {} holds the table{}regions that do: {}",
+        "no region {} stores the table{}regions that do: {}",
         clipped(stranger),
         after(&suggestion(stranger, holders.iter().copied())),
         clipped(&holders.join(", "))
@@ -312,8 +313,12 @@ fn successors_hold_the_table(policy: &Policy, topology: &Topology) -> Option<Pro
 fn a_write_waits_long_enough(policy: &Policy, topology: &Topology) -> Option<Problem> {
     let floor = |region| write_floor_ms(policy, topology, region);
     let (region, least) = slowest(policy, topology, floor)?;
-    let reason =
-        || format!("light needs {least} ms until a write in {region} has its acks, so each one there would fail");
+    let reason = || {
+        format!(
+            "at the speed of light, a write in {region} needs {least} ms for its acknowledgements, so every \
+            write there would time out"
+        )
+    };
     let instead =
         || Policy { ack_timeout_ms: practical(least, change::bounds(Dial::AckTimeoutMs).1), ..policy.clone() };
     (policy.ack_timeout_ms < least).then(|| contradiction(Dial::AckTimeoutMs, reason(), instead()))?
@@ -323,12 +328,16 @@ fn a_read_waits_long_enough(policy: &Policy, topology: &Topology) -> Option<Prob
     let Read::Quorum(regions) = policy.read else { return None };
     if regions > 1 && policy.wait_ms == 0 {
         let instead = Policy { wait_ms: Policy::default().wait_ms, ..policy.clone() };
-        return contradiction(Dial::WaitMs, "a quorum cannot answer without being waited for".to_owned(), instead);
+        return contradiction(Dial::WaitMs, "a quorum read needs time to wait for other regions".to_owned(), instead);
     }
     let floor = |region| read_floor_ms(policy, topology, region);
     let (region, least) = slowest(policy, topology, floor)?;
-    let reason =
-        || format!("light needs {least} ms until a read in {region} has its answers, so each one there would fail");
+    let reason = || {
+        format!(
+            "at the speed of light, a read in {region} needs {least} ms for its responses, so every read there \
+            would time out"
+        )
+    };
     let instead = || Policy { wait_ms: practical(least, change::bounds(Dial::WaitMs).1), ..policy.clone() };
     (policy.wait_ms < least).then(|| contradiction(Dial::WaitMs, reason(), instead()))?
 }
@@ -338,7 +347,7 @@ fn one_decider_exists(policy: &Policy, _: &Topology) -> Option<Problem> {
         return None;
     }
     let instead = Policy { writers: Writers::Any, ..policy.clone() };
-    let reason = "not yet: tables have no consensus groups yet, so every region decides";
+    let reason = "not yet: consensus for tables is not implemented";
     not_yet(Dial::Writers, reason.to_owned(), instead)
 }
 

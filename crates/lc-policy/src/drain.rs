@@ -35,19 +35,19 @@ impl Drain {
             // The new rule shows all values, including the one visible under the old rule.
             (Merge::Lww | Merge::Max | Merge::Min | Merge::Union | Merge::Json(_), Merge::Siblings) => return None,
             (Merge::Typed, Merge::Lww) => {
-                "each counter becomes a plain value, its sum as it is then: later increments that are concurrent no \
-                 longer add up, the newest wins"
+                "each counter becomes a plain value with its current sum; later concurrent increments no longer add \
+                    up, and the latest wins"
                     .to_owned()
             }
             (Merge::Typed, _) => format!(
-                "each counter becomes a plain value, its sum as it is then; of concurrent strings {}; sets, hashes and \
-                 sorted sets have no place under {}",
+                "each counter becomes a plain value with its current sum; for concurrent strings, {}; sets, hashes and \
+                    sorted sets are not supported by {}",
                 stays(new),
                 name(new)
             ),
-            (Merge::Siblings, _) => format!("where a key shows several concurrent values, {}", stays(new)),
+            (Merge::Siblings, _) => format!("where a key has several concurrent values, {}", stays(new)),
             (_, _) => {
-                format!("what readers see of concurrent values was chosen by {}; now {}", name(old), stays(new))
+                format!("concurrent values were resolved by {}; now {}", name(old), stays(new))
             }
         };
         Some(Drain { from: merge_text::print(old), to: merge_text::print(new), words })
@@ -56,18 +56,18 @@ impl Drain {
 
 impl fmt::Display for Drain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "merge={} to {}: {}; what loses goes to the conflict ledger", self.from, self.to, self.words)
+        write!(f, "merge={} to {}: {}; losing values go to the conflict ledger", self.from, self.to, self.words)
     }
 }
 
 fn stays(rule: &Merge) -> &'static str {
     match rule {
-        Merge::Typed | Merge::Lww => "the newest stays",
-        Merge::Siblings => "all stay",
-        Merge::Max => "the highest stays",
-        Merge::Min => "the lowest stays",
-        Merge::Union => "one list stays, of what any of them holds",
-        Merge::Json(_) => "one document stays, as the rules make it",
+        Merge::Typed | Merge::Lww => "the latest wins",
+        Merge::Siblings => "all are kept",
+        Merge::Max => "the highest wins",
+        Merge::Min => "the lowest wins",
+        Merge::Union => "the union of the lists is kept",
+        Merge::Json(_) => "the documents are merged by the rules",
     }
 }
 
@@ -116,22 +116,21 @@ mod tests {
     #[test]
     fn it_says_what_becomes_of_what() {
         let said = |old: &Merge, new: &Merge| Drain::between(old, new).expect("a drain").to_string();
-        let ends = "; what loses goes to the conflict ledger";
+        let ends = "; losing values go to the conflict ledger";
         assert_eq!(
             said(&Merge::Siblings, &Merge::Lww),
-            format!("merge=siblings to lww: where a key shows several concurrent values, the newest stays{ends}")
+            format!("merge=siblings to lww: where a key has several concurrent values, the latest wins{ends}")
         );
         assert_eq!(
             said(&Merge::Max, &Merge::Lww),
-            format!(
-                "merge=max to lww: what readers see of concurrent values was chosen by max; now the newest stays{ends}"
-            )
+            format!("merge=max to lww: concurrent values were resolved by max; now the latest wins{ends}")
         );
         assert_eq!(
             said(&Merge::Typed, &Merge::Union),
             format!(
-                "merge=typed to union: each counter becomes a plain value, its sum as it is then; of concurrent strings \
-                 one list stays, of what any of them holds; sets, hashes and sorted sets have no place under union{ends}"
+                "merge=typed to union: each counter becomes a plain value with its current sum; for concurrent \
+                    strings, the union of the lists is kept; sets, hashes and sorted sets are not supported by \
+                    union{ends}"
             )
         );
     }

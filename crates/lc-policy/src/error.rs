@@ -49,7 +49,7 @@ pub enum Error {
         what: String,
     },
     /// The document is larger than any policy.
-    #[error("a policy of {bytes} bytes: at most {bytes_max} are read")]
+    #[error("the policy has {bytes} bytes; the limit is {bytes_max}")]
     TooLong {
         /// Its size.
         bytes: usize,

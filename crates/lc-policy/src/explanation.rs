@@ -171,32 +171,32 @@ fn decides(policy: &Policy, topology: &Topology) -> String {
                 Merge::Json(_) => "json".to_owned(),
                 merge => merge_text::print(merge),
             };
-            format!("the region that is asked; concurrent writes of several regions meet by merge={rule}")
+            format!("the receiving region; concurrent writes from different regions are resolved by merge={rule}")
         }
         Writers::Home(home) => {
             let who = match home {
                 Home::Unsaid => "the record's home region".to_owned(),
                 Home::Region(name) => name.clone(),
-                Home::Segment(number) => format!("the region that part {number} of the key names"),
+                Home::Segment(number) => format!("the region named in segment {number} of the key"),
                 Home::Hash(names) if names.is_empty() => {
                     let names: Vec<&str> = policy.regions(topology).iter().map(|region| region.name.as_str()).collect();
-                    format!("one of {}, by the key's slot", names.join(", "))
+                    format!("one of {}, chosen by the key's slot", names.join(", "))
                 }
-                Home::Hash(names) => format!("one of {}, by the key's slot", names.join(", ")),
+                Home::Hash(names) => format!("one of {}, chosen by the key's slot", names.join(", ")),
             };
             if matches!(&policy.placement, Placement::Regions(names) if names.len() == 1) {
                 return format!(
-                    "{who}; no other region has the table, so if it is lost, reads and writes wait until it is back"
+                    "{who}; no other region stores the table, so if it fails, reads and writes are unavailable until it returns"
                 );
             }
             let lost = match &policy.failover {
-                Failover::Manual => "if it is lost, writes wait for an operator",
+                Failover::Manual => "if it fails, writes are unavailable until an operator fails over",
                 Failover::Auto(_) if topology.regions.len() < REGIONS_TO_TAKE_OVER && topology.allows_failover() => {
                     "if its primary fails, another node takes over within seconds, provided that most nodes are up"
                 }
-                Failover::Auto(_) => "if it is lost, another one takes its place within seconds",
+                Failover::Auto(_) => "if it fails, the table fails over to another region within seconds",
             };
-            format!("{who}; the other regions pass writes on to it; {lost}")
+            format!("{who}; the other regions forward writes to it; {lost}")
         }
         Writers::Consensus => "a majority of the table's regions".to_owned(),
     }
@@ -242,7 +242,7 @@ fn write_waits(policy: &Policy, counts: &Counts) -> String {
     };
     match policy.writers {
         Writers::Any => acks,
-        Writers::Home(_) => format!("1 round trip to the home, none at home, and from there {acks}"),
+        Writers::Home(_) => format!("1 round trip to the home region (none from within it), and from there {acks}"),
         Writers::Consensus => format!("1 round trip to the leader, and from there {acks}"),
     }
 }
@@ -250,14 +250,17 @@ fn write_waits(policy: &Policy, counts: &Counts) -> String {
 fn read_waits(policy: &Policy, counts: &Counts) -> String {
     match policy.read {
         Read::Eventual | Read::Causal => "no other region".to_owned(),
-        Read::Session => "no other region; after a change of region, at most the way of what it saw".to_owned(),
-        Read::Bounded(_) => "no other region while what is here is young enough, else 1 round trip".to_owned(),
+        Read::Session => {
+            "no other region; after a change of region, at most the replication of the writes that the session has seen"
+                .to_owned()
+        }
+        Read::Bounded(_) => "no other region while local data is fresh enough, otherwise 1 round trip".to_owned(),
         Read::Quorum(_) => match counts.answers {
             0 | 1 => "no other region".to_owned(),
             2 => "1 round trip to the nearest other region".to_owned(),
             answers => format!("1 round trip to the {} nearest other region", ordinal(answers - 1)),
         },
-        Read::Strong => "1 round trip to who decides".to_owned(),
+        Read::Strong => "1 round trip to the primary".to_owned(),
     }
 }
 
@@ -286,18 +289,18 @@ fn latency(policy: &Policy, topology: &Topology, region: &Region) -> Latency {
 
 fn lost_with_a_region(counts: &Counts, measured: &Measured) -> (String, Option<u64>, Option<u64>) {
     if counts.regions == 1 {
-        return ("everything: no other region holds any of it".to_owned(), None, None);
+        return ("everything: no other region stores the table".to_owned(), None, None);
     }
     if counts.acks > 1 {
-        let words = format!("nothing that was acknowledged: {} regions hold it", counts.acks);
+        let words = format!("no acknowledged writes: {} regions store each write", counts.acks);
         return (words, Some(0), Some(0));
     }
     let least = if measured.unheld_at_least { "at least " } else { "" };
     let words = match (measured.unheld_writes, measured.unheld_ms) {
-        (None, _) => "unknown: nobody told how many writes no other region holds".to_owned(),
-        (Some(0), _) => "nothing at this moment: other regions hold every write".to_owned(),
-        (Some(writes), None) => format!("{least}{writes} writes that no other region holds, since when is unknown"),
-        (Some(writes), Some(ms)) => format!("{least}{writes} writes of the last {ms} ms, which no other region holds"),
+        (None, _) => "unknown: the number of unreplicated writes was not reported".to_owned(),
+        (Some(0), _) => "nothing at the moment: other regions have every write".to_owned(),
+        (Some(writes), None) => format!("{least}{writes} writes of unknown age that no other region has"),
+        (Some(writes), Some(ms)) => format!("{least}{writes} writes from the last {ms} ms that no other region has"),
     };
     let ms = if measured.unheld_writes == Some(0) { Some(0) } else { measured.unheld_ms };
     (words, measured.unheld_writes, measured.unheld_writes.and(ms))
@@ -306,15 +309,15 @@ fn lost_with_a_region(counts: &Counts, measured: &Measured) -> (String, Option<u
 /// A machine that holds the only copy of a write takes the write along.
 fn lost_with_a_machine(policy: &Policy, topology: &Topology, counts: &Counts) -> String {
     if counts.acks > 1 {
-        return "nothing that was acknowledged: other regions hold it".to_owned();
+        return "no acknowledged writes: other regions store each write".to_owned();
     }
     if policy.ack.zones() > 1 {
-        return format!("nothing that was acknowledged: {} zones of the region hold it", policy.ack.zones());
+        return format!("no acknowledged writes: {} zones of the region store each write", policy.ack.zones());
     }
     let has_neighbours = policy.regions(topology).iter().any(|region| region.zone_count() > 1);
     match (has_neighbours, counts.regions) {
         (true, _) => "its last writes, if no other node has them yet; ack=zones(2) would keep them".to_owned(),
-        (false, 0 | 1) => "everything: no other machine holds any of it".to_owned(),
+        (false, 0 | 1) => "everything: no other machine stores the table".to_owned(),
         (false, _) => "as much as its region, which has one zone".to_owned(),
     }
 }
@@ -336,16 +339,19 @@ fn warnings(
         ));
     }
     if counts.regions > 1 && counts.acks == counts.regions && policy.writers == Writers::Any {
-        warnings.push("every region of the table must have a write: losing one stops all acknowledgements".to_owned());
+        warnings.push(
+            "every region of the table must acknowledge each write, so one region failure stops all acknowledgements"
+                .to_owned(),
+        );
     }
     if matches!(target.unwrap_or(&policy.placement), Placement::Regions(_)) {
-        warnings.push("placement names its regions: a region that joins does not get the table".to_owned());
+        warnings.push("the placement lists its regions, so a new region does not get the table".to_owned());
     }
     warnings.extend(too_few_zones(policy, topology));
     warnings.extend(placeless(policy, topology));
     warnings.extend(topology.impossible().into_iter().map(|each| {
         format!(
-            "{} to {} and back in {:.1} ms was faster than light, which needs {:.1} ms: one of them does not stand where it says",
+            "the round trip from {} to {} took {:.1} ms, but light needs {:.1} ms: the coordinates of one region are wrong",
             each.from, each.to, each.measured_ms, each.floor_ms
         )
     }));
@@ -370,7 +376,7 @@ fn placeless(policy: &Policy, topology: &Topology) -> Option<String> {
     let waits = policy.writers == Writers::Any && (policy.ack.needed(policy.region_count(topology)) > 1)
         || matches!(policy.read, Read::Quorum(2..) | Read::Bounded(_));
     (waits && !names.is_empty())
-        .then(|| format!("nobody said where {} stands, so what light needs is unknown", names.join(", ")))
+        .then(|| format!("the coordinates of {} are not set, so the minimum latency is unknown", names.join(", ")))
 }
 
 /// Regions that could answer in time by the speed of light, but whose measured round trips exceed the policy's
@@ -407,7 +413,7 @@ fn young_bound(policy: &Policy, topology: &Topology, measured: &Measured) -> Opt
         policy.regions(topology).into_iter().filter(late).map(|region| region.name.as_str()).collect();
     (!names.is_empty()).then(|| {
         format!(
-            "in {} what is known of the farthest region can be older than {ms} ms: such reads go elsewhere or fail",
+            "in {}, data from the farthest region can be staler than {ms} ms: such reads are forwarded or fail",
             names.join(", ")
         )
     })

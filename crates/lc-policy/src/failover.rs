@@ -63,7 +63,7 @@ impl FromStr for Failover {
             ("auto", Some(names)) => {
                 let names: Vec<String> = names.split(',').map(|name| name.trim().to_owned()).collect();
                 match names.iter().any(String::is_empty) {
-                    true => Err(words.wrong("name the regions that take over first, as in auto(eu-north, us-east)")),
+                    true => Err(words.wrong("list the preferred failover regions, as in auto(eu-north, us-east)")),
                     false => Ok(Failover::Auto(names)),
                 }
             }
@@ -84,7 +84,7 @@ mod tests {
         }
         for (text, why) in [
             ("automatic", "unknown setting; did you mean auto? settings: manual, auto"),
-            ("auto(eu-north,)", "name the regions that take over first, as in auto(eu-north, us-east)"),
+            ("auto(eu-north,)", "list the preferred failover regions, as in auto(eu-north, us-east)"),
         ] {
             assert_eq!(text.parse::<Failover>().expect_err(text).to_string(), format!("failover={text}: {why}"));
         }

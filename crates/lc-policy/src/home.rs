@@ -74,9 +74,11 @@ impl Home {
         match (inner.word.as_str(), inner.argument) {
             ("segment", Some(number)) => match number.parse::<u8>() {
                 Ok(number) if number > 0 => Ok(Home::Segment(number)),
-                _ => Err(words.wrong("parts of a key are counted from 1, as in home(segment(2)) for users:eu-west:42")),
+                _ => Err(words.wrong("key segments are numbered from 1, as in home(segment(2)) for users:eu-west:42")),
             },
-            ("segment", None) => Err(words.wrong("say which part of the key names the region, as in home(segment(2))")),
+            ("segment", None) => {
+                Err(words.wrong("specify the key segment that names the region, as in home(segment(2))"))
+            }
             ("hash", None) => Ok(Home::Hash(Vec::new())),
             ("hash", Some(names)) => {
                 // Each place counts: a region stands twice where it has taken another one's place.

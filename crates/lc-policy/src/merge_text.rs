@@ -15,7 +15,7 @@ pub fn parse(text: &str) -> Result<Merge, Error> {
         return Err(text::wrong(
             Dial::Merge,
             text,
-            format!("{} bytes of rules, at most {BYTES_MAX} are read", text.len()),
+            format!("the rules have {} bytes; the limit is {BYTES_MAX}", text.len()),
         ));
     }
     let words = Words::of(Dial::Merge, text)?;
@@ -115,6 +115,6 @@ mod tests {
             assert!(error.starts_with(why), "{error}");
         }
         let long = format!("json({})", "a: max, ".repeat(2000));
-        assert!(parse(&long).expect_err("long").to_string().ends_with("16006 bytes of rules, at most 8192 are read"));
+        assert!(parse(&long).expect_err("long").to_string().ends_with("the rules have 16006 bytes; the limit is 8192"));
     }
 }

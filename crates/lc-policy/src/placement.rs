@@ -28,15 +28,15 @@ impl Placement {
         let placement = Placement::Regions(names);
         let Placement::Regions(names) = &placement else { return Ok(placement) };
         let why = match names.iter().map(String::len).max() {
-            _ if names.len() > REGIONS_MAX => "no cluster has that many regions",
+            _ if names.len() > REGIONS_MAX => "too many regions",
             _ if names.iter().any(String::is_empty) => "one of the names is empty",
             // In the text form, such a name would look like two names.
             _ if names.iter().any(|name| name.contains([',', '[', ']'])) => {
-                "no region has a comma or a bracket in its name"
+                "a region name cannot contain a comma or a bracket"
             }
-            Some(longest) if longest > NAME_BYTES_MAX => "no region has a name that long",
+            Some(longest) if longest > NAME_BYTES_MAX => "a region name is too long",
             // `everywhere` alone means every region; beside other names it contradicts them.
-            _ if names.iter().any(|name| name == EVERYWHERE) => "everywhere stands alone, without a list",
+            _ if names.iter().any(|name| name == EVERYWHERE) => "everywhere cannot be part of a list",
             _ => return Ok(placement),
         };
         Err(wrong(Dial::Placement, &placement.to_string(), why))
@@ -142,13 +142,13 @@ mod tests {
         for (text, why) in [
             ("us-east,,eu-west", "placement=[, eu-west, us-east]: one of the names is empty"),
             ("[us-east", "placement=[us-east: a bracket is not closed: write [eu-west, us-east]"),
-            ("everywhere, us-east", "placement=[everywhere, us-east]: everywhere stands alone, without a list"),
+            ("everywhere, us-east", "placement=[everywhere, us-east]: everywhere cannot be part of a list"),
         ] {
             assert_eq!(text.parse::<Placement>().expect_err(text).to_string(), why);
         }
         let odd = serde_json::from_str::<Placement>(r#"["oslo,kyiv"]"#).expect_err("one name").to_string();
-        assert!(odd.contains("no region has a comma or a bracket in its name"), "{odd}");
+        assert!(odd.contains("a region name cannot contain a comma or a bracket"), "{odd}");
         let many = vec!["eu"; 100].join(",").parse::<Placement>().expect_err("too many").to_string();
-        assert!(many.ends_with("...: no cluster has that many regions"), "{many}");
+        assert!(many.ends_with("...: too many regions"), "{many}");
     }
 }

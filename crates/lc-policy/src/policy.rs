@@ -254,8 +254,8 @@ wait_ms = 0
                 "ack = \"all\"\n\nread = \"sesion\"\n",
                 "policy, line 3: read=sesion: unknown setting; did you mean session?",
             ),
-            ("read = \"quorum(0)\"", "policy, line 1: read=quorum(0): the asked region is counted"),
-            ("read = \"bounded(500)\"", "policy, line 1: read=bounded(500): without a unit"),
+            ("read = \"quorum(0)\"", "policy, line 1: read=quorum(0): the local region counts as one"),
+            ("read = \"bounded(500)\"", "policy, line 1: read=bounded(500): the unit is missing"),
             ("wait_ms = 1e3", "policy, line 1: wait_ms=1000.0: must be text, a whole number or a list of names"),
             ("ack = \"all\"\nack = \"local\"", "policy, line 2: duplicate key"),
             ("[tables.carts]\nack = \"all\"", "policy, line 1: unknown dial 'tables'; dials: "),
@@ -271,7 +271,7 @@ wait_ms = 0
         let long = "#".repeat(70_000);
         assert_eq!(
             Policy::from_toml(&long).expect_err("long").to_string(),
-            "a policy of 70000 bytes: at most 65536 are read"
+            "the policy has 70000 bytes; the limit is 65536"
         );
         let twice = Policy::from_words([("ack", "all"), ("ack", "local")]);
         assert_eq!(twice.expect_err("twice").to_string(), "ack is set twice");

@@ -48,7 +48,7 @@ impl Preset {
     pub const ALL: &[Preset] = &[
         Preset {
             name: "full-geode",
-            summary: "Every region reads and writes alone; of concurrent writes the newest stays",
+            summary: "Every region reads and writes locally; the latest of concurrent writes wins",
             known_for: "DynamoDB global tables, Netflix",
             writers: "any",
             ack: "local",
@@ -58,7 +58,7 @@ impl Preset {
         },
         Preset {
             name: "crdt",
-            summary: "Every region reads and writes alone; counters, sets and maps keep what each of them did",
+            summary: "Every region reads and writes locally; counters, sets and maps merge concurrent changes",
             known_for: "Redis Enterprise Active-Active, Riak data types",
             writers: "any",
             ack: "local",
@@ -68,7 +68,7 @@ impl Preset {
         },
         Preset {
             name: "siblings",
-            summary: "Every region reads and writes alone; the application sees concurrent values and settles them",
+            summary: "Every region reads and writes locally; the application reads concurrent values and resolves them",
             known_for: "CouchDB, Riak siblings",
             writers: "any",
             ack: "local",
@@ -78,7 +78,7 @@ impl Preset {
         },
         Preset {
             name: "leaderless",
-            summary: "W of N regions hold a write, R of N answer a read, and W + R > N",
+            summary: "W of N regions acknowledge a write, R of N serve a read, and W + R > N",
             known_for: "Dynamo, Cassandra, Voldemort",
             writers: "any",
             ack: "regions({majority})",
@@ -88,7 +88,7 @@ impl Preset {
         },
         Preset {
             name: "active-passive",
-            summary: "One home region decides for the table; the others pass writes on to it, and follow",
+            summary: "One home region executes the table's writes; the other regions forward writes to it and replicate from it",
             known_for: "Aurora Global Database",
             writers: "home",
             ack: "local",
@@ -98,7 +98,7 @@ impl Preset {
         },
         Preset {
             name: "home-region",
-            summary: "Each record has a home that decides, named in its key; every region reads what is at most this old",
+            summary: "Each key names the home region that executes its writes; every region serves reads with bounded staleness",
             known_for: "CockroachDB, YugabyteDB, Spotify",
             writers: "home(segment(2))",
             ack: "majority",
@@ -108,7 +108,7 @@ impl Preset {
         },
         Preset {
             name: "partitioned",
-            summary: "One table for each jurisdiction: its home decides, and its bytes never leave the home's jurisdiction",
+            summary: "One table for each jurisdiction: its home executes the writes, and its data never leaves that jurisdiction",
             known_for: "Uber, Azure geo-fencing",
             writers: "home",
             ack: "local",
@@ -118,7 +118,7 @@ impl Preset {
         },
         Preset {
             name: "external",
-            summary: "A majority of regions decides each write, and every read sees the latest",
+            summary: "A majority of regions commits each write, and every read sees the latest write",
             known_for: "Spanner, CockroachDB",
             writers: "consensus",
             ack: "majority",
@@ -128,7 +128,7 @@ impl Preset {
         },
         Preset {
             name: "synchronous",
-            summary: "The home decides, and every region holds a write before the client hears OK",
+            summary: "The home region executes writes, and every region stores a write before it is acknowledged",
             known_for: "synchronous standbys in every region",
             writers: "home",
             ack: "all",
@@ -284,8 +284,8 @@ mod tests {
         assert_eq!((offer.available, offer.why), (false, Some(Why::NotYet)));
         assert_eq!(
             offer.refusal.expect("not yet"),
-            "writers=consensus: not yet: tables have no consensus groups yet, so every region decides; \
-             the nearest that can be kept is writers=any, read=quorum(2)"
+            "writers=consensus: not yet: consensus for tables is not implemented; the nearest valid setting is \
+                writers=any, read=quorum(2)"
         );
         let error = Preset::named("leaderles").expect_err("a slip").to_string();
         assert!(

@@ -62,7 +62,7 @@ impl FromStr for Read {
             ("causal", None) => Ok(Read::Causal),
             ("session", None) => Ok(Read::Session),
             ("bounded", Some(time)) => bound(&words, time).map(Read::Bounded),
-            ("quorum", Some(count)) => words.count(count, ("asked", "region")).map(Read::Quorum),
+            ("quorum", Some(count)) => words.count(count, ("local", "region")).map(Read::Quorum),
             ("strong", None) => Ok(Read::Strong),
             _ => Err(words.unknown(&["eventual", "causal", "session", "bounded(500ms)", "quorum(n)", "strong"])),
         }
@@ -79,22 +79,22 @@ fn bound(words: &Words<'_>, time: &str) -> Result<u64, Error> {
         );
     }
     if unit.is_empty() {
-        return Err(
-            words.wrong(format!("without a unit: write bounded({number}ms), bounded({number}s) or bounded({number}m)"))
-        );
+        return Err(words.wrong(format!(
+            "the unit is missing: write bounded({number}ms), bounded({number}s) or bounded({number}m)"
+        )));
     }
     let Some((_, unit_ms)) = UNITS.iter().find(|(name, _)| *name == unit) else {
         return Err(words.wrong("must be a whole number with one of the units ms, s and m, such as bounded(500ms)"));
     };
     match number.parse::<u64>().ok().and_then(|number| number.checked_mul(*unit_ms)) {
-        Some(0) => {
-            Err(words
-                .wrong("news takes time, so the least is bounded(1ms); for what was just acknowledged use quorum(n)"))
-        }
+        Some(0) => Err(words.wrong(
+            "replication always takes time, so the minimum is bounded(1ms); use quorum(n) to read writes \
+                    that were just acknowledged",
+        )),
         Some(ms) if ms <= BOUND_MS_MAX => Ok(ms),
         _ => {
             Err(words
-                .wrong(format!("at most {}; without a bound that matters use session", Read::Bounded(BOUND_MS_MAX))))
+                .wrong(format!("at most {}; use session if you need no staleness bound", Read::Bounded(BOUND_MS_MAX))))
         }
     }
 }
@@ -137,19 +137,20 @@ mod tests {
     #[test]
     fn a_wrong_setting_is_told_what_would_be_right() {
         for (text, why) in [
-            ("quorum(0)", "the asked region is counted, so the least is quorum(1)"),
+            ("quorum(0)", "the local region counts as one, so the minimum is quorum(1)"),
             ("quorum()", "must be a whole number of regions, such as quorum(2)"),
             ("quorum", "write quorum(n)"),
             ("bounded", "write bounded(500ms)"),
-            ("bounded(500)", "without a unit: write bounded(500ms), bounded(500s) or bounded(500m)"),
+            ("bounded(500)", "the unit is missing: write bounded(500ms), bounded(500s) or bounded(500m)"),
             (
                 "bounded(0s)",
-                "news takes time, so the least is bounded(1ms); for what was just acknowledged use quorum(n)",
+                "replication always takes time, so the minimum is bounded(1ms); use quorum(n) to read writes that were \
+                    just acknowledged",
             ),
             ("bounded(ms)", "must be a whole number with a unit, such as bounded(500ms), bounded(5s) or bounded(1m)"),
             ("bounded(1.5s)", "must be a whole number with one of the units ms, s and m, such as bounded(500ms)"),
-            ("bounded(99999999999999999999m)", "at most bounded(10080m); without a bound that matters use session"),
-            ("bounded(18446744073709551615m)", "at most bounded(10080m); without a bound that matters use session"),
+            ("bounded(99999999999999999999m)", "at most bounded(10080m); use session if you need no staleness bound"),
+            ("bounded(18446744073709551615m)", "at most bounded(10080m); use session if you need no staleness bound"),
             (
                 "sesion",
                 "unknown setting; did you mean session? settings: eventual, causal, session, bounded(500ms), quorum(n), strong",

@@ -8,7 +8,7 @@ use crate::{Dial, Policy, Topology};
 
 /// A policy that cannot be kept.
 #[derive(Clone, PartialEq, Debug, Serialize, thiserror::Error)]
-#[error("{dial}={setting}: {reason}; the nearest that can be kept is {nearest_words}")]
+#[error("{dial}={setting}: {reason}; the nearest valid setting is {nearest_words}")]
 pub struct Refusal {
     /// The dial that stands in the way.
     pub dial: Dial,

@@ -55,13 +55,13 @@ impl<'a> Words<'a> {
         })
     }
 
-    /// Parses the argument as a number of regions or zones. `counted` names the one that is always counted, as in ("deciding", "region").
+    /// Parses the argument as a number of regions or zones. `counted` names the one that is always counted, as in ("executing", "region").
     pub(crate) fn count(&self, argument: &str, counted: (&str, &str)) -> Result<u8, Error> {
         let (which, what) = counted;
         let example = |count: u8| format!("{}({count})", self.word);
         match argument.parse::<u64>() {
-            Ok(0) => Err(self.wrong(format!("the {which} {what} is counted, so the least is {}", example(1)))),
-            Ok(count) => u8::try_from(count).map_err(|_| self.wrong(format!("no cluster has that many {what}s"))),
+            Ok(0) => Err(self.wrong(format!("the {which} {what} counts as one, so the minimum is {}", example(1)))),
+            Ok(count) => u8::try_from(count).map_err(|_| self.wrong(format!("too many {what}s"))),
             Err(_) => Err(self.wrong(format!("must be a whole number of {what}s, such as {}", example(2)))),
         }
     }

@@ -84,8 +84,8 @@ mod tests {
             ("consenus", "unknown setting; did you mean consensus? settings: any, home(eu-west), consensus"),
             ("everyone", "unknown setting; settings: any, home(eu-west), consensus"),
             ("home()", "write home(eu-west), home(segment(2)) or home(hash)"),
-            ("home(segment(0))", "parts of a key are counted from 1, as in home(segment(2)) for users:eu-west:42"),
-            ("home(segment)", "say which part of the key names the region, as in home(segment(2))"),
+            ("home(segment(0))", "key segments are numbered from 1, as in home(segment(2)) for users:eu-west:42"),
+            ("home(segment)", "specify the key segment that names the region, as in home(segment(2))"),
         ] {
             let error = text.parse::<Writers>().expect_err(text).to_string();
             assert_eq!(error, format!("writers={text}: {why}"));

@@ -139,111 +139,112 @@ fn the_nearest_policy_can_be_kept_and_changes_nothing_that_was_right() {
 const REFUSALS: &[(&str, &str)] = &[
     (
         "read=strong",
-        "read=strong: with writers=any no region knows the latest write of all; strong needs one decider, writers=home or \
-         consensus; the nearest that can be kept is read=quorum(3)",
+        "read=strong: with writers=any no region is sure to have the latest write; strong needs a primary, with \
+            writers=home or consensus; the nearest valid setting is read=quorum(3)",
     ),
     (
         "ack=majority read=strong",
-        "read=strong: with writers=any no region knows the latest write of all; strong needs one decider, writers=home or \
-         consensus; the nearest that can be kept is read=quorum(2)",
+        "read=strong: with writers=any no region is sure to have the latest write; strong needs a primary, with \
+            writers=home or consensus; the nearest valid setting is read=quorum(2)",
     ),
     (
         "ack=regions(4)",
-        "ack=regions(4): asks for 4 regions, the table has 3; the nearest that can be kept is ack=regions(3)",
+        "ack=regions(4): needs 4 regions, but the table has 3; the nearest valid setting is ack=regions(3)",
     ),
     (
         "read=quorum(9)",
-        "read=quorum(9): asks for 9 regions, the table has 3; the nearest that can be kept is read=quorum(3)",
+        "read=quorum(9): needs 9 regions, but the table has 3; the nearest valid setting is read=quorum(3)",
     ),
     (
         "ack=regions(4) read=quorum(9)",
-        "ack=regions(4): asks for 4 regions, the table has 3; the nearest that can be kept is ack=regions(3), read=quorum(3)",
+        "ack=regions(4): needs 4 regions, but the table has 3; the nearest valid setting is ack=regions(3), read=quorum(3)",
     ),
     (
         "placement=",
-        "placement=[]: names no region, so nobody could keep the records; the nearest that can be kept is placement=everywhere",
+        "placement=[]: names no region, so the records could not be stored anywhere; the nearest valid setting is \
+            placement=everywhere",
     ),
     (
         "placement=us-esat,eu-west,ap-northeast",
-        "placement=[ap-northeast, eu-west, us-esat]: there is no region us-esat; did you mean 'us-east'? regions: us-east, \
-         eu-west, ap-northeast; the nearest that can be kept is placement=[ap-northeast, eu-west, us-east]",
+        "placement=[ap-northeast, eu-west, us-esat]: there is no region us-esat; did you mean 'us-east'? regions: \
+            us-east, eu-west, ap-northeast; the nearest valid setting is placement=[ap-northeast, eu-west, us-east]",
     ),
     (
         "placement=mars",
-        "placement=[mars]: there is no region mars; regions: us-east, eu-west, ap-northeast; the nearest that can be kept is \
-         placement=everywhere",
+        "placement=[mars]: there is no region mars; regions: us-east, eu-west, ap-northeast; the nearest valid setting \
+            is placement=everywhere",
     ),
     (
         "placement=us-east,us-east,eu-west,ap-northeast",
-        "placement=[ap-northeast, eu-west, us-east, us-east]: names us-east twice; the nearest that can be kept is \
-         placement=[ap-northeast, eu-west, us-east]",
+        "placement=[ap-northeast, eu-west, us-east, us-east]: names us-east twice; the nearest valid setting is \
+            placement=[ap-northeast, eu-west, us-east]",
     ),
     (
         "placement=mars,eu-west",
-        "placement=[eu-west, mars]: there is no region mars; regions: us-east, eu-west, ap-northeast; the nearest that can be \
-         kept is placement=[eu-west]",
+        "placement=[eu-west, mars]: there is no region mars; regions: us-east, eu-west, ap-northeast; the nearest \
+            valid setting is placement=[eu-west]",
     ),
     (
         "placement=eu-west,us-east read=quorum(3)",
-        "read=quorum(3): asks for 3 regions, the table has 2; the nearest that can be kept is read=quorum(2)",
+        "read=quorum(3): needs 3 regions, but the table has 2; the nearest valid setting is read=quorum(2)",
     ),
     (
         "placement=eu-west ack=regions(2)",
-        "ack=regions(2): asks for 2 regions, the table has 1; the nearest that can be kept is ack=regions(1)",
+        "ack=regions(2): needs 2 regions, but the table has 1; the nearest valid setting is ack=regions(1)",
     ),
     (
         "placement=eu-west,us-east read=bounded(50ms)",
-        "read=bounded(50ms): light needs 55 ms to the farthest region and back even from the most central one, so no region \
-         could know in time what all others acknowledged; the nearest that can be kept is read=bounded(55ms)",
+        "read=bounded(50ms): at the speed of light, a round trip from even the most central region to the farthest one \
+            takes 55 ms, so no region could meet this bound; the nearest valid setting is read=bounded(55ms)",
     ),
     (
         "writers=home",
-        "writers=home: does not say which region decides: home(REGION) for the whole table, home(segment(2)) for the region \
-         that each key names, or home(hash) to spread keys over all; the nearest that can be kept is writers=home(us-east)",
+        "writers=home: does not specify the home region: use home(REGION) for the whole table, home(segment(2)) for a \
+            region named in each key, or home(hash) to spread keys over all regions; the nearest valid setting is \
+            writers=home(us-east)",
     ),
     (
         "writers=any failover=auto",
-        "failover=auto: only a table with a home has one to be replaced, see writers; the nearest that can be kept is \
-         failover=manual",
+        "failover=auto: only a table with a home can fail over, see writers; the nearest valid setting is failover=manual",
     ),
     (
         "writers=home(eu-west) failover=auto(us-east,eu-wset)",
-        "failover=auto(us-east, eu-wset): no region eu-wset holds the table; did you mean 'eu-west'? regions that do: us-east, \
-         eu-west, ap-northeast; the nearest that can be kept is failover=auto(us-east)",
+        "failover=auto(us-east, eu-wset): no region eu-wset stores the table; did you mean 'eu-west'? regions that do: \
+            us-east, eu-west, ap-northeast; the nearest valid setting is failover=auto(us-east)",
     ),
     (
         "writers=home(eu-wset)",
-        "writers=home(eu-wset): no region eu-wset holds the table; did you mean 'eu-west'? regions that do: us-east, eu-west, \
-         ap-northeast; the nearest that can be kept is writers=home(eu-west)",
+        "writers=home(eu-wset): no region eu-wset stores the table; did you mean 'eu-west'? regions that do: us-east, \
+            eu-west, ap-northeast; the nearest valid setting is writers=home(eu-west)",
     ),
     (
         "writers=consensus",
-        "ack=local: writers=consensus decides a write once 2 of 3 regions hold it, so no client can hear OK earlier; the \
-         nearest that can be kept is writers=any, ack=majority",
+        "ack=local: writers=consensus commits a write once 2 of 3 regions have it, so it cannot be acknowledged \
+            earlier; the nearest valid setting is writers=any, ack=majority",
     ),
     (
         "writers=consensus ack=majority read=strong",
-        "writers=consensus: not yet: tables have no consensus groups yet, so every region decides; the nearest that can be \
-         kept is writers=any, read=quorum(2)",
+        "writers=consensus: not yet: consensus for tables is not implemented; the nearest valid setting is \
+            writers=any, read=quorum(2)",
     ),
     (
         "read=bounded(50ms)",
-        "read=bounded(50ms): light needs 96 ms to the farthest region and back even from the most central one, so no region \
-         could know in time what all others acknowledged; the nearest that can be kept is read=bounded(96ms)",
+        "read=bounded(50ms): at the speed of light, a round trip from even the most central region to the farthest one \
+            takes 96 ms, so no region could meet this bound; the nearest valid setting is read=bounded(96ms)",
     ),
     (
         "ack=all ack_timeout_ms=50",
-        "ack_timeout_ms=50: light needs 109 ms until a write in us-east has its acks, so each one there would fail; the \
-         nearest that can be kept is ack_timeout_ms=327",
+        "ack_timeout_ms=50: at the speed of light, a write in us-east needs 109 ms for its acknowledgements, so every \
+            write there would time out; the nearest valid setting is ack_timeout_ms=327",
     ),
     (
         "read=quorum(2) wait_ms=20",
-        "wait_ms=20: light needs 96 ms until a read in ap-northeast has its answers, so each one there would fail; the \
-         nearest that can be kept is wait_ms=288",
+        "wait_ms=20: at the speed of light, a read in ap-northeast needs 96 ms for its responses, so every read there \
+            would time out; the nearest valid setting is wait_ms=288",
     ),
     (
         "read=quorum(2) wait_ms=0",
-        "wait_ms=0: a quorum cannot answer without being waited for; the nearest that can be kept is wait_ms=1000",
+        "wait_ms=0: a quorum read needs time to wait for other regions; the nearest valid setting is wait_ms=1000",
     ),
 ];
 
@@ -347,7 +348,7 @@ fn unknown_places_and_round_trips_are_unknown_and_never_zero() {
         assert_eq!((floor.read_floor_ms, floor.read_measured_ms), (None, None), "{floor:?}");
     }
     assert_eq!(explanation.wan_bytes_per_write, None);
-    assert_eq!(explanation.warnings, ["nobody said where eu-west stands, so what light needs is unknown"]);
+    assert_eq!(explanation.warnings, ["the coordinates of eu-west are not set, so the minimum latency is unknown"]);
     let json = serde_json::to_value(explain(&Policy::default(), &topology, &Measured::default())).expect("JSON");
     assert!(json["rpo_writes"].is_null() && json["rpo"].as_str().expect("text").starts_with("unknown"), "{json}");
 }
@@ -356,7 +357,7 @@ fn unknown_places_and_round_trips_are_unknown_and_never_zero() {
 fn a_count_that_was_given_up_is_a_least() {
     let measured = Measured { unheld_writes: Some(9000), unheld_at_least: true, ..Measured::default() };
     let rpo = explain(&Policy::default(), &three_regions(), &measured).rpo;
-    assert_eq!(rpo, "at least 9000 writes that no other region holds, since when is unknown");
+    assert_eq!(rpo, "at least 9000 writes of unknown age that no other region has");
 }
 
 #[test]
@@ -366,9 +367,8 @@ fn a_region_nearer_than_light_allows_is_told() {
     let warnings = explain(&Policy::default(), &topology, &Measured::default()).warnings;
     assert_eq!(
         warnings,
-        [
-            "eu-west to us-east and back in 3.0 ms was faster than light, which needs 54.7 ms: one of them does not stand where it says"
-        ]
+        ["the round trip from eu-west to us-east took 3.0 ms, but light needs 54.7 ms: the coordinates of one \
+                region are wrong"]
     );
 }
 
@@ -404,7 +404,7 @@ fn a_region_outside_the_placement_counts_for_nothing() {
     assert_eq!(two.wan_bytes_per_write, Some(212 + 40));
     let one = of("placement=eu-west ack=all");
     assert_eq!((one.regions, one.write_acks, one.failures_write, one.wan_bytes_per_write), (1, 1, 0, Some(2 * 40)));
-    assert_eq!((one.rpo.as_str(), one.rpo_writes), ("everything: no other region holds any of it", None));
+    assert_eq!((one.rpo.as_str(), one.rpo_writes), ("everything: no other region stores the table", None));
     assert_eq!(one.floors[0].write_floor_ms, Some(0.0));
     let all = of("placement=eu-west,us-east,ap-northeast");
     assert_eq!((all.not_held_in.len(), all.wan_bytes_per_write), (0, Some(2 * 212)));
@@ -423,12 +423,20 @@ fn a_region_that_is_arriving_costs_bytes_and_counts_for_nothing() {
     assert_eq!((&moving.floors, &moving.rpo, moving.failures_write), (&still.floors, &still.rpo, still.failures_write));
     assert_eq!((still.wan_bytes_per_write, moving.wan_bytes_per_write), (Some(212 + 40), Some(2 * 212)));
     let excluded = |each: &lc_policy::Explanation| each.excludes[3].excludes.clone();
-    assert_eq!(excluded(&still), "clients in ap-northeast are refused (ELSEWHERE); the bytes never go there");
-    assert_eq!(excluded(&moving), "clients in ap-northeast are refused (ELSEWHERE) until its records are there");
-    assert!(still.warnings.iter().any(|warning| warning.contains("a region that joins does not get the table")));
-    assert!(!moving.warnings.iter().any(|warning| warning.contains("a region that joins")), "{:?}", moving.warnings);
+    assert_eq!(excluded(&still), "clients in ap-northeast are refused (ELSEWHERE); the data is never sent there");
+    assert_eq!(
+        excluded(&moving),
+        "clients in ap-northeast are refused (ELSEWHERE) until the records have been copied there"
+    );
+    assert!(still.warnings.iter().any(|warning| warning.contains("a new region does not get the table")));
+    assert!(!moving.warnings.iter().any(|warning| warning.contains("a new region")), "{:?}", moving.warnings);
     let line = moving.lines().into_iter().find(|line| line.starts_with("arriving")).expect("it is said");
-    assert!(line.ends_with("ap-northeast: its records are being copied there, and count once they are"), "{line}");
+    assert!(
+        line.ends_with(
+            "ap-northeast: records are being copied there; the region joins the placement when the copy is complete"
+        ),
+        "{line}"
+    );
     let json = serde_json::to_value(&moving).expect("JSON");
     assert!(json.get("arriving").is_none(), "whoever shows a table says it beside its placement");
 }

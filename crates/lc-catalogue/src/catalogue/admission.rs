@@ -40,7 +40,7 @@ impl Catalogue {
             };
         }
         if expires_ms <= command.at_ms {
-            return Err(Refused::bounds("invitation", "run out before it is made", "it must end in the future"));
+            return Err(Refused::bounds("invitation", "already expired", "it must expire in the future"));
         }
         let node = self.free_node_id(node, command.at_ms)?;
         let invitation = Invitation {

@@ -77,7 +77,7 @@ impl Catalogue {
             };
         }
         if self.declared().count() >= limits::TABLES_MAX {
-            let right = format!("at most {} tables are declared; drop some", limits::TABLES_MAX);
+            let right = format!("at most {} tables can be declared; drop a table first", limits::TABLES_MAX);
             return Err(Refused::Full { what: format!("table {name:?}"), right });
         }
         let new = self.created(policy);
@@ -206,7 +206,7 @@ impl Catalogue {
             return Ok(());
         }
         let right = format!(
-            "dials in force take {in_force} of {} bytes; drop tables, or shorten their rules",
+            "the current dials use {in_force} of {} bytes; drop tables, or shorten their rules",
             limits::VERSIONS_BYTES_MAX
         );
         Err(Refused::Full { what: format!("the dials of table {name:?}"), right })

@@ -170,7 +170,8 @@ impl Catalogue {
             return Ok(());
         }
         let why = format!(
-            "{dial}: not yet: the nodes have not agreed yet that all of them know this, which takes a moment once every one runs a release that does"
+            "{dial}: not yet: the cluster has not reached the format level for this setting, which happens shortly \
+                after every node runs a release that supports it"
         );
         Err(Refused::Policy { table: table.to_owned(), why, not_yet: true })
     }

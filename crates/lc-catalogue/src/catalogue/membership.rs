@@ -41,7 +41,7 @@ impl Catalogue {
         }
         names::check_place("cluster", name)?;
         if claims.is_empty() {
-            return Err(Refused::bounds("first nodes", 0, "a cluster begins with at least one"));
+            return Err(Refused::bounds("first nodes", 0, "a cluster needs at least one"));
         }
         let mut begun = Catalogue::default();
         for claim in claims {
@@ -163,8 +163,10 @@ impl Catalogue {
             return Ok(Done::unchanged(Outcome::Renewed { node: id, incarnation: node.incarnation }));
         }
         if node.incarnation >= limits::INCARNATION_MAX {
-            let right =
-                format!("a node begins anew at most {} times; take it out and join another", limits::INCARNATION_MAX);
+            let right = format!(
+                "a node can be reinitialized at most {} times; remove it and add a new node",
+                limits::INCARNATION_MAX
+            );
             return Err(Refused::Full { what: format!("node {}", id.0), right });
         }
         (node.instance, node.incarnation) = (None, node.incarnation + 1);
@@ -191,7 +193,7 @@ impl Catalogue {
         }
         if anew_in == Some(name) {
             return Err(Refused::Malformed {
-                why: format!("nothing can begin anew in region {name:?}, which is lost"),
+                why: format!("tables cannot be reinitialized in region {name:?}, which is being removed"),
             });
         }
         if self.regions.len() == 1 {
@@ -258,7 +260,7 @@ impl Catalogue {
             let (after, note) = match (placed.without(region, &leaving.regions).within(&leaving.after), anew_in) {
                 (after, _) if after.lies_somewhere() => (after, format!("region {region} left the cluster")),
                 (after, Some(anew_in)) => {
-                    let note = format!("region {region} was lost with all records; the table begins anew in {anew_in}");
+                    let note = format!("region {region} was lost with all records; the table starts over in {anew_in}");
                     (after.anew_in(anew_in, &leaving.regions), note)
                 }
                 (_, None) => return Err(refuse_last(table.name(), &placed, region, &self.regions)),
@@ -339,7 +341,7 @@ pub(super) fn check_claim(claim: &NodeClaim) -> Result<(), Refused> {
     }
     if claim.coordinates.is_some_and(|coordinates: Coordinates| !coordinates.is_on_earth()) {
         let right = "latitudes go from -90 to 90 degrees, longitudes from -180 to 180";
-        return Err(Refused::bounds("coordinates", "nowhere on Earth", right));
+        return Err(Refused::bounds("coordinates", "out of range", right));
     }
     if claim.jurisdictions.len() > limits::JURISDICTIONS_MAX {
         let right = format!("a region is in at most {}", limits::JURISDICTIONS_MAX);

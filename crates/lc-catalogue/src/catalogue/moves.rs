@@ -140,7 +140,7 @@ fn dials_are_kept_by_the_regions_that_hold_the_table_now_and_by_those_that_will(
     apply(&mut catalogue, 20, create("carts", &[("placement", "kyiv,oslo"), ("ack", "regions(2)")])).expect("two");
     let before = catalogue.clone();
     for (words, said) in [
-        (&[("placement", "everywhere"), ("ack", "regions(3)")][..], "widen it first by placement=everywhere alone"),
+        (&[("placement", "everywhere"), ("ack", "regions(3)")][..], "widen it first with only placement=everywhere"),
         (&[("placement", "everywhere"), ("ack", "regions(3)")], "[kyiv, oslo]"),
         (&[("placement", "paris")], "the table has 1"),
         (&[("placement", "kyiv,oslo,rome")], "rome"),
@@ -196,7 +196,7 @@ fn a_table_is_dropped_from_where_default_lies() {
     assert!(refused.contains("give it placement=everywhere first"), "{refused}");
     place(&mut catalogue, 22, "carts", "everywhere");
     let refused = apply(&mut catalogue, 23, drop("carts", None)).expect_err("on its way").to_string();
-    assert!(refused.contains("wait until kyiv, paris has arrived"), "{refused}");
+    assert!(refused.contains("wait until the records have been copied to kyiv, paris"), "{refused}");
     assert!(arrive(&mut catalogue, 24, "carts", "kyiv") && arrive(&mut catalogue, 25, "carts", "paris"));
     let placed = catalogue.tables().placement_version();
     apply(&mut catalogue, 26, drop("carts", None)).expect("the same regions");
@@ -247,7 +247,10 @@ fn a_region_that_leaves_is_not_waited_for() {
     apply(&mut catalogue, 30, remove("oslo")).expect_err("users are nowhere else");
     place(&mut catalogue, 31, "users", "kyiv");
     let refused = apply(&mut catalogue, 32, remove("oslo")).expect_err("not arrived").to_string();
-    assert!(refused.contains("region oslo alone holds its records: wait until kyiv has arrived"), "{refused}");
+    assert!(
+        refused.contains("only region oslo stores its records: wait until the records have been copied to kyiv"),
+        "{refused}"
+    );
     assert!(arrive(&mut catalogue, 33, "users", "kyiv"));
     apply(&mut catalogue, 34, remove("oslo")).expect("kyiv has everything");
 }

@@ -229,7 +229,7 @@ fn not_prepared(table: &str) -> Refused {
 fn check_moves(change: &Change) -> Result<(), Refused> {
     match change {
         Change::CreateTable { .. } | Change::AlterTable { .. } => Ok(()),
-        _ => Err(Refused::Malformed { why: "a preparation for what moves no table".to_owned() }),
+        _ => Err(Refused::Malformed { why: "a preparation for a change that moves no table".to_owned() }),
     }
 }
 

@@ -93,7 +93,10 @@ impl Catalogue {
                 let refused = |why: String| Refused::Policy { table: names::shown(name), why, not_yet: false };
                 let (_, placed) = self.declared_table(name)?;
                 if !self.decided_by(&lost).any(|(table, _)| table == name) {
-                    return Err(refused(format!("node {} in {} decides none of its writes", lost.id.0, lost.region)));
+                    return Err(refused(format!(
+                        "node {} in {} is not a primary of this table",
+                        lost.id.0, lost.region
+                    )));
                 }
                 if let Some(why) = self.why_not_enough(&lost, &attempt, (name, &placed.policy), take.accept_loss) {
                     return Err(refused(why));
@@ -113,7 +116,7 @@ impl Catalogue {
                 (Some(table), Some(to)) => Err(Refused::Policy {
                     table: names::shown(table),
                     why: format!(
-                        "{to} cannot decide its writes: no node there holds the table, can write and has sealed node {}",
+                        "{to} cannot become the home: it has no node that stores the table, accepts writes and has fenced node {}",
                         lost.id.0
                     ),
                     not_yet: false,
@@ -170,7 +173,7 @@ impl Catalogue {
         let Some((heir, _)) = able.min_by_key(|holder| rank(holder)) else { return Ok(false) };
         let heir = (*heir).clone();
         let last = holders.iter().map(|(_, has)| has.last.1).max().unwrap_or(0);
-        let note = format!("{} took the place of {}, which was lost", heir.region, lost.region);
+        let note = format!("{} was made the primary after {} failed", heir.region, lost.region);
         self.reassign(command, table, (lost, &heir), false, &note)?;
         let replica = ReplicaId::new(lost.id, lost.incarnation).0;
         let floor = self.deciders.floors.entry(table.to_owned()).or_default();
@@ -192,14 +195,19 @@ impl Catalogue {
                 (sealed(node) || self.excluded_after(lost.id, node).is_some()) && self.is_known_to(lost.id, table, node)
             };
             let (agreed, nodes, id) = (attempt.seals.len(), self.active_nodes().count(), lost.id.0);
-            let why = || format!("{agreed} of {nodes} nodes have agreed that node {id} is lost, which is no majority");
+            let why = || {
+                format!("only {agreed} of {nodes} nodes have agreed that node {id} has failed, which is not a majority")
+            };
             return (!self.votes().is_majority(fences)).then(why);
         }
         // A primary of an earlier release holds its lease with any one node in each of most regions.
         let all_of = |region: &&String| self.active_nodes().all(|node| node.region != **region || sealed(node.id));
         let (whole, regions, id) = (self.regions.keys().filter(all_of).count(), self.regions.len(), lost.id.0);
-        (whole <= regions / 2)
-            .then(|| format!("{whole} of {regions} regions have agreed that node {id} is lost, and most of them must"))
+        (whole <= regions / 2).then(|| {
+            format!(
+                "only {whole} of {regions} regions have agreed that node {id} has failed, and a majority is required"
+            )
+        })
     }
 
     /// Why the nodes that have sealed are too few to replace the lost one for a table; `None`: they are enough.
@@ -237,14 +245,15 @@ impl Catalogue {
         let has = holders.iter().filter(|region| whole.contains(*region)).count();
         if acks > 1 && has < needed {
             return Some(format!(
-                "with ack={} a write that was acknowledged may be in none of the {has} regions that have agreed, {needed} would be sure to have it; missing: {}",
+                "with ack={} an acknowledged write may be in none of the {has} regions that have agreed; {needed} are \
+                    needed to be sure; missing: {}",
                 policy.ack,
                 missing()
             ));
         }
         self.lacks_zones(lost, attempt, &sealed, policy.ack).then(|| {
             format!(
-                "with ack={} a write that was acknowledged may be in another zone of {}; missing: {}",
+                "with ack={} an acknowledged write may be in another zone of {}; missing: {}",
                 policy.ack,
                 lost.region,
                 missing()

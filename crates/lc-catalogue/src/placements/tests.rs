@@ -128,29 +128,30 @@ fn keys_of_a_dropped_table_go_back_to_where_default_lies() {
     }
     assert_eq!(
         dropped(&lying("everywhere"), &lying("oslo")),
-        "it lies in [oslo], and its keys would go back to table \"default\", which lies in everywhere: give it \
-         placement=everywhere first"
+        "it is stored in [oslo], and its keys would return to table \"default\", which is stored in everywhere: give \
+            it placement=everywhere first"
     );
     assert_eq!(
         dropped(&lying("everywhere"), &between("oslo", "everywhere")),
-        "its keys would go back to table \"default\" while table \"carts\" is on its way to everywhere: wait until kyiv, \
-         paris has arrived, or give \"carts\" placement=[oslo] to stay there"
+        "its keys would return to table \"default\" while table \"carts\" is moving to everywhere: wait until the \
+            records have been copied to kyiv, paris, or give \"carts\" placement=[oslo] to cancel the move"
     );
     assert_eq!(
         dropped(&between("oslo", "kyiv,oslo"), &lying("oslo")),
-        "its keys would go back to table \"default\" while table \"default\" is on its way to [kyiv, oslo]: wait until \
-         kyiv has arrived, or give \"default\" placement=[oslo] to stay there"
+        "its keys would return to table \"default\" while table \"default\" is moving to [kyiv, oslo]: wait until the \
+            records have been copied to kyiv, or give \"default\" placement=[oslo] to cancel the move"
     );
 }
 
 #[test]
 fn the_only_region_of_a_table_is_told_what_lets_it_go() {
     let last = |placed: &Placed| said(Err(refuse_last("carts", placed, "oslo", &regions())));
-    let lost = "if it is lost for good, say in which region the table begins anew, without records (--anew-in REGION)";
-    let widen = "widen its placement first, and remove the region once another one has arrived";
-    assert_eq!(last(&between("oslo", "oslo")), format!("region oslo alone holds its records: {widen}; {lost}"));
-    let wait = "wait until kyiv has arrived";
-    assert_eq!(last(&between("oslo", "kyiv")), format!("region oslo alone holds its records: {wait}; {lost}"));
+    let lost = "if the region has failed permanently, name a region in which to reinitialize the table without records \
+        (--anew-in REGION)";
+    let widen = "widen its placement first, and remove the region after the records have been copied";
+    assert_eq!(last(&between("oslo", "oslo")), format!("only region oslo stores its records: {widen}; {lost}"));
+    let wait = "wait until the records have been copied to kyiv";
+    assert_eq!(last(&between("oslo", "kyiv")), format!("only region oslo stores its records: {wait}; {lost}"));
 }
 
 #[test]

@@ -861,7 +861,7 @@ fn a_node_starts_with_a_journal_that_rotted_where_the_rows_have_it_all() {
     scene.start(1);
     let one = scene.member(1).snapshot();
     assert_eq!((one.counters.journal_read_errors, one.counters.alarms), (2, 1));
-    assert!(one.health.journal_damage().unwrap().contains("not what was written"));
+    assert!(one.health.journal_damage().unwrap().contains("corrupt"));
     assert_eq!(scene.get(1, b"in the journal").unwrap().unwrap(), b"only");
     scene.set(1, b"after", b"the start").unwrap();
     scene.start(2);
@@ -916,5 +916,5 @@ fn a_journal_that_rotted_beyond_the_rows_says_so_at_the_next_start_and_what_to_d
     let node = scene.node(1);
     let store = open_store(node.dir.path(), true).unwrap();
     let refused = Member::open(settings(1, 1), Arc::new(node.disk.clone()), store).map(drop).unwrap_err().to_string();
-    assert!(refused.contains("not what was written") && refused.contains("renew-node"), "{refused}");
+    assert!(refused.contains("corrupt") && refused.contains("renew-node"), "{refused}");
 }

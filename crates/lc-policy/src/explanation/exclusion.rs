@@ -30,69 +30,79 @@ pub(super) fn exclusions(policy: &Policy, not_held_in: &[String], arriving: &[St
 
 fn by_writers(writers: &Writers) -> &'static str {
     match writers {
-        Writers::Any => "one order of all writes: no name is unique and no stock is kept above zero across regions",
-        Writers::Home(_) => "a write while the record's home cannot be reached",
-        Writers::Consensus => "a write without a majority of regions, and one faster than their round trip",
+        Writers::Any => {
+            "a single order of all writes: uniqueness and limits such as a non-negative stock cannot be \
+            enforced across regions"
+        }
+        Writers::Home(_) => "writes while the key's home region is unreachable",
+        Writers::Consensus => {
+            "writes without a majority of regions, and writes faster than a round trip to that majority"
+        }
     }
 }
 
 fn by_ack(ack: Ack) -> String {
     match ack {
         Ack::Local | Ack::Regions(0 | 1) | Ack::Zones(0 | 1) => {
-            "surviving the loss of a region with what was acknowledged there and had not left it".to_owned()
+            "keeping unreplicated acknowledged writes when their region fails".to_owned()
         }
         Ack::Zones(count) => format!(
-            "an acknowledgement while fewer than {count} zones of the deciding region can be reached, and surviving the loss of that region with what had not left it"
+            "acknowledgements while fewer than {count} zones of the executing region are reachable, and keeping \
+                unreplicated writes when that region fails"
         ),
         Ack::Regions(count) => {
-            format!("an acknowledgement while fewer than {count} of the table's regions can be reached")
+            format!("acknowledgements while fewer than {count} of the table's regions are reachable")
         }
-        Ack::Majority => "an acknowledgement while half of the table's regions or fewer can be reached".to_owned(),
-        Ack::All => "an acknowledgement while any of the table's regions cannot be reached".to_owned(),
+        Ack::Majority => "acknowledgements while no majority of the table's regions is reachable".to_owned(),
+        Ack::All => "acknowledgements while any of the table's regions is unreachable".to_owned(),
     }
 }
 
 fn by_merge(merge: &Merge) -> &'static str {
     match merge {
-        Merge::Typed => "both of two concurrent strings: the newer stays, the other goes to the conflict ledger",
-        Merge::Lww => "concurrent increments adding up: the newest value stays, the others go to the conflict ledger",
-        Merge::Siblings => "one answer at all times: readers get every concurrent value and must be ready for several",
-        Merge::Max => "a lower value taking the place of a concurrent higher one, however new it is",
-        Merge::Min => "a higher value taking the place of a concurrent lower one, however new it is",
-        Merge::Union => "values that are no JSON lists, and taking out what a concurrent value still holds",
-        Merge::Json(_) => "values that are no JSON documents",
+        Merge::Typed => {
+            "keeping both of two concurrent strings: the later one wins, and the other goes to the conflict ledger"
+        }
+        Merge::Lww => {
+            "adding up concurrent increments: the latest value wins, and the others go to the conflict ledger"
+        }
+        Merge::Siblings => "a single value for every read: readers get all concurrent values and must handle several",
+        Merge::Max => "replacing a higher value with a concurrent lower one, even if the lower one is newer",
+        Merge::Min => "replacing a lower value with a concurrent higher one, even if the higher one is newer",
+        Merge::Union => {
+            "values that are not JSON lists, and removing an element that a concurrent value still contains"
+        }
+        Merge::Json(_) => "values that are not JSON documents",
     }
 }
 
 fn by_placement(placement: &Placement, not_held_in: &[String], arriving: &[String]) -> String {
     if *placement == Placement::Everywhere {
-        return "keeping bytes out of any region of the cluster".to_owned();
+        return "keeping the data out of any region of the cluster".to_owned();
     }
     let refused = |regions: &[String]| format!("clients in {} are refused (ELSEWHERE)", regions.join(", "));
     let mut clauses = Vec::new();
     if !not_held_in.is_empty() {
-        clauses.push(format!("{}; the bytes never go there", refused(not_held_in)));
+        clauses.push(format!("{}; the data is never sent there", refused(not_held_in)));
     }
     if !arriving.is_empty() {
-        clauses.push(format!("{} until its records are there", refused(arriving)));
+        clauses.push(format!("{} until the records have been copied there", refused(arriving)));
     }
-    if clauses.is_empty() { "a copy in a region that is not named".to_owned() } else { clauses.join("; ") }
+    if clauses.is_empty() { "a copy in a region outside the placement".to_owned() } else { clauses.join("; ") }
 }
 
 fn by_read(read: Read) -> String {
     match read {
-        Read::Eventual => "being sure to see one's own write after a change of region".to_owned(),
-        Read::Causal => {
-            "being sure to see one's own write in another region without resuming the session there".to_owned()
-        }
-        Read::Session => "being sure to see what other sessions have just written in other regions".to_owned(),
+        Read::Eventual => "read-your-writes after a change of region".to_owned(),
+        Read::Causal => "read-your-writes in another region without resuming the session there".to_owned(),
+        Read::Session => "always seeing the latest writes of other sessions in other regions".to_owned(),
         Read::Bounded(_) => {
-            format!("a read while of some region of the table nothing is known that is young enough for {read}")
+            format!("reads while the data from any of the table's regions is too stale for {read}")
         }
         Read::Quorum(0 | 1) => {
-            "being sure to see what other regions have just acknowledged, unless all of them must".to_owned()
+            "always seeing writes that other regions have just acknowledged, unless ack is all".to_owned()
         }
-        Read::Quorum(count) => format!("a read while fewer than {count} of the table's regions can be reached"),
-        Read::Strong => "a read without whoever decides writes".to_owned(),
+        Read::Quorum(count) => format!("reads while fewer than {count} of the table's regions are reachable"),
+        Read::Strong => "reads while the primary is unreachable".to_owned(),
     }
 }

@@ -10,7 +10,7 @@ pub(super) fn class(policy: &Policy, counts: &Counts) -> (String, String) {
     let otherwise = if counts.sees_all { 'C' } else { 'L' };
     let words = match counts.regions {
         1 if policy.writers == Writers::Any => {
-            "one region holds it: nothing to be cut off from, nobody to wait for".to_owned()
+            "one region stores the table, so partitions and cross-region latency do not affect it".to_owned()
         }
         _ => format!("{}; {}", when_cut_off(policy, counts), when_whole(policy, counts)),
     };
@@ -27,42 +27,45 @@ fn reads_stop(policy: &Policy, counts: &Counts) -> bool {
 
 fn when_cut_off(policy: &Policy, counts: &Counts) -> String {
     if !writes_stop(policy, counts) && !reads_stop(policy, counts) {
-        return "cut off, a region goes on writing and reading".to_owned();
+        return "during a partition, a region continues to write and read".to_owned();
     }
     if policy.writers == Writers::Any && counts.acks > 1 && counts.acks == counts.answers {
         return format!(
-            "cut off, a region reads and confirms writes only while it reaches {}",
+            "during a partition, a region reads and acknowledges writes only while it reaches {}",
             others(counts.acks - 1)
         );
     }
     let writes = match &policy.writers {
         Writers::Any if counts.acks > 1 => {
-            format!("confirms writes only while it reaches {}", others(counts.acks - 1))
+            format!("acknowledges writes only while it reaches {}", others(counts.acks - 1))
         }
-        Writers::Any => "goes on writing".to_owned(),
-        Writers::Home(_) => "writes only what it is home of".to_owned(),
-        Writers::Consensus => "writes only with a majority of regions on its side".to_owned(),
+        Writers::Any => "continues to write".to_owned(),
+        Writers::Home(_) => "writes only keys whose home it is".to_owned(),
+        Writers::Consensus => "writes only while it reaches a majority of regions".to_owned(),
     };
     let reads = match policy.read {
         Read::Quorum(_) if counts.answers > 1 => format!("reads only while it reaches {}", others(counts.answers - 1)),
-        Read::Bounded(_) => format!("reads for no longer than the {} that are allowed", bound(policy.read)),
-        Read::Strong => "reads only while it reaches who decides".to_owned(),
-        Read::Eventual | Read::Causal | Read::Session | Read::Quorum(_) => "goes on reading what it has".to_owned(),
+        Read::Bounded(_) => format!("reads only until its data is staler than {}", bound(policy.read)),
+        Read::Strong => "reads only while it reaches the primary".to_owned(),
+        Read::Eventual | Read::Causal | Read::Session | Read::Quorum(_) => "continues to read local data".to_owned(),
     };
-    format!("cut off, a region {writes} and {reads}")
+    format!("during a partition, a region {writes} and {reads}")
 }
 
 fn when_whole(policy: &Policy, counts: &Counts) -> String {
     if counts.sees_all {
-        return "otherwise other regions are waited for, so that a read meets every acknowledged write".to_owned();
+        return "otherwise requests wait for other regions, so a read sees every acknowledged write".to_owned();
     }
     match policy.read {
-        Read::Bounded(_) => format!("otherwise a read may miss what is younger than {}", bound(policy.read)),
+        Read::Bounded(_) => format!("otherwise a read may miss writes from the last {}", bound(policy.read)),
         _ if counts.acks > 1 || counts.answers > 1 => {
-            "otherwise other regions are waited for, but too few for a read to be sure to meet the last acknowledged write"
+            "otherwise requests wait for other regions, but for too few to guarantee that a read sees the last \
+                acknowledged write"
                 .to_owned()
         }
-        _ => "otherwise nobody waits for another region, and a read may miss what one has just acknowledged".to_owned(),
+        _ => "otherwise no request waits for another region, and a read may miss a write that another region has just \
+            acknowledged"
+            .to_owned(),
     }
 }
 

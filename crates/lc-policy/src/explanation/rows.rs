@@ -9,28 +9,31 @@ impl Explanation {
         let row = |name: &str, text: String| (name.to_owned(), text);
         let mut rows = vec![
             row("PACELC", format!("{}: {}", self.pacelc, self.pacelc_words)),
-            row("decided by", self.decides.clone()),
+            row("writes executed by", self.decides.clone()),
             row("regions", format!("N={}, W={}, R={}", self.regions, self.write_acks, self.read_answers)),
             row("W + R > N", self.overlap_words()),
-            row("regions that may be lost", format!("writing {}, reading {}", self.failures_write, self.failures_read)),
+            row(
+                "tolerated region failures",
+                format!("writing {}, reading {}", self.failures_write, self.failures_read),
+            ),
             row("a write waits for", self.write_waits.clone()),
             row("a read waits for", self.read_waits.clone()),
         ];
         if !self.not_held_in.is_empty() {
-            let words = "clients there are refused (ELSEWHERE), and the bytes never go there";
-            rows.push(row("not held in", format!("{}: {words}", self.not_held_in.join(", "))));
+            let words = "clients there are refused (ELSEWHERE), and the data is never sent there";
+            rows.push(row("not stored in", format!("{}: {words}", self.not_held_in.join(", "))));
         }
         if !self.arriving.is_empty() {
-            let words = "its records are being copied there, and count once they are";
+            let words = "records are being copied there; the region joins the placement when the copy is complete";
             rows.push(row("arriving", format!("{}: {words}", self.arriving.join(", "))));
         }
         rows.extend(self.floors.iter().map(|each| row(&format!("in {}", each.region), each.words())));
-        rows.push(row("lost with a region now", self.rpo.clone()));
-        rows.push(row("lost with one machine", self.rpo_machine.clone()));
+        rows.push(row("lost if a region fails now", self.rpo.clone()));
+        rows.push(row("lost if one machine fails", self.rpo_machine.clone()));
         let wan = self.wan_bytes_per_write.map_or_else(unknown, |bytes| format!("{bytes}, before compression"));
         rows.push(row("WAN bytes per write", wan));
         rows.extend(self.excludes.iter().map(|each| row(&format!("{} excludes", each.dial), each.excludes.clone())));
-        rows.extend(self.warnings.iter().map(|warning| row("mind", warning.clone())));
+        rows.extend(self.warnings.iter().map(|warning| row("warning", warning.clone())));
         rows
     }
 
@@ -44,8 +47,8 @@ impl Explanation {
     fn overlap_words(&self) -> String {
         let (acks, answers, regions) = (self.write_acks, self.read_answers, self.regions);
         let verdict = match (self.overlap, self.sees_every_write) {
-            (true, _) => "a read meets every acknowledged write",
-            (false, true) => "but a read asks who decides, and so meets every acknowledged write",
+            (true, _) => "a read sees every acknowledged write",
+            (false, true) => "but a read goes to the primary, so it sees every acknowledged write",
             (false, false) => "a read may miss an acknowledged write",
         };
         match self.overlap {

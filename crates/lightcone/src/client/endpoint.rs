@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(told(""), "the file's first line is empty; it must contain the node's token");
         assert_eq!(
             told("s3cret\u{a0}\n"),
-            "line 1 has a no-break space (U+00A0): type a blank in its place, or nothing"
+            "line 1 has a no-break space (U+00A0): replace it with a space, or delete it"
         );
         assert!(told("s3cret\n").starts_with("http://127.0.0.1:1 rejected the token; "));
     }

@@ -308,8 +308,8 @@ async fn an_invitation_alone_lets_a_node_in_and_each_wrong_one_says_why_at_once(
     let other = if forged.ends_with('0') { "1" } else { "0" };
     forged.replace_range(forged.len() - 1.., other);
     for (token, said) in [
-        (text(&short, "token"), "the invitation ran out"),
-        (text(&back, "token"), "the invitation was taken back"),
+        (text(&short, "token"), "the invitation expired"),
+        (text(&back, "token"), "the invitation was revoked"),
         (forged, "no such invitation"),
     ] {
         let output = place.join(&token, "kyiv");
@@ -328,7 +328,7 @@ async fn an_invitation_alone_lets_a_node_in_and_each_wrong_one_says_why_at_once(
     // The admitted node never starts, and the others continue to decide without it.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let output = place.join(&good_token, "kyiv-again");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("was used already, by who is now node"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("was used already, by node"), "{output:?}");
 
     let listed = place.done(&["region", "invitations"]);
     let listed = listed["invitations"].as_array().expect("a list");
@@ -336,11 +336,11 @@ async fn an_invitation_alone_lets_a_node_in_and_each_wrong_one_says_why_at_once(
     states.sort_unstable();
     assert_eq!(states, ["expired", "taken_back", "used"]);
     assert!(!serde_json::Value::from(listed.clone()).to_string().contains(&good_token[34..]), "tokens are not shown");
-    assert!(place.refused(&["region", "uninvite", &text(&good, "id")]).contains("it cannot be taken back"));
+    assert!(place.refused(&["region", "uninvite", &text(&good, "id")]).contains("it cannot be revoked"));
     assert!(place.refused(&["region", "uninvite", "0123456789abcdef"]).contains("no invitation"));
     let node = good["node_id"].to_string();
     assert_eq!(place.done(&["region", "remove-node", &node])["region"], "kyiv");
-    assert!(place.refused(&["region", "remove-node", "1"]).contains("all that is left of the cluster"));
+    assert!(place.refused(&["region", "remove-node", "1"]).contains("the last one in the cluster"));
     assert!(place.refused(&["region", "remove-node", "60"]).contains("no node has the id 60"));
 }
 

@@ -125,7 +125,8 @@ fn a_newcomer_at_an_address_that_a_node_has_is_refused_and_may_say_another() {
     let refused = apply(&mut catalogue, 30, at("10.0.0.2:7379")).expect_err("node 2 is there");
     assert_eq!(
         refused.to_string(),
-        "link address 10.0.0.2:7379 is that of node 2 in region \"oslo\": say another one, or remove node 2 first if it is gone"
+        "link address 10.0.0.2:7379 belongs to node 2 in region \"oslo\": use another address, or remove node 2 first \
+            if it no longer exists"
     );
     apply(&mut catalogue, 31, at("10.0.0.2:7380")).expect("another port is another address");
 }
@@ -173,6 +174,6 @@ fn what_a_newcomer_says_wrongly_does_not_use_the_invitation_up() {
         jurisdictions: Default::default(),
     };
     let refused = apply(&mut catalogue, 21, wrong).expect_err("no port");
-    assert_eq!(refused.to_string(), "link address \"nowhere\" cannot be one: host:port of at most 260 characters");
+    assert_eq!(refused.to_string(), "invalid link address \"nowhere\": expected host:port of at most 260 characters");
     assert_eq!(catalogue, before);
 }

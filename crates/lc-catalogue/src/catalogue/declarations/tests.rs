@@ -120,7 +120,7 @@ fn dials_that_these_regions_cannot_keep_are_refused_whatever_the_proposer_though
             match apply(&mut catalogue, 21, change).expect_err("cannot be kept") {
                 Refused::Policy { not_yet, why, .. } => {
                     assert_eq!(not_yet, is_not_yet, "{words:?}");
-                    assert!(why.contains("the nearest that can be kept is") || words[0].1 == "home", "{why}");
+                    assert!(why.contains("the nearest valid setting is") || words[0].1 == "home", "{why}");
                 }
                 other => panic!("{other:?}"),
             }
@@ -146,7 +146,7 @@ fn a_placement_may_be_narrowed_online_and_says_since_when() {
     let before = catalogue.clone();
     for (words, said) in [
         (&[("ack", "regions(3)")][..], "the table has 2"),
-        (&[("placement", "oslo")], "ack=regions(2): asks for 2 regions, the table has 1"),
+        (&[("placement", "oslo")], "ack=regions(2): needs 2 regions, but the table has 1"),
     ] {
         let refused = apply(&mut catalogue, 23, alter("carts", words, None)).expect_err("cannot be kept").to_string();
         assert!(refused.contains(said), "{refused}");

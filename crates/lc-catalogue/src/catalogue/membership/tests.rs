@@ -145,7 +145,7 @@ fn the_last_one_cannot_leave() {
     }
     assert_eq!(apply(&mut catalogue, 23, remove(9)), Err(Refused::NoSuchNode { node: 9 }));
     let refused = apply(&mut catalogue, 24, remove_region("oslo")).expect_err("gone");
-    assert_eq!(refused.to_string(), "no region is called \"oslo\"; there are paris");
+    assert_eq!(refused.to_string(), "region \"oslo\" does not exist; regions: paris");
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_region_cannot_leave_while_a_table_counts_on_it() {
     for change in [remove_region("oslo"), remove(2)] {
         let refused = apply(&mut catalogue, 21, change).expect_err("two cannot be three");
         let text = refused.to_string();
-        assert!(text.starts_with("with region \"oslo\" gone, table \"carts\" could not keep its dials"), "{text}");
+        assert!(text.starts_with("with region \"oslo\" gone, the dials of table \"carts\" would be invalid"), "{text}");
         assert!(text.contains("regions(3)"), "{text}");
     }
     assert_eq!(catalogue, before);
@@ -203,8 +203,8 @@ fn the_only_region_of_a_table_cannot_leave() {
     let before = catalogue.clone();
     for change in [remove_region("oslo"), remove(2)] {
         let refused = apply(&mut catalogue, 22, change).expect_err("its records would be gone");
-        let expected = "table \"carts\": region oslo alone holds its records: widen its placement first, and remove the region once \
-                        another one has arrived; if it is lost for good, ";
+        let expected = "table \"carts\": only region oslo stores its records: widen its placement first, and remove \
+            the region after the records have been copied; if the region has failed permanently,";
         assert!(refused.to_string().starts_with(expected), "{refused}");
     }
     assert_eq!(catalogue, before);
@@ -234,7 +234,7 @@ fn what_a_lost_region_alone_held_begins_anew_where_it_is_said() {
     assert_eq!(lies("also"), ("[paris]".to_owned(), None), "it has what there is");
     assert_eq!(lies("moves"), ("[kyiv]".to_owned(), None), "nobody can give it more than it was given");
     let version = catalogue.history("carts").and_then(|table| table.versions().last()).expect("declared");
-    assert_eq!(version.note, "region oslo was lost with all records; the table begins anew in kyiv");
+    assert_eq!(version.note, "region oslo was lost with all records; the table starts over in kyiv");
     assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue));
 }
 

@@ -163,7 +163,7 @@ fn nothing_is_lost_that_other_regions_had_acknowledged() {
     assert!(refused.contains("ack=regions(2)") && refused.contains("missing: node 5 in bonn"), "{refused}");
     let to = |to: &str| TakeOver { to: Some(to.to_owned()), ..asked(true) };
     let refused = taken(&mut catalogue, to("bonn")).expect_err("it has not sealed").to_string();
-    assert!(refused.contains("bonn cannot decide its writes"), "{refused}");
+    assert!(refused.contains("bonn cannot become the home"), "{refused}");
     assert_eq!(taken(&mut catalogue, to("lima")), Ok(vec!["orders".to_owned()]));
     assert_eq!(decider(&catalogue, "orders:1"), (4, "lima".to_owned()));
 }

@@ -101,7 +101,7 @@ fn what_only_looks_right_is_named() {
     let blank = with("[resp]\nclients_max\u{a0}= 1").expect_err("no blank");
     assert!(
         blank.contains("invalid TOML")
-            && blank.ends_with("line 12 has a no-break space (U+00A0): type a blank in its place, or nothing"),
+            && blank.ends_with("line 12 has a no-break space (U+00A0): replace it with a space, or delete it"),
         "{blank}"
     );
     refused(

@@ -4,7 +4,6 @@ use std::fmt::Write;
 
 use serde_json::Value;
 
-use crate::errors::Kind;
 use crate::parameter::{ParameterKind, places};
 use crate::route::{Body, Group, Route, Takes};
 use crate::{openapi, routes, schemas};
@@ -23,10 +22,6 @@ pub fn api_page() -> String {
         push_row(&mut page, &[&format!("`{name}`"), &members(&schema)]);
     }
     page.push_str(PROBLEMS);
-    for kind in Kind::ALL {
-        let again = kind.retry_after_s.map_or("", |_| "yes");
-        push_row(&mut page, &[&format!("`{}`", kind.code), kind.status.as_str(), again, kind.meaning]);
-    }
     page
 }
 
@@ -193,11 +188,8 @@ const BODIES: &str = "
 const PROBLEMS: &str = "
 ## Problems
 
-An error response has the type `application/problem+json`. Its `code` is stable, and its `detail` is a human-readable
-explanation. If a retry may succeed shortly, `Retry-After` says when to send it.
-
-| code | status | retry | meaning |
-| --- | --- | --- | --- |
+An error response has the type `application/problem+json`. [Error codes](errors.md#http-api) gives the meaning of each
+`code`, and says whether to retry.
 ";
 
 #[cfg(test)]

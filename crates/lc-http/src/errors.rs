@@ -14,6 +14,8 @@ use serde::Serialize;
 pub(crate) use self::kind::Kind;
 
 mod kind;
+#[cfg(test)]
+mod reference;
 
 /// A refused request as a problem document (RFC 9457). Programs match on `code`, which is stable; people read `detail`, which may change.
 #[derive(Clone, PartialEq, Debug, Serialize)]

@@ -15,8 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 TESTS = Path(__file__).parents[1]
-# The stories about presets and homes have clients, spare ports, programs and regions of our own for this one, too.
-sys.path[:0] = [str(TESTS), str(TESTS / "presets"), str(TESTS / "homes")]
+# The presets suite provides the clients and the port allocation.
+sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
 
 from cast import APPLICATIONS
 from checks import Checks

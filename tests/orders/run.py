@@ -11,7 +11,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).parents[1]
 # Clients, spare ports and three regions are those of other stories.
-sys.path[:0] = [str(TESTS), str(TESTS / "presets"), str(TESTS / "homes")]
+sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
 
 from books import balance
 from checks import Checks

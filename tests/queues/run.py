@@ -10,8 +10,8 @@ import traceback
 from pathlib import Path
 
 TESTS = Path(__file__).parents[1]
-# The stories about presets and homes have clients and regions for this one, too.
-sys.path[:0] = [str(TESTS), str(TESTS / "presets"), str(TESTS / "homes")]
+# The presets suite provides the clients and the port allocation.
+sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
 
 import across
 import blocking

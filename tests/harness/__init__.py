@@ -1,6 +1,8 @@
-"""Shared support for the pytest suites in `tests/cluster`: a dev cluster, its ports, and waiting."""
+"""Shared support for the pytest suites in `tests/cluster` and `tests/homes`: a dev cluster, its ports, and waiting."""
 
 from .cluster import Cluster
+from .convergence import wait_converged
+from .lifetime import running_cluster
 from .waiting import wait_until
 
-__all__ = ["Cluster", "wait_until"]
+__all__ = ["Cluster", "running_cluster", "wait_converged", "wait_until"]

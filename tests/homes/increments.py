@@ -9,20 +9,18 @@ from itertools import islice, repeat
 from typing import Self
 
 import redis
-from clients import Doors
-from redis.backoff import NoBackoff
-from redis.retry import Retry
+from harness import Cluster
 
 
-@dataclass
-class Told:
-    """What clients were told about their increments."""
+@dataclass(repr=False)
+class Outcomes:
+    """The replies that clients received for their increments."""
 
     # The sums in the replies, one for each increment that was acknowledged.
     sums: list[int] = field(default_factory=list)
-    # Increments that may have been done: passed on without an answer, held by too few regions in time, or the connection broke.
+    # Increments that may have been applied: UNKNOWN, NOACK, or a broken connection.
     unknown: int = 0
-    # Nothing was done.
+    # Increments that were certainly not applied.
     refused: int = 0
     # Any other answer, by its first words.
     wrong: Counter[str] = field(default_factory=Counter)
@@ -40,17 +38,27 @@ class Told:
             self.wrong[str(reply)[:100]] += 1
 
     @staticmethod
-    def together(all_told: Iterable["Told"]) -> "Told":
-        total = Told()
-        for told in all_told:
-            total.sums += told.sums
-            total.unknown += told.unknown
-            total.refused += told.refused
-            total.wrong += told.wrong
-            total.pause_s = max(total.pause_s, told.pause_s)
+    def together(parts: Iterable["Outcomes"]) -> "Outcomes":
+        total = Outcomes()
+        for outcomes in parts:
+            total.sums += outcomes.sums
+            total.unknown += outcomes.unknown
+            total.refused += outcomes.refused
+            total.wrong += outcomes.wrong
+            total.pause_s = max(total.pause_s, outcomes.pause_s)
         return total
 
-    def __str__(self) -> str:
+    @property
+    def errors(self) -> int:
+        return self.unknown + self.refused + self.wrong.total()
+
+    def assert_counted_once(self, counted: int) -> None:
+        """The counter has every acknowledged increment, and at most the unknown ones beside them. No number was returned twice."""
+        assert not self.wrong, self
+        assert len(self.sums) <= counted <= len(self.sums) + self.unknown, self
+        assert len(set(self.sums)) == len(self.sums), self
+
+    def __repr__(self) -> str:
         wrong = "".join(f", {count} '{answer}'" for answer, count in self.wrong.items())
         return f"{len(self.sums):,} OK, {self.unknown} unknown, {self.refused} refused{wrong}"
 
@@ -58,22 +66,20 @@ class Told:
 class Client(threading.Thread):
     """One connection. It sends `width` increments at once, and the next ones after their answers."""
 
-    def __init__(self, doors: Doors, key: str, width: int, increments: Iterator[object]) -> None:
-        super().__init__(name=f"client of {doors.name}", daemon=True)
-        self.region, self.key, self.width, self.increments = doors.name, key, width, increments
-        self.redis = redis.Redis(
-            port=doors.region.resp_port, socket_timeout=SILENCE_S_MAX, retry=Retry(NoBackoff(), 0), retry_on_error=[]
-        )
+    def __init__(self, cluster: Cluster, region: str, key: str, width: int, increments: Iterator[object]) -> None:
+        super().__init__(name=f"client of {region}", daemon=True)
+        self.region, self.key, self.width, self.increments = region, key, width, increments
+        self.redis = cluster.redis(region, socket_timeout=SILENCE_S_MAX)
         self.ending = threading.Event()
-        self.told = Told()
+        self.outcomes = Outcomes()
 
     def run(self) -> None:
         while not self.ending.is_set() and (width := len(list(islice(self.increments, self.width)))):
             begun = time.monotonic()
             replies = self.replies(width)
             for reply in replies:
-                self.told.note(reply)
-            self.told.pause_s = max(self.told.pause_s, time.monotonic() - begun)
+                self.outcomes.note(reply)
+            self.outcomes.pause_s = max(self.outcomes.pause_s, time.monotonic() - begun)
             self.ending.wait(NOBODY_THERE_S if is_not_connected(replies[0]) else PAUSE_S)
 
     def replies(self, width: int) -> list[object]:
@@ -89,17 +95,17 @@ class Client(threading.Thread):
 
 
 def is_not_connected(reply: object) -> bool:
-    """Whether nobody listens there, so that nothing can have been done; a connection that breaks later tells nothing."""
+    """True if the connection was refused, so the increment was not applied. A connection that breaks later proves nothing."""
     return isinstance(reply, redis.ConnectionError) and " connecting to " in str(reply)
 
 
 class Load:
     """Clients of several regions; they end with the `with` block."""
 
-    def __init__(self, regions: Iterable[Doors], key: str, widths: list[int], increments: int | None = None) -> None:
-        """Each region has a client for each of `widths`. Together they send so many increments; without a number they go on until the end."""
+    def __init__(self, cluster: Cluster, regions: Iterable[str], key: str, widths: list[int], increments: int | None = None) -> None:
+        """Each region has a client for each of `widths`. Together they send so many increments; without a number they continue until the block ends."""
         shared = repeat(None) if increments is None else repeat(None, increments)
-        self.clients = [Client(doors, key, width, shared) for doors in regions for width in widths]
+        self.clients = [Client(cluster, region, key, width, shared) for region in regions for width in widths]
 
     def __enter__(self) -> Self:
         for client in self.clients:
@@ -116,12 +122,12 @@ class Load:
     def is_over(self) -> bool:
         return not any(client.is_alive() for client in self.clients)
 
-    def told(self, region: str | None = None) -> Told:
-        """By clients of one region, or of all."""
-        return Told.together(client.told for client in self.clients if region in (None, client.region))
+    def outcomes(self, region: str | None = None) -> Outcomes:
+        """The replies to the clients of one region, or of all regions."""
+        return Outcomes.together(client.outcomes for client in self.clients if region in (None, client.region))
 
 
-# Far longer than a pipeline may take whose increments all wait for a home that is cut off.
+# Far longer than a pipeline may take whose increments all wait for a partitioned primary.
 SILENCE_S_MAX = 120
 # Between two requests of a client: servers and clients share the machine's processors.
 PAUSE_S = 0.002

@@ -6,14 +6,14 @@ mod previous;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, While};
 use crate::form::Form;
 use crate::setup::{debian, node, python};
 use crate::tally::{Tally, counted};
 use crate::world::{DEFAULT_REGIONS, World};
 use crate::{process, workspace};
 
-/// A folder of `tests/` with a `run.py`.
+/// A folder of `tests/` with a `run.py`, or with pytest files.
 pub struct Story {
     /// Its folder, its chore, and its step.
     pub name: &'static str,
@@ -28,6 +28,8 @@ pub struct Story {
     /// Whether `check` plays it again after a failure, and takes the second result: its claims are about seconds, which whatever else a machine does can
     /// spoil. Both runs are shown, and the first failure is named at the end. Stories in which writes may be lost have one try.
     second_try: bool,
+    /// True if the folder is run by pytest instead of its own `run.py`. Its fixtures start the servers.
+    is_pytest: bool,
     /// Builds what it needs beside the server, and tells it; it sees the arguments.
     prepare: fn(&[String], &mut Command) -> Result<(), Failure>,
 }
@@ -84,6 +86,7 @@ pub const STORIES: &[Story] = &[
         usage: "test home tables through partitions, moves under load, failovers and region failure; --increments N, \
             --kills N, --seed S",
         short: &["--increments", "2000", "--kills", "3"],
+        is_pytest: true,
         ..PLAIN
     },
     Story {
@@ -158,8 +161,16 @@ pub const STORIES: &[Story] = &[
     },
 ];
 
-const PLAIN: Story =
-    Story { name: "", usage: "", regions: &[], short: &[], long: &[], second_try: false, prepare: |_, _| Ok(()) };
+const PLAIN: Story = Story {
+    name: "",
+    usage: "",
+    regions: &[],
+    short: &[],
+    long: &[],
+    second_try: false,
+    is_pytest: false,
+    prepare: |_, _| Ok(()),
+};
 
 /// The story of this name.
 pub fn named(name: &str) -> Option<&'static Story> {
@@ -207,11 +218,19 @@ impl Story {
         run: impl FnOnce(&mut Command) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let mut command = process::command(python::environment()?);
+        let data = workspace::target().join("worlds").join(world);
+        if self.is_pytest {
+            std::fs::create_dir_all(&data).during(format!("create {}", workspace::shown(&data)))?;
+            command.env("LIGHTCONE", workspace::program("lightcone"));
+            // `P` shows the output of passed tests, which has their measurements.
+            command.args(["-u", "-m", "pytest", "-q", "--tb=short", "--color=no", "-rPfE", "--basetemp"]);
+            return run(command.arg(data).arg(self.folder()).args(arguments));
+        }
         command.arg("-u").arg(self.folder().join("run.py"));
         (self.prepare)(arguments, &mut command)?;
         if self.regions.is_empty() {
             command.arg("--binary").arg(workspace::program("lightcone"));
-            command.arg("--data").arg(workspace::target().join("worlds").join(world));
+            command.arg("--data").arg(data);
             return run(command.args(arguments));
         }
         let world = World::start(world, self.regions, &[])?;
@@ -234,7 +253,7 @@ mod tests {
         let mut found: Vec<String> =
             with_program.map(|folder| folder.file_name().to_string_lossy().into_owned()).collect();
         found.sort();
-        let mut known: Vec<&str> = STORIES.iter().map(|story| story.name).collect();
+        let mut known: Vec<&str> = STORIES.iter().filter(|story| !story.is_pytest).map(|story| story.name).collect();
         known.sort_unstable();
         assert_eq!(found, known);
     }

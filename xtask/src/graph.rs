@@ -208,14 +208,14 @@ fn findings(imports: &Imports) -> Vec<String> {
     let mut findings = Vec::new();
     for (name, imported) in imports {
         match ROOMS.iter().find(|room| room.name == name) {
-            None => findings.push(format!("{name} is not in the drawing (ROOMS in xtask/src/graph.rs)")),
+            None => findings.push(format!("{name} is not in the crate graph (ROOMS in xtask/src/graph.rs)")),
             Some(room) => imported.iter().for_each(|other| findings.extend(edge(room, other, imports))),
         }
     }
     for name in imports.keys() {
         let steps = depth(name, imports);
         if steps > DEPTH_MAX {
-            findings.push(format!("{name} stands {steps} steps above the ground, {DEPTH_MAX} are allowed"));
+            findings.push(format!("{name} is {steps} levels deep in the crate graph; the limit is {DEPTH_MAX}"));
         }
     }
     findings
@@ -226,17 +226,18 @@ fn edge(room: &Room, other: &str, imports: &Imports) -> Option<String> {
     let name = room.name;
     if imports.contains_key(other) {
         return (!room.below.contains(&other))
-            .then(|| format!("{name} imports {other}, which the drawing does not show"));
+            .then(|| format!("{name} imports {other}, which the crate graph does not allow"));
     }
     if let Some((_, owner)) = OWNERS.iter().find(|(vendor, owner)| *vendor == other && *owner != name) {
-        return Some(format!("{name} names {other}, which only {owner} may"));
+        return Some(format!("{name} depends on {other}, which only {owner} may use"));
     }
     match room.ring {
-        Ring::Decide if !PURE_VENDORS.contains(&other) => {
-            Some(format!("{name} is pure and names {other}; pure rooms may name {}", PURE_VENDORS.join(", ")))
-        }
+        Ring::Decide if !PURE_VENDORS.contains(&other) => Some(format!(
+            "{name} is a pure crate but depends on {other}; pure crates may use {}",
+            PURE_VENDORS.join(", ")
+        )),
         Ring::Engine if name != "lc-env" && WORLDLY_VENDORS.contains(&other) => {
-            Some(format!("{name} names {other}; an engine reaches the world through lc-env"))
+            Some(format!("{name} depends on {other}; a state machine must do its I/O through lc-env"))
         }
         _ => None,
     }
@@ -270,12 +271,15 @@ mod tests {
     #[test]
     fn an_import_that_is_not_drawn_is_found() {
         let found = findings(&graph(&[("lc-core", &["lc-crdt"]), ("lc-crdt", &[])]));
-        assert_eq!(found, ["lc-core imports lc-crdt, which the drawing does not show"]);
+        assert_eq!(found, ["lc-core imports lc-crdt, which the crate graph does not allow"]);
     }
 
     #[test]
     fn a_vendor_outside_its_room_is_found() {
-        assert_eq!(findings(&graph(&[("lc-http", &["quinn"])])), ["lc-http names quinn, which only lc-net may"]);
+        assert_eq!(
+            findings(&graph(&[("lc-http", &["quinn"])])),
+            ["lc-http depends on quinn, which only lc-net may use"]
+        );
     }
 
     #[test]

@@ -14,7 +14,7 @@ use clap::Parser;
 use lc_sim::{Bug, FaultKind, FaultKinds, ReplicationOptions, ReplicationScenario, Report};
 use sum::Sum;
 
-/// Runs the real member code in simulated worlds, one per seed.
+/// Runs the real member code in simulated clusters, one per seed.
 #[derive(Parser)]
 #[command(name = "sim")]
 struct Options {
@@ -27,31 +27,31 @@ struct Options {
     /// Run this seed only and print its trace.
     #[arg(long)]
     seed: Option<u64>,
-    /// Stop after this many seconds of real time; 0 for no bound.
+    /// Stop after this many seconds of real time; 0 for no limit.
     #[arg(long, default_value_t = 0)]
     seconds_max: u64,
-    /// How long clients and faults are busy in each world, simulated seconds.
+    /// How long clients and faults are active in each run, in simulated seconds.
     #[arg(long, default_value_t = 20)]
     busy_seconds: u64,
-    /// Regions; by default 3 to 5, as the seed decides.
+    /// Number of regions; by default 3 to 5, depending on the seed.
     #[arg(long)]
     regions: Option<usize>,
-    /// Nodes in each region; by default one in most worlds and two in some, as the seed decides.
+    /// Nodes in each region; by default one or two, depending on the seed.
     #[arg(long, conflicts_with = "catalogue", value_parser = clap::value_parser!(u8).range(1..=4))]
     nodes_per_region: Option<u8>,
-    /// Kinds of faults: `all`, `none`, some by name with commas between them, or all but some: `-rot,-kill`.
+    /// Kinds of faults: `all`, `none`, a comma-separated list, or exclusions such as `-rot,-kill`.
     #[arg(long, default_value = "all", allow_hyphen_values = true)]
     faults: String,
-    /// Worlds to run at the same time; by default one per core.
+    /// Simulations to run in parallel; by default one per core.
     #[arg(long)]
     jobs: Option<usize>,
-    /// Tell members now and then to repair what differs from another, though nothing does.
+    /// Start a repair from another node occasionally, although no records differ.
     #[arg(long)]
     repairs: bool,
-    /// Put a bug into the world: a name, or `all` to see how many seeds each needs to be found.
+    /// Inject a seeded bug: a name, or `all` to see how many seeds it takes to find each.
     #[arg(long)]
     bug: Option<String>,
-    /// Run the catalogue scenario instead: the catalogue on its consensus group.
+    /// Run the catalogue scenario instead: the catalogue and its Raft group.
     #[arg(long)]
     catalogue: bool,
     /// Run the placement scenario instead: tables that only some regions may hold.
@@ -80,7 +80,7 @@ fn main() -> ExitCode {
         Ok(faults) => faults,
         Err(name) => {
             let all = FaultKind::ALL.map(FaultKind::name).join(", ");
-            eprintln!("there is no fault {name:?}; there are: {all}");
+            eprintln!("unknown fault {name:?}; the faults are: {all}");
             return ExitCode::from(2);
         }
     };
@@ -101,7 +101,7 @@ fn main() -> ExitCode {
         (None, Some(name)) => match Bug::named(name) {
             Some(bug) => hunt(&options, &scenario, &[bug]),
             None => {
-                eprintln!("there is no bug {name:?}; there are: {}", Bug::ALL.map(|bug| format!("{bug:?}")).join(", "));
+                eprintln!("unknown bug {name:?}; the bugs are: {}", Bug::ALL.map(|bug| format!("{bug:?}")).join(", "));
                 ExitCode::from(2)
             }
         },

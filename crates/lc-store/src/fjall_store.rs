@@ -98,10 +98,7 @@ impl FjallStore {
     fn now(&self, doing: &'static str) -> Result<RwLockReadGuard<'_, Option<Open>>, Error> {
         let open = self.open.read_recursive();
         if open.is_none() {
-            return Err(Error::Engine {
-                doing,
-                why: "it could not be opened again after the disk was full".to_owned(),
-            });
+            return Err(Error::Engine { doing, why: "it could not be reopened after the disk was full".to_owned() });
         }
         Ok(open)
     }
@@ -124,7 +121,7 @@ impl FjallStore {
             let open = self.now("rebuild the record store")?;
             let open = open.as_ref().expect("now() has looked");
             let number = open.number + 1;
-            let keyspace = open.keyspace(number).map_err(failed("begin a new record store"))?;
+            let keyspace = open.keyspace(number).map_err(failed("create a new record store"))?;
             write_all(&keyspace, rows).inspect_err(|_| drop(open.database.delete_keyspace(keyspace.clone())))?;
             (number, keyspace)
         };
@@ -238,7 +235,7 @@ impl Store for FjallStore {
         self.frozen.lock().drain(..).filter_map(|frozen| frozen.upgrade()).for_each(|frozen| frozen.let_go());
         // Closed first: the directory belongs to one database at a time.
         drop(open.take());
-        *open = Some(Open::again(&self.dir, &self.options).map_err(failed("open the record store again"))?);
+        *open = Some(Open::again(&self.dir, &self.options).map_err(failed("reopen the record store"))?);
         self.unwell.store(false, Ordering::Relaxed);
         Ok(())
     }
@@ -355,7 +352,7 @@ fn number_of(name: &str) -> Option<u64> {
 
 /// Writes all rows in one commit; the first that could not be read ends it.
 fn write_all(keyspace: &Keyspace, rows: RowIter<'_>) -> Result<(), Error> {
-    let mut ingestion = keyspace.start_ingestion().map_err(failed("begin to write a new record store"))?;
+    let mut ingestion = keyspace.start_ingestion().map_err(failed("start writing a new record store"))?;
     for row in rows {
         let (key, value) = row?;
         ingestion.write(key.as_ref(), value.as_ref()).map_err(failed("write a new record store"))?;

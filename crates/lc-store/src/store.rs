@@ -65,7 +65,7 @@ pub trait Store: Send + Sync + 'static {
     /// # Errors
     /// [`Error::Engine`] for a store that cannot do that.
     fn freeze(&self) -> Result<Arc<dyn Frozen>, Error> {
-        Err(Error::Engine { doing: "freeze rows", why: "this store cannot".to_owned() })
+        Err(Error::Engine { doing: "freeze rows", why: "not supported by this store".to_owned() })
     }
 
     /// How many reads found bytes that are not what was written, since the store was opened.
@@ -106,7 +106,7 @@ pub trait Store: Send + Sync + 'static {
     /// except after [`Error::Engine`], where only opening the store tells.
     fn rebuild(&self, rows: RowIter<'_>) -> Result<(), Error> {
         drop(rows);
-        Err(Error::Engine { doing: "rebuild the record store", why: "this store cannot".to_owned() })
+        Err(Error::Engine { doing: "rebuild the record store", why: "not supported by this store".to_owned() })
     }
 }
 

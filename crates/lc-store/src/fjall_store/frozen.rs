@@ -46,7 +46,7 @@ impl Frozen for FrozenRows {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let held = self.held.read();
         let held = held.as_ref().ok_or_else(gone)?;
-        let found = held.snapshot.get(&held.rows, key).map_err(unread("read a row as it was"));
+        let found = held.snapshot.get(&held.rows, key).map_err(unread("read a row from a snapshot"));
         let found = found.map_err(|error| self.counted(error))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
@@ -67,7 +67,7 @@ impl Frozen for FrozenRows {
 
 fn gone() -> Error {
     Error::Engine {
-        doing: "read rows as they were",
-        why: "the record store was opened again after a full disk, or rebuilt; begin again".to_owned(),
+        doing: "read rows from a snapshot",
+        why: "the record store was rebuilt, or reopened after a full disk".to_owned(),
     }
 }

@@ -86,6 +86,12 @@ pub fn key(number: u64) -> String {
     format!("key:{number:012}")
 }
 
+/// Appends a command.
+pub fn push_command(buffer: &mut Vec<u8>, words: &[&str]) {
+    buffer.extend_from_slice(format!("*{}\r\n", words.len()).as_bytes());
+    words.iter().for_each(|word| buffer.extend_from_slice(format!("${}\r\n{word}\r\n", word.len()).as_bytes()));
+}
+
 /// Appends `SET key value`.
 pub fn push_set(buffer: &mut Vec<u8>, key: &str, value: &str) {
     let head = format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${}\r\n", key.len(), value.len());

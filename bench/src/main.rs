@@ -13,6 +13,7 @@ mod fill;
 mod gets;
 mod lag;
 mod options;
+mod stalls;
 
 use std::process::ExitCode;
 
@@ -24,7 +25,8 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 const USAGE: &str = "lc-bench COMMAND
   fill --port P --keys N                                  write every key once, with 160-byte values
   gets --port P --keys N --connections C --depth D --seconds S    pipelines of D GETs of random keys
-  lag  --write-port P --read-port P --rate N --seconds S  replication lag of open-loop SETs";
+  lag  --write-port P --read-port P --rate N --seconds S  replication lag of open-loop SETs
+  stalls --port P --other-port P --keys N                 waits of bystanders during large commands; runs FLUSHALL";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -49,6 +51,7 @@ fn run(command: &str, options: &Options) -> Result<String, Failure> {
         "fill" => fill::run(options),
         "gets" => gets::run(options),
         "lag" => lag::run(options),
+        "stalls" => stalls::run(options),
         _ => Err(USAGE.into()),
     }
 }

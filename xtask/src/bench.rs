@@ -2,10 +2,11 @@
 //!
 //! Both stay up throughout and take turns (A, B, A, B), so that whatever else the machine does meets both.
 
+mod instructions;
 mod plan;
 mod probe;
 mod redis_trio;
-mod removal;
+mod stalls;
 mod table;
 mod watched;
 
@@ -42,17 +43,19 @@ fn measure(plan: &Plan) -> Result<Vec<Row>, Failure> {
     let redis = RedisTrio::start(&dir)?;
     let world = World::start("bench", DEFAULT_REGIONS, &[])?;
     let mut rows = vec![idle_memory(&world, plan)?];
-    rows.push(side_by_side(&world, &redis, plan, &plan.set_durable())?);
-    for load in plan.of_applications() {
-        rows.push(side_by_side(&world, &redis, plan, &load)?);
+    for load in [plan.set_durable()].into_iter().chain(plan.of_applications()) {
+        rows.push(side_by_side(&world, &redis, plan, &load)?.0);
     }
     fill(&world, &redis, plan)?;
-    rows.push(side_by_side(&world, &redis, plan, &plan.set_pipelined())?);
-    rows.push(side_by_side(&world, &redis, plan, &plan.get_pipelined())?);
+    let (rate, cpu) = side_by_side(&world, &redis, plan, &plan.set_pipelined())?;
+    rows.extend([rate, cpu.row("processor time per pipelined SET, all three regions")]);
+    rows.push(side_by_side(&world, &redis, plan, &plan.get_pipelined())?.0);
     rows.push(watched::watched(&world, plan, &plan.set_pipelined())?);
     rows.extend(lag_and_wan_bytes(&world, plan)?);
-    rows.push(removal::removal(&world, plan)?);
     rows.push(cores(&world, plan)?);
+    rows.extend(stalls::stalls(&world, plan)?);
+    drop((world, redis));
+    rows.extend(instructions::instructions(plan)?);
     Ok(rows)
 }
 
@@ -67,27 +70,72 @@ pub struct Load {
     target: f64,
 }
 
-fn side_by_side(world: &World, redis: &RedisTrio, plan: &Plan, load: &Load) -> Result<Row, Failure> {
-    let (mut ours, mut theirs, mut settling) = (Vec::new(), Vec::new(), Vec::new());
+/// Processor time per command in microseconds, of each process, the writer first.
+struct Cpu {
+    lightcone: Vec<f64>,
+    redis: Vec<f64>,
+}
+
+impl Cpu {
+    fn shown(processes: &[f64]) -> String {
+        processes.iter().map(|micros| format!("{micros:.1}")).collect::<Vec<_>>().join(" + ") + " µs"
+    }
+
+    fn row(&self, work: &str) -> Row {
+        let ratio = self.lightcone.iter().sum::<f64>() / self.redis.iter().sum::<f64>();
+        Row {
+            work: work.to_owned(),
+            lightcone: Cpu::shown(&self.lightcone),
+            redis: Cpu::shown(&self.redis),
+            result: format!("{ratio:.2}x"),
+            target: "<= 1.0x Redis".to_owned(),
+            met: ratio <= 1.0,
+            note: "the writer, then each receiver".to_owned(),
+        }
+    }
+}
+
+/// Runs one turn, adds the processor time that each process used to `micros`, and returns the turn's rate.
+fn turn(
+    pids: &[u32],
+    micros: &mut [f64],
+    commands: u64,
+    run: impl FnOnce() -> Result<f64, Failure>,
+) -> Result<f64, Failure> {
+    let seconds = || pids.iter().map(|pid| probe::cpu_seconds(*pid)).collect::<Result<Vec<_>, _>>();
+    let (before, rate) = (seconds()?, run()?);
+    for ((micros, before), after) in micros.iter_mut().zip(before).zip(seconds()?) {
+        *micros += (after - before) * 1e6 / commands as f64;
+    }
+    Ok(rate)
+}
+
+fn side_by_side(world: &World, redis: &RedisTrio, plan: &Plan, load: &Load) -> Result<(Row, Cpu), Failure> {
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let (pids, commands) = (world.server_pids()?, load.requests * u64::from(plan.repetitions));
+    let mut cpu = Cpu { lightcone: vec![0.0; pids.len()], redis: vec![0.0; redis.pids().len()] };
     for repetition in 1..=plan.repetitions {
         println!("{}: repetition {repetition} of {}", load.title, plan.repetitions);
-        theirs.push(redis_benchmark(redis.port(), plan, load)?);
-        redis.await_replicas()?;
-        ours.push(redis_benchmark(world.regions[0].resp_port, plan, load)?);
-        // Entries still under way to the other regions must not burden the next turn; how long it took is reported.
-        settling.push(probe::settle(world)?);
+        // A turn lasts until its writes are replicated, so that they burden no other turn.
+        theirs.push(turn(&redis.pids(), &mut cpu.redis, commands, || {
+            redis_benchmark(redis.port(), plan, load).and_then(|rate| redis.await_replicas().map(|()| rate))
+        })?);
+        ours.push(turn(&pids, &mut cpu.lightcone, commands, || {
+            redis_benchmark(world.regions[0].resp_port, plan, load).and_then(|rate| probe::settle(world).map(|_| rate))
+        })?);
     }
     let (ours, theirs) = (Spread::of(ours), Spread::of(theirs));
     let ratio = ours.median / theirs.median;
-    Ok(Row {
+    let row = Row {
         work: load.title.to_owned(),
         lightcone: ours.per_second(),
         redis: theirs.per_second(),
         result: format!("{ratio:.2}x"),
         target: format!(">= {:.1}x Redis", load.target),
         met: ratio >= load.target,
-        note: format!("regions converged {:.1} s after a run", Spread::of(settling).median),
-    })
+        note: format!("processor time {}; Redis {}", Cpu::shown(&cpu.lightcone), Cpu::shown(&cpu.redis)),
+    };
+    Ok((row, cpu))
 }
 
 fn redis_benchmark(port: u16, plan: &Plan, load: &Load) -> Result<f64, Failure> {

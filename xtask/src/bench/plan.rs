@@ -97,16 +97,15 @@ impl Plan {
     /// Each connection waits for each OK.
     pub fn set_durable(&self) -> Load {
         let title = "SET, no pipelining, durable before OK";
-        Load { title, command: &["set"], requests: self.durable_requests, depth: 1, target: 0.7 }
+        Load { title, command: &["set"], requests: self.durable_requests, depth: 1, target: 1.0 }
     }
 
     /// The commands on which queues, chats and locks rest, each connection waiting for each answer.
     pub fn of_applications(&self) -> [Load; 4] {
-        const SCRIPT: &str = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])";
         let load = |title, command| Load { title, command, requests: self.durable_requests, depth: 1, target: 0.8 };
         [
             load("LPUSH, no pipelining, durable before OK", &["lpush"]),
-            load("RPOP, no pipelining, durable before OK", &["rpop"]),
+            Load { target: 0.9, ..load("RPOP, no pipelining, durable before OK", &["rpop"]) },
             load("PUBLISH, no pipelining", &["PUBLISH", "news", "an order has come"]),
             load(
                 "EVAL of a SET and a GET, no pipelining, durable before OK",
@@ -115,10 +114,23 @@ impl Plan {
         ]
     }
 
+    /// The loads whose instructions are counted.
+    pub fn counted(&self) -> [Load; 5] {
+        let load =
+            |title, command| Load { title, command, requests: self.durable_requests / 2, depth: 16, target: 0.0 };
+        [
+            load("SET", &["set"]),
+            load("GET", &["get"]),
+            load("LPUSH", &["lpush"]),
+            load("RPOP", &["rpop"]),
+            load("EVAL of a SET and a GET", &["EVAL", SCRIPT, "1", "key:__rand_int__", "1"]),
+        ]
+    }
+
     /// Sixteen SETs per round trip.
     pub fn set_pipelined(&self) -> Load {
         let title = "SET, pipeline 16, durable before OK";
-        Load { title, command: &["set"], requests: self.pipelined_requests, depth: 16, target: 0.5 }
+        Load { title, command: &["set"], requests: self.pipelined_requests, depth: 16, target: 1.2 }
     }
 
     /// Sixteen GETs per round trip.
@@ -128,7 +140,9 @@ impl Plan {
             command: &["get"],
             requests: self.pipelined_requests * 2,
             depth: 16,
-            target: 0.8,
+            target: 1.3,
         }
     }
 }
+
+const SCRIPT: &str = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])";

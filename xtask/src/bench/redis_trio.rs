@@ -30,6 +30,11 @@ impl RedisTrio {
         self.base
     }
 
+    /// The processes, the primary first.
+    pub fn pids(&self) -> Vec<u32> {
+        self.children.iter().map(Child::id).collect()
+    }
+
     /// Waits until both replicas have everything.
     pub fn await_replicas(&self) -> Result<(), Failure> {
         let deadline = Instant::now() + Duration::from_secs(60);

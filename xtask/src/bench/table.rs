@@ -51,6 +51,7 @@ pub fn markdown(rows: &[Row], plan: &Plan) -> String {
     ];
     lines.extend(rows.iter().map(|row| {
         let met = if row.met { "yes" } else { "**no**" };
+        let met = if row.target.is_empty() { "" } else { met };
         let Row { work, lightcone, redis, result, target, note, .. } = row;
         format!("| {work} | {lightcone} | {redis} | {result} | {target} | {met} | {note} |")
     }));

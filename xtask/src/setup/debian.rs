@@ -52,6 +52,11 @@ pub fn promtool() -> Result<PathBuf, Failure> {
     Ok(program)
 }
 
+/// `valgrind` and `callgrind_control`.
+pub fn valgrind() -> Result<(), Failure> {
+    if process::on_path("callgrind_control") { Ok(()) } else { install(&["valgrind"]) }
+}
+
 /// Node.js with npm.
 pub fn node() -> Result<(), Failure> {
     if ["node", "npm"].into_iter().all(process::on_path) { Ok(()) } else { install(&["nodejs", "npm"]) }

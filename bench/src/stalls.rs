@@ -1,0 +1,111 @@
+//! How long a command on a large collection delays other clients, in its own region and in another one.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use crate::Failure;
+use crate::connection::{Connection, Replies, push_command};
+use crate::options::Options;
+
+/// A kind of data: its name, the start of the command that adds to it, and the words for one element, in which `#` is its
+/// number. Then the commands that are measured on it, of which the last one removes it.
+type Case = (&'static str, &'static str, &'static str, &'static [&'static str]);
+
+const CASES: &[Case] = &[
+    ("list", "RPUSH big", "#", &["LRANGE big 0 -1", "LTRIM big 0 9"]),
+    ("hash", "HSET big", "# #", &["HGETALL big", "DEL big"]),
+    ("set", "SADD big", "#", &["COPY big copy", "DEL big copy"]),
+    ("sorted set", "ZADD big", "# #", &["ZRANGE big 0 -1", "ZREMRANGEBYRANK big 0 99999", "DEL big"]),
+    ("database", "MSET", "key:# #", &["KEYS none*", "FLUSHALL"]),
+];
+
+/// Runs every case with `--keys` elements. Removes all keys of the database.
+pub fn run(options: &Options) -> Result<String, Failure> {
+    let (ports, keys) = ([options.port("port")?, options.port("other-port")?], options.needed("keys")?);
+    let mut results = Vec::new();
+    for (kind, start, element, commands) in CASES {
+        let mut client = Client::open(ports[0])?;
+        client.call(&["FLUSHALL"])?;
+        for first in (0..keys).step_by(ELEMENTS_AT_ONCE) {
+            let numbers = (first..keys).take(ELEMENTS_AT_ONCE);
+            let elements: Vec<String> = numbers.map(|number| element.replace('#', &number.to_string())).collect();
+            client.call(
+                &start.split(' ').chain(elements.iter().flat_map(|words| words.split(' '))).collect::<Vec<_>>(),
+            )?;
+        }
+        for command in *commands {
+            await_replication(ports)?;
+            let (took, [here, there]) = measure(ports, &command.split(' ').collect::<Vec<_>>())?;
+            let [took, here, there] = [took, here, there].map(|time| time.as_secs_f64() * 1000.0);
+            results.push(format!(
+                r#"{{"kind": "{kind}", "command": "{command}", "took_ms": {took:.1}, "here_ms": {here:.1}, "there_ms": {there:.1}}}"#
+            ));
+        }
+    }
+    Ok(format!("{{\"commands\": [{}]}}", results.join(", ")))
+}
+
+/// The command's latency, and the longest wait of a bystander at each port until the command has been replicated.
+fn measure(ports: [u16; 2], words: &[&str]) -> Result<(Duration, [Duration; 2]), Failure> {
+    let done = &AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let bystanders = ports.map(|port| scope.spawn(move || longest_wait(port, done)));
+        let start = Instant::now();
+        let took = Client::open(ports[0]).and_then(|mut client| client.call(words)).map(|_| start.elapsed());
+        let replicated = await_replication(ports);
+        done.store(true, Ordering::Relaxed);
+        let [here, there] = bystanders.map(|bystander| bystander.join().expect("a bystander returns its failure"));
+        replicated.and(Ok((took?, [here?, there?])))
+    })
+}
+
+/// The bystander deletes a key that does not exist. That takes the node's lock as any write does, and stores nothing.
+fn longest_wait(port: u16, done: &AtomicBool) -> Result<Duration, Failure> {
+    let (mut client, mut longest) = (Client::open(port)?, Duration::ZERO);
+    while !done.load(Ordering::Relaxed) {
+        let start = Instant::now();
+        client.call(&["DEL", "absent"])?;
+        longest = longest.max(start.elapsed());
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    Ok(longest)
+}
+
+/// Waits until a new write at the first port is visible at the second, and with it all earlier writes.
+fn await_replication(ports: [u16; 2]) -> Result<(), Failure> {
+    let (mut writer, mut reader) = (Client::open(ports[0])?, Client::open(ports[1])?);
+    let marker = format!("marker:{}", std::time::UNIX_EPOCH.elapsed()?.as_nanos());
+    writer.call(&["SET", &marker, "1"])?;
+    let deadline = Instant::now() + REPLICATION_TIMEOUT;
+    while reader.call(&["EXISTS", &marker])? != ":1" {
+        if Instant::now() > deadline {
+            return Err(format!("a write did not reach port {} in {REPLICATION_TIMEOUT:?}", ports[1]).into());
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    Ok(())
+}
+
+struct Client(Connection, Replies);
+
+impl Client {
+    fn open(port: u16) -> Result<Client, Failure> {
+        let connection = Connection::open(port)?;
+        let replies = connection.replies()?;
+        Ok(Client(connection, replies))
+    }
+
+    /// Returns the first line of the reply, which is a single value or an array of strings.
+    fn call(&mut self, words: &[&str]) -> Result<String, Failure> {
+        let mut request = Vec::new();
+        push_command(&mut request, words);
+        self.0.send(&request)?;
+        let line = self.1.line()?;
+        let elements: u64 = line.strip_prefix('*').map_or(Ok(0), str::parse)?;
+        (0..elements).try_for_each(|_| self.1.bulk().map(drop))?;
+        Ok(line)
+    }
+}
+
+const ELEMENTS_AT_ONCE: usize = 1000;
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(120);

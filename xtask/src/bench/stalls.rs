@@ -1,0 +1,29 @@
+//! How long commands on a large collection delay other clients.
+
+use super::plan::Plan;
+use super::probe;
+use super::table::Row;
+use crate::failure::Failure;
+use crate::world::World;
+
+/// One row for each command. Leaves the cluster empty.
+pub fn stalls(world: &World, plan: &Plan) -> Result<Vec<Row>, Failure> {
+    println!("commands on {} elements", plan.keys);
+    let [here, there] = [0, 1].map(|region| u64::from(world.regions[region].resp_port));
+    let measured = probe::load("stalls", &[("port", here), ("other-port", there), ("keys", plan.keys)])?;
+    let row = |measured: &serde_json::Value| {
+        let [kind, command] = ["kind", "command"].map(|name| measured[name].as_str().unwrap_or_default());
+        let [took, here, there] =
+            ["took_ms", "here_ms", "there_ms"].map(|name| measured[name].as_f64().unwrap_or(f64::NAN));
+        Row {
+            work: format!("longest wait of another client during `{command}`, {kind} of {}", plan.keys),
+            lightcone: format!("{here:.0} ms; {there:.0} ms in another region"),
+            redis: String::new(),
+            result: format!("{:.0} ms", here.max(there)),
+            target: "<= 50 ms".to_owned(),
+            met: here <= 50.0 && there <= 50.0,
+            note: format!("the command took {took:.0} ms"),
+        }
+    };
+    Ok(measured["commands"].as_array().into_iter().flatten().map(row).collect())
+}

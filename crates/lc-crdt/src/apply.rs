@@ -4,9 +4,9 @@ use bytes::Bytes;
 use lc_core::Dot;
 
 use crate::deletion::{Resets, delete, keys, remove_span};
-use crate::late;
 use crate::row::{element_row, expiry_row, head_row, score_row};
 use crate::{Added, Address, Cell, Entry, Head, Kind, Meeting, Op, Reset, RowError, Rows, Sibling, Stamp};
+use crate::{bulk, late};
 
 /// Applies a whole entry. Its dependencies must have been applied. Applying it again over a later state, followed by
 /// all later entries, ends in that state again (recovery relies on it).
@@ -47,6 +47,7 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
         }),
         Op::Clear { resets } => {
             let resets = Resets::new(resets);
+            bulk::remove_keys(rows, stamp, &resets)?;
             let keys = keys(rows, 0, &|_| true)?;
             keys.iter().try_for_each(|key| delete(rows, stamp, key, &resets, &|_, _| true))
         }

@@ -4,11 +4,13 @@ use std::collections::HashSet;
 use std::ops::Range;
 
 use bytes::Bytes;
+use lc_core::Dot;
 
 use crate::apply::{StoredHead, change_cell};
+use crate::bulk::{self, Collection};
 use crate::cell::{plain_at, plain_score};
 use crate::late::gone;
-use crate::row::{element_of, element_prefix, head_of, head_span, past, score_row, score_span};
+use crate::row::{element_of, element_prefix, element_row, head_of, head_row, head_span, past, score_row, score_span};
 use crate::{Address, Cell, ElementReset, Kind, Reset, RowError, Rows, Stamp};
 
 /// The increments that a deletion saw, of many cells, sorted by cell for lookup.
@@ -19,6 +21,15 @@ impl<'a> Resets<'a> {
         let mut sorted: Vec<&ElementReset> = resets.iter().collect();
         sorted.sort_by(|one, other| one.at.cmp(&other.at));
         Resets(sorted)
+    }
+
+    /// The rows of cells with a reset that `stamp` does not cover. The deletion leaves their increments.
+    pub(crate) fn unseen_rows(&self, stamp: &Stamp<'_>) -> impl Iterator<Item = Vec<u8>> {
+        let unseen = self.0.iter().filter(|cell| !stamp.saw(Dot::new(cell.reset.replica, cell.reset.seq)));
+        unseen.map(|ElementReset { at, .. }| match at.kind {
+            Kind::String => head_row(&at.key),
+            kind => element_row(&at.key, kind, &at.field),
+        })
     }
 
     fn of(&self, at: &Address) -> Vec<Reset> {
@@ -42,8 +53,9 @@ pub(crate) fn delete(
     }
     let mut removed = [0; Kind::COLLECTIONS.len()];
     for (kind, removed) in Kind::COLLECTIONS.into_iter().zip(&mut removed) {
-        if stored.head.length(kind) > 0 {
-            *removed = Elements { stamp, key, kind, resets, open }.remove(rows, &Names::All)?;
+        let length = stored.head.length(kind);
+        if length > 0 {
+            *removed = Elements { stamp, key, kind, length, resets, open }.remove(rows, &Names::All)?;
         }
     }
     stored.change(rows, key, |head| {
@@ -72,7 +84,7 @@ pub(crate) fn remove_span(
     if stored.head.length(kind) == 0 {
         return Ok(());
     }
-    let elements = Elements { stamp, key, kind, resets: &Resets(Vec::new()), open };
+    let elements = Elements { stamp, key, kind, length: stored.head.length(kind), resets: &Resets(Vec::new()), open };
     let removed = elements.remove(rows, &Names::Within(names))?;
     stored.change(rows, key, |head| {
         let length = &mut head.lengths[kind as usize - 1];
@@ -109,6 +121,7 @@ struct Elements<'a> {
     stamp: &'a Stamp<'a>,
     key: &'a Bytes,
     kind: Kind,
+    length: u64,
     resets: &'a Resets<'a>,
     open: &'a dyn Fn(Kind, &[u8]) -> bool,
 }
@@ -121,8 +134,10 @@ impl Elements<'_> {
             Names::All => (prefix.clone(), past(&prefix)),
             Names::Within(names) => ([&prefix, names.start.as_ref()].concat(), [&prefix, names.end.as_ref()].concat()),
         };
+        let collection = Collection { key: self.key, kind: self.kind, length: self.length, rows: from..to };
+        let removed_in_bulk = bulk::remove_elements(rows, self.stamp, self.resets, &collection)?;
         let (mut removed, mut scores) = (0, HashSet::new());
-        each_row(rows, &from, &to, &mut |rows, row, value| {
+        each_row(rows, &collection.rows.start, &collection.rows.end, &mut |rows, row, value| {
             match self.remove_one(rows, prefix.len(), row, value)? {
                 Left::Nothing => removed += 1,
                 Left::Element => {}
@@ -135,7 +150,7 @@ impl Elements<'_> {
         if self.kind == Kind::Sorted && removed > 0 {
             self.remove_scores(rows, &scores)?;
         }
-        Ok(removed)
+        Ok(removed_in_bulk + removed)
     }
 
     fn remove_one(&self, rows: &mut dyn Rows, prefix: usize, row: Vec<u8>, value: Bytes) -> Result<Left, RowError> {
@@ -210,7 +225,11 @@ fn each_row(rows: &mut dyn Rows, from: &[u8], to: &[u8], visit: &mut Visit<'_>) 
         let Some((last, _)) = some.last() else { return Ok(()) };
         from.clone_from(last);
         from.push(0);
+        let is_last = some.len() < ROWS_AT_ONCE;
         some.drain(..).try_for_each(|(row, value)| visit(rows, row, value))?;
+        if is_last {
+            return Ok(());
+        }
     }
 }
 

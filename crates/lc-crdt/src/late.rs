@@ -62,6 +62,22 @@ pub(crate) fn gone(rows: &mut dyn Rows, key: &[u8], id: &[u8]) -> Result<(), Row
     Ok(())
 }
 
+/// Forgets the notes of all entries for whose id `is_removed` holds.
+pub(crate) fn forget(rows: &mut dyn Rows, key: &[u8], is_removed: &dyn Fn(&[u8]) -> bool) -> Result<(), RowError> {
+    let (begin, mut ids) = (note(key, 0, b""), Vec::new());
+    rows.scan(&begin, &note(key, 1, b""), &mut |row, _| {
+        ids.extend(Some(&row[begin.len()..]).filter(|id| is_removed(id)).map(<[u8]>::to_vec));
+        true
+    })?;
+    ids.iter().try_for_each(|id| gone(rows, key, id))
+}
+
+/// The rows that note an entry; none unless it came late.
+pub(crate) fn notes_of(rows: &dyn Rows, key: &[u8], id: &[u8]) -> Result<Vec<(Vec<u8>, Bytes)>, RowError> {
+    let Some(place) = place_of_late(rows, key, id)? else { return Ok(Vec::new()) };
+    Ok(vec![(note(key, 1, &[place.as_ref(), id].concat()), Bytes::new()), (note(key, 0, id), place)])
+}
+
 /// The late entry that came last.
 pub fn last_late(rows: &dyn Rows, key: &[u8]) -> Result<Option<Late>, RowError> {
     let (begin, mut found) = (note(key, 1, b""), None);

@@ -10,6 +10,7 @@
 //! for the whole replica replaces per-key vectors and tombstones, because entries arrive in causal order.
 
 mod apply;
+mod bulk;
 mod cell;
 mod contexts;
 mod counter;
@@ -33,6 +34,7 @@ mod span_rows;
 mod tail;
 
 pub use apply::{StoredHead, apply, apply_op};
+pub use bulk::{BulkRows, RowRange, count_rows};
 pub use cell::{Cell, Sibling, Visible, score_of_value};
 pub use contexts::Contexts;
 pub use counter::Count;

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use lc_core::wire::{put_varint, varint_of};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{Address, Kind, Sibling};
+use crate::{Address, BulkRows, Kind, Sibling};
 
 /// Rows could not be read or do not decode. The node must not trust its store any more.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -58,6 +58,16 @@ pub trait Rows {
 
     /// The number of existing keys, if the store keeps count.
     fn key_count(&self) -> Option<u64> {
+        None
+    }
+
+    /// False if no element of this collection has increments. A store that does not know answers true.
+    fn may_have_increments(&self, _key: &[u8], _kind: Kind) -> bool {
+        true
+    }
+
+    /// Bulk removal, if the store can do it at this moment. It must not offer it while an op applies to only some cells.
+    fn bulk(&mut self) -> Option<&mut dyn BulkRows> {
         None
     }
 

@@ -8,7 +8,7 @@ use lc_core::limits::{KEY_BYTES_MAX, SIBLINGS_WRITTEN_MAX};
 use lc_core::{Dot, Level};
 use lc_crdt::{
     Added, Address, Cell, ElementReset, Head, Kind, Merge, Number, Op, Reset, Rows, Stamp, StoredHead, Visible,
-    apply_op,
+    apply_op, head_of, head_span,
 };
 use lc_policy::{Tables, table_of};
 
@@ -431,11 +431,12 @@ impl<'a> Txn<'a> {
     /// Removes every key.
     pub fn clear(&mut self) -> Result<(), Error> {
         let mut keys = Vec::new();
-        let always = View::new(self.rows, 0, 0);
-        always.each_key(0, &mut |_, key, head| {
-            // Plain strings have no increments; every other key has to be checked for them.
-            if !head.string.counts.is_empty() || head.has_elements() {
-                keys.push(Bytes::copy_from_slice(key));
+        let (from, to) = head_span(0);
+        self.rows.scan(&from, &to, &mut |row, bytes| {
+            // Plain strings have no increments, and are not even decoded. An undecodable head fails below.
+            let is_without = |head: Head| head.string.counts.is_empty() && !head.has_elements();
+            if !Cell::is_plain_row(bytes) && !Head::decode(bytes.clone()).is_ok_and(is_without) {
+                keys.push(Bytes::copy_from_slice(head_of(row)));
             }
             true
         })?;
@@ -548,7 +549,7 @@ impl<'a> Txn<'a> {
         let Some(head) = always.stored_head(key)? else { return Ok(()) };
         push_resets(resets, &Address::string(Bytes::copy_from_slice(key)), head.string.resets());
         for kind in [Kind::Hash, Kind::Sorted] {
-            if head.length(kind) > 0 {
+            if head.length(kind) > 0 && self.rows.may_have_increments(key, kind) {
                 self.collect_element_resets(key, kind, resets)?;
             }
         }

@@ -14,6 +14,7 @@ use lc_policy::{Tables, is_mark};
 
 use crate::{Error, Room};
 
+mod budget;
 mod lists;
 mod streams;
 

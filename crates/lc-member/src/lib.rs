@@ -30,6 +30,7 @@ pub use identity::Identity;
 pub use member::clock_watch::{Apart, ClockWatch};
 pub use member::failover::leases::LeasePulse;
 pub use member::failover::readiness::Readiness;
+pub use member::reads::long_reads::LongRead;
 pub use member::storage::salvage::open_records;
 pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,
@@ -39,5 +40,5 @@ pub use member::{
 };
 pub use outgoing::{Label, Outgoing, Withheld};
 pub use request::Request;
-pub use settings::{DiskBounds, Peer, Settings};
+pub use settings::{BULK_REMOVAL_ROWS_MIN, DiskBounds, Peer, Settings};
 pub use wire::{Frame, FrameError, MAX_FRAME_BYTES};

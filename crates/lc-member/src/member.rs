@@ -486,9 +486,13 @@ impl Member {
             self.remove_expired(now, wall_ms);
         }
         self.forget_old_conflicts(right_ms);
+        if self.has_exact_rows() {
+            self.records.enable_bulk_removal(self.settings.bulk_removal_rows_min, self.replicator.applied());
+        }
         // Both read all rows, and during disk repair some are missing.
         if !self.is_rebuilding() && self.records.missing.is_empty() {
             self.walk_placements();
+            self.records.search_increments();
             self.recount(now);
         }
     }
@@ -498,6 +502,7 @@ impl Member {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.recounts_at_once();
+        let goes_through_rows = goes_through_rows || self.records.is_searching_increments();
         waits || gives_out || goes_through_rows || self.is_filling() || self.is_rebuilding()
     }
 
@@ -553,8 +558,10 @@ impl Member {
         let ended = self.ended_before(entry);
         self.look_for_popped_twice();
         // Replication counts it as applied from here on, so a failure must stop this member for good.
+        self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
         let applied = disk_repair::apply_readable(&mut self.records, &self.state_transfer.ranges, entry)
             .map_err(|error| error.to_string());
+        self.records.set_writer(None);
         if self.tables.has_primaries() {
             let keys = entry.ops.iter().filter_map(lc_crdt::Op::key);
             keys.for_each(|key| self.exchange.recently.changed(key_hash(key), entry.dot));

@@ -11,6 +11,8 @@
 //!        write, before a reply may leave.
 //! Never: a lock, a task, a clock. The caller waits and hands in the member: a connection in `lc-node`, a client in `lc-sim`.
 
+use std::ops::ControlFlow;
+
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::JoinedKeys;
 use lc_db::{Again, Demand, Error, Promise, Receipt, Reply, Source, View};
@@ -18,6 +20,7 @@ use lc_journal::Position;
 use lc_policy::{Ack, Copies};
 use lc_repl::Time;
 
+use crate::LongRead;
 use crate::{Delivered, Member, Outgoing, Settled, Ticket};
 
 mod read_keys;
@@ -104,6 +107,27 @@ impl Request {
         self.read_keys.set(if member.all_plain() { &[] } else { keys });
         self.must_wait(wait);
         outcome
+    }
+
+    /// Whether the next read runs over rows that other regions sent, so that [`Request::read_again`] cannot repeat it.
+    pub fn reads_merged(&self) -> bool {
+        matches!(self.step, Step::Merged(..))
+    }
+
+    /// Repeats a read that was stopped because it is long. `Continue`: the caller releases the member, and runs the
+    /// read on the snapshot.
+    pub fn read_again(
+        &mut self,
+        member: &mut Member,
+        moment: (u64, u64),
+        keys: &[&[u8]],
+        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
+    ) -> ControlFlow<Result<Reply, Error>, LongRead> {
+        let long_read = member.long_read(moment, keys);
+        let mut run_unless_deferred = |view: &View<'_>| if long_read.is_some() { Ok(Reply::Nil) } else { run(view) };
+        let (outcome, wait) = member.read(moment.0, moment.1, keys, &mut run_unless_deferred);
+        self.must_wait(wait);
+        long_read.filter(|_| outcome.is_ok()).map_or(ControlFlow::Break(outcome), ControlFlow::Continue)
     }
 
     /// A read over records that other regions sent, or after waiting for them, or the first one after such a command.

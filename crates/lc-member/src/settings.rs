@@ -26,6 +26,8 @@ pub struct Settings {
     pub max_offset_ms: u64,
     /// Changed rows in memory above which they are written to the store.
     pub dirty_bytes_max: usize,
+    /// A deletion of at least this many rows takes effect at once, and the next flush frees them.
+    pub bulk_removal_rows_min: u64,
     /// The row table's own settings.
     pub table: lc_store::TableOptions,
     /// How much of the disk is left alone, and how much the journal may have.
@@ -49,6 +51,7 @@ impl Settings {
             tables: Arc::default(),
             max_offset_ms: 60_000,
             dirty_bytes_max: 256 << 20,
+            bulk_removal_rows_min: BULK_REMOVAL_ROWS_MIN,
             table: lc_store::TableOptions::default(),
             disk: DiskBounds::default(),
             journal: lc_journal::Options::default(),
@@ -61,6 +64,9 @@ impl Settings {
         self.peers.iter().map(|peer| peer.region.as_str()).chain([self.region.as_str()])
     }
 }
+
+/// The default of [`Settings::bulk_removal_rows_min`]. Removing this many rows one by one takes a few milliseconds.
+pub const BULK_REMOVAL_ROWS_MIN: u64 = 4096;
 
 /// Another node.
 #[derive(Clone, PartialEq, Eq, Debug)]

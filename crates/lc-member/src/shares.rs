@@ -4,14 +4,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_crdt::{Digest, key_of_row};
+use lc_crdt::{Digest, RowRange, key_of_row};
 use lc_policy::{Table, Tables};
+use lc_store::RangeId;
 
 /// One node's digests of such tables. Empty and idle where every table is everywhere.
 pub(crate) struct Shares {
     region: String,
     sums: Vec<(Arc<Table>, Digest)>,
     walk: Walk,
+    /// Removed ranges whose rows are still in a digest, each with its index in `sums`.
+    pending: Vec<(RangeId, usize)>,
 }
 
 /// How far the rows have been walked over. Rows before the place are in the digests, rows behind it are not.
@@ -26,7 +29,16 @@ impl Shares {
     pub(crate) fn new(region: &str, tables: &Tables) -> Shares {
         let walk = if tables.restricted().is_empty() { Walk::Done } else { Walk::At(FIRST_ROW.to_vec()) };
         let sums = tables.restricted().iter().map(|table| (table.clone(), Digest::default())).collect();
-        Shares { region: region.to_owned(), sums, walk }
+        Shares { region: region.to_owned(), sums, walk, pending: Vec::new() }
+    }
+
+    /// Forgets the digests, and walks over all rows again.
+    pub(crate) fn restart(&mut self) {
+        if !self.sums.is_empty() {
+            self.sums.iter_mut().for_each(|(_, sum)| *sum = Digest::default());
+            self.pending.clear();
+            self.walk = Walk::At(FIRST_ROW.to_vec());
+        }
     }
 
     /// Whether the digests are those of `tables`.
@@ -49,16 +61,31 @@ impl Shares {
         self.add(tables, row, old, new);
     }
 
+    /// Accounts for a removed range of one key's rows, which lies entirely before or after the walk's position.
+    pub(crate) fn range_removed(&mut self, tables: &Tables, id: RangeId, range: &RowRange) {
+        if self.walk_from().is_none_or(|place| range.start.as_slice() < place) {
+            self.pending.extend(self.index_of(tables, &range.start).map(|index| (id, index)));
+        }
+    }
+
+    /// Takes the digest of a removed range's rows, which a flush has computed.
+    pub(crate) fn settle(&mut self, id: RangeId, sum: u128) {
+        for (_, index) in self.pending.extract_if(.., |(pending, _)| *pending == id) {
+            self.sums[index].1.0 = self.sums[index].1.0.wrapping_sub(sum);
+        }
+    }
+
     fn add(&mut self, tables: &Tables, row: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) {
-        let Some(key) = key_of_row(row) else { return };
-        let table = tables.of_key(key);
+        if let Some(index) = self.index_of(tables, row) {
+            self.sums[index].1.replace(row, old, new);
+        }
+    }
+
+    /// The index of the digest that includes a row.
+    fn index_of(&self, tables: &Tables, row: &[u8]) -> Option<usize> {
         // Rows that must not be here are about to be removed, and are in no digest.
-        if !table.receives(&self.region) {
-            return;
-        }
-        if let Some((_, sum)) = self.sums.iter_mut().find(|(other, _)| other.name == table.name) {
-            sum.replace(row, old, new);
-        }
+        let table = Some(tables.of_key(key_of_row(row)?)).filter(|table| table.receives(&self.region))?;
+        self.sums.iter().position(|(other, _)| other.name == table.name)
     }
 
     /// The row from which the walk goes on; `None`: it has seen every row.

@@ -41,6 +41,10 @@ impl Watches {
         WatchStamp::new(self.version, life_of(head).1, now_ms)
     }
 
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.keys.keys()
+    }
+
     pub(crate) fn unwatch(&mut self, key: &[u8]) {
         if let Some(watched) = self.keys.get_mut(key) {
             watched.clients -= 1;

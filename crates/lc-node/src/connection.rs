@@ -1,6 +1,7 @@
 //! A client's connection to the node.
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,8 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_db::{Again, Demand, Engine, Error, Host, Promise, Receipt, Reply, Session, Turn, Txn, View, WatchStamp};
-use lc_member::{Member, Request};
+use lc_member::{LongRead, Member, Request};
 use lc_policy::Tables;
+use tokio::runtime::{Handle, RuntimeFlavor::MultiThread};
 use tokio::sync::watch;
 
 use crate::clients::{Client, NOT_UNBLOCKED, WITH_ERROR};
@@ -238,6 +240,28 @@ impl Connection {
     }
 }
 
+type Read<'a> = dyn FnMut(&View<'_>) -> Result<Reply, Error> + 'a;
+
+/// Wraps a read so that it stops and sets `is_long` before it holds the lock for too long.
+fn briefly<'a>(run: &'a mut Read<'_>, is_long: &'a mut bool) -> impl FnMut(&View<'_>) -> Result<Reply, Error> + 'a {
+    move |view| {
+        let outcome = view.read_briefly(run);
+        *is_long = outcome.is_none();
+        outcome.unwrap_or(Ok(Reply::Nil))
+    }
+}
+
+/// Runs a long read on its snapshot. The runtime moves this thread's other connections elsewhere meanwhile.
+#[cold]
+fn finish_long_read(again: ControlFlow<Result<Reply, Error>, LongRead>, run: &mut Read<'_>) -> Result<Reply, Error> {
+    let has_other_threads = Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == MultiThread);
+    match again {
+        ControlFlow::Break(outcome) => outcome,
+        ControlFlow::Continue(read) if has_other_threads => tokio::task::block_in_place(|| read.run(run)),
+        ControlFlow::Continue(read) => read.run(run),
+    }
+}
+
 impl Drop for Connection {
     fn drop(&mut self) {
         self.node.clients.leave(self.client.id);
@@ -251,7 +275,16 @@ impl Engine for Connection {
 
     fn read(&mut self, keys: &[&[u8]], run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
         let moment = (self.node.wall_ms(), self.node.seed());
-        self.request.read(&self.node.member.read(), moment, keys, run)
+        if self.request.reads_merged() {
+            return self.request.read(&self.node.member.read(), moment, keys, run);
+        }
+        let mut is_long = false;
+        let outcome = self.request.read(&self.node.member.read(), moment, keys, &mut briefly(run, &mut is_long));
+        if !is_long {
+            return outcome;
+        }
+        let again = self.request.read_again(&mut self.node.member.write(), moment, keys, run);
+        finish_long_read(again, run)
     }
 
     fn read_latest(
@@ -264,10 +297,17 @@ impl Engine for Connection {
         self.hold = None;
         let moment = (self.node.wall_ms(), self.node.seed());
         let mut member = self.node.member.write();
-        let outcome = self.request.read_latest(&mut member, self.node.now(), moment, (keys, promise), run);
+        let (now, mut is_long) = (self.node.now(), false);
+        let outcome =
+            self.request.read_latest(&mut member, now, moment, (keys, promise), &mut briefly(run, &mut is_long));
         let hold = self.request.take_hold();
         self.hold = hold.map(|ticket| Hold(self.node.waiting.enter(&self.node, ticket)));
-        outcome
+        if !is_long {
+            return outcome;
+        }
+        let again = self.request.read_again(&mut member, moment, keys, run);
+        drop(member);
+        finish_long_read(again, run)
     }
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {

@@ -44,6 +44,8 @@ pub struct Status {
     pub durable: BTreeMap<String, u64>,
     /// Digest of all records at `applied`, hexadecimal. Nodes with equal vectors must have equal digests.
     pub digest: String,
+    /// True for a moment after a large deletion, while `digest` still includes the deleted rows and cannot be compared.
+    pub digest_pending: bool,
     /// Number of keys.
     pub keys: u64,
     /// Expired keys that are not removed yet.
@@ -337,6 +339,7 @@ impl Node {
             applied_text: snapshot.applied.to_string(),
             durable: named(&snapshot.durable),
             digest: format!("{:032x}", snapshot.digest),
+            digest_pending: snapshot.digest_pending,
             keys: snapshot.keys,
             keys_ended: snapshot.keys_ended,
             hlc: snapshot.hlc.to_string(),

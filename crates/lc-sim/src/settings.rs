@@ -22,6 +22,8 @@ pub(crate) fn settings(rng: &Rng, index: usize, layout: Layout) -> Settings {
         peers: peers.collect(),
         max_offset_ms: 500,
         dirty_bytes_max: 1,
+        // Every other member removes even small collections in bulk, so that the digests compare both ways.
+        bulk_removal_rows_min: if index.is_multiple_of(2) { 2 } else { u64::MAX },
         table: lc_store::TableOptions { cache_bytes: 4096, hash_seed: 1 },
         journal: lc_journal::Options {
             segment_bytes: 4096 << rng.below(6),

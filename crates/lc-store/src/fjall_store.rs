@@ -12,6 +12,7 @@ mod frozen;
 mod opening;
 mod reclaim;
 mod table_file;
+mod tombstones;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,8 +25,8 @@ use fjall::config::PartitioningPolicy;
 use fjall::{Database, Guard, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
-use crate::store::{Checked, is_span};
-use crate::{Aside, Error, Frozen, Row, RowChange, RowIter, Store};
+use crate::store::{KeyCheck, is_span};
+use crate::{Aside, ChangeIter, Error, Frozen, Row, RowChange, RowIter, Sink, Store};
 use frozen::FrozenRows;
 
 /// Sizes of a [`FjallStore`].
@@ -142,7 +143,15 @@ impl FjallStore {
         error
     }
 
-    fn scan_from<'a>(&'a self, from: &[u8], to: Option<&[u8]>, down: bool, counts: bool) -> RowIter<'a> {
+    fn scan_from(&self, from: &[u8], to: Option<&[u8]>, down: bool, counts: bool) -> RowIter<'_> {
+        let rows = self.scan_by(visible_rows, from, to, down);
+        Box::new(rows.map(move |row| match row {
+            Ok((key, value)) => Ok((key, value.unwrap_or_default())),
+            Err(error) => Err(if counts { self.counted(error) } else { error }),
+        }))
+    }
+
+    fn scan_by(&self, start: Start, from: &[u8], to: Option<&[u8]>, down: bool) -> ChangeIter<'_> {
         if !is_span(from, to) {
             return Box::new(std::iter::empty());
         }
@@ -151,32 +160,30 @@ impl FjallStore {
             Err(error) => return Box::new(std::iter::once(Err(error))),
         };
         let mut scan = Scan {
-            rows: range(rows_of(&open), from, to),
+            step: start(rows_of(&open), from, to, down),
+            start,
             span: (from.to_owned(), to.map(<[u8]>::to_owned)),
-            last: None,
+            last: Vec::new(),
             down,
             open,
         };
-        Box::new(std::iter::from_fn(move || {
-            let found = patiently(|again| scan.next(again)).transpose()?;
-            Some(found.map_err(|error| if counts { self.counted(error) } else { error }))
-        }))
+        Box::new(std::iter::from_fn(move || patiently(|again| scan.next(again)).transpose()))
     }
 
-    fn commit_now(&self, rows: &mut dyn Iterator<Item = &RowChange>) -> Result<(), Error> {
+    fn commit_now(&self, produce: &mut dyn FnMut(&mut Sink<'_>) -> Result<(), Error>) -> Result<(), Error> {
         let open = self.now("commit rows")?;
         let keyspace = rows_of(&open);
         wait_for_compaction(open.as_ref().expect("now() has looked"));
         let mut ingestion = keyspace.start_ingestion().map_err(failed("begin a commit"))?;
-        let mut checked = Checked::new(rows);
-        for (key, value) in checked.by_ref() {
+        let mut keys = KeyCheck::default();
+        produce(&mut |key, value| {
+            keys.check(key)?;
             let written = match value {
-                Some(value) => ingestion.write(key.as_ref(), value.as_ref()),
-                None => ingestion.write_tombstone(key.as_ref()),
+                Some(value) => ingestion.write(key, value),
+                None => ingestion.write_tombstone(key),
             };
-            written.map_err(failed("write rows"))?;
-        }
-        checked.end()?;
+            written.map_err(failed("write rows"))
+        })?;
         ingestion.finish().map_err(failed("commit rows"))
     }
 }
@@ -201,6 +208,10 @@ impl Store for FjallStore {
         self.scan_from(from, to, true, true)
     }
 
+    fn scan_with_tombstones(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> ChangeIter<'_> {
+        Box::new(self.scan_by(tombstones::scan, from, to, down).map(|row| row.map_err(|error| self.counted(error))))
+    }
+
     fn look(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
         self.scan_from(from, to, down, false)
     }
@@ -212,8 +223,13 @@ impl Store for FjallStore {
     }
 
     fn commit(&self, rows: &mut dyn Iterator<Item = &RowChange>) -> Result<(), Error> {
+        let mut rows = rows.fuse();
+        self.commit_with(&mut |sink| rows.try_for_each(|(key, value)| sink(key, value.as_deref())))
+    }
+
+    fn commit_with(&self, produce: &mut dyn FnMut(&mut Sink<'_>) -> Result<(), Error>) -> Result<(), Error> {
         self.mend()?;
-        let outcome = self.commit_now(rows);
+        let outcome = self.commit_now(produce);
         if matches!(outcome, Err(Error::Full { .. } | Error::Passing { .. })) {
             self.unwell.store(true, Ordering::Relaxed);
         }
@@ -360,32 +376,35 @@ fn write_all(keyspace: &Keyspace, rows: RowIter<'_>) -> Result<(), Error> {
     ingestion.finish().map_err(failed("commit a new record store"))
 }
 
+/// Yields the next row of a scan.
+type Step = Box<dyn FnMut() -> Result<Option<RowChange>, Error>>;
+/// Starts a scan from a key up to another, ascending or descending.
+type Start = fn(&Keyspace, &[u8], Option<&[u8]>, bool) -> Step;
+
 /// A scan under way, and the guard that keeps the database open meanwhile.
 struct Scan<'a> {
-    rows: fjall::Iter,
+    step: Step,
+    start: Start,
     /// The range that is still to be read, from its first key to the one behind its last.
     span: (Vec<u8>, Option<Vec<u8>>),
-    /// The key that was returned last.
-    last: Option<Bytes>,
+    /// The key that was returned last; empty before the first.
+    last: Vec<u8>,
     down: bool,
     open: RwLockReadGuard<'a, Option<Open>>,
 }
 
 impl Scan<'_> {
     /// The next row; `again`: the last try failed, which ends the engine's own iterator.
-    fn next(&mut self, again: bool) -> Result<Option<Row>, Error> {
+    fn next(&mut self, again: bool) -> Result<Option<RowChange>, Error> {
         if again {
-            match (&self.last, self.down) {
-                (Some(last), false) => self.span.0 = [last, &[0][..]].concat(),
-                (Some(last), true) => self.span.1 = Some(last.to_vec()),
-                (None, _) => {}
+            match (self.last.is_empty(), self.down) {
+                (false, false) => self.span.0 = [&self.last, &[0][..]].concat(),
+                (false, true) => self.span.1 = Some(self.last.clone()),
+                (true, _) => {}
             }
-            self.rows = range(rows_of(&self.open), &self.span.0, self.span.1.as_deref());
+            self.step = (self.start)(rows_of(&self.open), &self.span.0, self.span.1.as_deref(), self.down);
         }
-        let guard = if self.down { self.rows.next_back() } else { self.rows.next() };
-        let found = guard.map(row).transpose()?;
-        self.last = found.as_ref().map(|(key, _)| key.clone());
-        Ok(found)
+        Ok((self.step)()?.inspect(|(key, _)| key.as_ref().clone_into(&mut self.last)))
     }
 }
 
@@ -403,11 +422,15 @@ fn patiently<T>(mut read: impl FnMut(bool) -> Result<T, Error>) -> Result<T, Err
     outcome
 }
 
-fn range(rows: &Keyspace, from: &[u8], to: Option<&[u8]>) -> fjall::Iter {
-    match to {
+fn visible_rows(rows: &Keyspace, from: &[u8], to: Option<&[u8]>, down: bool) -> Step {
+    let mut rows = match to {
         Some(to) => rows.range(from..to),
         None => rows.range(from..),
-    }
+    };
+    Box::new(move || {
+        let guard = if down { rows.next_back() } else { rows.next() };
+        Ok(guard.map(row).transpose()?.map(|(key, value)| (key, Some(value))))
+    })
 }
 
 fn rows_of(open: &Option<Open>) -> &Keyspace {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::Error;
+use crate::{Error, RowIter};
 
 /// A store's rows after one of its commits. The store keeps the files that they are in for as long as this lives, so do not keep it for long.
 pub trait Frozen: Send + Sync {
@@ -18,6 +18,9 @@ pub trait Frozen: Send + Sync {
     /// # Errors
     /// The errors of a store's reads; [`Error::Engine`], too, once the store was opened again after a full disk.
     fn scan(&self, after: &[u8], visit: &mut dyn FnMut(Bytes, Bytes) -> bool) -> Result<(), Error>;
+
+    /// The rows from `from` up to but without `to`, ascending or `down`. `from` must be below `to`.
+    fn range(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_>;
 }
 
 /// Frozen rows of a store in memory.
@@ -35,5 +38,11 @@ impl Frozen for FrozenMap {
             && visit(key.clone(), value.clone())
         {}
         Ok(())
+    }
+
+    fn range(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
+        let rows = self.0.range::<[u8], _>((Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded)));
+        let rows = rows.map(|(key, value)| Ok((key.clone(), value.clone())));
+        if down { Box::new(rows.rev()) } else { Box::new(rows) }
     }
 }

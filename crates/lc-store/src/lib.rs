@@ -1,7 +1,7 @@
 //! Rows by key: a durable store below, and above it a write-back view in memory that is flushed in atomic batches.
 //!
 //! In:    row keys and bytes; when to flush, and on which thread.
-//! Out:   point reads, ordered scans both ways, one durable atomic commit per flush.
+//! Out:   point reads, ordered scans both ways, snapshots, one durable atomic commit per flush.
 //! Never: what a row means; the journal; when to flush.
 //! Proof: tests/it/laws.rs: every store, and the view over every store, behaves like an ordered map, across flushes and restarts.
 //! Start: [`RowTable`] in row_table.rs, [`Store`] in store.rs.
@@ -21,6 +21,8 @@ pub use error::Error;
 pub use fjall_store::{FjallOptions, FjallStore};
 pub use frozen::Frozen;
 pub use memory_store::MemoryStore;
-pub use row_table::{FlushDone, FlushJob, Flushed, RowTable, TableOptions, Work};
-pub use store::{Aside, ROW_KEY_BYTES_MAX, Row, RowChange, RowIter, Store};
+pub use row_table::{
+    FlushDone, FlushJob, Flushed, KeyRange, RangeId, RangeSums, RowTable, Snapshot, TableOptions, Trailer, Work,
+};
+pub use store::{Aside, ChangeIter, ROW_KEY_BYTES_MAX, Row, RowChange, RowIter, Sink, Store};
 pub use survey::{Gap, survey};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::frozen::FrozenMap;
-use crate::store::{Checked, is_span};
+use crate::store::{KeyCheck, is_span};
 use crate::{Error, Frozen, Row, RowChange, RowIter, Store};
 
 /// Clones are the same store, so one that is kept outside a simulated node survives its crash.
@@ -70,9 +70,8 @@ impl Store for MemoryStore {
     }
 
     fn commit(&self, rows: &mut dyn Iterator<Item = &RowChange>) -> Result<(), Error> {
-        let mut checked = Checked::new(rows);
-        let changes: Vec<RowChange> = checked.by_ref().cloned().collect();
-        checked.end()?;
+        let mut keys = KeyCheck::default();
+        let changes = rows.map(|row| keys.check(&row.0).map(|()| row.clone())).collect::<Result<Vec<_>, _>>()?;
         let mut state = self.state.write();
         if std::mem::take(&mut state.fail_commit) {
             return Err(Error::Engine { doing: "commit rows", why: "told to fail".to_owned() });

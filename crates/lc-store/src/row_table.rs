@@ -1,15 +1,19 @@
-//! A node's rows: those changed lately in memory, the rest in a store, one flush at a time between them.
+//! A node's rows: recent changes in layers in memory, the rest in a store, and one flush at a time between them.
 //!
-//! A row is looked up among the dirty rows, then among those being flushed, then in the cache of clean rows, then in the store. The first
-//! layer that knows the row is right, because rows only move downwards, and the cache takes over flushed rows, or forgets them, before they leave
-//! the layer above it.
+//! Writes go to the active layer. A flush, a snapshot or the removal of a range seals that layer and starts a new one.
+//! A lookup tries the layers from the newest to the oldest, then the cache of clean rows, then the store. The first
+//! answer is right, because rows only move downwards, and a flush updates the cache before its layers are dropped.
 
 mod cache;
-mod dirty;
+mod flush;
 mod gaps;
+mod layer;
 mod merge;
 mod order;
+mod packed;
+mod scan;
 mod slots;
+mod snapshot;
 
 use std::sync::Arc;
 
@@ -18,18 +22,31 @@ use foldhash::fast::FixedState;
 use lc_core::Fault;
 use parking_lot::Mutex;
 
-use crate::{Error, RowChange, RowIter, Store};
+use crate::store::is_span;
+use crate::{ChangeIter, Error, RowIter, Store};
 use cache::Cache;
-use dirty::{Dirty, key_hash};
-use gaps::{Gaps, behind};
-use merge::{Layers, Merge, Order, merge};
+use flush::Batch;
+pub use flush::{FlushDone, FlushJob, Flushed, RangeSums, Trailer, Work};
+use gaps::Gaps;
+use layer::{Hints, Layer, key_hash};
+use merge::Base;
+use packed::Packed;
+use scan::{Scan, Stack};
+pub use snapshot::Snapshot;
+
+/// The keys from `start` up to but without `end`.
+pub type KeyRange = std::ops::Range<Bytes>;
+
+/// The identity of a removed range within its table.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RangeId(u64);
 
 /// Settings of a [`RowTable`].
 #[derive(Clone, Debug)]
 pub struct TableOptions {
-    /// Bound of the cache of clean rows, in bytes; nothing is reserved before it is used.
+    /// Limit of the cache of clean rows, in bytes. No memory is reserved before it is used.
     pub cache_bytes: usize,
-    /// Seed of the hash tables; random on a real node, so that clients cannot choose keys that collide.
+    /// Seed of the hash tables. It is random on a real node, so that clients cannot choose keys that collide.
     pub hash_seed: u64,
 }
 
@@ -39,18 +56,23 @@ impl Default for TableOptions {
     }
 }
 
-/// Rows over a store. Readers share the table; its owner excludes them while it changes rows, begins or finishes a flush, but not while the flush
-/// runs.
+/// Rows over a store. Readers share the table. Its owner excludes them while it changes rows, or begins or finishes a
+/// flush, but not while the flush runs.
 pub struct RowTable<S: ?Sized> {
     store: Arc<S>,
     cache: Arc<Cache>,
     cache_bytes: usize,
     hasher: FixedState,
-    active: Dirty,
-    frozen: Option<Arc<Dirty>>,
-    /// Readers note here where they found nothing.
+    active: Layer,
+    /// Oldest first.
+    sealed: Vec<Arc<Layer>>,
+    /// The flush under way. Its layers are the first of `sealed`.
+    flushing: Option<Arc<Batch>>,
     gaps: Mutex<Gaps>,
-    /// Whether the frozen rows found no room and are to be flushed again.
+    ranges_removed: u64,
+    /// Row changes since the last flush began.
+    changes: u64,
+    /// Whether the last flush found the disk full, and has to be repeated.
     again: bool,
     failed: Option<Error>,
 }
@@ -59,62 +81,127 @@ impl<S: Store + ?Sized> RowTable<S> {
     /// The rows in `store`, none of them changed yet.
     pub fn new(store: Arc<S>, options: &TableOptions) -> RowTable<S> {
         let hasher = FixedState::with_seed(options.hash_seed);
-        let cache = Arc::new(Cache::new(options.cache_bytes));
-        let (active, cache_bytes) = (Dirty::new(hasher.clone()), options.cache_bytes);
-        let gaps = Mutex::default();
-        RowTable { store, cache, cache_bytes, active, hasher, frozen: None, gaps, again: false, failed: None }
+        RowTable {
+            store,
+            cache: Arc::new(Cache::new(options.cache_bytes)),
+            cache_bytes: options.cache_bytes,
+            active: Layer::new(hasher.clone()),
+            hasher,
+            sealed: Vec::new(),
+            flushing: None,
+            gaps: Mutex::default(),
+            ranges_removed: 0,
+            changes: 0,
+            again: false,
+            failed: None,
+        }
     }
 
-    /// The bytes of a row.
+    /// The value of a row.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let hash = key_hash(&self.hasher, key);
-        if let Some(known) = self.active.get(hash, key) {
-            return Ok(known.clone());
-        }
-        if let Some(known) = self.frozen.as_ref().and_then(|frozen| frozen.get(hash, key)) {
-            return Ok(known.clone());
+        let sealed = || self.sealed.iter().rev().find_map(|layer| layer.get(hash, key));
+        if let Some(row) = self.active.get(hash, key).or_else(sealed) {
+            return Ok(row.and_then(Packed::shared_value));
         }
         if let Some(known) = self.cache.get(hash, key) {
             return Ok(known);
         }
         let stored = self.store.get(key)?;
-        // Nothing can have changed this row meanwhile: a change needs the table to itself, and a flush that runs holds other rows.
-        self.cache.put(hash, Bytes::copy_from_slice(key), stored.clone());
+        // This row cannot have changed meanwhile: a write needs the table to itself, and a flush holds other rows.
+        match &stored {
+            Some(value) => self.cache.put(hash, Packed::new(key, Some(value))),
+            None => self.cache.put_absent(hash, key),
+        }
         Ok(stored)
     }
 
-    /// Writes a row, or removes it. `key` and `value` are kept as they are, so they should not be slices of much larger buffers.
-    pub fn put(&mut self, key: Bytes, value: Option<Bytes>) {
-        self.change(key, value, false);
+    /// Writes a row, or removes it.
+    pub fn put(&mut self, key: impl AsRef<[u8]>, value: Option<Bytes>) {
+        self.change(key.as_ref(), value.as_deref(), Hints::default());
     }
 
-    /// As [`RowTable::put`], for a row that came with many others and that no client here has asked for: once it is flushed it is not kept in
-    /// memory, where it would take the place of a row that is read.
-    pub fn pass(&mut self, key: Bytes, value: Option<Bytes>) {
-        self.change(key, value, true);
+    /// Writes a row that the caller knows to be absent. If it is removed before the next flush, it leaves no trace.
+    pub fn insert(&mut self, key: &[u8], value: &[u8]) {
+        self.change(key, Some(value), Hints { is_new: true, skips_cache: false });
     }
 
-    fn change(&mut self, key: Bytes, value: Option<Bytes>, passing: bool) {
-        let gaps = self.gaps.get_mut();
-        if !gaps.is_empty() {
-            if value.is_some() { gaps.written(&key) } else { gaps.removed(&key) }
+    /// Like [`RowTable::put`], for a row of a bulk transfer. It is not cached after its flush, so it displaces no row
+    /// that clients read.
+    pub fn put_uncached(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.change(key, value, Hints { is_new: false, skips_cache: true });
+    }
+
+    fn change(&mut self, key: &[u8], value: Option<&[u8]>, hints: Hints) {
+        self.changes += 1;
+        self.active.put(key, value, hints);
+    }
+
+    /// Removes all rows in these ranges at once, however many there are. The next flush frees them, and reports a sum
+    /// under each returned id. The ranges must not be empty or overlap.
+    pub fn remove_ranges(&mut self, ranges: Vec<KeyRange>) -> Vec<RangeId> {
+        self.seal();
+        for range in ranges {
+            self.ranges_removed += 1;
+            self.active.removed.push((RangeId(self.ranges_removed), range));
         }
-        let hash = key_hash(&self.hasher, &key);
-        self.active.put(hash, key, value, passing);
+        self.active.removed.iter().map(|(id, _)| *id).collect()
+    }
+
+    /// Undoes the last [`RowTable::remove_ranges`] and all changes since then.
+    ///
+    /// # Panics
+    /// If a flush has begun or a snapshot was taken since then.
+    pub fn restore_ranges(&mut self) {
+        let before = self.sealed.pop().and_then(Arc::into_inner).filter(|_| !self.active.removed.is_empty());
+        self.active = before.expect("the ranges were removed by the last change of the layers");
+        *self.gaps.get_mut() = Gaps::default();
+    }
+
+    /// Whether a snapshot may be taken or ranges removed. Each adds a layer that slows reads down until it is flushed.
+    pub fn can_add_layer(&self) -> bool {
+        self.sealed.len() < LAYERS_MAX
+    }
+
+    /// The rows as they are now, to be read without the table.
+    ///
+    /// # Errors
+    /// The store cannot provide a snapshot.
+    pub fn snapshot(&mut self) -> Result<Snapshot, Error> {
+        // The store may or may not have a running flush's commit yet. The flush's layers hide the difference.
+        let stored = self.store.freeze()?;
+        if !self.active.is_empty() {
+            self.seal();
+        }
+        Ok(Snapshot { layers: self.sealed.clone(), stored, hasher: self.hasher.clone() })
+    }
+
+    fn seal(&mut self) {
+        let layer = std::mem::replace(&mut self.active, Layer::new(self.hasher.clone()));
+        let gaps = self.gaps.get_mut();
+        // The flush will turn the rows of these ranges into tombstones, which no scan has counted.
+        layer.removed.iter().for_each(|(_, range)| gaps.record(&range.start, &range.end, REMOVED_RANGE_ROWS));
+        gaps.exclude(&layer);
+        self.sealed.push(Arc::new(layer));
     }
 
     /// Rows from `from` on, up to but without `to`, first to last.
     pub fn scan<'a>(&'a self, from: &[u8], to: Option<&[u8]>) -> RowIter<'a> {
-        kept(merge(&self.layers(), Order::Up, from, to))
+        self.owned_rows(from, to, false)
     }
 
     /// The same rows, last to first.
     pub fn scan_back<'a>(&'a self, from: &[u8], to: Option<&[u8]>) -> RowIter<'a> {
-        kept(merge(&self.layers(), Order::Down, from, to))
+        self.owned_rows(from, to, true)
     }
 
-    /// Shows the rows of [`RowTable::scan`], or of [`RowTable::scan_back`] if it goes `down`, until `visit` returns false. Quicker, as no row is
-    /// kept, and removed rows at the end where it begins are passed once.
+    fn owned_rows<'a>(&'a self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'a> {
+        let rows = self.rows(from, to, down).into_iter().flatten();
+        Box::new(rows.map(|row| Ok(row?.show(|key, value| (Bytes::copy_from_slice(key), value.clone())))))
+    }
+
+    /// Shows the rows from `from` up to but without `to`, ascending or `down`, until `visit` returns false. Faster than
+    /// [`RowTable::scan`], because it copies no key.
     ///
     /// # Errors
     /// The first row that cannot be read; those before it were shown.
@@ -123,46 +210,43 @@ impl<S: Store + ?Sized> RowTable<S> {
         from: &[u8],
         to: &[u8],
         down: bool,
-        visit: &mut dyn FnMut(&Bytes, &Bytes) -> bool,
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
     ) -> Result<(), Error> {
-        let narrowed = self.gaps.lock().narrowed(from, to, down);
-        let (begin, end) = narrowed.as_ref().map_or((from, to), |(begin, end)| (begin, end));
-        let (mut first, mut shown, mut goes_on) = (None, 0, true);
-        for row in merge(&self.layers(), if down { Order::Down } else { Order::Up }, begin, Some(end)) {
-            let (key, value) = row?;
-            shown += 1;
-            goes_on = visit(&key, &value);
-            if shown == 1 {
-                first = Some(key.keep());
-            }
-            if !goes_on {
+        let Some(rows) = &mut self.rows(from, Some(to), down) else { return Ok(()) };
+        for row in rows {
+            if !row?.show(&mut *visit) {
                 break;
             }
-        }
-        // Only a scan that wants a few rows, or finds none, is quicker the next time. Others would fill the notes, which every write looks at.
-        if shown == 0 || (!goes_on && shown <= SHORT_ROWS) {
-            let (begin, end) = (Bytes::copy_from_slice(begin), Bytes::copy_from_slice(end));
-            let (begin, end) = match first {
-                None => (begin, end),
-                Some(first) if down => (behind(&first), end),
-                Some(first) => (begin, first),
-            };
-            self.gaps.lock().note(begin, end);
         }
         Ok(())
     }
 
-    /// Bytes of rows changed since the last [`RowTable::begin_flush`], with what keeping them costs.
+    fn rows(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> Option<Scan<'_>> {
+        let stack = Stack { active: &self.active, sealed: &self.sealed, base: &self.store, gaps: &self.gaps };
+        is_span(from, to).then(|| Scan::new(stack, from, to, down))
+    }
+
+    /// The memory of the changes since the last flush began.
     pub fn dirty_bytes(&self) -> usize {
-        self.active.bytes()
+        self.active.bytes() + self.waiting_layers().iter().map(|layer| layer.bytes()).sum::<usize>()
     }
 
-    /// Bytes of rows that are being flushed.
+    /// The number of row changes since the last flush began. A restart has to repeat them.
+    pub fn dirty_changes(&self) -> u64 {
+        self.changes
+    }
+
+    /// Whether enough layers have piled up that reads would gain from a flush.
+    pub fn has_many_layers(&self) -> bool {
+        self.waiting_layers().len() >= LAYERS_MAX / 4
+    }
+
+    /// The memory of the changes that are being flushed.
     pub fn flushing_bytes(&self) -> usize {
-        self.frozen.as_ref().map_or(0, |frozen| frozen.bytes())
+        self.flushing.iter().flat_map(|batch| &batch.layers).map(|layer| layer.bytes()).sum()
     }
 
-    /// Bytes of clean rows in memory.
+    /// The memory of the cached clean rows.
     pub fn cached_bytes(&self) -> usize {
         self.cache.bytes()
     }
@@ -172,151 +256,88 @@ impl<S: Store + ?Sized> RowTable<S> {
         &self.store
     }
 
-    /// Takes the changed rows and `extra`, which becomes part of the same atomic commit, to be written without holding the table. `None`
-    /// if a flush is under way or one failed, or if there is nothing to write. After a flush that found the disk full, returns the same rows
-    /// again and ignores `extra`: see [`RowTable::flushes_again`].
-    pub fn begin_flush(&mut self, extra: Vec<RowChange>) -> Option<FlushJob<S>> {
+    /// The sealed layers that no flush has taken yet.
+    fn waiting_layers(&self) -> &[Arc<Layer>] {
+        &self.sealed[self.flushing.as_ref().map_or(0, |batch| batch.layers.len())..]
+    }
+
+    /// Takes all changes and the trailer's rows, to be committed together without holding the table. Returns `None` if a
+    /// flush is under way or one failed, or if there is nothing to write. After a flush that found the disk full, it
+    /// returns the same changes again and ignores `trailer`: see [`RowTable::flushes_again`].
+    pub fn begin_flush(&mut self, trailer: impl Trailer + 'static) -> Option<FlushJob<S>> {
         if std::mem::take(&mut self.again) {
-            return self.frozen.as_ref().map(|rows| self.job(rows));
+            return self.job();
         }
-        if self.frozen.is_some() || self.failed.is_some() || (self.active.is_empty() && extra.is_empty()) {
+        if self.flushing.is_some() || self.failed.is_some() {
             return None;
         }
-        for (key, value) in extra {
+        for (key, value) in trailer.rows(&Vec::new()) {
             self.put(key, value);
         }
-        let fresh = Dirty::new(self.hasher.clone());
-        let rows = Arc::new(std::mem::replace(&mut self.active, fresh));
-        let job = self.job(&rows);
-        self.frozen = Some(rows);
-        Some(job)
+        if !self.active.is_empty() {
+            self.seal();
+        }
+        self.changes = 0;
+        let batch = Batch { layers: self.sealed.clone(), trailer: Box::new(trailer) };
+        self.flushing = (!batch.layers.is_empty()).then(|| Arc::new(batch));
+        self.job()
     }
 
-    /// A job that uses the store while nothing is flushed: run it and finish it as a flush. It reads or writes about `bytes`. `None` if
-    /// a flush is under way or one failed. A job that is put off is not run, and that is no error.
+    /// A job that uses the store while nothing is flushed; run it and finish it like a flush. It reads or writes about
+    /// `bytes`. Returns `None` if a flush is under way or one failed. A job that is put off is not run, and that is no
+    /// error.
     pub fn begin_work(&mut self, bytes: usize, work: Work<S>) -> Option<FlushJob<S>> {
-        if self.frozen.is_some() || self.failed.is_some() || self.again {
+        if self.flushing.is_some() || self.failed.is_some() {
             return None;
         }
-        let rows = Arc::new(Dirty::new(self.hasher.clone()));
-        let job = FlushJob { instead: Some((bytes, work)), ..self.job(&rows) };
-        self.frozen = Some(rows);
-        Some(job)
+        self.flushing = Some(Arc::new(Batch { layers: Vec::new(), trailer: Box::new(Vec::new()) }));
+        self.job().map(|job| FlushJob { instead: Some((bytes, work)), ..job })
     }
 
-    /// Forgets the clean rows in memory, because the store may hold other rows.
+    /// Empties the cache, because the store may hold other rows than it did.
     pub fn forget_clean(&mut self) {
-        self.gaps.get_mut().clear();
+        *self.gaps.get_mut() = Gaps::default();
         self.cache = Arc::new(Cache::new(self.cache_bytes));
     }
 
-    /// Whether the next [`RowTable::begin_flush`] gives the rows of the last one again.
+    /// Whether the next [`RowTable::begin_flush`] repeats the last one.
     pub fn flushes_again(&self) -> bool {
         self.again
     }
 
-    /// Takes the outcome of the flush. Returns memory that is to be freed: drop it when the table is no longer held, as that takes tens of
-    /// milliseconds for a large flush.
+    /// Takes the outcome of a flush. Drop the result after releasing the table: freeing a large flush takes tens of
+    /// milliseconds.
     ///
     /// # Errors
-    /// The commit's error. The rows stay readable. After [`Error::Full`] or [`Error::Passing`] they are flushed again; otherwise no flush begins any more:
-    /// whether the rows are in the store is only known after opening it again.
+    /// The commit's error. The rows stay readable. After [`Error::Full`] or [`Error::Passing`] they are flushed again.
+    /// After any other error no flush begins any more, because only reopening the store shows whether it has the rows.
     ///
     /// # Panics
     /// If `done` is not of the flush that is under way.
     pub fn finish_flush(&mut self, done: FlushDone) -> Result<Flushed, Error> {
-        let ours = self.frozen.as_ref().is_some_and(|frozen| Arc::ptr_eq(frozen, &done.rows));
+        let ours = self.flushing.as_ref().is_some_and(|batch| Arc::ptr_eq(batch, &done.batch));
         assert!(ours, "this flush is not the one under way");
-        match done.outcome {
-            Ok(()) => self.frozen = None,
-            Err(error) if error.fault() == Fault::Unavailable => {
-                self.again = true;
-                return Err(error);
-            }
-            Err(error) => {
-                self.failed = Some(error.clone());
-                return Err(error);
-            }
-        }
-        Ok(Flushed { _rows: done.rows })
+        let sums = done.outcome.inspect_err(|error| match error.fault() {
+            Fault::Unavailable => self.again = true,
+            _ => self.failed = Some(error.clone()),
+        })?;
+        self.sealed.drain(..done.batch.layers.len());
+        self.flushing = None;
+        Ok(Flushed { _batch: done.batch, sums })
     }
 
-    fn job(&self, rows: &Arc<Dirty>) -> FlushJob<S> {
-        FlushJob {
-            store: Arc::clone(&self.store),
-            cache: Arc::clone(&self.cache),
-            rows: Arc::clone(rows),
-            instead: None,
-        }
-    }
-
-    fn layers(&self) -> Layers<'_, S> {
-        Layers { active: &self.active, frozen: self.frozen.as_deref(), store: &self.store }
+    fn job(&self) -> Option<FlushJob<S>> {
+        let (store, cache, hasher) = (Arc::clone(&self.store), Arc::clone(&self.cache), self.hasher.clone());
+        self.flushing.clone().map(|batch| FlushJob { store, cache, hasher, batch, instead: None })
     }
 }
 
-/// A scan of more rows than these takes its time anyway.
-const SHORT_ROWS: usize = 16;
-
-fn kept(rows: Merge<'_>) -> RowIter<'_> {
-    Box::new(rows.map(|row| row.map(|(key, value)| (key.keep(), value.keep()))))
-}
-
-/// Work that is done with a store instead of a flush.
-pub type Work<S> = Box<dyn FnOnce(&S) + Send>;
-
-/// A flush to run on any thread; hand its [`FlushDone`] back to the table. If the job is dropped instead, no other can begin.
-#[must_use = "nothing is written until it is run and finished"]
-pub struct FlushJob<S: ?Sized> {
-    store: Arc<S>,
-    cache: Arc<Cache>,
-    rows: Arc<Dirty>,
-    /// Work that is done instead of a flush, and about how many bytes it reads or writes.
-    instead: Option<(usize, Work<S>)>,
-}
-
-impl<S: Store + ?Sized> FlushJob<S> {
-    /// Bytes of rows that the job writes.
-    pub fn bytes(&self) -> usize {
-        self.instead.as_ref().map_or_else(|| self.rows.bytes(), |(bytes, _)| *bytes)
-    }
-
-    /// Does not try the flush, for the reason `why`, such as a disk that is known to have no room for it.
-    pub fn put_off(self, why: Error) -> FlushDone {
-        if self.instead.is_some() {
-            return FlushDone { rows: self.rows, outcome: Ok(()) };
-        }
-        FlushDone { rows: self.rows, outcome: Err(why) }
-    }
-
-    /// Commits the rows, blocking; a second or so per 100 MB.
-    pub fn run(self) -> FlushDone {
-        if let Some((_, work)) = self.instead {
-            work(&self.store);
-            return FlushDone { rows: self.rows, outcome: Ok(()) };
-        }
-        let mut changes = self.rows.changes();
-        let outcome = self.store.commit(&mut changes);
-        drop(changes);
-        if outcome.is_ok() {
-            // While the rows are frozen no reader asks the cache about them; once they are not frozen any more, the cache has them.
-            self.rows.each(|hash, (key, value), passing| match passing {
-                false => self.cache.put(hash, key.clone(), value.clone()),
-                true => self.cache.forget(hash, key),
-            });
-        }
-        FlushDone { rows: self.rows, outcome }
+impl<S: Store + ?Sized> Base for Arc<S> {
+    fn changes(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> ChangeIter<'_> {
+        self.scan_with_tombstones(from, to, down)
     }
 }
 
-/// The outcome of a [`FlushJob`], for [`RowTable::finish_flush`].
-#[must_use = "the rows stay in memory until the table knows"]
-pub struct FlushDone {
-    rows: Arc<Dirty>,
-    outcome: Result<(), Error>,
-}
-
-/// Rows that are in the store now; dropping it frees their memory.
-pub struct Flushed {
-    _rows: Arc<Dirty>,
-}
+const LAYERS_MAX: usize = 64;
+/// The assumed number of rows in a removed range.
+const REMOVED_RANGE_ROWS: u64 = 100_000;

@@ -13,6 +13,11 @@ pub type RowChange = (Bytes, Option<Bytes>);
 /// Rows in order; an error may stand in for any of them.
 pub type RowIter<'a> = Box<dyn Iterator<Item = Result<Row, Error>> + 'a>;
 
+/// Rows and tombstones in order; an error may stand in for any of them.
+pub type ChangeIter<'a> = Box<dyn Iterator<Item = Result<RowChange, Error>> + 'a>;
+/// Takes the changes of a commit one by one: a key, and a value unless the row is removed.
+pub type Sink<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<(), Error> + 'a;
+
 /// Longest row key, in bytes; what fjall can hold. The shortest is 1.
 pub const ROW_KEY_BYTES_MAX: usize = 65_535;
 
@@ -37,6 +42,26 @@ pub trait Store: Send + Sync + 'static {
     /// lacked another resource: the same commit, with no other between, may be tried again then. [`Error::Engine`] otherwise: only opening the store again
     /// tells whether the rows are there.
     fn commit(&self, rows: &mut dyn Iterator<Item = &RowChange>) -> Result<(), Error>;
+
+    /// Like [`Store::commit`], with the changes that `produce` passes to its sink. `produce` may read the store.
+    ///
+    /// # Errors
+    /// Those of [`Store::commit`], and the error of `produce`, after which nothing is written.
+    fn commit_with(&self, produce: &mut dyn FnMut(&mut Sink<'_>) -> Result<(), Error>) -> Result<(), Error> {
+        let mut rows = Vec::new();
+        produce(&mut |key, value| {
+            rows.push((Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice)));
+            Ok(())
+        })?;
+        self.commit(&mut rows.iter())
+    }
+
+    /// Like [`Store::scan`], or [`Store::scan_back`] if it goes `down`. A store that has to step over the tombstones of
+    /// removed rows yields them too, so that the caller can see what the scan costs.
+    fn scan_with_tombstones(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> ChangeIter<'_> {
+        let rows = if down { self.scan_back(from, to) } else { self.scan(from, to) };
+        Box::new(rows.map(|row| row.map(|(key, value)| (key, Some(value)))))
+    }
 
     /// About how many bytes the store takes on its medium.
     fn approximate_bytes(&self) -> u64;
@@ -122,40 +147,23 @@ pub struct Aside {
     pub lost: Option<Vec<Row>>,
 }
 
-/// Passes on rows that may be committed, and remembers the first that may not.
-pub(crate) struct Checked<'a, 'b> {
-    rows: &'a mut dyn Iterator<Item = &'b RowChange>,
-    last: &'b [u8],
-    wrong: Option<Error>,
+/// Checks that the keys of a commit have a valid length and ascend.
+#[derive(Default)]
+pub(crate) struct KeyCheck {
+    last: Vec<u8>,
 }
 
-impl<'a, 'b> Checked<'a, 'b> {
-    pub(crate) fn new(rows: &'a mut dyn Iterator<Item = &'b RowChange>) -> Checked<'a, 'b> {
-        Checked { rows, last: &[], wrong: None }
-    }
-
-    /// Whether all rows were right; to be asked before the rows that were passed on are made durable.
-    pub(crate) fn end(self) -> Result<(), Error> {
-        self.wrong.map_or(Ok(()), Err)
-    }
-}
-
-impl<'b> Iterator for Checked<'_, 'b> {
-    type Item = &'b RowChange;
-
-    fn next(&mut self) -> Option<&'b RowChange> {
-        let row = self.rows.next()?;
-        if row.0.is_empty() || row.0.len() > ROW_KEY_BYTES_MAX {
-            self.wrong = Some(Error::KeyLength { bytes: row.0.len() });
-            return None;
+impl KeyCheck {
+    pub(crate) fn check(&mut self, key: &[u8]) -> Result<(), Error> {
+        if key.is_empty() || key.len() > ROW_KEY_BYTES_MAX {
+            return Err(Error::KeyLength { bytes: key.len() });
         }
         // No key is empty, so the first is above the empty one.
-        if row.0.as_ref() <= self.last {
-            self.wrong = Some(Error::Order);
-            return None;
+        if key <= self.last.as_slice() {
+            return Err(Error::Order);
         }
-        self.last = &row.0;
-        Some(row)
+        key.clone_into(&mut self.last);
+        Ok(())
     }
 }
 

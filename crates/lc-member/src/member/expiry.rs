@@ -58,6 +58,8 @@ struct Due {
     key: Bytes,
     /// Whether another region may have prolonged it.
     early: bool,
+    /// The work of removing it, counted in rows.
+    rows: u64,
 }
 
 impl Member {
@@ -82,7 +84,7 @@ impl Member {
             return;
         }
         let due = self.look(bounds, now, now_ms);
-        self.upkeep.expiring.hurry = due.len() == REMOVED_AT_ONCE;
+        self.upkeep.expiring.hurry = due.iter().map(|due| due.rows).sum::<u64>() >= REMOVED_AT_ONCE;
         if due.is_empty() || self.health.writable().is_err() {
             return;
         }
@@ -148,7 +150,7 @@ impl Member {
         let (first, to) = expiry_span(bounds.own_ms);
         let after = |(end_ms, key): (u64, Bytes)| [expiry_row(end_ms, &key), vec![0]].concat();
         let from = self.upkeep.expiring.place.take().map(after).filter(|from| *from < to).unwrap_or(first);
-        let (mut due, mut looked) = (Vec::new(), 0);
+        let (mut due, mut looked, mut rows) = (Vec::new(), 0, 0);
         let (mut place, mut held_ms) = (None, u64::MAX);
         let scanned = self.records.scan(&from, &expiry_span(u64::MAX).1, &mut |row, _| {
             let (end_ms, key) = expiry_of(row);
@@ -157,8 +159,8 @@ impl Member {
                 return false;
             }
             looked += 1;
-            due.extend(self.due_key(end_ms, key, bounds));
-            let more = due.len() < REMOVED_AT_ONCE && looked < LOOKED_AT_ONCE;
+            due.extend(self.due_key(end_ms, key, bounds).inspect(|due| rows += due.rows));
+            let more = rows < REMOVED_AT_ONCE && looked < LOOKED_AT_ONCE;
             if !more {
                 place = Some((end_ms, Bytes::copy_from_slice(key)));
             }
@@ -173,12 +175,13 @@ impl Member {
         let head = lc_crdt::Head::decode(self.records.get(&lc_crdt::head_row(key)).ok()??).ok()?;
         let early = !self.records.ended.is_settled(&head);
         let is_own = expiry_owner(&head) == Some(self.me);
+        let rows = ROWS_OF_A_KEY + head.lengths.iter().sum::<u64>();
         // The last part of a hidden key may be on its way still, and would then show an incomplete value.
         let patience_ms = if head.is_hidden() { HIDDEN_KEPT_MS } else { 0 };
         let may = (end_ms <= bounds.others_ms || is_own)
             && (!early || end_ms.saturating_add(patience_ms) <= bounds.anyway_ms);
         // Where one node decides, only that one removes.
-        (may && self.decides(key)).then(|| Due { key: Bytes::copy_from_slice(key), early })
+        (may && self.decides(key)).then(|| Due { key: Bytes::copy_from_slice(key), early, rows })
     }
 }
 
@@ -216,7 +219,10 @@ impl Expiring {
 const LOOK_EVERY: Time = Time::from_millis(100);
 /// While nothing changes, looks become as rare as this.
 const LOOK_SELDOM: Time = Time::from_secs(5);
-const REMOVED_AT_ONCE: usize = 256;
+/// One entry removes keys until it has this many rows: 256 strings, or fewer collections.
+const REMOVED_AT_ONCE: u64 = 256 * ROWS_OF_A_KEY;
+/// The work for a key beside its elements, counted in rows.
+const ROWS_OF_A_KEY: u64 = 16;
 /// Rows that other replicas are to remove are passed over, but not without end.
 const LOOKED_AT_ONCE: usize = 4096;
 /// How much longer a key that is hidden while its parts arrive is kept where it would be removed even if another region may have changed it.

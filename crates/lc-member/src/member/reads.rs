@@ -1,5 +1,6 @@
 //! Reads that need more than this node has: session, bounded and quorum reads, on the asking and the answering side.
 
 pub(crate) mod answers;
+pub(crate) mod long_reads;
 pub(crate) mod requests;
 pub(crate) mod staleness;

@@ -73,6 +73,9 @@ impl Member {
         {
             return Digests::default();
         }
+        if self.records.is_digest_pending() {
+            return Digests::default();
+        }
         if self.tables.restricted().is_empty() {
             // A node that has not heard of a take-over still counts writes that are void here.
             let placement = if self.tables.homes().voids.is_empty() { 0 } else { self.tables.placement_version() };

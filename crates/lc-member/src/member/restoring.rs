@@ -8,7 +8,7 @@ use lc_core::{Level, NodeId, VersionVector};
 use lc_crdt::{RowKind, Rows};
 use lc_env::Disk;
 use lc_policy::Tables;
-use lc_store::{RowTable, Store, TableOptions};
+use lc_store::{RowTable, Store, TableOptions, Trailer};
 
 use super::backup::{BackupMoment, is_copied, is_ledger};
 use super::opening::replay_one;
@@ -165,7 +165,8 @@ fn flush_if_large(records: &mut Records) -> Result<(), Error> {
 }
 
 fn flush(records: &mut Records, standing: Option<&Standing>) -> Result<(), Error> {
-    if let Some(job) = records.table.begin_flush(standing.map(Records::standing_row).into_iter().collect()) {
+    if let Some(job) = records.table.begin_flush(standing.map_or_else(Vec::new, |standing| standing.rows(&Vec::new())))
+    {
         records.table.finish_flush(job.run())?;
     }
     Ok(())

@@ -305,6 +305,8 @@ pub struct Snapshot {
     pub durable: VersionVector,
     /// Digest of the records at `applied`.
     pub digest: u128,
+    /// True while `digest` still includes the rows of a bulk removal.
+    pub digest_pending: bool,
     /// Keys that exist.
     pub keys: u64,
     /// Keys that have ended and are not removed yet.
@@ -345,6 +347,7 @@ impl Member {
             applied: self.replicator.applied().clone(),
             durable: self.replicator.durable().clone(),
             digest: self.records.digest.0,
+            digest_pending: self.records.is_digest_pending(),
             keys: self.key_count(),
             keys_ended: self.ended_key_count(),
             hlc: self.write_path.clock.last(),

@@ -137,6 +137,7 @@ impl Member {
         let mut deps = self.of_others(self.replicator.applied());
         for attempt in 0.. {
             self.records.begin();
+            self.records.set_writer(self.has_exact_rows().then_some(dot));
             let stamp = Stamp { dot, hlc, deps: &deps };
             let part = self.write_path.part;
             let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables);

@@ -1,7 +1,7 @@
 //! Records that rotted, or differ from those of the other regions: they are noticed, the differences are found, and a
 //! repair puts them right while all regions go on writing.
 
-mod cluster;
+pub mod cluster;
 
 use std::sync::Arc;
 

@@ -28,7 +28,8 @@ pub(crate) fn check(regions: &[Region], _history: &History) -> Vec<Violation> {
         let ((a, left), (b, right)) = (&pair[0], &pair[1]);
         // Each region notices at its own time which keys have ended.
         let [left_keys, right_keys] = [left, right].map(|one| one.keys + one.keys_ended);
-        if left.applied == right.applied && (left.digest, left_keys) != (right.digest, right_keys) {
+        let digests_differ = left.digest != right.digest && !left.digest_pending && !right.digest_pending;
+        if left.applied == right.applied && (digests_differ || left_keys != right_keys) {
             report(format!(
                 "{a} and {b} have equal vectors {} but digests {:x}, {:x} and keys {}, {}",
                 left.applied, left.digest, right.digest, left_keys, right_keys

@@ -9,7 +9,7 @@ use fjall::{Keyspace, Readable, Snapshot};
 use parking_lot::RwLock;
 
 use super::{Open, row, unread};
-use crate::{Error, Frozen};
+use crate::{Error, Frozen, RowIter};
 
 /// The rows as they were when they were frozen.
 pub(super) struct FrozenRows {
@@ -44,7 +44,7 @@ impl FrozenRows {
 
 impl Frozen for FrozenRows {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        let held = self.held.read();
+        let held = self.held.read_recursive();
         let held = held.as_ref().ok_or_else(gone)?;
         let found = held.snapshot.get(&held.rows, key).map_err(unread("read a row from a snapshot"));
         let found = found.map_err(|error| self.counted(error))?;
@@ -52,7 +52,7 @@ impl Frozen for FrozenRows {
     }
 
     fn scan(&self, after: &[u8], visit: &mut dyn FnMut(Bytes, Bytes) -> bool) -> Result<(), Error> {
-        let held = self.held.read();
+        let held = self.held.read_recursive();
         let held = held.as_ref().ok_or_else(gone)?;
         let span: (Bound<&[u8]>, Bound<&[u8]>) = (Bound::Excluded(after), Bound::Unbounded);
         for guard in held.snapshot.range::<&[u8], _>(&held.rows, span) {
@@ -62,6 +62,20 @@ impl Frozen for FrozenRows {
             }
         }
         Ok(())
+    }
+
+    fn range(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
+        let held = self.held.read_recursive();
+        let span = (Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded));
+        let Some(mut rows) = held.as_ref().map(|held| held.snapshot.range::<&[u8], _>(&held.rows, span)) else {
+            return Box::new(std::iter::once(Err(gone())));
+        };
+        Box::new(std::iter::from_fn(move || {
+            // The guard keeps the database open for as long as the scan lasts.
+            held.as_ref()?;
+            let found = if down { rows.next_back() } else { rows.next() };
+            found.map(|guard| row(guard).map_err(|error| self.counted(error)))
+        }))
     }
 }
 

@@ -1,11 +1,15 @@
-//! Clean rows in memory, bounded in bytes: rows read, rows found to be absent, rows just flushed. The clock hand passes over a row that was
-//! read since it last came by.
+//! Clean rows in memory, limited in bytes: rows that were read, and rows that were just flushed. Eviction follows the
+//! CLOCK algorithm. A small table remembers recent misses, because a write looks a new key up several times.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 use parking_lot::RwLock;
+
+use super::layer::spread;
+use super::packed::Packed;
 
 /// Shards, so that two readers seldom meet; each has its own share of the bytes.
 pub(super) struct Cache {
@@ -22,20 +26,26 @@ impl Cache {
 
     /// The row as the cache knows it: `None` if it does not, `Some(None)` if the row is absent.
     pub(super) fn get(&self, hash: u64, key: &[u8]) -> Option<Option<Bytes>> {
-        self.shard(hash).read().get(hash, key)
+        self.shard(hash).read().get(hash as u32, key)
     }
 
-    /// Remembers the row as it is in the store.
-    pub(super) fn put(&self, hash: u64, key: Bytes, value: Option<Bytes>) {
-        self.shard(hash).write().put(hash, key, value, self.shard_bytes_max);
+    /// Remembers a row as it is in the store.
+    pub(super) fn put(&self, hash: u64, row: Packed) {
+        self.shard(hash).write().put(hash as u32, row, self.shard_bytes_max);
     }
 
-    /// Forgets the row.
-    pub(super) fn forget(&self, hash: u64, key: &[u8]) {
-        let mut shard = self.shard(hash).write();
-        if let Some(index) = shard.find(hash, key) {
-            shard.remove(index);
+    /// Remembers for a short while that the store lacks a row.
+    pub(super) fn put_absent(&self, hash: u64, key: &[u8]) {
+        if key.len() <= ABSENT_KEY_BYTES_MAX {
+            let mut shard = self.shard(hash).write();
+            shard.absent.resize_with(ABSENT_KEYS, Vec::new);
+            key.clone_into(&mut shard.absent[hash as usize % ABSENT_KEYS]);
         }
+    }
+
+    /// Forgets a row, or its absence.
+    pub(super) fn forget(&self, hash: u64, key: &[u8]) {
+        self.shard(hash).write().forget(hash as u32, key);
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -43,120 +53,107 @@ impl Cache {
     }
 
     fn shard(&self, hash: u64) -> &RwLock<Shard> {
-        // The table inside takes its place from the low bits and its tag from the top seven.
+        // The table inside uses the low half of the hash.
         &self.shards[(hash >> 40) as usize & (self.shards.len() - 1)]
     }
 }
 
 #[derive(Default)]
 struct Shard {
-    index: HashTable<u32>,
-    slots: Vec<Slot>,
+    slots: HashTable<Slot>,
+    /// The next bucket that eviction looks at.
     hand: usize,
     bytes: usize,
+    /// Keys that the store lacks, each at the position of its hash.
+    absent: Vec<Vec<u8>>,
 }
 
 struct Slot {
-    hash: u64,
-    key: Bytes,
-    value: Option<Bytes>,
+    row: Packed,
+    hash: u32,
     read: AtomicBool,
 }
 
 impl Slot {
-    fn bytes(&self) -> usize {
-        SLOT_COST_BYTES + self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    fn is(&self, hash: u32, key: &[u8]) -> bool {
+        self.hash == hash && self.row.key() == key
     }
 }
 
+/// The memory that a row takes. A hash table is between a half and seven eighths full.
+fn cost(row: &Packed) -> usize {
+    row.memory_bytes() + 2 * size_of::<Slot>()
+}
+
 impl Shard {
-    fn get(&self, hash: u64, key: &[u8]) -> Option<Option<Bytes>> {
-        let slot = &self.slots[self.find(hash, key)?];
+    fn get(&self, hash: u32, key: &[u8]) -> Option<Option<Bytes>> {
+        let Some(slot) = self.slots.find(spread(hash), |slot| slot.is(hash, key)) else {
+            return self.absent.get(hash as usize % ABSENT_KEYS).is_some_and(|absent| absent == key).then_some(None);
+        };
         // Written only when it changes, so that readers of a hot row do not take its cache line from each other.
         if !slot.read.load(Ordering::Relaxed) {
             slot.read.store(true, Ordering::Relaxed);
         }
-        Some(slot.value.clone())
+        Some(slot.row.shared_value())
     }
 
-    fn put(&mut self, hash: u64, key: Bytes, value: Option<Bytes>, bytes_max: usize) {
-        if let Some(index) = self.find(hash, &key) {
-            let slot = &mut self.slots[index];
-            self.bytes -= slot.bytes();
-            slot.value = value;
-            self.bytes += slot.bytes();
-        } else {
-            let slot = Slot { hash, key, value, read: AtomicBool::new(false) };
-            if slot.bytes() > bytes_max {
-                return;
-            }
-            // Room first: the new row has not had its chance to be read yet.
-            while self.bytes + slot.bytes() > bytes_max {
-                self.evict();
-            }
-            self.insert(slot);
+    fn put(&mut self, hash: u32, row: Packed, bytes_max: usize) {
+        if cost(&row) > bytes_max {
+            return self.forget(hash, row.key());
         }
-        while self.bytes > bytes_max {
+        self.forget_absent(hash);
+        // Evicting comes first, because the new row has not had its chance to be read yet.
+        while self.bytes + cost(&row) > bytes_max {
             self.evict();
         }
+        self.bytes += cost(&row);
+        match self.slots.entry(spread(hash), |slot| slot.is(hash, row.key()), |slot| spread(slot.hash)) {
+            Entry::Occupied(mut found) => self.bytes -= cost(&std::mem::replace(&mut found.get_mut().row, row)),
+            Entry::Vacant(vacant) => drop(vacant.insert(Slot { row, hash, read: AtomicBool::new(false) })),
+        }
     }
 
-    fn insert(&mut self, slot: Slot) {
-        let (hash, index) = (slot.hash, self.slots.len() as u32);
-        self.bytes += slot.bytes();
-        self.slots.push(slot);
-        let slots = &self.slots;
-        self.index.insert_unique(hash, index, |&index| slots[index as usize].hash);
+    fn forget(&mut self, hash: u32, key: &[u8]) {
+        self.forget_absent(hash);
+        if let Ok(found) = self.slots.find_entry(spread(hash), |slot| slot.is(hash, key)) {
+            self.bytes -= cost(&found.remove().0.row);
+        }
     }
 
-    /// Removes the next row that was not read since the hand last passed.
+    fn forget_absent(&mut self, hash: u32) {
+        self.absent.get_mut(hash as usize % ABSENT_KEYS).into_iter().for_each(Vec::clear);
+    }
+
+    /// Removes the next row that was not read since the hand last passed it.
     fn evict(&mut self) {
         loop {
-            if self.hand >= self.slots.len() {
-                self.hand = 0;
+            // The number of buckets is a power of two, so an odd stride visits them all. Evicting neighbours would
+            // empty one part of the table and crowd the rest.
+            self.hand = self.hand.wrapping_add(HAND_STRIDE) & (self.slots.num_buckets() - 1);
+            if let Ok(mut found) = self.slots.get_bucket_entry(self.hand)
+                && !std::mem::take(found.get_mut().read.get_mut())
+            {
+                self.bytes -= cost(&found.remove().0.row);
+                return;
             }
-            if !std::mem::take(self.slots[self.hand].read.get_mut()) {
-                return self.remove(self.hand);
-            }
-            self.hand += 1;
         }
-    }
-
-    /// The last slot takes the place of the removed one, so there are no holes.
-    fn remove(&mut self, index: usize) {
-        let last = self.slots.len() - 1;
-        self.entry(index).remove();
-        if index != last {
-            *self.entry(last).get_mut() = index as u32;
-        }
-        let slot = self.slots.swap_remove(index);
-        self.bytes -= slot.bytes();
-    }
-
-    fn entry(&mut self, index: usize) -> hashbrown::hash_table::OccupiedEntry<'_, u32> {
-        let hash = self.slots[index].hash;
-        let entry = self.index.find_entry(hash, |found| *found as usize == index);
-        entry.unwrap_or_else(|_| unreachable!("every slot is in the index"))
-    }
-
-    fn find(&self, hash: u64, key: &[u8]) -> Option<usize> {
-        self.index.find(hash, |&index| self.slots[index as usize].key == key).map(|index| *index as usize)
     }
 }
 
 /// At least this many shards, and more in a large cache: a thread that makes a shard grow waits while its rows are moved, 3 ms at this size.
 const SHARDS: usize = 32;
 const SHARD_BYTES: usize = 16 << 20;
-/// The table inside takes its tag from the bits above.
 const SHARDS_MAX: usize = 1 << 16;
-/// The slot, its place in the index, and the allocator's share for two buffers.
-const SLOT_COST_BYTES: usize = 128;
+const HAND_STRIDE: usize = 0x9e37_79b1;
+/// Absent keys in each shard.
+const ABSENT_KEYS: usize = 64;
+const ABSENT_KEY_BYTES_MAX: usize = 256;
 
 #[cfg(test)]
 mod tests {
     use std::hash::BuildHasher;
 
-    use super::{Bytes, Cache, SHARDS};
+    use super::{Bytes, Cache, Packed, SHARDS};
 
     fn hash(key: &[u8]) -> u64 {
         foldhash::fast::FixedState::with_seed(1).hash_one(key)
@@ -167,7 +164,10 @@ mod tests {
     }
 
     fn put(cache: &Cache, number: u32, value: Option<&'static [u8]>) {
-        cache.put(hash(&key(number)), key(number), value.map(Bytes::from_static));
+        match value {
+            Some(_) => cache.put(hash(&key(number)), Packed::new(&key(number), value)),
+            None => cache.put_absent(hash(&key(number)), &key(number)),
+        }
     }
 
     fn get(cache: &Cache, number: u32) -> Option<Option<Bytes>> {
@@ -185,7 +185,7 @@ mod tests {
         assert!(get(&cache, 19_999).is_some(), "the newest is there");
         assert!(cache.bytes() <= SHARDS * 2000 && cache.bytes() > SHARDS * 1000, "{}", cache.bytes());
         let held = (0..20_000).filter(|number| get(&cache, *number).is_some()).count();
-        assert!(held < 500, "{held}");
+        assert!(held < 1000, "{held}");
     }
 
     #[test]
@@ -212,7 +212,7 @@ mod tests {
     fn a_row_larger_than_a_share_is_not_kept_and_pushes_nothing_out() {
         let cache = Cache::new(SHARDS * 1000);
         put(&cache, 1, Some(b"small"));
-        cache.put(hash(&key(2)), key(2), Some(Bytes::from(vec![0; 5000])));
+        cache.put(hash(&key(2)), Packed::new(&key(2), Some(&[0; 5000])));
         assert_eq!((get(&cache, 2), get(&cache, 1).is_some()), (None, true));
     }
 
@@ -220,7 +220,7 @@ mod tests {
     fn a_row_that_grows_beyond_its_share_goes() {
         let cache = Cache::new(SHARDS * 1000);
         put(&cache, 1, Some(b"small"));
-        cache.put(hash(&key(1)), key(1), Some(Bytes::from(vec![0; 5000])));
+        cache.put(hash(&key(1)), Packed::new(&key(1), Some(&[0; 5000])));
         assert_eq!((get(&cache, 1), cache.bytes()), (None, 0));
     }
 }

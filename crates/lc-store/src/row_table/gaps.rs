@@ -1,156 +1,178 @@
-//! Stretches without a row. Whoever takes rows from one end of many, as a queue does, leaves removed ones behind, in memory and in the store's files,
-//! and each later scan from that end would have to pass all of them.
+//! Key ranges in which no row below the active layer is visible, so that scans can skip them.
+//!
+//! Removed rows stay in older layers and in the store's files until a flush or a compaction drops them. A scan that has
+//! stepped over many of them records the range here, and later scans seek past it. Writes go to the active layer, which
+//! every scan reads, so they leave the gaps valid. The gaps are adjusted when that layer is sealed.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
 
-/// Stretches of keys in which no row is, neither touching nor overlapping: the first key, and the one behind the last.
+use super::layer::Layer;
+
+/// Ranges that neither touch nor overlap, by their first key.
 #[derive(Default)]
 pub(super) struct Gaps {
-    ends: BTreeMap<Bytes, Bytes>,
+    gaps: BTreeMap<Bytes, Gap>,
     bytes: usize,
 }
 
+struct Gap {
+    end: Bytes,
+    /// About how many removed rows the gap holds, which is the cost of forgetting it.
+    dead_rows: u64,
+}
+
 impl Gaps {
-    /// Where a scan from `from` to `to` has to begin and end, so that it meets a row at once; empty if there is none.
-    pub(super) fn narrowed(&self, from: &[u8], to: &[u8], down: bool) -> Option<(Bytes, Bytes)> {
-        let (lo, hi) = match down {
-            false => self.ends.range::<[u8], _>((Bound::Unbounded, Bound::Included(from))).next_back(),
-            true => self.ends.range::<[u8], _>((Bound::Unbounded, Bound::Excluded(to))).next_back(),
-        }?;
+    /// The far end of the gap that an ascending scan from `at`, or a descending scan below `at`, begins in.
+    pub(super) fn skip(&self, at: &[u8], down: bool) -> Option<Bytes> {
+        let before = if down { Bound::Excluded(at) } else { Bound::Included(at) };
+        let (start, gap) = self.gaps.range::<[u8], _>((Bound::Unbounded, before)).next_back()?;
         match down {
-            false if hi > from => Some((hi.clone(), Bytes::copy_from_slice(to))),
-            true if hi >= to => Some((Bytes::copy_from_slice(from), lo.clone())),
-            _ => None,
+            false => (gap.end > at).then(|| gap.end.clone()),
+            true => (gap.end >= at).then(|| start.clone()),
         }
     }
 
-    /// Notes that no row is in this stretch.
-    pub(super) fn note(&mut self, from: Bytes, to: Bytes) {
+    /// Records a range, and joins it with the gaps that it touches.
+    pub(super) fn record(&mut self, from: &[u8], to: &[u8], mut dead_rows: u64) {
         if from >= to {
             return;
         }
-        let (mut lo, mut hi) = (from, to);
-        while let Some((first, end)) = self.ends.range::<Bytes, _>(..=&hi).next_back().filter(|(_, end)| **end >= lo) {
-            let (first, end) = (first.clone(), end.clone());
-            self.remove(&first);
-            (lo, hi) = (lo.min(first), hi.max(end));
+        let (mut start, mut end) = (Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
+        while let Some((first, _)) =
+            self.gaps.range::<Bytes, _>(..=&end).next_back().filter(|(_, gap)| gap.end >= start)
+        {
+            let first = first.clone();
+            let joined = self.remove(&first);
+            (start, end, dead_rows) = (start.min(first), end.max(joined.end), dead_rows + joined.dead_rows);
         }
-        self.insert(lo, hi);
+        self.insert(start, Gap { end, dead_rows });
+        self.evict();
     }
 
-    /// A row was written.
-    pub(super) fn written(&mut self, key: &Bytes) {
-        let Some((lo, hi)) = self.ends.range::<Bytes, _>(..=key).next_back().filter(|(_, end)| *end > key) else {
+    /// Takes the keys of a layer's rows out of the gaps, because the layer stops being the active one.
+    pub(super) fn exclude(&mut self, layer: &Layer) {
+        let (mut cursor, mut budget) = (Bytes::new(), SPLITS_MAX);
+        while let Some(slot) = layer.range(&cursor, None, false).next() {
+            let key = slot.row.key();
+            let around = self.gaps.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
+            if let Some((start, gap)) = around.filter(|(_, gap)| gap.end > key) {
+                cursor = gap.end.clone();
+                self.split(start.clone(), layer, &mut budget);
+            } else {
+                let after = self.gaps.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded)).next();
+                let Some((start, _)) = after else { break };
+                cursor = start.clone();
+            }
+        }
+        self.evict();
+    }
+
+    /// Keeps the pieces of a gap between the layer's rows if each is worth a seek, and otherwise only both ends.
+    fn split(&mut self, start: Bytes, layer: &Layer, budget: &mut usize) {
+        let Gap { end, dead_rows } = self.remove(&start);
+        let rows = |down| layer.range(&start, Some(&end), down).map(|slot| slot.row.key());
+        let most = usize::try_from(dead_rows / DEAD_ROWS_MIN).unwrap_or(usize::MAX).min(*budget).max(1);
+        let keys: Vec<&[u8]> = rows(false).take(most + 1).collect();
+        *budget = budget.saturating_sub(keys.len());
+        if keys.len() <= most {
+            for pair in keys.windows(2) {
+                let gap = Gap { end: Bytes::copy_from_slice(pair[1]), dead_rows: dead_rows / keys.len() as u64 };
+                self.insert(behind(pair[0]), gap);
+            }
+        }
+        // In a queue, all removed rows lie at one end.
+        if let Some((first, last)) = keys.first().zip(rows(true).next()) {
+            self.insert(start.clone(), Gap { end: Bytes::copy_from_slice(first), dead_rows: dead_rows / 2 });
+            self.insert(behind(last), Gap { end: end.clone(), dead_rows: dead_rows / 2 });
+        }
+    }
+
+    /// Forgets the gaps that are cheapest to find again, if there are too many.
+    fn evict(&mut self) {
+        if self.bytes <= BYTES_MAX {
             return;
-        };
-        let (lo, hi) = (lo.clone(), hi.clone());
-        self.remove(&lo);
-        let after = behind(key);
-        if lo < *key {
-            self.insert(lo, key.clone());
         }
-        if after < hi {
-            self.insert(after, hi);
+        let mut gaps: Vec<(u64, Bytes)> = self.gaps.iter().map(|(start, gap)| (gap.dead_rows, start.clone())).collect();
+        gaps.sort_by_key(|(dead_rows, _)| std::cmp::Reverse(*dead_rows));
+        while self.bytes > BYTES_MAX / 2
+            && let Some((_, start)) = gaps.pop()
+        {
+            self.remove(&start);
         }
     }
 
-    /// A row was removed: a stretch that it parted from another, or ended, goes on.
-    pub(super) fn removed(&mut self, key: &Bytes) {
-        let before = self.ends.range::<Bytes, _>(..key).next_back().is_some_and(|(_, end)| end == key);
-        let after = || self.ends.range::<Bytes, _>((Bound::Excluded(key), Bound::Unbounded)).next();
-        if before || after().is_some_and(|(first, _)| is_behind(first, key)) {
-            self.note(key.clone(), behind(key));
+    fn insert(&mut self, start: Bytes, gap: Gap) {
+        if start < gap.end {
+            self.bytes += start.len() + gap.end.len() + COST_BYTES;
+            self.gaps.insert(start, gap);
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.ends.is_empty()
-    }
-
-    pub(super) fn clear(&mut self) {
-        *self = Gaps::default();
-    }
-
-    fn insert(&mut self, first: Bytes, end: Bytes) {
-        let bytes = first.len() + end.len() + COST_BYTES;
-        if self.bytes + bytes > BYTES_MAX {
-            // They are found again by the next scans that need them.
-            self.clear();
-        }
-        self.bytes += bytes;
-        self.ends.insert(first, end);
-    }
-
-    fn remove(&mut self, first: &Bytes) {
-        if let Some(end) = self.ends.remove(first) {
-            self.bytes -= first.len() + end.len() + COST_BYTES;
-        }
+    fn remove(&mut self, start: &Bytes) -> Gap {
+        let gap = self.gaps.remove(start).expect("the caller has just found this gap");
+        self.bytes -= start.len() + gap.end.len() + COST_BYTES;
+        gap
     }
 }
 
-/// The first key behind this one.
+/// The first key after this one.
 pub(super) fn behind(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
-fn is_behind(other: &[u8], key: &[u8]) -> bool {
-    other.strip_prefix(key) == Some(&[0])
-}
-
+/// Stepping over this many removed rows costs about as much as a seek.
+pub(super) const DEAD_ROWS_MIN: u64 = 8;
+/// The most pieces that sealing one layer creates, which takes a few milliseconds.
+const SPLITS_MAX: usize = 8192;
 const BYTES_MAX: usize = 4 << 20;
-/// Two handles and the map's share.
-const COST_BYTES: usize = 150;
+/// Two handles, two allocations and the map's share.
+const COST_BYTES: usize = 200;
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
+    use foldhash::fast::FixedState;
 
-    use super::Gaps;
-
-    fn key(text: &'static str) -> Bytes {
-        Bytes::from_static(text.as_bytes())
-    }
+    use super::{BYTES_MAX, Gaps, Layer};
 
     fn shown(gaps: &Gaps) -> String {
-        let shown = gaps.ends.iter().map(|(first, end)| format!("{}..{}", first.escape_ascii(), end.escape_ascii()));
+        let shown =
+            gaps.gaps.iter().map(|(start, gap)| format!("{}..{}", start.escape_ascii(), gap.end.escape_ascii()));
         shown.collect::<Vec<_>>().join(" ")
     }
 
     #[test]
-    fn rows_part_a_stretch_and_their_removal_joins_it_again() {
+    fn touching_gaps_are_joined() {
         let mut gaps = Gaps::default();
-        gaps.note(key("b"), key("f"));
-        gaps.written(&key("d"));
-        assert_eq!(shown(&gaps), r"b..d d\x00..f");
-        gaps.written(&key("x"));
-        gaps.removed(&key("y"));
-        gaps.removed(&key("d"));
-        assert_eq!(shown(&gaps), "b..f");
-        gaps.removed(&key("f"));
-        assert_eq!(shown(&gaps), r"b..f\x00");
-        gaps.note(key("a"), key("b"));
-        gaps.note(key("h"), key("k"));
-        gaps.note(key("g"), key("i"));
-        assert_eq!(shown(&gaps), r"a..f\x00 g..k");
-        gaps.written(&key("a"));
-        assert_eq!(shown(&gaps), r"a\x00..f\x00 g..k");
-        assert_eq!(gaps.bytes, gaps.ends.iter().map(|(first, end)| first.len() + end.len() + 150).sum::<usize>());
+        for (from, to) in [(b"b", b"f"), (b"a", b"b"), (b"j", b"k"), (b"g", b"j")] {
+            gaps.record(from, to, 1);
+        }
+        assert_eq!(shown(&gaps), "a..f g..k");
+        let skip = |at: &[u8], down| gaps.skip(at, down).map(|end| end[0] as char);
+        assert_eq!([skip(b"a", false), skip(b"f", false), skip(b"0", false)], [Some('f'), None, None]);
+        assert_eq!([skip(b"f", true), skip(b"a", true), skip(b"g", true)], [Some('a'), None, None]);
     }
 
     #[test]
-    fn a_scan_begins_behind_a_stretch() {
+    fn sealed_rows_split_a_dense_gap_and_trim_a_sparse_one() {
+        let mut layer = Layer::new(FixedState::default());
+        [b"c", b"d", b"e", b"n", b"o", b"p"].iter().for_each(|key| layer.put(*key, Some(b""), Default::default()));
         let mut gaps = Gaps::default();
-        gaps.note(key("b"), key("f"));
-        let narrowed = |from, to, down| gaps.narrowed(key(from).as_ref(), key(to).as_ref(), down);
-        assert_eq!(narrowed("c", "z", false), Some((key("f"), key("z"))));
-        assert_eq!(narrowed("b", "z", false), Some((key("f"), key("z"))));
-        assert_eq!(narrowed("f", "z", false), None);
-        assert_eq!(narrowed("a", "z", false), None, "there may be a row before the stretch");
-        assert_eq!(narrowed("a", "f", true), Some((key("a"), key("b"))));
-        assert_eq!(narrowed("a", "c", true), Some((key("a"), key("b"))));
-        assert_eq!((narrowed("a", "g", true), narrowed("a", "b", true)), (None, None));
+        gaps.record(b"b", b"f", 1000);
+        gaps.record(b"m", b"q", 0);
+        gaps.exclude(&layer);
+        assert_eq!(shown(&gaps), r"b..c c\x00..d d\x00..e e\x00..f m..n p\x00..q");
+    }
+
+    #[test]
+    fn cheap_gaps_are_evicted_first() {
+        let mut gaps = Gaps::default();
+        gaps.record(b"a", b"b", 1_000_000);
+        for number in 0..100_000 {
+            gaps.record(format!("c{number:06}").as_bytes(), format!("c{number:06}z").as_bytes(), 0);
+        }
+        assert!(gaps.bytes <= BYTES_MAX && gaps.skip(b"a", false).is_some());
     }
 }

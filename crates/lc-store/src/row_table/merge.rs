@@ -1,166 +1,213 @@
-//! One ordered scan over all layers: the newest layer that knows a row decides, and removed rows are left out.
+//! An ordered scan over sealed layers and the stored rows beneath them. The newest version of each row wins.
 
 use std::cmp::Ordering;
-use std::ops::Deref;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::dirty::{Dirty, Range};
+use super::layer::{Layer, Range};
+use super::slots::Slot;
 use crate::store::is_span;
-use crate::{Error, RowIter, Store};
+use crate::{ChangeIter, Error};
 
-pub(super) struct Layers<'a, S: ?Sized> {
-    pub active: &'a Dirty,
-    pub frozen: Option<&'a Dirty>,
-    pub store: &'a S,
+/// The rows beneath all layers: scans from a key up to another, ascending or descending.
+pub(super) trait Base {
+    fn changes(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> ChangeIter<'_>;
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
-    Up,
-    Down,
+/// A row where it lies in a layer, or as it was read from the store.
+pub(super) enum Found<'a> {
+    Layer(&'a Slot),
+    Stored(Bytes, Option<Bytes>),
 }
 
-/// A key or value of a row: where it lies in memory, or as it was just read. Most scans look at rows and keep none, and another
-/// reference to bytes in memory costs more than looking at them.
-pub(super) enum Held<'a> {
-    Here(&'a Bytes),
-    Read(Bytes),
-}
-
-impl Deref for Held<'_> {
-    type Target = Bytes;
-
-    fn deref(&self) -> &Bytes {
+impl Found<'_> {
+    pub(super) fn key(&self) -> &[u8] {
         match self {
-            Held::Here(bytes) => bytes,
-            Held::Read(bytes) => bytes,
+            Found::Layer(slot) => slot.row.key(),
+            Found::Stored(key, _) => key,
+        }
+    }
+
+    /// The value; empty for a tombstone.
+    pub(super) fn value(&self) -> &[u8] {
+        match self {
+            Found::Layer(slot) => slot.row.value().unwrap_or_default(),
+            Found::Stored(_, value) => value.as_deref().unwrap_or_default(),
+        }
+    }
+
+    /// Shows the row to a visitor.
+    pub(super) fn show<T>(&self, visit: impl FnOnce(&[u8], &Bytes) -> T) -> T {
+        match self {
+            Found::Stored(key, Some(value)) => visit(key, value),
+            Found::Stored(key, None) => visit(key, &Bytes::new()),
+            Found::Layer(slot) => visit(slot.row.key(), &slot.row.shared_value().unwrap_or_default()),
         }
     }
 }
 
-impl Held<'_> {
-    pub(super) fn keep(self) -> Bytes {
-        match self {
-            Held::Here(bytes) => bytes.clone(),
-            Held::Read(bytes) => bytes,
-        }
+/// A key range whose end may be open.
+#[derive(Clone)]
+pub(super) struct Bounds {
+    pub from: Bytes,
+    pub to: Option<Bytes>,
+}
+
+impl Bounds {
+    pub(super) fn new(from: &[u8], to: Option<&[u8]>) -> Bounds {
+        Bounds { from: Bytes::copy_from_slice(from), to: to.map(Bytes::copy_from_slice) }
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        is_span(&self.from, self.to.as_deref())
     }
 }
 
-type HeldRow<'a> = (Held<'a>, Held<'a>);
-type HeldChange<'a> = (Held<'a>, Option<Held<'a>>);
-
-pub(super) fn merge<'a, S: Store + ?Sized>(
-    layers: &Layers<'a, S>,
-    order: Order,
-    from: &[u8],
-    to: Option<&[u8]>,
-) -> Merge<'a> {
-    if !is_span(from, to) {
-        return Merge { layers: Vec::new(), order };
-    }
-    let store = match order {
-        Order::Up => layers.store.scan(from, to),
-        Order::Down => layers.store.scan_back(from, to),
-    };
-    let down = order == Order::Down;
-    let active = Layer::dirty(layers.active.range(from, to, down));
-    let frozen = layers.frozen.map(|frozen| Layer::dirty(frozen.range(from, to, down)));
-    let sources = [Some(active), frozen, Some(Layer { next: None, rest: Rest::Store(store) })];
-    let mut merge = Merge { layers: sources.into_iter().flatten().collect(), order };
-    for layer in &mut merge.layers {
-        layer.advance();
-    }
-    merge
-}
-
-/// Layers, newest first, each with its next row at hand.
+/// Yields each key once, with whether its row is visible. Callers count the others to find gaps.
 pub(super) struct Merge<'a> {
-    layers: Vec<Layer<'a>>,
-    order: Order,
+    /// Oldest first.
+    layers: &'a [Arc<Layer>],
+    /// Newest first; the stored rows come last.
+    sources: Vec<Source<'a>>,
+    down: bool,
+    error: Option<Error>,
 }
 
-struct Layer<'a> {
-    next: Option<Result<HeldChange<'a>, Error>>,
-    rest: Rest<'a>,
+struct Source<'a> {
+    next: Option<Found<'a>>,
+    rows: Option<Rows<'a>>,
+    origin: Origin<'a>,
+    /// The parts of the range that are still to be read and that no newer layer has removed, the nearest last.
+    parts: Vec<Bounds>,
+    /// The layers from this one on are newer.
+    newer: usize,
 }
 
-enum Rest<'a> {
-    Dirty(Box<Range<'a>>),
-    Store(RowIter<'a>),
+#[derive(Clone, Copy)]
+enum Origin<'a> {
+    Layer(&'a Layer),
+    Base(&'a dyn Base),
 }
 
-impl<'a> Layer<'a> {
-    fn dirty(range: Range<'a>) -> Layer<'a> {
-        Layer { next: None, rest: Rest::Dirty(Box::new(range)) }
-    }
-
-    fn advance(&mut self) {
-        let changed = match &mut self.rest {
-            Rest::Dirty(range) => range.next(),
-            Rest::Store(rows) => {
-                let read = |(key, value)| (Held::Read(key), Some(Held::Read(value)));
-                self.next = rows.next().map(|row| row.map(read));
-                return;
-            }
-        };
-        self.next = changed.map(|(key, value)| Ok((Held::Here(key), value.as_ref().map(Held::Here))));
-    }
-
-    fn key(&self) -> Option<&Bytes> {
-        self.next.as_ref().and_then(|next| next.as_ref().ok()).map(|row| &*row.0)
-    }
-}
-
-impl<'a> Iterator for Merge<'a> {
-    type Item = Result<HeldRow<'a>, Error>;
-
-    fn next(&mut self) -> Option<Result<HeldRow<'a>, Error>> {
-        loop {
-            let (key, value) = match self.take_next()? {
-                Ok(row) => row,
-                Err(error) => return Some(Err(error)),
-            };
-            if let Some(value) = value {
-                return Some(Ok((key, value)));
-            }
-        }
-    }
+enum Rows<'a> {
+    Layer(Box<Range<'a>>),
+    Base(ChangeIter<'a>),
 }
 
 impl<'a> Merge<'a> {
-    /// The next row as the newest layer has it; older layers step over theirs. After an error the scan is over.
-    fn take_next(&mut self) -> Option<Result<HeldChange<'a>, Error>> {
-        if let Some(failed) = self.layers.iter().position(|layer| matches!(layer.next, Some(Err(_)))) {
-            let error = self.layers[failed].next.take();
-            self.layers.clear();
-            return error;
+    /// `above` is a layer whose removed ranges apply, but whose rows and tombstones the caller handles.
+    pub(super) fn new(
+        base: Option<&'a dyn Base>,
+        layers: &'a [Arc<Layer>],
+        above: Option<&Layer>,
+        bounds: &Bounds,
+        down: bool,
+    ) -> Merge<'a> {
+        let mut merge = Merge { layers, sources: Vec::new(), down, error: None };
+        if !bounds.has_keys() {
+            return merge;
         }
-        let chosen = self.nearest()?;
-        let row = self.layers[chosen].next.take()?;
-        self.layers[chosen].advance();
-        if let Ok((key, _)) = &row {
-            for layer in &mut self.layers[chosen + 1..] {
-                if layer.key() == Some(&**key) {
-                    layer.advance();
-                }
-            }
+        let mut parts = vec![bounds.clone()];
+        above.into_iter().for_each(|layer| subtract(&mut parts, layer));
+        for (index, layer) in layers.iter().enumerate().rev() {
+            merge.add(Origin::Layer(layer), parts.clone(), index + 1);
+            subtract(&mut parts, layer);
         }
-        Some(row)
+        if let Some(base) = base {
+            merge.add(Origin::Base(base), parts, 0);
+        }
+        merge
     }
 
-    /// The layer with the nearest key; among equals the newest.
+    fn add(&mut self, origin: Origin<'a>, mut parts: Vec<Bounds>, newer: usize) {
+        if !self.down {
+            parts.reverse();
+        }
+        let mut source = Source { next: None, rows: None, origin, parts, newer };
+        source.advance(self.down, &mut self.error);
+        if source.next.is_some() {
+            self.sources.push(source);
+        }
+    }
+
+    /// The source with the nearest key; among equals the newest.
     fn nearest(&self) -> Option<usize> {
-        let wanted = if self.order == Order::Up { Ordering::Less } else { Ordering::Greater };
-        let mut best: Option<(usize, &Bytes)> = None;
-        for (index, layer) in self.layers.iter().enumerate() {
-            if let Some(key) = layer.key()
+        let wanted = if self.down { Ordering::Greater } else { Ordering::Less };
+        let mut best: Option<(usize, &[u8])> = None;
+        for (index, source) in self.sources.iter().enumerate() {
+            if let Some(key) = source.next.as_ref().map(Found::key)
                 && best.is_none_or(|(_, nearest)| key.cmp(nearest) == wanted)
             {
                 best = Some((index, key));
             }
         }
         best.map(|(index, _)| index)
+    }
+
+    /// Only the visible rows.
+    pub(super) fn visible(self) -> impl Iterator<Item = Result<Found<'a>, Error>> {
+        self.filter_map(|found| found.map(|(row, is_visible)| is_visible.then_some(row)).transpose())
+    }
+}
+
+impl<'a> Iterator for Merge<'a> {
+    type Item = Result<(Found<'a>, bool), Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if let Some(error) = self.error.take() {
+            self.sources.clear();
+            return Some(Err(error));
+        }
+        let chosen = self.nearest()?;
+        let row = self.sources[chosen].next.take()?;
+        self.sources[chosen].advance(self.down, &mut self.error);
+        for older in &mut self.sources[chosen + 1..] {
+            if older.next.as_ref().is_some_and(|next| next.key() == row.key()) {
+                older.advance(self.down, &mut self.error);
+            }
+        }
+        let newer = &self.layers[self.sources[chosen].newer..];
+        let is_removed =
+            matches!(row, Found::Stored(_, None)) || newer.iter().any(|layer| layer.has_tombstone(row.key()));
+        Some(Ok((row, !is_removed)))
+    }
+}
+
+impl Source<'_> {
+    fn advance(&mut self, down: bool, error: &mut Option<Error>) {
+        loop {
+            self.next = match &mut self.rows {
+                None => None,
+                Some(Rows::Layer(rows)) => rows.next().map(Found::Layer),
+                Some(Rows::Base(rows)) => match rows.next().transpose() {
+                    Ok(row) => row.map(|(key, value)| Found::Stored(key, value)),
+                    Err(failed) => {
+                        *error = Some(failed);
+                        self.parts.clear();
+                        None
+                    }
+                },
+            };
+            if self.next.is_some() {
+                return;
+            }
+            let Some(Bounds { from, to }) = self.parts.pop() else { return };
+            self.rows = Some(match self.origin {
+                Origin::Layer(layer) => Rows::Layer(Box::new(layer.range(&from, to.as_deref(), down))),
+                Origin::Base(base) => Rows::Base(base.changes(&from, to.as_deref(), down)),
+            });
+        }
+    }
+}
+
+/// Takes the ranges that a layer has removed out of ascending parts.
+fn subtract(parts: &mut Vec<Bounds>, layer: &Layer) {
+    for (_, removed) in &layer.removed {
+        let around = |Bounds { from, to }: Bounds| {
+            let below = to.as_ref().map_or(&removed.start, |to| to.min(&removed.start)).clone();
+            [Bounds { from: from.clone(), to: Some(below) }, Bounds { from: from.max(removed.end.clone()), to }]
+        };
+        *parts = std::mem::take(parts).into_iter().flat_map(around).filter(Bounds::has_keys).collect();
     }
 }

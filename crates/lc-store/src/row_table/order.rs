@@ -1,4 +1,4 @@
-//! The changed rows, by number, in the order of their keys.
+//! The rows of a layer, by number, in the order of their keys.
 //!
 //! Most rows of most workloads are key heads, whose row keys are a tag and then a hash. They are spread over buckets by
 //! the upper bits of that hash and sorted within a bucket, with the hash beside the number: placing one touches two or three
@@ -8,27 +8,25 @@ use std::collections::BTreeMap;
 use std::collections::btree_map;
 use std::ops::Bound;
 
-use bytes::Bytes;
-
 use super::slots::Slots;
 
 #[derive(Default)]
 pub(super) struct Order {
     /// Empty until the first hashed key, so that an idle table takes no room.
     buckets: Vec<Vec<(u32, u32)>>,
-    others: BTreeMap<Bytes, u32>,
+    others: BTreeMap<Box<[u8]>, u32>,
 }
 
 /// A place among the rows with hashed keys: bucket, and index in it.
 type Place = (usize, usize);
 
 pub(super) struct Range<'a> {
-    below: Option<btree_map::Range<'a, Bytes, u32>>,
+    below: Option<btree_map::Range<'a, Box<[u8]>, u32>>,
     buckets: &'a [Vec<(u32, u32)>],
     /// The next hashed key from the front, and the one after the next from the back.
     front: Place,
     back: Place,
-    above: Option<btree_map::Range<'a, Bytes, u32>>,
+    above: Option<btree_map::Range<'a, Box<[u8]>, u32>>,
 }
 
 impl Order {
@@ -36,7 +34,7 @@ impl Order {
     pub(super) fn insert(&mut self, slots: &Slots, row: u32) {
         let key = slots.key(row);
         let Some(hash) = hash_of(key) else {
-            self.others.insert(key.clone(), row);
+            self.others.insert(key.into(), row);
             return;
         };
         if self.buckets.is_empty() {
@@ -45,6 +43,17 @@ impl Order {
         let bucket = &mut self.buckets[bucket_of(hash)];
         let at = below(slots, bucket, hash, key);
         bucket.insert(at, (hash, row));
+    }
+
+    /// Removes a row that is there.
+    pub(super) fn remove(&mut self, slots: &Slots, row: u32) {
+        let key = slots.key(row);
+        let Some(hash) = hash_of(key) else {
+            self.others.remove(key);
+            return;
+        };
+        let bucket = &mut self.buckets[bucket_of(hash)];
+        bucket.remove(below(slots, bucket, hash, key));
     }
 
     /// The rows from `from` on without `to`; the caller has checked that this is a span.
@@ -60,7 +69,7 @@ impl Order {
         }
     }
 
-    fn others_within(&self, from: &[u8], to: Option<&[u8]>) -> Option<btree_map::Range<'_, Bytes, u32>> {
+    fn others_within(&self, from: &[u8], to: Option<&[u8]>) -> Option<btree_map::Range<'_, Box<[u8]>, u32>> {
         let end = to.map_or(Bound::Unbounded, Bound::Excluded);
         let empty = to.is_some_and(|to| to <= from);
         (!empty).then(|| self.others.range::<[u8], _>((Bound::Included(from), end)))
@@ -71,7 +80,10 @@ impl Order {
         if key >= AFTER_HASHED {
             return (self.buckets.len(), 0);
         }
-        let hash = if key < HASHED { 0 } else { hash_floor(key) };
+        if key <= HASHED {
+            return (0, 0);
+        }
+        let hash = hash_floor(key);
         match self.buckets.get(bucket_of(hash)) {
             Some(bucket) => (bucket_of(hash), below(slots, bucket, hash, key)),
             None => (0, 0),
@@ -112,9 +124,14 @@ impl Range<'_> {
     }
 }
 
+/// The memory that a key takes in the index.
+pub(super) fn cost(key: &[u8]) -> usize {
+    if hash_of(key).is_some() { 16 } else { key.len() + 56 }
+}
+
 /// How many rows of a bucket sort before this key.
 fn below(slots: &Slots, bucket: &[(u32, u32)], hash: u32, key: &[u8]) -> usize {
-    let is_below = |&(other, row): &(u32, u32)| other < hash || other == hash && slots.key(row).as_ref() < key;
+    let is_below = |&(other, row): &(u32, u32)| other < hash || other == hash && slots.key(row) < key;
     bucket.partition_point(is_below)
 }
 
@@ -152,6 +169,8 @@ mod tests {
     use proptest::prelude::{any, prop_assert_eq, proptest};
     use proptest::test_runner::Config;
 
+    use super::super::packed::Packed;
+    use super::super::slots::Slot;
     use super::{Order, Slots};
 
     fn key(tag: u8, rest: &[u8]) -> Bytes {
@@ -177,10 +196,10 @@ mod tests {
             let mut order = Order::default();
             let mut slots = Slots::default();
             for key in &keys {
-                let row = slots.push((key.clone(), None));
+                let row = slots.insert(Slot { row: Packed::new(key, Some(b"")), is_new: false, skips_cache: false });
                 order.insert(&slots, row);
             }
-            let mut expected: Vec<&Bytes> = keys.iter().filter(|key| **key >= from && to.as_ref().is_none_or(|to| *key < to)).collect();
+            let mut expected: Vec<&[u8]> = keys.iter().filter(|key| **key >= from && to.as_ref().is_none_or(|to| *key < to)).map(Bytes::as_ref).collect();
             let mut range = order.range(&slots, &from, to.as_deref());
             let mut found = Vec::new();
             while let Some(row) = if backwards { range.next_back() } else { range.next() } {

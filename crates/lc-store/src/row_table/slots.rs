@@ -1,66 +1,64 @@
-//! The changed rows themselves, numbered in the order in which they were first changed.
+//! The rows of a layer, by number.
 //!
-//! The rows lie in blocks, so that a million of them are never moved at once, which would take the owner of a table a quarter of a second.
+//! The rows lie in blocks, so that growth never moves a million of them at once.
 
-use bytes::Bytes;
+use super::packed::Packed;
 
-use crate::RowChange;
+pub(super) struct Slot {
+    pub row: Packed,
+    /// No older layer has a visible row with this key, nor does the store. Removing the row needs no tombstone.
+    pub is_new: bool,
+    /// The row is not cached after its flush, because no client of this node has asked for it.
+    pub skips_cache: bool,
+}
 
 #[derive(Default)]
 pub(super) struct Slots {
-    /// All blocks but the last are full; the first one grows, so that a small table takes little room.
-    blocks: Vec<Vec<RowChange>>,
+    /// All blocks but the last are full. The first one grows, so that a small layer takes little memory.
+    blocks: Vec<Vec<Option<Slot>>>,
     count: u32,
-    /// One bit for each row that no client here has asked for; shorter while there are none.
-    passing: Vec<u64>,
+    vacant: Vec<u32>,
 }
 
 impl Slots {
-    /// Keeps a row; returns its number.
-    pub(super) fn push(&mut self, row: RowChange) -> u32 {
+    /// Stores a row and returns its number.
+    pub(super) fn insert(&mut self, slot: Slot) -> u32 {
+        if let Some(number) = self.vacant.pop() {
+            *self.place(number) = Some(slot);
+            return number;
+        }
         let number = self.count;
         self.count = number.checked_add(1).expect("so many rows take more memory than there is");
         if self.blocks.len() <= block_of(number) {
-            let room = if self.blocks.is_empty() { 0 } else { BLOCK_ROWS };
-            self.blocks.push(Vec::with_capacity(room));
+            self.blocks.push(Vec::with_capacity(if self.blocks.is_empty() { 0 } else { BLOCK_ROWS }));
         }
-        self.blocks[block_of(number)].push(row);
+        self.blocks[block_of(number)].push(Some(slot));
         number
     }
 
-    pub(super) fn row(&self, number: u32) -> &RowChange {
-        &self.blocks[block_of(number)][number as usize % BLOCK_ROWS]
+    pub(super) fn remove(&mut self, number: u32) {
+        *self.place(number) = None;
+        self.vacant.push(number);
     }
 
-    pub(super) fn key(&self, number: u32) -> &Bytes {
-        &self.row(number).0
+    pub(super) fn get(&self, number: u32) -> &Slot {
+        self.blocks[block_of(number)][number as usize % BLOCK_ROWS].as_ref().expect(IN_USE)
     }
 
-    pub(super) fn row_mut(&mut self, number: u32) -> &mut RowChange {
+    pub(super) fn get_mut(&mut self, number: u32) -> &mut Slot {
+        self.place(number).as_mut().expect(IN_USE)
+    }
+
+    pub(super) fn key(&self, number: u32) -> &[u8] {
+        self.get(number).row.key()
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Slot> {
+        self.blocks.iter().flatten().flatten()
+    }
+
+    fn place(&mut self, number: u32) -> &mut Option<Slot> {
         &mut self.blocks[block_of(number)][number as usize % BLOCK_ROWS]
-    }
-
-    /// Whether the row only passes through on its way to the store: no client here has written it or asked for it.
-    pub(super) fn is_passing(&self, number: u32) -> bool {
-        self.passing.get(number as usize / 64).is_some_and(|bits| bits >> (number % 64) & 1 == 1)
-    }
-
-    pub(super) fn set_passing(&mut self, number: u32, passing: bool) {
-        let at = number as usize / 64;
-        if passing && self.passing.len() <= at {
-            self.passing.resize(at + 1, 0);
-        }
-        if let Some(bits) = self.passing.get_mut(at) {
-            *bits = *bits & !(1 << (number % 64)) | u64::from(passing) << (number % 64);
-        }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.count == 0
-    }
-
-    pub(super) fn all(&self) -> impl Iterator<Item = &RowChange> {
-        self.blocks.iter().flatten()
     }
 }
 
@@ -68,5 +66,5 @@ fn block_of(number: u32) -> usize {
     number as usize / BLOCK_ROWS
 }
 
-/// Rows in a block: 64 KiB.
-const BLOCK_ROWS: usize = 1024;
+const BLOCK_ROWS: usize = 2048;
+const IN_USE: &str = "the indexes name only slots that are in use";

@@ -154,7 +154,10 @@ fn table_is_an_ordered_map<B: Bench>(bench: &B, seed: u64, steps: u64) {
             0..14 => {
                 let (key, value) = (key(&random), value(&random));
                 match random.u64() % 3 {
-                    0 => scene.table.pass(key.clone(), value.clone()),
+                    0 => scene.table.put_uncached(&key, value.as_deref()),
+                    1 if value.is_some() && !model.contains_key(&key) => {
+                        scene.table.insert(&key, value.as_ref().unwrap())
+                    }
                     _ => scene.table.put(key.clone(), value.clone()),
                 }
                 apply(&mut model, key, value);
@@ -180,7 +183,7 @@ fn table_is_an_ordered_map<B: Bench>(bench: &B, seed: u64, steps: u64) {
                 let (from, to, down) = (key(&random), key(&random), random.u64().is_multiple_of(2));
                 let (wanted, mut shown) = (random.u64() as usize % 3 + 1, Vec::new());
                 let visited = scene.table.visit(&from, &to, down, &mut |key, value| {
-                    shown.push((key.clone(), value.clone()));
+                    shown.push((Bytes::copy_from_slice(key), value.clone()));
                     shown.len() < wanted
                 });
                 visited.unwrap();
@@ -245,16 +248,16 @@ fn a_row_that_only_passes_takes_nobodys_place_in_memory_and_what_was_known_of_it
     scene.flush_all();
     let cached = scene.table.cached_bytes();
     assert!(cached > 5000);
-    scene.table.pass(passing.clone(), bytes(2));
+    scene.table.put_uncached(&passing, bytes(2).as_deref());
     scene.flush_all();
     assert_eq!(scene.table.cached_bytes(), cached);
     assert_eq!(scene.table.get(&passing).unwrap(), bytes(2));
     assert!(scene.table.cached_bytes() > cached, "once somebody reads it, it is kept");
-    scene.table.pass(passing.clone(), bytes(3));
+    scene.table.put_uncached(&passing, bytes(3).as_deref());
     scene.flush_all();
     assert_eq!((scene.table.cached_bytes(), scene.table.get(&passing).unwrap()), (cached, bytes(3)));
     // A client has asked for the row after all.
-    scene.table.pass(passing.clone(), bytes(4));
+    scene.table.put_uncached(&passing, bytes(4).as_deref());
     scene.table.put(passing.clone(), bytes(5));
     scene.flush_all();
     assert!(scene.table.cached_bytes() > cached);
@@ -368,7 +371,7 @@ fn a_queue_is_worked_off_without_passing_what_was_taken_before() {
     let first = |table: &RowTable<FjallStore>, down: bool| {
         let mut found = None;
         let visited = table.visit(b"", b"\xff", down, &mut |key, _| {
-            found = Some(key.clone());
+            found = Some(Bytes::copy_from_slice(key));
             false
         });
         visited.unwrap();

@@ -2,9 +2,10 @@
 
 use lc_core::Fault;
 use lc_journal::Position;
+use lc_repl::Time;
 use lc_store::{FlushDone, FlushJob, Flushed, Store};
 
-use super::records::{Records, Standing};
+use super::records::Standing;
 use crate::Error;
 use crate::member::Member;
 use crate::member::backup::FlushWish;
@@ -13,6 +14,8 @@ use crate::member::backup::FlushWish;
 #[derive(Default)]
 pub(crate) struct Flushes {
     under_way: bool,
+    /// When the last flush began that freed rows of a bulk removal.
+    freed_at: Option<Time>,
     /// The flush that a backup needs before it begins.
     pub(crate) wish: FlushWish,
 }
@@ -24,6 +27,7 @@ impl Member {
         let again = self.records.table.flushes_again();
         let enough = if even_if_small { 1 } else { self.settings.dirty_bytes_max };
         let wanted = self.records.table.dirty_bytes() >= enough
+            || self.rows_want_flush()
             || self.upkeep.retention.wants_flush(self.write_path.journal.appended())
             || self.state_transfer.wants_flush()
             || self.mending_wants_flush()
@@ -40,12 +44,17 @@ impl Member {
             return None;
         }
         let standing = self.standing();
-        let job = self.records.table.begin_flush(vec![Records::standing_row(&standing)])?;
+        let job = self.records.table.begin_flush(standing.clone())?;
         if !again {
             self.upkeep.flushes.wish.begins(self.counters.flushes);
             self.upkeep.retention.flush_begins(standing.position);
             self.state_transfer.flush_begins();
-            self.mending_flush_begins(&standing);
+            if self.records.is_digest_pending() {
+                self.upkeep.flushes.freed_at = Some(self.last_time());
+            } else {
+                // Disk repair needs the exact digest of the stored rows, so it waits for the next flush otherwise.
+                self.mending_flush_begins(&standing);
+            }
         }
         self.upkeep.flushes.under_way = true;
         Some((job, self.upkeep.retention.flushing()))
@@ -61,6 +70,7 @@ impl Member {
                 Ok(flushed)
             }
             Ok(flushed) => {
+                self.records.settle_digests(&flushed.sums);
                 self.counters.flushes += 1;
                 self.upkeep.retention.flush_succeeded();
                 self.state_transfer.flush_succeeded();
@@ -79,6 +89,20 @@ impl Member {
         }
     }
 
+    /// Whether the row table needs a flush for another reason than its size.
+    fn rows_want_flush(&self) -> bool {
+        let table = &self.records.table;
+        let has_rested = |at: Time| self.last_time().abs_diff(at) >= FREE_EVERY;
+        let frees_rows = self.records.is_digest_pending() && self.upkeep.flushes.freed_at.is_none_or(has_rested);
+        frees_rows || table.has_many_layers() || table.dirty_changes() >= DIRTY_CHANGES_MAX
+    }
+
+    /// Whether the rows reflect exactly the applied entries, and no repair depends on their digest.
+    pub(crate) fn has_exact_rows(&self) -> bool {
+        let is_repairing = self.is_rebuilding() || !self.records.missing.is_empty();
+        self.state_transfer.is_even() && !self.state_transfer.ranges.has_doubts() && !is_repairing
+    }
+
     pub(crate) fn standing(&self) -> Standing {
         Standing {
             applied: self.state_transfer.standing(self.replicator.applied()),
@@ -89,3 +113,8 @@ impl Member {
         }
     }
 }
+
+/// Bulk removals cause at most one flush in this time.
+const FREE_EVERY: Time = Time::from_secs(1);
+/// A restart repeats the row changes since the last flush. This many take about two seconds.
+const DIRTY_CHANGES_MAX: u64 = 1_500_000;

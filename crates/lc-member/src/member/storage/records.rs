@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Dot, ReplicaId, VersionVector, wire};
-use lc_crdt::{Address, Digest, Head, Kind, Meeting, Merge, RowError, RowKind, Rows, Sibling, head_row};
+use lc_crdt::{
+    Address, BulkRows, Digest, Head, Kind, Meeting, Merge, RowError, RowKind, Rows, Sibling, head_of, head_row,
+};
 use lc_db::WatchStamp;
 use lc_journal::Position;
 use lc_policy::Tables;
@@ -16,12 +18,17 @@ use crate::shares::Shares;
 use crate::unsynced::key_hash;
 use crate::watches::{Change, Watches};
 
+mod bulk_removal;
 mod ended;
 mod ends;
+mod plain_collections;
+mod recent_rows;
 
+use bulk_removal::BulkRemoval;
 pub(crate) use ended::life_of;
-use ended::{Ended, has_parts};
+use ended::{Ended, general_head, has_parts, life};
 pub(crate) use ends::Ends;
+use plain_collections::PlainCollections;
 
 /// Where the rows stand: written with them in the same batch, so that a restart knows where to go on.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -39,7 +46,7 @@ pub(crate) struct Standing {
 }
 
 impl Standing {
-    fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = vec![STANDING_VERSION];
         self.applied.encode(&mut out);
         wire::put_varint(&mut out, self.position.0);
@@ -63,8 +70,11 @@ impl Standing {
 
 pub(crate) struct Records {
     pub table: RowTable<dyn Store>,
+    /// See [`Records::is_digest_pending`].
     pub digest: Digest,
     pub keys: u64,
+    bulk: BulkRemoval,
+    plain_collections: PlainCollections,
     /// Keys that have ended and are not removed yet.
     pub ended: Ended,
     /// The keys that have an end at all.
@@ -112,7 +122,9 @@ pub(crate) struct Lost {
 /// The old state that a failed write has to put back.
 #[derive(Default)]
 struct Undo {
-    rows: Vec<(Bytes, Option<Bytes>)>,
+    rows: Vec<(Vec<u8>, Option<Bytes>)>,
+    /// For each bulk removal, the numbers of `rows` and of pending ranges before it.
+    bulk_removals: Vec<(usize, usize)>,
     digest: Digest,
     shares: Vec<Digest>,
     scrub_pass: Option<(Digest, u64)>,
@@ -129,6 +141,7 @@ impl Undo {
     /// Forgets the last write; its vectors stay for the next one, unless they are large.
     fn begin(&mut self) {
         self.rows.clear();
+        self.bulk_removals.clear();
         self.shares.clear();
         self.touched.clear();
         self.watched.clear();
@@ -162,6 +175,8 @@ impl Records {
             filling: false,
             digest: standing.digest,
             keys: standing.keys,
+            bulk: BulkRemoval::default(),
+            plain_collections: PlainCollections::default(),
             ended: Ended::default(),
             ends: Ends::default(),
             watches: Watches::default(),
@@ -184,11 +199,6 @@ impl Records {
         frozen
             .get(STANDING_ROW)?
             .map_or_else(|| Ok(Standing::default()), |bytes| Standing::decode(bytes).map_err(malformed))
-    }
-
-    /// The row that says where the others stand, to be written with them.
-    pub(crate) fn standing_row(standing: &Standing) -> (Bytes, Option<Bytes>) {
-        (Bytes::from_static(STANDING_ROW), Some(standing.encode()))
     }
 
     /// Goes by these tables from here on.
@@ -254,8 +264,7 @@ impl Records {
         down: bool,
         visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
     ) -> Result<(), RowError> {
-        let rows = self.table.visit(from, to, down, &mut |row, value| visit(row, value));
-        rows.map_err(|error| unread(error, self.why_missing()))
+        self.table.visit(from, to, down, visit).map_err(|error| unread(error, self.why_missing()))
     }
 
     fn guard_all(&self, from: &[u8], to: &[u8]) -> Result<(), RowError> {
@@ -297,6 +306,7 @@ impl Records {
     /// Keeps the changes since [`Records::begin`]; returns the hashes of the keys they touched (`None`: all keys).
     pub(crate) fn keep(&mut self) -> &[Option<u64>] {
         self.undoable = false;
+        self.set_writer(None);
         for (key, change) in self.undo.watched.drain(..) {
             self.watches.changed(&key, change);
         }
@@ -310,6 +320,8 @@ impl Records {
         if !std::mem::take(&mut self.undoable) {
             return;
         }
+        self.set_writer(None);
+        self.undo_bulk_removals();
         for (row, old) in self.undo.rows.drain(..).rev() {
             self.table.put(row, old);
         }
@@ -396,33 +408,44 @@ impl Records {
         }
     }
 
-    fn replace_row(&mut self, row: Bytes, old: Option<&Bytes>, new: Option<Bytes>) {
-        self.tell_watchers(&row, old, new.as_ref());
-        let kind = RowKind::of(&row);
+    fn replace_row(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
+        self.tell_watchers(row, old, new);
+        let kind = RowKind::of(row);
+        let (old_bytes, new_bytes) = (old.map(Bytes::as_ref), new.map(Bytes::as_ref));
         if matches!(kind, RowKind::Head | RowKind::Element) {
-            self.digest.replace(&row, old.map(AsRef::as_ref), new.as_deref());
-            self.shares.replace(&self.tables, &row, old.map(AsRef::as_ref), new.as_deref());
+            self.digest.replace(row, old_bytes, new_bytes);
+            self.shares.replace(&self.tables, row, old_bytes, new_bytes);
+            if let Some(value) = new {
+                self.bulk.written(kind, row);
+                if kind == RowKind::Element {
+                    self.plain_collections.element_written(row, value);
+                }
+            }
         }
         if kind == RowKind::Head {
-            self.count_key(&row, old, new.as_ref());
+            self.count_key(row, old, new);
         }
         if row.starts_with(ENDS) {
-            self.ends.replace(&row, old.is_some(), new.is_some());
+            self.ends.replace(row, old.is_some(), new.is_some());
         }
         if let Some(scrub_pass) = &mut self.scrub_pass {
-            scrub_pass.replace(&row, old, new.as_ref());
+            scrub_pass.replace(row, old, new);
         }
-        if self.undoable {
-            self.undo.rows.push((row.clone(), old.cloned()));
+        // The node's own notes are written without being read first, and a missing key's rows may only seem absent.
+        let is_new = old.is_none() && kind != RowKind::Other && self.missing.is_empty();
+        match new_bytes {
+            _ if self.filling => self.table.put_uncached(row, new_bytes),
+            Some(value) if is_new => self.table.insert(row, value),
+            _ => self.table.put(row, new.cloned()),
         }
-        if self.filling { self.table.pass(row, new) } else { self.table.put(row, new) }
     }
 
     fn count_key(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
-        let ((before, old_end), (after, new_end)) = (life_of(old), life_of(new));
+        let [old_head, new_head] = [old, new].map(general_head);
+        let ((before, old_end), (after, new_end)) = (life(old, old_head.as_ref()), life(new, new_head.as_ref()));
+        self.plain_collections.head_changed(head_of(row), old_head.as_ref(), new_head.as_ref());
         if self.ended.replace(row, old_end, new_end) && self.undoable {
-            let head = old.and_then(|bytes| Head::decode(bytes.clone()).ok());
-            let lost = head.is_some_and(|head| has_parts(&head) && !self.ended.is_settled(&head));
+            let lost = old_head.is_some_and(|head| has_parts(&head) && !self.ended.is_settled(&head));
             self.ended.replaced += u64::from(lost);
         }
         self.keys = match (before, after) {
@@ -450,7 +473,10 @@ impl Rows for Records {
     }
 
     fn replace(&mut self, row: Vec<u8>, old: Option<&Bytes>, new: Option<Bytes>) {
-        self.replace_row(row.into(), old, new);
+        self.replace_row(&row, old, new.as_ref());
+        if self.undoable {
+            self.undo.rows.push((row, old.cloned()));
+        }
     }
 
     fn key_count(&self) -> Option<u64> {
@@ -458,7 +484,15 @@ impl Rows for Records {
     }
 
     fn bring(&mut self, row: Bytes, new: Bytes) {
-        self.replace_row(row, None, Some(new));
+        self.replace(row.to_vec(), None, Some(new));
+    }
+
+    fn may_have_increments(&self, key: &[u8], kind: Kind) -> bool {
+        self.plain_collections.may_have_increments(key, kind)
+    }
+
+    fn bulk(&mut self) -> Option<&mut dyn BulkRows> {
+        self.can_remove_in_bulk().then_some(self)
     }
 
     fn touched(&mut self, key: Option<&[u8]>) {

@@ -11,7 +11,7 @@ use lc_crdt::{Digest, Head, RowKind};
 use lc_store::{Error, FjallOptions, FjallStore, Gap, Row, Store, survey};
 
 use super::missing::{Missing, clipped};
-use super::records::{ADOPTED_ROW, MISSING_ROW, Records, STANDING_ROW, Standing};
+use super::records::{ADOPTED_ROW, MISSING_ROW, STANDING_ROW, Standing};
 
 /// The part of a store that cannot be read.
 #[derive(Clone, Debug, Default)]
@@ -93,10 +93,7 @@ fn finish_opening(store: FjallStore, alone: bool) -> Result<Arc<dyn Store>, crat
         let kept = notes.into_iter().filter(|(row, _)| row != STANDING_ROW && row != MISSING_ROW);
         let mut rows: Vec<Row> = kept.collect();
         rows.push((Bytes::from_static(MISSING_ROW), missing.encode()));
-        rows.push((
-            Bytes::from_static(STANDING_ROW),
-            Records::standing_row(&standing).1.expect("a standing is written"),
-        ));
+        rows.push((Bytes::from_static(STANDING_ROW), standing.encode()));
         rows.sort();
         let rows: Vec<_> = rows.into_iter().map(|(row, value)| (row, Some(value))).collect();
         store.commit(&mut rows.iter())?;
@@ -164,7 +161,7 @@ pub(crate) fn rebuild(store: &dyn Store, plan: &Plan) -> Result<Sums, Error> {
     };
     let standing = || {
         let Sums { digest, keys } = *sums.borrow();
-        Records::standing_row(&Standing { digest, keys, ..plan.standing.clone() }).1.expect("a standing is written")
+        Standing { digest, keys, ..plan.standing.clone() }.encode()
     };
     // Heads and elements are written before the notes, so that their digest is known by then.
     let own = std::iter::once_with(|| own_rows(store, plan, standing())).flatten();

@@ -77,7 +77,7 @@ impl Member {
             }
             return None;
         }
-        if left == 0 {
+        if left == 0 || self.records.is_digest_pending() {
             self.records.scrub_pass = Some(recount);
             return None;
         }

@@ -2,18 +2,21 @@
 //! notice bytes that rot on the disk, this one does.
 
 use bytes::Bytes;
-use lc_crdt::{Digest, Head, RowKind};
+use lc_crdt::{Digest, Head, RowKind, RowRange};
+use lc_store::RangeId;
 
 /// The digest of the rows before a place, and how many of them are keys that exist.
 pub(crate) struct ScrubPass {
     place: Vec<u8>,
     sums: (Digest, u64),
+    /// Removed ranges whose rows are still in the digest.
+    pending: Vec<RangeId>,
 }
 
 impl ScrubPass {
     /// Begins at the first row.
     pub(crate) fn begin() -> ScrubPass {
-        ScrubPass { place: FIRST_ROW.to_vec(), sums: (Digest::default(), 0) }
+        ScrubPass { place: FIRST_ROW.to_vec(), sums: (Digest::default(), 0), pending: Vec::new() }
     }
 
     /// The place from which the recount goes on.
@@ -33,6 +36,20 @@ impl ScrubPass {
     pub(crate) fn replace(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         if row < self.place.as_slice() {
             self.account(row, old, new);
+        }
+    }
+
+    /// Accounts for a removed range of elements, which lies entirely before or after the pass's position.
+    pub(crate) fn range_removed(&mut self, id: RangeId, range: &RowRange) {
+        if range.start < self.place {
+            self.pending.push(id);
+        }
+    }
+
+    /// Takes the digest of a removed range's rows, which a flush has computed.
+    pub(crate) fn settle(&mut self, id: RangeId, sum: u128) {
+        for _ in self.pending.extract_if(.., |pending| *pending == id) {
+            self.sums.0.0 = self.sums.0.0.wrapping_sub(sum);
         }
     }
 

@@ -74,6 +74,12 @@ impl Cluster {
         alter(&self.stores[at]);
     }
 
+    /// Flushes a member, and returns the stored rows that begin with one of these bytes.
+    pub fn stored_rows(&mut self, at: usize, tags: &[u8]) -> Vec<(Bytes, Bytes)> {
+        self.alter_alive(at, |_| {});
+        self.stores[at].scan(b"a", None).map(Result::unwrap).filter(|(row, _)| tags.contains(&row[0])).collect()
+    }
+
     /// Lets time pass, 10 ms at a time.
     pub fn pass(&mut self, ms: u64) {
         self.pass_with(ms, |_| {});
@@ -164,7 +170,7 @@ impl Cluster {
         Duration::from_millis(self.now_ms)
     }
 
-    fn wall_ms(&self) -> u64 {
+    pub fn wall_ms(&self) -> u64 {
         NOON_MS + self.now_ms
     }
 
@@ -223,6 +229,7 @@ fn member(at: usize, count: usize, tables: &Arc<Tables>, (disk, store): (&Memory
         tables: tables.clone(),
         max_offset_ms: 500,
         dirty_bytes_max: 1 << 20,
+        bulk_removal_rows_min: if at == 1 { u64::MAX } else { 2 },
         disk: DiskBounds { recount_rows_per_second: 5_000, ..DiskBounds::default() },
         ..Settings::new("test", node(at), &format!("region-{at}"))
     };

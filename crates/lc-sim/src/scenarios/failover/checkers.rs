@@ -169,6 +169,8 @@ impl FailoverScenario {
     }
 
     fn check_equal(&mut self) {
+        // A flush takes the rows of a bulk removal out of the digest. If it fails, the digests differ.
+        self.places.iter_mut().for_each(|place| drop(place.machine.flush()));
         let digests: Vec<Option<u128>> = self
             .places
             .iter()

@@ -1,7 +1,7 @@
 //! Counts the keys that have expired but are not removed yet, so that a key count can exclude them.
 
 use bytes::Bytes;
-use lc_crdt::{Head, Rows, expiry_of, expiry_row, expiry_span, head_of, head_row};
+use lc_crdt::{Cell, Head, Rows, expiry_of, expiry_row, expiry_span, head_of, head_row};
 use lc_repl::Settled;
 
 use super::{Records, choices_of_end};
@@ -83,13 +83,20 @@ impl Records {
 
 /// Whether the key of a head row has a value, and when it expires.
 pub(crate) fn life_of(bytes: Option<&Bytes>) -> (bool, Option<u64>) {
-    let Some(bytes) = bytes else { return (false, None) };
-    // Most keys have no expiry, and their rows need not be decoded to see that.
-    if Head::plain_string(bytes).is_some() {
-        return (true, None);
+    life(bytes, general_head(bytes).as_ref())
+}
+
+/// The same, given the row's [`general_head`].
+pub(super) fn life(bytes: Option<&Bytes>, general: Option<&Head>) -> (bool, Option<u64>) {
+    match general {
+        Some(head) if head.exists() => (true, head.expires_ms()),
+        _ => (bytes.is_some_and(|bytes| Cell::is_plain_row(bytes)), None),
     }
-    let head = Head::decode(bytes.clone()).ok().filter(Head::exists);
-    (head.is_some(), head.and_then(|head| head.expires_ms()))
+}
+
+/// Decodes a head unless it is a plain string, which most keys are. A plain string has no expiry and no elements.
+pub(super) fn general_head(bytes: Option<&Bytes>) -> Option<Head> {
+    Head::decode(bytes.filter(|bytes| !Cell::is_plain_row(bytes))?.clone()).ok()
 }
 
 /// Whether a key has elements or increments, which overwriting its value would not remove.

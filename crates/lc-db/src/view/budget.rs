@@ -1,0 +1,68 @@
+//! A limit on the rows that a read may visit while it holds the node's lock.
+
+use std::cell::Cell;
+
+use bytes::Bytes;
+use lc_crdt::{RowError, Rows};
+
+use super::View;
+use crate::{Error, Reply};
+
+impl View<'_> {
+    /// Runs a read, and stops it once it has visited so many rows that other clients would notice. Returns `None` then,
+    /// and the caller runs the read again on a snapshot.
+    pub fn read_briefly(&self, run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Option<Result<Reply, Error>> {
+        let rows = Budgeted { rows: self.rows, left: Cell::new(BUDGET) };
+        let outcome = run(&View { rows: &rows, beyond: self.beyond.clone(), ..self.leaving_out(self.unlisted) });
+        (rows.left.get() > 0).then_some(outcome)
+    }
+}
+
+struct Budgeted<'a> {
+    rows: &'a dyn Rows,
+    left: Cell<u32>,
+}
+
+impl Budgeted<'_> {
+    /// Returns whether any budget is left afterwards.
+    fn spend(&self, cost: u32) -> bool {
+        self.left.set(self.left.get().saturating_sub(cost));
+        self.left.get() > 0
+    }
+
+    fn check(&self, cost: u32) -> Result<(), RowError> {
+        if self.spend(cost) { Ok(()) } else { Err(RowError("the read continues on a snapshot".to_owned())) }
+    }
+}
+
+impl Rows for Budgeted<'_> {
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
+        self.check(LOOKUP_COST)?;
+        self.rows.get(row)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
+        self.rows.scan(from, to, &mut |row, value| self.spend(1) && visit(row, value))?;
+        self.check(LOOKUP_COST)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
+        self.rows.scan_back(from, to, &mut |row, value| self.spend(1) && visit(row, value))?;
+        self.check(LOOKUP_COST)
+    }
+
+    fn key_count(&self) -> Option<u64> {
+        self.rows.key_count()
+    }
+
+    fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {
+        unreachable!("a view holds its rows by shared reference")
+    }
+
+    fn touched(&mut self, _key: Option<&[u8]>) {}
+}
+
+/// In scanned rows: about 15 ms. A lower limit would take snapshots often, and each one brings the next flush nearer.
+const BUDGET: u32 = 40_000;
+/// A lookup or a seek costs as much as scanning this many rows.
+const LOOKUP_COST: u32 = 4;

@@ -1,0 +1,68 @@
+//! Reads of many rows, which run on a snapshot so that they do not hold the member.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_crdt::{RowError, Rows};
+use lc_db::{Beyond, Reply, View};
+use lc_policy::Tables;
+
+use crate::member::Member;
+
+/// The state that a read needs, as it was at one moment.
+pub struct LongRead {
+    rows: SnapshotRows,
+    tables: Arc<Tables>,
+    now_ms: u64,
+    seed: u64,
+    beyond: Option<Beyond>,
+}
+
+impl LongRead {
+    /// Runs the read.
+    pub fn run(self, run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>) -> Result<Reply, lc_db::Error> {
+        run(&View::new(&self.rows, self.now_ms, self.seed).under(&self.tables).ahead(self.beyond))
+    }
+}
+
+impl Member {
+    /// Takes a snapshot for a read of these keys. `None`: the read has to hold the member, because some keys are
+    /// missing or too many snapshots wait for a flush.
+    pub(crate) fn long_read(&mut self, (wall_ms, seed): (u64, u64), keys: &[&[u8]]) -> Option<LongRead> {
+        if !self.records.missing.is_empty() || !self.records.table.can_add_layer() {
+            return None;
+        }
+        let rows = SnapshotRows { snapshot: self.records.table.snapshot().ok()?, keys: self.records.living_keys() };
+        let (now_ms, beyond) = (self.clocks.right(wall_ms), self.beyond(keys));
+        Some(LongRead { rows, tables: self.tables.clone(), now_ms, seed, beyond })
+    }
+}
+
+struct SnapshotRows {
+    snapshot: lc_store::Snapshot,
+    keys: u64,
+}
+
+impl Rows for SnapshotRows {
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
+        self.snapshot.get(row).map_err(|error| RowError(error.to_string()))
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
+        self.snapshot.visit(from, to, false, visit).map_err(|error| RowError(error.to_string()))
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
+        self.snapshot.visit(from, to, true, visit).map_err(|error| RowError(error.to_string()))
+    }
+
+    fn key_count(&self) -> Option<u64> {
+        Some(self.keys)
+    }
+
+    fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {
+        unreachable!("a view holds its rows by shared reference")
+    }
+
+    fn touched(&mut self, _key: Option<&[u8]>) {}
+}

@@ -1,0 +1,180 @@
+//! One layer of changes that the store does not have yet: rows, tombstones, and removed ranges.
+//!
+//! Rows and tombstones are found by hash. Only rows are in the ordered index, so a scan never steps over this layer's
+//! tombstones. The removed ranges are older than all rows of the layer: they hide older layers and the store.
+
+use std::hash::BuildHasher;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
+
+use super::order::{self, Order};
+use super::packed::Packed;
+use super::slots::{Slot, Slots};
+use super::{KeyRange, RangeId};
+
+pub(super) struct Layer {
+    hasher: FixedState,
+    index: HashTable<Indexed>,
+    slots: Slots,
+    order: Order,
+    pub removed: Vec<(RangeId, KeyRange)>,
+    tombstones: usize,
+    bytes: usize,
+}
+
+/// The number of a slot. With the hash beside it, the index grows without reading any row.
+#[derive(Clone, Copy)]
+struct Indexed {
+    hash: u32,
+    slot: u32,
+}
+
+/// The index takes a row's position from the low bits of a hash, and its tag from the top seven.
+pub(super) fn spread(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
+}
+
+/// The hash of a row's key. It is the same in every layer and in the cache, so a lookup hashes once.
+pub(super) fn key_hash(hasher: &FixedState, key: &[u8]) -> u64 {
+    hasher.hash_one(key)
+}
+
+/// The facts that the writer knows about a row; see [`Slot`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct Hints {
+    pub is_new: bool,
+    pub skips_cache: bool,
+}
+
+impl Layer {
+    pub(super) fn new(hasher: FixedState) -> Layer {
+        let (index, slots, order) = Default::default();
+        Layer { hasher, index, slots, order, removed: Vec::new(), tombstones: 0, bytes: 0 }
+    }
+
+    /// `None`: older layers determine the row. `Some(None)`: this layer has removed it.
+    pub(super) fn get(&self, hash: u64, key: &[u8]) -> Option<Option<&Packed>> {
+        match self.find(hash, key) {
+            Some(row) => Some((!row.is_tombstone()).then_some(row)),
+            None => self.removed.iter().any(|(_, range)| (&*range.start..&*range.end).contains(&key)).then_some(None),
+        }
+    }
+
+    pub(super) fn has_tombstone(&self, key: &[u8]) -> bool {
+        self.tombstones > 0 && self.find(key_hash(&self.hasher, key), key).is_some_and(Packed::is_tombstone)
+    }
+
+    fn find(&self, hash: u64, key: &[u8]) -> Option<&Packed> {
+        let hash = hash as u32;
+        let is_it = |found: &Indexed| found.hash == hash && self.slots.key(found.slot) == key;
+        self.index.find(spread(hash), is_it).map(|found| &self.slots.get(found.slot).row)
+    }
+
+    /// Writes a row, or removes it.
+    pub(super) fn put(&mut self, key: &[u8], value: Option<&[u8]>, hints: Hints) {
+        let hash = key_hash(&self.hasher, key) as u32;
+        let slots = &mut self.slots;
+        let is_it = |found: &Indexed| found.hash == hash && slots.key(found.slot) == key;
+        let (number, was_ordered) = match self.index.entry(spread(hash), is_it, |found| spread(found.hash)) {
+            Entry::Vacant(vacant) => {
+                let slot =
+                    slots.insert(Slot { row: Packed::new(key, value), is_new: hints.is_new, skips_cache: false });
+                vacant.insert(Indexed { hash, slot });
+                (slot, false)
+            }
+            Entry::Occupied(found) => {
+                let number = found.get().slot;
+                let slot = slots.get_mut(number);
+                let was_ordered = !slot.row.is_tombstone();
+                self.bytes -= cost(&slot.row);
+                self.tombstones -= usize::from(!was_ordered);
+                if value.is_none() && slot.is_new {
+                    found.remove();
+                    self.order.remove(slots, number);
+                    return slots.remove(number);
+                }
+                slot.row.set_value(value);
+                (number, was_ordered)
+            }
+        };
+        let slot = slots.get_mut(number);
+        slot.skips_cache = hints.skips_cache;
+        self.bytes += cost(&slot.row);
+        self.tombstones += usize::from(value.is_none());
+        match (was_ordered, value.is_some()) {
+            (false, true) => self.order.insert(slots, number),
+            (true, false) => self.order.remove(slots, number),
+            _ => {}
+        }
+    }
+
+    /// The memory that the layer takes.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes + self.removed.iter().map(|(_, range)| range.start.len() + range.end.len()).sum::<usize>()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.index.is_empty() && self.removed.is_empty()
+    }
+
+    /// The keys of the tombstones, unordered.
+    pub(super) fn tombstones(&self) -> impl Iterator<Item = &[u8]> {
+        let rows = self.slots.all().map(|slot| &slot.row);
+        rows.filter(|row| row.is_tombstone()).map(Packed::key).take(self.tombstones)
+    }
+
+    /// The rows from `from` up to but without `to`, ascending or `down`. `from` must be below `to`.
+    pub(super) fn range(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> Range<'_> {
+        let rows = self.order.range(&self.slots, from, to);
+        Range { slots: &self.slots, rows, down, near: [None; NEAR_ROWS], next: 0, fetched: 0, at_once: 1 }
+    }
+}
+
+/// The memory that a row takes, with its slot and its entries in both indexes.
+fn cost(row: &Packed) -> usize {
+    row.memory_bytes() + order::cost(row.key()) + size_of::<Slot>() + 2 * size_of::<Indexed>()
+}
+
+/// Neighbours in key order lie anywhere in memory, and each costs a cache miss. So several rows ahead are read
+/// together, and the processor loads them in parallel.
+pub(super) struct Range<'a> {
+    slots: &'a Slots,
+    rows: order::Range<'a>,
+    down: bool,
+    near: [Option<&'a Slot>; NEAR_ROWS],
+    /// The next of the rows that were fetched last.
+    next: usize,
+    fetched: usize,
+    /// How many rows the next fetch takes: few at first, because most scans are short.
+    at_once: usize,
+}
+
+impl<'a> Iterator for Range<'a> {
+    type Item = &'a Slot;
+
+    fn next(&mut self) -> Option<&'a Slot> {
+        if self.next == self.fetched {
+            self.fetch();
+        }
+        let row = self.near[..self.fetched].get(self.next).copied()??;
+        self.next += 1;
+        Some(row)
+    }
+}
+
+impl Range<'_> {
+    fn fetch(&mut self) {
+        (self.next, self.fetched) = (0, 0);
+        for near in &mut self.near[..self.at_once] {
+            let Some(row) = (if self.down { self.rows.next_back() } else { self.rows.next() }) else { break };
+            *near = Some(self.slots.get(row));
+            self.fetched += 1;
+        }
+        self.at_once = (self.at_once * 2).min(NEAR_ROWS);
+        std::hint::black_box(self.near[..self.fetched].iter().flatten().fold(0, |all, slot| all ^ slot.row.touch()));
+    }
+}
+
+const NEAR_ROWS: usize = 16;

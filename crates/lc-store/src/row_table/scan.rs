@@ -1,0 +1,151 @@
+//! A scan of the table: the active layer's rows, merged with the visible rows below it. It skips known gaps and records
+//! new ones, so its cost depends on the rows that exist and not on those that were removed.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::gaps::{DEAD_ROWS_MIN, Gaps, behind};
+use super::layer::{Layer, Range};
+use super::merge::{Base, Bounds, Found, Merge};
+use super::slots::Slot;
+use crate::Error;
+
+/// The parts of a table that a scan reads.
+#[derive(Clone, Copy)]
+pub(super) struct Stack<'a> {
+    pub active: &'a Layer,
+    pub sealed: &'a [Arc<Layer>],
+    pub base: &'a dyn Base,
+    pub gaps: &'a Mutex<Gaps>,
+}
+
+pub(super) struct Scan<'a> {
+    active: Range<'a>,
+    next_active: Option<&'a Slot>,
+    below: Below<'a>,
+    next_below: Option<Found<'a>>,
+}
+
+impl<'a> Scan<'a> {
+    /// `from` must be below `to`.
+    pub(super) fn new(stack: Stack<'a>, from: &[u8], to: Option<&[u8]>, down: bool) -> Scan<'a> {
+        let mut active = stack.active.range(from, to, down);
+        Scan { next_active: active.next(), active, below: Below::new(stack, from, to, down), next_below: None }
+    }
+}
+
+impl<'a> Iterator for Scan<'a> {
+    type Item = Result<Found<'a>, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.next_below.is_none() {
+            match self.below.next() {
+                Ok(row) => self.next_below = row,
+                Err(error) => {
+                    self.next_active = None;
+                    return Some(Err(error));
+                }
+            }
+        }
+        let Some(active) = self.next_active else { return self.next_below.take().map(Ok) };
+        let older_first = if self.below.down { Ordering::Greater } else { Ordering::Less };
+        match self.next_below.as_ref().map(|below| below.key().cmp(active.row.key())) {
+            Some(order) if order == older_first => return self.next_below.take().map(Ok),
+            Some(Ordering::Equal) => self.next_below = None,
+            _ => {}
+        }
+        self.next_active = self.active.next();
+        Some(Ok(Found::Layer(active)))
+    }
+}
+
+/// The rows below the active layer that it has not removed.
+struct Below<'a> {
+    stack: Stack<'a>,
+    down: bool,
+    /// The range from the last seek to the end of the scan.
+    bounds: Bounds,
+    /// `None` once the scan has ended.
+    rows: Option<Merge<'a>>,
+    /// The last visible key since that seek; empty if there was none.
+    last: Vec<u8>,
+}
+
+impl<'a> Below<'a> {
+    fn new(stack: Stack<'a>, from: &[u8], to: Option<&[u8]>, down: bool) -> Below<'a> {
+        let mut below = Below { stack, down, bounds: Bounds::new(from, to), rows: None, last: Vec::new() };
+        let start = if down { to } else { Some(from) };
+        let past_gap = start.and_then(|start| stack.gaps.lock().skip(start, down));
+        below.seek(past_gap);
+        below
+    }
+
+    /// Continues the scan at this edge of its range; `None`: at the current one.
+    fn seek(&mut self, edge: Option<Bytes>) {
+        match edge {
+            Some(edge) if self.down => self.bounds.to = Some(edge),
+            Some(edge) => self.bounds.from = edge,
+            None => {}
+        }
+        self.last.clear();
+        let Stack { active, sealed, base, .. } = self.stack;
+        self.rows =
+            self.bounds.has_keys().then(|| Merge::new(Some(base), sealed, Some(active), &self.bounds, self.down));
+    }
+
+    fn next(&mut self) -> Result<Option<Found<'a>>, Error> {
+        let mut dead_rows = 0;
+        while let Some(rows) = &mut self.rows {
+            let Some((row, is_visible)) = rows.next().transpose().inspect_err(|_| self.rows = None)? else {
+                // An empty range is recorded too: the next scan of it does not have to open the store.
+                if dead_rows >= DEAD_ROWS_MIN || self.last.is_empty() {
+                    self.record(None, dead_rows);
+                }
+                self.rows = None;
+                break;
+            };
+            if is_visible && !self.stack.active.has_tombstone(row.key()) {
+                if dead_rows >= DEAD_ROWS_MIN {
+                    self.record(Some(row.key()), dead_rows);
+                }
+                self.last.clear();
+                self.last.extend_from_slice(row.key());
+                return Ok(Some(row));
+            }
+            dead_rows += 1;
+            // A long run of removed rows may lead into a known gap.
+            if dead_rows % DEAD_ROWS_MIN == 0 {
+                let past_gap = self.stack.gaps.lock().skip(row.key(), self.down);
+                if past_gap.is_some() {
+                    let edge = if self.down { Bytes::copy_from_slice(row.key()) } else { behind(row.key()) };
+                    self.record_to(&edge, std::mem::take(&mut dead_rows));
+                    self.seek(past_gap);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Records the gap from the last visible row to the next one, or to the end of the scan.
+    fn record(&self, next: Option<&[u8]>, dead_rows: u64) {
+        match (next, self.down) {
+            (Some(next), false) => self.record_to(next, dead_rows),
+            (Some(next), true) => self.record_to(&behind(next), dead_rows),
+            (None, false) => self.bounds.to.iter().for_each(|to| self.record_to(to, dead_rows)),
+            (None, true) => self.record_to(&self.bounds.from, dead_rows),
+        }
+    }
+
+    fn record_to(&self, edge: &[u8], dead_rows: u64) {
+        let mut gaps = self.stack.gaps.lock();
+        match (self.last.is_empty(), self.down) {
+            (true, false) => gaps.record(&self.bounds.from, edge, dead_rows),
+            (false, false) => gaps.record(&behind(&self.last), edge, dead_rows),
+            (true, true) => self.bounds.to.iter().for_each(|to| gaps.record(edge, to, dead_rows)),
+            (false, true) => gaps.record(edge, &self.last, dead_rows),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The table's rows at one moment, for long reads that must not hold the table.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use foldhash::fast::FixedState;
+
+use super::layer::{Layer, key_hash};
+use super::merge::{Base, Bounds, Merge};
+use super::packed::Packed;
+use crate::{ChangeIter, Error, Frozen};
+
+/// The rows as they were when [`super::RowTable::snapshot`] was called. It keeps the table's layers and the store's
+/// files of that moment alive, so drop it soon.
+pub struct Snapshot {
+    pub(super) layers: Vec<Arc<Layer>>,
+    pub(super) stored: Arc<dyn Frozen>,
+    pub(super) hasher: FixedState,
+}
+
+impl Snapshot {
+    /// The value of a row.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        let hash = key_hash(&self.hasher, key);
+        match self.layers.iter().rev().find_map(|layer| layer.get(hash, key)) {
+            Some(row) => Ok(row.and_then(Packed::shared_value)),
+            None => self.stored.get(key),
+        }
+    }
+
+    /// Like [`super::RowTable::visit`].
+    pub fn visit(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        down: bool,
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+    ) -> Result<(), Error> {
+        for row in Merge::new(Some(self), &self.layers, None, &Bounds::new(from, Some(to)), down).visible() {
+            if !row?.show(&mut *visit) {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Base for Snapshot {
+    fn changes(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> ChangeIter<'_> {
+        Box::new(self.stored.range(from, to, down).map(|row| row.map(|(key, value)| (key, Some(value)))))
+    }
+}

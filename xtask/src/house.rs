@@ -1,7 +1,8 @@
-//! The manners of `house-style.md` that a machine judges well. Clippy knows the others.
+//! Style rules that Clippy does not check: function length, names, crate docs and retired words.
 
 mod functions;
 mod masked;
+mod messages;
 pub mod retired;
 
 use std::path::Path;
@@ -17,16 +18,13 @@ const FUNCTION_LINES_MAX: usize = 70;
 /// Names that say nothing about what is inside.
 const EMPTY_WORDS: &[&str] = &["manager", "helper", "helpers", "util", "utils", "common", "misc", "v2"];
 
-/// Words that stand for a thing without naming it, at the beginning of a comment.
-const NAMELESS: &[&str] = &["What", "Who", "Whoever", "Of"];
-
-/// The questions that each crate's card answers.
+/// The sections that each crate's docs must have.
 const CARD: &[&str] = &["//! In:", "//! Out:", "//! Never:", "//! Proof:", "//! Start:"];
 
 /// Judges every source. Returns how many files were read.
 pub fn check() -> Result<usize, Vec<Finding>> {
     let sources = workspace::rust_sources();
-    let findings: Vec<Finding> = sources.iter().flat_map(|path| judge_file(path)).collect();
+    let findings: Vec<Finding> = sources.iter().flat_map(|path| judge_file(path)).chain(messages::check()).collect();
     if findings.is_empty() { Ok(sources.len()) } else { Err(findings) }
 }
 
@@ -43,24 +41,14 @@ fn judge(name: &str, text: &str) -> Vec<Finding> {
     let code = masked::code_only(text);
     let mut findings = Vec::new();
     findings.extend(file_name(name));
-    findings.extend(door_card(name, text));
+    findings.extend(crate_docs(name, text));
     findings.extend(functions::longer_than(FUNCTION_LINES_MAX, &code).into_iter().map(|(line, function, lines)| {
         format!("{name}:{line}: `{function}` has {lines} lines, {FUNCTION_LINES_MAX} are allowed")
     }));
     for (index, line) in code.lines().enumerate() {
         findings.extend(judge_line(line).map(|what| format!("{name}:{}: {what}", index + 1)));
     }
-    findings.extend(text.lines().enumerate().filter_map(|(index, line)| {
-        let word = nameless_beginning(line)?;
-        Some(format!("{name}:{}: the comment begins with `{word}`: name the thing instead", index + 1))
-    }));
     findings
-}
-
-/// The first word of a comment, if it stands for a thing that the comment should name.
-fn nameless_beginning(line: &str) -> Option<&str> {
-    let comment = line.trim_start().strip_prefix("//")?.trim_start_matches(['/', '!']);
-    comment.split_whitespace().next().filter(|word| NAMELESS.contains(word))
 }
 
 fn file_name(name: &str) -> Option<Finding> {
@@ -73,7 +61,7 @@ fn file_name(name: &str) -> Option<Finding> {
     Some(format!("{name}: `{empty}` is too vague for a file name"))
 }
 
-fn door_card(name: &str, text: &str) -> Option<Finding> {
+fn crate_docs(name: &str, text: &str) -> Option<Finding> {
     if !(name.starts_with("crates/") && name.ends_with("/src/lib.rs")) {
         return None;
     }
@@ -148,16 +136,10 @@ mod tests {
     }
 
     #[test]
-    fn a_door_without_a_card_is_found() {
+    fn missing_crate_docs_are_found() {
         let card = "//! X.\n//!\n//! In:    a\n//! Out:   b\n//! Never: c\n//! Proof: d\n//! Start: e\n";
         assert_eq!(judge("crates/lc-x/src/lib.rs", card).len(), 0);
         assert_eq!(judge("crates/lc-x/src/lib.rs", "//! X.\n").len(), 1);
-    }
-
-    #[test]
-    fn a_comment_that_does_not_name_its_thing_is_found() {
-        assert_eq!(judge("a.rs", "/// Who sends it.\nstruct Sender;\n").len(), 1);
-        assert_eq!(judge("a.rs", "/// The peer that sends it.\nstruct Sender;\n").len(), 0);
     }
 
     #[test]

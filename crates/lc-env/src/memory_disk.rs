@@ -91,7 +91,7 @@ impl MemoryDisk {
     /// If there is no such file or it is shorter.
     pub fn rot(&self, name: &str, offset: u64, bits: u8) {
         let mut world = self.owner.world.lock();
-        let id = world.names.find(name).expect("the file to rot exists");
+        let id = world.names.find(name).expect("the file to corrupt exists");
         world.files.get_mut(&id).expect("a name leads to a file").rot(offset as usize, bits);
     }
 

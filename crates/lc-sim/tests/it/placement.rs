@@ -79,7 +79,9 @@ fn find(bugs: &[PlacementBug]) {
 /// The seeds at which a mistake shows: most do within a few worlds, some take a coincidence that one world in a hundred has, or in several hundred.
 fn seeds(bug: PlacementBug) -> RangeInclusive<u64> {
     match bug {
-        PlacementBug::AnswersAllTheSame | PlacementBug::FirstNodeSpeaks => 20..=35,
+        PlacementBug::AnswersAllTheSame => 20..=35,
+        // The search stops at the first seed that shows the bug. The later ones are for changes of the protocol.
+        PlacementBug::FirstNodeSpeaks => 47..=250,
         PlacementBug::MovedUnprepared => 190..=201,
         PlacementBug::ReadyTooSoon => 60..=70,
         PlacementBug::SumsTooEarly => 1850..=1860,

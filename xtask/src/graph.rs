@@ -156,6 +156,7 @@ const OWNERS: &[(&str, &str)] = &[
 const PURE_VENDORS: &[&str] = &[
     "base64",
     "bytes",
+    "memchr",
     "mlua",
     "parking_lot",
     "sha1",

@@ -213,7 +213,7 @@ class Story:
     def tables(self, new: Cluster) -> None:
         url = f"http://127.0.0.1:{new.nodes[0].region.http_port}"
         code, out, error = self.lightcone.text("restore-tables", "--from", str(self.backups), "--at", url)
-        told = "table cart: declared" in out and "table secret" in error and "us-east" in error
+        told = "table cart: created" in out and "table secret" in error and "us-east" in error
         self.hold(code != 0 and told, f"tables are declared, and one placed where nobody is, is named: {error.strip()}")
         code, out, _ = self.lightcone.text("table", "show", "cart", "--at", url)
         self.hold(code == 0 and "siblings" in out, "the table has its dials")

@@ -326,6 +326,15 @@ pub fn encode_lease(pulse: &LeasePulse) -> Bytes {
     Control { lease: Some(lease_wire::of(pulse)), ..Control::default() }.frame()
 }
 
+/// The lease heartbeat in a frame; `None` for any other frame, which is recognized by its first bytes.
+pub(crate) fn decode_lease(frame: &Bytes) -> Option<LeasePulse> {
+    // The protobuf key of `Control::lease`: field 6, length-delimited.
+    match frame.starts_with(&[CONTROL, 6 << 3 | 2]).then(|| decode(frame.clone()))? {
+        Ok(Frame::Lease(pulse)) => Some(pulse),
+        _ => None,
+    }
+}
+
 /// The bytes of a message of write forwarding.
 pub fn encode_forwarding(message: &Forwarding) -> Bytes {
     Control { forwarding: Some(forwarding_wire::of(message)), ..Control::default() }.frame()

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -16,6 +17,7 @@ use crate::address::Address;
 use crate::certificate::{Identity, NodeName, Validity};
 use crate::connect::keep_dialling;
 use crate::error::{Error, SendError};
+use crate::express::Express;
 use crate::farewell::{Farewell, Search};
 use crate::hello::CLUSTER_ID_BYTES_MAX;
 use crate::inbox::Unread;
@@ -153,10 +155,11 @@ pub struct Refusals {
 pub struct Links {
     node: Arc<Node>,
     searches: Mutex<HashMap<u16, Search>>,
+    runtime: Handle,
 }
 
 impl Links {
-    /// Starts listening and dialling. Must be called inside a tokio runtime.
+    /// Starts listening and dialling. Must be called inside a tokio runtime, which runs all tasks of the links.
     ///
     /// `events` is waited for when it is full, or when a peer's frames that are queued there or still being handled reach `unread_bytes_max`: QUIC's
     /// window then holds the peer back. QUIC itself buffers up to 38 MiB per peer. The channel ends when `Links` is dropped.
@@ -186,7 +189,7 @@ impl Links {
         let endpoint = transport::endpoint(config.listen, &tls, &transport, config.wan.as_ref())?;
         let own = Own::new(config.identity, &tls, transport);
         let node = Node::new(name, config.cluster_id, config.limits, config.seed, endpoint, (own, names), events);
-        let links = Links { node: Arc::new(node), searches: Mutex::default() };
+        let links = Links { node: Arc::new(node), searches: Mutex::default(), runtime: Handle::current() };
         links.set_peers(config.peers)?;
         tokio::spawn(accept_all(links.node.clone()));
         Ok(links)
@@ -236,6 +239,11 @@ impl Links {
         let _ = self.node.farewell.set(farewell);
     }
 
+    /// Sets the receiver of urgent frames. Only the first call has an effect.
+    pub fn set_express(&self, express: impl Express) {
+        let _ = self.node.express.set(Box::new(express));
+    }
+
     /// Dials these removed nodes, which may not know of their removal, and stops dialling any others. Only nodes that this node would dial as peers are
     /// dialled. Their answers arrive as [`LinkEvent::Removed`].
     ///
@@ -244,6 +252,7 @@ impl Links {
     pub fn look_for_left(&self, left: Vec<PeerAddress>) -> Result<(), Error> {
         let named = left.into_iter().map(|address| Ok((NodeName::new(&address.region, address.node_id)?, address)));
         let named = named.collect::<Result<Vec<_>, Error>>()?;
+        let _runtime = self.runtime.enter();
         let mut searches = self.searches.lock();
         searches.retain(|_, search| named.iter().any(|(_, address)| *address == search.address));
         for (name, address) in named.into_iter().filter(|(name, _)| self.node.dials(name)) {
@@ -254,7 +263,7 @@ impl Links {
 
     fn begin(&self, address: PeerAddress, name: NodeName, turn: Turn) -> Arc<Peer> {
         let peer = Arc::new(Peer::new(address, name, &self.node.limits, turn));
-        tokio::spawn(keep_dialling(self.node.clone(), peer.clone()));
+        self.runtime.spawn(keep_dialling(self.node.clone(), peer.clone()));
         peer
     }
 
@@ -291,6 +300,12 @@ impl Links {
                 SendError::Full { peer, queued_bytes, limit_bytes: limits.queue_bytes_max }
             }
         })
+    }
+
+    /// Sends a small frame ahead of all queued ones, to the peer's [`Express`]. It may be lost or reordered. Returns false if it was not sent: the link
+    /// is down, the frame does not fit into a packet, or the peer's release takes no datagrams.
+    pub fn send_datagram(&self, peer: u16, frame: Bytes) -> bool {
+        self.node.peers.read().get(&peer).is_some_and(|peer| peer.send_datagram(frame))
     }
 
     /// Bytes accepted for `peer` and not yet handed to the transport; 0 for an unknown peer.

@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 
 use crate::certificate::NodeName;
 use crate::error::Error;
+use crate::express::Express;
 use crate::farewell::Farewell;
 use crate::hello::{Hello, VERSION_MIN};
 use crate::link::{Limits, LinkEvent, Refusals};
@@ -35,6 +36,7 @@ pub(crate) struct Node {
     pub(crate) peers: RwLock<HashMap<u16, Arc<Peer>>>,
     /// The messages for removed nodes.
     pub(crate) farewell: OnceLock<Arc<dyn Farewell>>,
+    pub(crate) express: OnceLock<Box<dyn Express>>,
     refused: Mutex<Refused>,
     /// The oldest link protocol that is spoken in this cluster.
     version_min: AtomicU32,
@@ -68,6 +70,7 @@ impl Node {
             events,
             peers: RwLock::default(),
             farewell: OnceLock::new(),
+            express: OnceLock::new(),
             refused: Mutex::default(),
             version_min: AtomicU32::new(VERSION_MIN),
         }

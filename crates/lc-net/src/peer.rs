@@ -341,6 +341,11 @@ impl Peer {
         let _ = self.stop.subscribe().wait_for(|stop| *stop).await;
     }
 
+    pub(crate) fn send_datagram(&self, frame: bytes::Bytes) -> bool {
+        let connection = self.state.lock().carrying.clone();
+        connection.is_some_and(|connection| connection.send_datagram(frame).is_ok())
+    }
+
     pub(crate) fn speaks(&self, version: u32) -> bool {
         let state = self.state.lock();
         state.carrying.is_some() && state.version >= version

@@ -8,6 +8,7 @@ use quinn::{Connection, RecvStream, SendStream};
 use tokio::time::{sleep_until, timeout};
 
 use crate::error::{CLOSE_CONNECTED_ALREADY, Error};
+use crate::express::read_datagrams;
 use crate::frame_stream::{FrameDecoder, FrameEncoder, PIECE_HEAD_BYTES_MAX, TUNING, piece_head};
 use crate::hello::{HELLO_BYTES_MAX, Hello, VERSION_WITH_PIECES};
 use crate::link::LinkEvent;
@@ -59,7 +60,7 @@ async fn carry(node: &Node, peer: &Peer, connection: &Connection, streams: Strea
         () = peer.stopped() => Error::Stopped,
         error = read_frames(node, peer, input, in_pieces) => error,
         error = write_frames(node, peer, connection, (out, in_pieces)) => error,
-        reason = connection.closed() => reason.into(),
+        reason = read_datagrams(node, id, connection) => reason.into(),
     };
     // Closed before the event is sent, so that the peer does not wait for this node's consumer.
     connection.close(close_code(&error).into(), error.to_string().as_bytes());
@@ -159,6 +160,9 @@ async fn forward(node: &Node, peer: &Peer, decoder: &mut FrameDecoder) -> Result
     while let Some(frame) = decoder.next_frame()? {
         Counters::count(&peer.counters.received_frames, 1);
         Counters::count(&peer.counters.received_raw_bytes, frame.len());
+        if node.express.get().is_some_and(|express| express.take(peer.node_id, &frame)) {
+            continue;
+        }
         let unread = peer.inbox.enter(frame.len()).await;
         let event = LinkEvent::Frame { peer: peer.node_id, frame, unread };
         node.events.send(event).await.map_err(|_| Error::Stopped)?;

@@ -57,7 +57,8 @@ pub(crate) fn transport_config(limits: &Limits) -> Result<Arc<TransportConfig>, 
         .receive_window(VarInt::from_u32(WINDOW_BYTES))
         .send_window(SEND_WINDOW_BYTES_MIN)
         .send_fairness(false)
-        .datagram_receive_buffer_size(None)
+        .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_BYTES))
+        .datagram_send_buffer_size(DATAGRAM_BUFFER_BYTES)
         .initial_rtt(INITIAL_RTT)
         .ack_frequency_config(Some(ack_frequency()))
         .congestion_controller_factory(Arc::new(Steady::new(INITIAL_WINDOW_BYTES)));
@@ -140,5 +141,7 @@ const INITIAL_RTT: Duration = Duration::from_millis(100);
 /// 7.7), which is 52 Mbit/s at 80 ms, and over a line that cannot take that, the queue or the loss that this makes
 /// narrows the window at once (`congestion.rs`).
 const INITIAL_WINDOW_BYTES: u64 = 512 * 1024;
+/// Datagrams are small and rare. When the buffer is full, the oldest ones are dropped.
+const DATAGRAM_BUFFER_BYTES: usize = 4096;
 const SHORT_ID_BYTES: usize = 4;
 const SOCKET_BUFFER_BYTES: usize = 4 * 1024 * 1024;

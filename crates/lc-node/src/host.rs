@@ -44,8 +44,10 @@ impl Host for Node {
         let own = [
             ("appendonly", "yes".to_owned()),
             ("appendfsync", "always".to_owned()),
+            ("busy-reply-threshold", config.script_time.as_millis().to_string()),
             (CLUSTER_ENABLED, if self.cluster_enabled() { "yes" } else { "no" }.to_owned()),
             ("databases", "16".to_owned()),
+            ("lua-time-limit", config.script_time.as_millis().to_string()),
             ("maxclients", config.clients_max.to_string()),
             ("maxmemory", "0".to_owned()),
             ("maxmemory-policy", "noeviction".to_owned()),

@@ -20,6 +20,7 @@ mod divergence_log;
 mod drill;
 mod durable;
 mod error;
+mod heartbeats;
 mod host;
 mod inbox;
 mod info;

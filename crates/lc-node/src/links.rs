@@ -11,12 +11,17 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
 
 use crate::divergence_log::DivergenceLog;
+use crate::heartbeats::{self, LinkRuntime};
 use crate::{Error, LinkConfig, Node, audience, control_plane, drill, messages, relayed_commands, reports};
 
 /// The links, and the WAN emulation of a development world.
 pub(crate) struct Wired {
     pub links: Links,
     pub wan: Option<WanEmulation>,
+    /// The member's leases, which need no lock on the member.
+    pub heartbeats: lc_member::Heartbeats,
+    /// Dropped last, because the links run on it.
+    _runtime: LinkRuntime,
 }
 
 /// Starts the links, the task that takes their events, and the ticking task. All of them end when the node stops.
@@ -26,16 +31,23 @@ pub(crate) fn start(node: &Arc<Node>) -> Result<(), Error> {
         shape_way(node, wan.as_ref().ok_or(Error::NoEmulation)?, *peer, *shape)?;
     }
     let (sender, events) = mpsc::channel(EVENTS_MAX);
-    let links = Links::start(link_config(node, wan.clone())?, sender)?;
+    let (runtime, leases) = (LinkRuntime::start(), node.member.read().heartbeats());
+    let handle = runtime.handle.clone();
+    let links = {
+        let _on_link_runtime = handle.enter();
+        Links::start(link_config(node, wan.clone())?, sender)?
+    };
+    links.set_express(heartbeats::Receiver { node: Arc::downgrade(node), heartbeats: leases.clone() });
     links.set_farewell(control_plane::farewell(node));
     links.require(control_plane::link_version_min(node));
-    if node.links.set(Wired { links, wan }).is_err() {
+    if node.links.set(Wired { links, wan, heartbeats: leases.clone(), _runtime: runtime }).is_err() {
         unreachable!("links are started once, by Node::start");
     }
     // The first tick measures the room on the disk, so that a started node knows whether it takes writes.
     tick_once(node, false, 0);
     tokio::spawn(take_events(node.clone(), events));
     tokio::spawn(tick(node.clone()));
+    handle.spawn(heartbeats::stand_in(node.clone(), leases));
     Ok(())
 }
 
@@ -276,7 +288,8 @@ fn tell_of_clock(before: bool, apart: Option<&str>) -> bool {
 }
 
 /// Events that wait for the member, all peers together; the bytes of their frames have a bound of their own.
-const EVENTS_MAX: usize = 256;
+/// Heartbeats of earlier releases stop arriving once the queue is full, so it must hold the frames of several seconds.
+const EVENTS_MAX: usize = 4096;
 const TICK: Duration = Duration::from_millis(10);
 /// Half of the interval between heartbeats, by which peers judge this node.
 const TICK_IDLE: Duration = Duration::from_millis(50);

@@ -75,6 +75,7 @@ impl Node {
 
     async fn begin(config: Config) -> Result<Arc<Node>, Error> {
         lc_script::use_clock(lc_env::thread_time);
+        lc_script::set_time_limit(config.script_time);
         let directory = config.data_dir.display().to_string();
         let disk: Arc<dyn lc_env::Disk> =
             Arc::new(open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?);

@@ -27,6 +27,12 @@ impl Node {
             return false;
         }
         #[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]
+        if wired.heartbeats.should_overtake(&outgoing)
+            && wired.links.send_datagram(outgoing.to.0, outgoing.frame.clone())
+        {
+            return true;
+        }
+        #[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]
         let sent = wired.links.send(outgoing.to.0, outgoing.frame);
         sent.inspect_err(|error| tracing::debug!(to = %outgoing.to, %error, "frame not sent")).is_ok()
     }

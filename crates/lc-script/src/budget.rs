@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use mlua::{Error, Result};
@@ -38,6 +38,11 @@ pub fn use_clock(now: fn() -> Duration) {
     let _ = CLOCK.set(now);
 }
 
+/// True if any script has taken steps since the last call. It tells a long script from a thread that is stuck.
+pub fn take_progress() -> bool {
+    HAS_PROGRESSED.swap(false, Ordering::Relaxed)
+}
+
 /// Begins a run.
 pub(crate) fn start(limits: Limits) {
     UNTIL.set(now() + limits.time);
@@ -49,6 +54,9 @@ pub(crate) fn start(limits: Limits) {
 /// Counts a call or a round of a loop. Once the time is up every step fails, so a script gains nothing by catching the error.
 pub(crate) fn step() -> Result<()> {
     let left = STEPS_LEFT.get().saturating_sub(1);
+    if !HAS_PROGRESSED.load(Ordering::Relaxed) {
+        HAS_PROGRESSED.store(true, Ordering::Relaxed);
+    }
     let is_late = left.is_multiple_of(STEPS_PER_LOOK) && now() >= UNTIL.get();
     STEPS_LEFT.set(if is_late { 0 } else { left });
     if is_time_up() { Err(Error::runtime("the script has run for too long")) } else { Ok(()) }
@@ -95,6 +103,7 @@ fn stack_position() -> usize {
 static CLOCK: OnceLock<fn() -> Duration> = OnceLock::new();
 /// The default is Redis' `busy-reply-threshold`.
 static TIME_LIMIT_MS: AtomicU64 = AtomicU64::new(5000);
+static HAS_PROGRESSED: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     static UNTIL: Cell<Duration> = const { Cell::new(Duration::ZERO) };

@@ -19,7 +19,7 @@ mod shebang;
 mod structs;
 mod value;
 
-pub use budget::{Limits, set_time_limit, use_clock};
+pub use budget::{Limits, set_time_limit, take_progress, use_clock};
 pub use engine::{Failure, Script, check, run};
 pub use shebang::{FLAGS, only_reads};
 pub use value::{DEPTH_MAX, Value};

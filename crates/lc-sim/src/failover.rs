@@ -24,7 +24,10 @@ impl Kind for Failovers {
     const BUGS: &'static [FailoverBug] = &FailoverBug::ALL;
 
     fn run(self, seed: u64, bug: Option<FailoverBug>, keep_trace: bool) -> FailoverReport {
-        FailoverScenario::run(seed, FailoverOptions { bug, keep_trace, ..self.0 })
+        FailoverScenario::run(
+            seed,
+            FailoverOptions { bug, blocks: seed.is_multiple_of(3) && bug.is_none(), keep_trace, ..self.0 },
+        )
     }
 
     fn shown(report: &FailoverReport) -> Shown<'_> {
@@ -49,6 +52,7 @@ impl Kind for Failovers {
         sum.put_back += report.put_back;
         sum.failbacks += report.failbacks;
         sum.disk_faults += report.disk_faults;
+        sum.blocks += report.blocks;
         sum.outages += report.outages;
         sum.faults += report.faults;
         sum.seals += report.seals;
@@ -74,6 +78,7 @@ impl Kind for Failovers {
             ("put back", sum.put_back),
             ("failbacks", sum.failbacks),
             ("disk faults", sum.disk_faults),
+            ("blocked nodes", sum.blocks),
             ("outages", sum.outages),
             ("faults", sum.faults),
             ("seals", sum.seals),

@@ -30,6 +30,13 @@ pub(super) struct AckWaiter {
     deadline: Time,
 }
 
+impl AckWaiters {
+    /// Extends the timeout of every waiting write.
+    pub(super) fn delay(&mut self, by: Time) {
+        self.by_need.values_mut().flatten().for_each(|hold| hold.deadline += by);
+    }
+}
+
 impl Member {
     /// Makes the write decided last wait for copies in several regions or zones. Its ticket settles once they have reported that they have the write durably, or with an error
     /// when the time is up. The write itself stays, whatever becomes of the ticket.

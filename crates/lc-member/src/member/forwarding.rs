@@ -26,6 +26,7 @@ use lc_core::NodeId;
 use lc_policy::Tables;
 use lc_repl::Time;
 
+use super::failover::heartbeats::Delays;
 use super::{Member, Ticket};
 use crate::wire::{self, Answer, Ask, Forwarding as Message, Frame};
 use crate::{FrameError, Outgoing};
@@ -58,6 +59,12 @@ impl Forwarding {
     pub(super) fn link_down(&mut self, peer: NodeId) {
         self.primary.introduced.remove(&peer);
         self.routes.forget_process(peer);
+    }
+
+    /// Extends the timeouts of both sides.
+    pub(super) fn delay(&mut self, delays: &Delays) {
+        self.sender.delay(delays);
+        self.primary.large_replies.delay(delays);
     }
 
     /// Drops a write for which no client waits any more.

@@ -60,6 +60,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
     let malformed = |source| Error::Malformed { what: "list of discarded writes", source };
     let voids = Voids::decode(records.table.get(VOIDS_ROW)?).map_err(malformed)?;
     let recently = Recently::after(replicator.applied().clone());
+    let places = super::Places::new(settings.table.hash_seed, seals, records.progress.clone());
     let mut member = Member {
         identity,
         me,
@@ -88,7 +89,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         },
         exchange: exchange(recently, settings.table.hash_seed),
         state_transfer,
-        places: super::Places::new(settings.table.hash_seed, seals),
+        places,
         upkeep: super::Upkeep { voids, ..upkeep(super::Retention::new(stored), disk_repair) },
         settings,
     };

@@ -161,7 +161,7 @@ impl Member {
                 deps = claim;
                 continue;
             }
-            let checked = self.check_residency(&ops).and_then(|()| self.check_primary(&ops));
+            let checked = self.check_residency(&ops).and_then(|()| self.check_primary_at_end(&ops));
             if let Err(error) = checked.and_then(|()| self.check_room_for(&ops)) {
                 self.records.undo();
                 return Err(error);
@@ -170,6 +170,17 @@ impl Member {
             return self.append_own(&entry).map(|end| (reply, Some(end)));
         }
         unreachable!("the last attempt claims the least of all and is kept")
+    }
+
+    /// Checks the lease after a write was executed, which may have taken seconds.
+    fn check_primary_at_end(&self, ops: &[lc_crdt::Op]) -> Result<(), lc_db::Error> {
+        self.check_primary(ops).map_err(|error| match (error, self.write_path.part) {
+            (lc_db::Error::NoHome(_), Some(_)) => lc_db::Error::Unknown(
+                "the primary lost its lease during a write of several entries: the write may have been applied in part"
+                    .to_owned(),
+            ),
+            (error, _) => error,
+        })
     }
 
     /// Appends a decided entry, or undoes what it changed.

@@ -12,6 +12,7 @@ pub(super) fn of(pulse: &LeasePulse) -> LeaseMessage {
         stands_by: pulse.stands_by,
         hears_most: pulse.hears_most,
         readiness: pulse.readiness.code(),
+        is_blocked: pulse.is_blocked,
     }
 }
 
@@ -23,6 +24,7 @@ pub(super) fn decoded(message: &LeaseMessage) -> LeasePulse {
         stands_by: message.stands_by,
         hears_most: message.hears_most,
         readiness: Readiness::of_code(message.readiness),
+        is_blocked: message.is_blocked,
     }
 }
 
@@ -47,6 +49,9 @@ pub(super) struct LeaseMessage {
     /// 0, and so left out, below level 12.
     #[prost(uint32, tag = "8")]
     readiness: u32,
+    /// False, and so left out, below level 12.
+    #[prost(bool, tag = "9")]
+    is_blocked: bool,
 }
 
 #[cfg(test)]
@@ -63,6 +68,7 @@ mod tests {
             stands_by: 1 << 63,
             hears_most: true,
             readiness: Readiness::DiskLow,
+            is_blocked: true,
         };
         for pulse in [pulse, LeasePulse { taken: None, ..pulse }, LeasePulse::default()] {
             assert!(matches!(decode(encode_lease(&pulse)), Ok(Frame::Lease(read)) if read == pulse));

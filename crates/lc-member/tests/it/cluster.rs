@@ -1,6 +1,6 @@
 //! Members on one thread, whose wall clocks can be set. Every way takes 20 ms.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +18,16 @@ const WAY_MS: u64 = 20;
 pub const HOUR_MS: u64 = 3_600_000;
 pub const MAX_OFFSET_MS: u64 = 500;
 
+/// The operation that blocks a member.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Blocker {
+    Script,
+    /// A command that keeps reading rows.
+    Command,
+    /// A deadlock, or a read from a disk that hangs.
+    Stuck,
+}
+
 pub struct Cluster {
     pub members: Vec<Member>,
     /// How far each wall clock is off.
@@ -32,6 +42,10 @@ pub struct Cluster {
     pub partition: Option<(usize, usize)>,
     /// While set, forwarded writes go into it instead of on the wire, with their sender and receiver.
     pub intercepted: Option<Vec<(usize, usize, Bytes)>>,
+    /// Members that get no ticks and no frames, as if one long operation held their lock.
+    pub blocked: BTreeMap<usize, Blocker>,
+    /// The frames that wait for them, with their sender and receiver.
+    backlog: Vec<(usize, usize, Bytes)>,
     frozen: Vec<Option<u64>>,
     places: Vec<(Settings, Arc<MemoryDisk>, Arc<MemoryStore>)>,
     now_ms: u64,
@@ -58,6 +72,8 @@ impl Cluster {
             lost: None,
             partition: None,
             intercepted: None,
+            blocked: BTreeMap::new(),
+            backlog: Vec::new(),
             frozen: vec![None; count],
             now_ms: 0,
             wire: VecDeque::new(),
@@ -123,17 +139,45 @@ impl Cluster {
             self.now_ms += 10;
             while self.wire.front().is_some_and(|(at, ..)| *at <= self.now_ms) {
                 let (_, from, to, frame) = self.wire.pop_front().unwrap();
-                let (now, wall_ms, mut out) = (self.now(to), self.wall_ms(to), Vec::new());
-                self.members[to].frame(now, wall_ms, node(from), frame, &mut out).unwrap();
-                self.send(to, out);
+                self.receive((from, to, frame));
             }
             for index in 0..self.members.len() {
                 let (now, wall_ms, mut out) = (self.now(index), self.wall_ms(index), Vec::new());
+                if let Some(&blocker) = self.blocked.get(&index) {
+                    self.stand_in(index, blocker);
+                    continue;
+                }
                 self.members[index].tick(now, wall_ms, &mut out);
                 self.send(index, out);
                 self.sync(index);
             }
+            // After the ticks, which is the worse order for timeouts.
+            std::mem::take(&mut self.backlog).into_iter().for_each(|frame| self.receive(frame));
         }
+    }
+
+    fn receive(&mut self, (from, to, frame): (usize, usize, Bytes)) {
+        let (now, wall_ms, mut out) = (self.now(to), self.wall_ms(to), Vec::new());
+        if !self.blocked.contains_key(&to) {
+            self.members[to].frame(now, wall_ms, node(from), frame, &mut out).unwrap();
+            self.send(to, out);
+        } else if !self.members[to].heartbeats().receive(now, node(from), &frame) {
+            self.backlog.push((from, to, frame));
+        }
+    }
+
+    fn stand_in(&mut self, index: usize, blocker: Blocker) {
+        if blocker == Blocker::Command {
+            self.get(index, "any");
+        }
+        let mut out = Vec::new();
+        self.members[index].heartbeats().stand_in(self.now(index), blocker == Blocker::Script, &mut out);
+        self.send(index, out);
+    }
+
+    /// How many forwarded writes wait for a blocked member.
+    pub fn waiting_requests(&self) -> usize {
+        self.backlog.iter().filter(|(.., frame)| matches!(wire::decode(frame.clone()), Ok(Frame::Ask { .. }))).count()
     }
 
     pub fn set(&mut self, index: usize, key: &str, value: &str) -> Result<(), String> {

@@ -2,6 +2,7 @@
 
 mod absent;
 mod backup;
+mod blocked;
 mod bulk_removal;
 mod clocks;
 mod cluster;

@@ -129,7 +129,8 @@ impl Farewell for Words {
         let node = self.0.upgrade()?;
         let catalogue = node.control_plane.catalogue();
         let left = catalogue.node(NodeId(node_id)).filter(|left| !left.is_active() && left.region == region)?;
-        let durable = node.member.read().snapshot().durable;
+        // This runs on the links' runtime, which must not wait for a long command. The removed node dials again.
+        let durable = node.member.try_read_for(std::time::Duration::from_millis(50))?.snapshot().durable;
         let own = |&(replica, _): &(ReplicaId, u64)| replica.node() == left.id;
         let has = if durable.len() <= SAID_MAX { durable } else { durable.iter().filter(own).collect() };
         Some(format!("node {node_id} in {region} was removed from the cluster; {} has {has}", node.config.region))

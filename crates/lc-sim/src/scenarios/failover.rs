@@ -22,6 +22,7 @@ use crate::report::Violation;
 use crate::rng::Rng;
 
 mod batches;
+mod blocking;
 mod bug;
 mod checkers;
 mod control;
@@ -81,6 +82,8 @@ pub struct FailoverReport {
     pub failbacks: u64,
     /// Disks that failed, hung or filled up.
     pub disk_faults: u64,
+    /// Times that a long operation blocked a node.
+    pub blocks: u64,
     /// Outages during which writes had to resume.
     pub outages: u64,
     /// Crashes, partitions, slow links and disk faults.
@@ -123,6 +126,8 @@ pub struct FailoverOptions {
     pub nodes_per_region: Option<usize>,
     /// A mistake put in on purpose.
     pub bug: Option<FailoverBug>,
+    /// Also block nodes for seconds, as long scripts do.
+    pub blocks: bool,
     /// Keep the trace as text.
     pub keep_trace: bool,
 }
@@ -150,6 +155,7 @@ pub struct FailoverScenario {
     /// For each key of the table whose writes several regions hold: the numbers and members that clients know of.
     shown: BTreeMap<String, Shown>,
     bug: Option<FailoverBug>,
+    blocks: bool,
     report: FailoverReport,
 }
 
@@ -214,6 +220,9 @@ impl Scenario for FailoverScenario {
     }
 
     fn on_tick(&mut self, index: usize) {
+        if self.stand_in(index) {
+            return;
+        }
         let place = &mut self.places[index];
         let (now, wall_ms) = (place.time(self.sim.now), place.wall_ms(self.sim.now));
         let Some(member) = &mut place.machine.member else { return };
@@ -251,7 +260,7 @@ impl FailoverScenario {
     }
 
     fn new(seed: u64, options: FailoverOptions) -> FailoverScenario {
-        let FailoverOptions { regions, nodes_per_region, bug, keep_trace } = options;
+        let FailoverOptions { regions, nodes_per_region, bug, blocks, keep_trace } = options;
         let rng = Rng::new(seed);
         let few = if rng.chance(50.0) { 3 } else { 5 };
         let regions = regions.or(bug.and_then(FailoverBug::regions)).unwrap_or(few);
@@ -275,6 +284,7 @@ impl FailoverScenario {
             queues: Queues::default(),
             shown: BTreeMap::new(),
             bug,
+            blocks,
             report: FailoverReport { seed, ..FailoverReport::default() },
             sim: Harness::new(rng, layout, network, TIMING, keep_trace),
         }
@@ -376,7 +386,7 @@ impl FailoverScenario {
         if version <= self.places[index].known {
             return;
         }
-        if !self.reaches_most(index) {
+        if !self.reaches_most(index) || self.places[index].block.is_some() {
             return self.sim.after(self.sim.rng.between(ms(50), ms(400)), Event::Learn { region: index, version });
         }
         self.sim.note(format_args!("{index} learns {version}"));

@@ -19,6 +19,14 @@ fn a_dozen_seeds_are_clean() {
 }
 
 #[test]
+fn seeds_with_blocked_nodes_are_clean() {
+    let options = FailoverOptions { blocks: true, ..FailoverOptions::default() };
+    let reports = (1..=6).map(|seed| FailoverScenario::run(seed, options));
+    let checked = reports.inspect(|report| assert_eq!(report.violations, [], "seed {}", report.seed));
+    assert!(checked.map(|report| report.blocks).sum::<u64>() >= 6);
+}
+
+#[test]
 fn a_delayed_request_that_runs_again_after_a_failback_is_found() {
     assert_found(FailoverBug::TermIgnored, "twice");
 }

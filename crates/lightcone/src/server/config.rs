@@ -220,6 +220,7 @@ fn node(
         recount_rows_per_second: storage.whole("recount_rows_per_second")?,
         catch_up_bytes_per_second: storage.whole("catch_up_bytes_per_second")?,
         queues: queues(&storage)?,
+        script_time: Duration::from_millis(file.section("limits").whole("script_time_ms")?),
         bounds,
         shown: shown(resp),
         client_buffers_bytes_max: resp.buffers_bytes_max,

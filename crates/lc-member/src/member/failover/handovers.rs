@@ -64,14 +64,14 @@ impl Member {
         let can_move = |table: &Arc<Table>| self.successors(now, table, Cause::Stop).next().is_some();
         self.tables.level() >= Level::HANDOVER
             && !self.readiness().is_disk_down()
-            && self.places.leases.hears_majority(now, |_| true)
+            && self.places.leases.lock().hears_majority(now, |_| true)
             && (self.tables.homes().handovers.contains_key(&self.settings.node) || self.primary_tables().any(can_move))
     }
 
     /// True if this node has answered every forwarded write, and every reachable peer has all its entries.
     pub fn is_drained(&self, now: Time) -> bool {
         let has_all = |(node, view): (NodeId, PeerView)| {
-            let takes_entries = self.places.leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
+            let takes_entries = self.places.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
             !view.up || !takes_entries || view.have.get(self.me) >= self.write_path.last_seq
         };
         !self.exchange.forwarding.waits_for_journal() && self.replicator.peers().all(has_all)
@@ -120,8 +120,9 @@ impl Member {
             let mut own = self.replicator.applied().iter().filter(|(replica, _)| replica.node() == self.settings.node);
             own.all(|(replica, seq)| view.have.get(replica) >= if replica == self.me { last } else { seq })
         };
-        let can_begin =
-            |node: NodeId| self.places.leases.ready_for(now, node).is_some() && self.view_of(node).is_some_and(has_all);
+        let can_begin = |node: NodeId| {
+            self.places.leases.lock().ready_for(now, node).is_some() && self.view_of(node).is_some_and(has_all)
+        };
         // A node that has lost its data does not know its last entry.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();
         if knows_last && self.replicator.durable().get(self.me) >= last && targets().all(can_begin) {
@@ -165,7 +166,7 @@ impl Member {
                         && homes.may_become_primary(&table.name, &table.policy, &peer.region, peer.node)
                 }
             };
-            is_allowed && self.places.leases.ready_for(now, peer.node).is_some()
+            is_allowed && self.places.leases.lock().ready_for(now, peer.node).is_some()
         })
     }
 
@@ -184,7 +185,7 @@ impl Member {
             true => STABLE_AFTER_STOP * 2u32.pow(attempts.saturating_sub(PLANNED_ATTEMPTS).min(DOUBLINGS_MAX)),
             false => STABLE_AFTER_FAILURE * 2u32.pow(attempts.min(DOUBLINGS_MAX)),
         };
-        let is_stable = self.places.leases.ready_for(now, to).is_some_and(|ready| ready >= wait);
+        let is_stable = self.places.leases.lock().ready_for(now, to).is_some_and(|ready| ready >= wait);
         let is_planned = self.tables.preparing().is_some_and(|preparing| preparing.table.name == table.name);
         let is_due = is_stable && !is_planned && !self.is_sealed(to) && self.has_caught_up(&self.view_of(to)?, table);
         is_due.then(|| Move { table: table.name.clone(), to: to.0, cause: Cause::Failback })

@@ -34,6 +34,8 @@ pub struct LeasePulse {
     pub hears_most: bool,
     /// The sender's ability to execute writes.
     pub readiness: Readiness,
+    /// True if one long operation blocks the sender, so that its answers will be late.
+    pub is_blocked: bool,
 }
 
 /// The promises of other nodes to this node, and its promises to them.
@@ -133,7 +135,10 @@ impl Leases {
         let pulse = |(&node, peer): (&NodeId, &Peer)| {
             let taken = peer.taken.filter(|_| !is_sealed(node)).map(|(sent, _)| sent);
             let sent = (self.process, now.as_nanos() as u64);
-            (node, LeasePulse { sent, taken, round: round_of(node), stands_by, hears_most, readiness })
+            (
+                node,
+                LeasePulse { sent, taken, round: round_of(node), stands_by, hears_most, readiness, is_blocked: false },
+            )
         };
         self.peers.iter().map(pulse).collect()
     }

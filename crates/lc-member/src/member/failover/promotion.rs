@@ -15,14 +15,15 @@ use lc_repl::{Message, Time};
 
 use super::fencing::Seals;
 use super::handovers::Handovers;
+use super::heartbeats::{Heartbeats, Progress, Terms};
 use super::leases::{LeasePulse, Leases};
 use super::write_health::WriteHealth;
+use crate::Readiness;
 use crate::member::{Member, Outgoing};
-use crate::{Readiness, wire};
 
 /// This node's failover state.
 pub(crate) struct Places {
-    pub(crate) leases: Leases,
+    pub(crate) leases: Heartbeats,
     pub(crate) health: WriteHealth,
     pub(crate) handovers: Handovers,
     seals: Seals,
@@ -69,8 +70,8 @@ pub enum FailoverStep {
 }
 
 impl Places {
-    pub(crate) fn new(random: u64, seals: Seals) -> Places {
-        let leases = Leases::of_process(random.max(1));
+    pub(crate) fn new(random: u64, seals: Seals, progress: Progress) -> Places {
+        let leases = Heartbeats::new(random.max(1), progress);
         let (enough_since, back_since) = (BTreeMap::new(), BTreeMap::new());
         let (health, handovers) = (WriteHealth::default(), Handovers::default());
         Places { leases, health, handovers, seals, now: Time::ZERO, enough_since, back_since, refused: Vec::new() }
@@ -115,8 +116,41 @@ impl Member {
         let (me, peers) = (self.settings.node, &self.settings.peers);
         let nodes = peers.iter().map(|peer| (peer.node, peer.region.as_str()));
         let votes = Votes::of(nodes.chain([(me, self.settings.region.as_str())]));
-        self.places.leases.set_peers(me, peers.iter().map(|peer| peer.node), votes);
-        self.places.leases.exclude(|peer| self.tables.homes().excludes(me, peer));
+        self.places.leases.lock().set_peers(me, peers.iter().map(|peer| peer.node), votes);
+        self.places.leases.lock().exclude(|peer| self.tables.homes().excludes(me, peer));
+        self.publish_terms();
+    }
+
+    /// The leases of this member, for the thread that keeps them while the member is blocked.
+    pub fn heartbeats(&self) -> Heartbeats {
+        self.places.leases.clone()
+    }
+
+    /// Tells the heartbeats the rounds and the fences. Call whenever these may have changed, before the member is unlocked.
+    fn publish_terms(&self) {
+        let (homes, peers) = (self.tables.homes(), || self.settings.peers.iter().map(|peer| peer.node));
+        let announces = self.tables.level() >= Level::HANDOVER;
+        self.places.leases.publish(Terms {
+            round: homes.round_of(self.settings.node),
+            rounds: peers().map(|node| (node, homes.round_of(node))).collect(),
+            refused: peers().filter(|node| self.refuses(*node)).collect(),
+            // A node of an earlier release would cancel the failover of a primary that still sends it heartbeats.
+            sends: self.uses_leases() && (announces || !self.has_given_up_lease()),
+            listens: !self.broken,
+            reports_blocking: announces,
+        });
+    }
+
+    fn uses_leases(&self) -> bool {
+        self.tables.needs_leases() || self.tables.homes().rounds.values().any(|round| round.is_asked)
+    }
+
+    /// Extends the timeouts of waiting requests by the time in which this node, or the peer that they wait for, was blocked.
+    pub(crate) fn extend_timeouts(&mut self) {
+        let Some(delays) = self.places.leases.take_delays() else { return };
+        self.exchange.ack_waiters.delay(delays.own);
+        self.exchange.requests.delay(&delays);
+        self.exchange.forwarding.delay(&delays);
     }
 
     /// Covers the fences that an earlier process has written.
@@ -136,27 +170,25 @@ impl Member {
     /// Sends lease heartbeats when they are due, and fences failed nodes. Call often.
     pub(crate) fn tick_failover(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.note_time(now);
+        self.extend_timeouts();
         let tables = self.tables.clone();
         let homes = tables.homes();
-        if !self.tables.needs_leases() && homes.rounds.values().all(|round| !round.is_asked) {
-            return;
+        if !self.uses_leases() {
+            return self.places.leases.tick(now, out);
         }
         let refused: Vec<NodeId> =
             self.settings.peers.iter().map(|peer| peer.node).filter(|&node| self.refuses(node)).collect();
         for node in std::mem::replace(&mut self.places.refused, refused.clone()) {
             if !refused.contains(&node) {
-                self.places.leases.takes_again(now, node);
+                self.places.leases.lock().takes_again(now, node);
             }
         }
         self.pin_fences();
         let (readiness, resigns) = (self.readiness(), self.has_given_up_lease());
         let announces = tables.level() >= Level::HANDOVER;
-        self.places.leases.announce(if announces { readiness } else { Readiness::Unknown }, resigns);
-        // A node of an earlier release would cancel the failover of a primary that still sends it heartbeats.
-        if announces || !resigns {
-            let pulses = self.places.leases.pulses(now, |node| homes.round_of(node), |node| refused.contains(&node));
-            out.extend(pulses.into_iter().map(|(to, pulse)| Outgoing::metadata(to, wire::encode_lease(&pulse))));
-        }
+        self.places.leases.lock().announce(if announces { readiness } else { Readiness::Unknown }, resigns);
+        self.publish_terms();
+        self.places.leases.tick(now, out);
         // A fence is written while the member is locked, so a stalled disk would stop the whole node.
         if matches!(readiness, Readiness::DiskStalled | Readiness::Stopping) {
             return;
@@ -164,10 +196,10 @@ impl Member {
         for peer in self.settings.peers.clone() {
             let node = peer.node;
             let asked = homes.rounds.get(&node).is_some_and(|round| round.is_asked);
-            let is_lost = homes.replaceable.contains(&node)
-                && self.places.leases.is_lost(now, node, |peer| homes.excludes(node, peer));
-            let may_seal = !self.places.leases.stands_by(now, node) && !self.is_sealed(node);
-            if may_seal && (is_lost || asked) {
+            let is_lost = |leases: &Leases| {
+                homes.replaceable.contains(&node) && leases.is_lost(now, node, |peer| homes.excludes(node, peer))
+            };
+            if !self.is_sealed(node) && self.places.leases.begin_fence(now, node, |leases| asked || is_lost(leases)) {
                 let sealed = self.places.seals.seal(self.disk.as_ref(), node, homes.round_of(node));
                 // Entries that wait for their dependencies must not be applied either, because the fence's report does
                 // not include them.
@@ -184,32 +216,31 @@ impl Member {
 
     pub(crate) fn on_lease(&mut self, now: Time, from: NodeId, pulse: &LeasePulse) {
         self.note_time(now);
-        let round = self.tables.homes().round_of(self.settings.node);
-        let refuses = self.refuses(from);
-        self.places.leases.heard(now, from, pulse, round, refuses);
+        self.places.leases.heard(now, from, pulse);
     }
 
     /// Whether a node sent a lease heartbeat recently, or nodes exchange none. A node whose disk is down answers no
     /// write, and so counts as silent.
     pub(crate) fn is_heard(&self, now: Time, node: NodeId) -> bool {
-        !self.tables.needs_leases() || self.places.leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
+        !self.tables.needs_leases()
+            || self.places.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
     }
 
     /// The state that a peer announces; `None` if lease heartbeats are off, or the peer has sent none recently.
     pub fn readiness_of(&self, now: Time, node: NodeId) -> Option<Readiness> {
-        self.places.leases.readiness_of(now, node).filter(|_| self.tables.needs_leases())
+        self.places.leases.lock().readiness_of(now, node).filter(|_| self.tables.needs_leases())
     }
 
     /// How long a node has sent no lease heartbeat; `None` if they are off, or it never sent one.
     pub fn silent_for(&self, now: Time, node: NodeId) -> Option<Time> {
-        self.places.leases.silent_for(now, node).filter(|_| self.tables.needs_leases())
+        self.places.leases.lock().silent_for(now, node).filter(|_| self.tables.needs_leases())
     }
 
     /// Whether a primary seems to have failed, so that it would not answer a request now.
     pub(crate) fn seems_lost(&self, now: Time, node: NodeId) -> bool {
         self.tables.homes().replaceable.contains(&node)
             && !self.is_heard(now, node)
-            && !self.places.leases.asks(now, node)
+            && !self.places.leases.lock().asks(now, node)
     }
 
     /// The steps that the catalogue should record now. A step is returned until the catalogue shows it.
@@ -229,7 +260,7 @@ impl Member {
                 steps.push(FailoverStep::TakeOver { of, round: round.number });
             }
             // An operator's request expires whether or not the node requests a lease.
-            let back = self.places.leases.hears(now, of) && (round.is_asked || !self.has_resigned(now, of));
+            let back = self.places.leases.lock().hears(now, of) && (round.is_asked || !self.has_resigned(now, of));
             let since = *self.places.back_since.entry(of).or_insert(now);
             if !back {
                 self.places.back_since.remove(&of);
@@ -242,8 +273,8 @@ impl Member {
 
     /// True if a peer has given up its lease because it cannot write.
     fn has_resigned(&self, now: Time, node: NodeId) -> bool {
-        let has_fault = self.places.leases.readiness_of(now, node).is_some_and(|it| it.fault().is_some());
-        has_fault && !self.places.leases.asks(now, node)
+        let has_fault = self.places.leases.lock().readiness_of(now, node).is_some_and(|it| it.fault().is_some());
+        has_fault && !self.places.leases.lock().asks(now, node)
     }
 
     /// The report of a fence, once all entries that it covers are durable. A node that lacks records fetches them

@@ -97,7 +97,7 @@ impl Member {
     /// True if this node is the primary of a table with automatic failover that a reachable, healthy node holds as well.
     fn has_healthy_successor(&self, now: Time) -> bool {
         let is_healthy = |peer: &&crate::Peer| {
-            let readiness = self.places.leases.readiness_of(now, peer.node);
+            let readiness = self.places.leases.lock().readiness_of(now, peer.node);
             readiness.is_some_and(|readiness| readiness.fault().is_none() && readiness != Readiness::Stopping)
         };
         let healthy: Vec<&crate::Peer> = self.settings.peers.iter().filter(is_healthy).collect();

@@ -7,6 +7,7 @@ use lc_core::{NodeId, VersionVector};
 use lc_db::Reply;
 use lc_repl::Time;
 
+use crate::member::failover::heartbeats::Delays;
 use crate::member::{Delivered, Settled, Ticket};
 
 /// One queue per primary, in order of arrival. That is nearly the order of the primary's entries.
@@ -46,6 +47,12 @@ impl EarlyReplies {
             settled.extend(replies.drain(..due).map(|reply| reply.settled(now)));
         }
         settled
+    }
+
+    pub(super) fn delay(&mut self, delays: &Delays) {
+        for (primary, replies) in &mut self.0 {
+            replies.iter_mut().for_each(|reply| reply.until += delays.with([*primary]));
+        }
     }
 
     pub(super) fn count(&self) -> usize {

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use lc_core::NodeId;
 use lc_repl::Time;
 
+use crate::member::failover::heartbeats::Delays;
+
 /// The sending node, its process, and the number of its request.
 pub(super) type RequestId = (NodeId, u64, u64);
 
@@ -55,6 +57,10 @@ impl LargeReplies {
 
     pub(super) fn release(&mut self, request: RequestId) {
         self.0.remove(&request);
+    }
+
+    pub(super) fn delay(&mut self, delays: &Delays) {
+        self.0.iter_mut().for_each(|((sender, ..), kept)| kept.until += delays.with([*sender]));
     }
 
     pub(super) fn expire(&mut self, now: Time) {

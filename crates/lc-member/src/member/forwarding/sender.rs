@@ -10,6 +10,7 @@ use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
 use super::large_replies::{delivery_timeout, transfer_time};
 use super::primary::{CACHED_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use super::primary_lookup::Place;
+use crate::member::failover::heartbeats::Delays;
 use crate::member::{Delivered, Member, Settled, Ticket};
 use crate::wire::{self, Ask, Decided, Forwarding as Message, Intent, WriteRequest};
 use crate::{Label, Outgoing};
@@ -34,6 +35,8 @@ struct Write {
     timeout: Time,
     /// Added to the timeout for a large request or reply.
     transfer: Time,
+    /// Added to the timeout for the time in which this node or the primary was blocked.
+    delayed: Time,
     /// The last attempt, unless the primary has refused it.
     sent: Option<Sent>,
     /// When the first attempt that may have been executed was sent.
@@ -94,6 +97,16 @@ impl Sender {
         self.clock = Some((now, wall_ms));
     }
 
+    /// Puts off timeouts and retries. A blocked primary has the request in its queue, and more copies would only lengthen that queue.
+    pub(super) fn delay(&mut self, delays: &Delays) {
+        for write in self.writes.values_mut() {
+            let delay = delays.with(write.sent.map(|sent| sent.to));
+            write.delayed += delay;
+            write.sent.iter_mut().for_each(|sent| sent.retry_at += delay);
+        }
+        self.early.delay(delays);
+    }
+
     pub(super) fn expect_large_reply(&mut self, ticket: Ticket, bytes: u64) {
         if let Some(write) = self.writes.get_mut(&ticket) {
             write.transfer = write.transfer.max(delivery_timeout(bytes));
@@ -139,6 +152,7 @@ impl Member {
             since: now,
             timeout: Time::from_millis(wait_ms),
             transfer: if bytes > CACHED_BYTES_MAX { delivery_timeout(bytes as u64) } else { Time::ZERO },
+            delayed: Time::ZERO,
             sent: None,
             first_sent: now,
             is_noted: false,
@@ -286,7 +300,7 @@ impl Member {
             (false, None) => write.timeout,
         };
         let (waited, transfer) = (now.saturating_sub(write.since), write.sent.map_or(Time::ZERO, |_| write.transfer));
-        if waited < timeout + transfer {
+        if waited < timeout + transfer + write.delayed {
             return None;
         }
         let waited_ms = waited.as_millis();

@@ -10,6 +10,7 @@ use lc_db::{Again, Beyond, Demand, Reply, Work, is_among};
 use lc_policy::Ack;
 use lc_repl::{Input, Time};
 
+use crate::member::failover::heartbeats::Delays;
 use crate::member::{Member, Outgoing, UnheldTable};
 use crate::wire::{self, Answer, Ask};
 
@@ -118,6 +119,15 @@ impl Requests {
         Some(self.settled.swap_remove(place).1)
     }
 
+    /// Extends the timeouts of the pending reads. A read that can ask another node does not wait longer for a blocked one.
+    pub(crate) fn delay(&mut self, delays: &Delays) {
+        for pending in self.pending.values_mut() {
+            pending.wait_until += delays.own;
+            pending.give_up_at += delays.with(pending.asked.iter().map(|(node, _)| *node));
+            pending.asked.iter_mut().for_each(|(_, at)| *at += delays.own);
+        }
+    }
+
     pub(crate) fn settle(&mut self, ticket: Ticket, settled: Settled) {
         self.settled.push((ticket, settled));
     }
@@ -175,6 +185,7 @@ impl Member {
 
     /// Advances every pending request after a message or a tick.
     pub(crate) fn advance_all(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        self.extend_timeouts();
         self.answer_deferred(now, out);
         self.collect_acknowledgements(out);
         self.advance_writes(now, out);

@@ -14,6 +14,7 @@ use lc_store::{RowTable, Store};
 
 use super::missing::Missing;
 use super::scrub_pass::ScrubPass;
+use crate::member::failover::heartbeats::Progress;
 use crate::shares::Shares;
 use crate::unsynced::key_hash;
 use crate::watches::{Change, Watches};
@@ -80,6 +81,8 @@ pub(crate) struct Records {
     /// The keys that have an end at all.
     pub ends: Ends,
     pub watches: Watches,
+    /// Set at every use of a row, so that a long command keeps the node's lease.
+    pub progress: Progress,
     /// Rules of the tables, to tell which of several values lost.
     pub tables: Arc<Tables>,
     /// Digests of tables that not every region has.
@@ -180,6 +183,7 @@ impl Records {
             ended: Ended::default(),
             ends: Ends::default(),
             watches: Watches::default(),
+            progress: Progress::default(),
             shares: Shares::new(region, &tables),
             tables,
             scrub_pass: None,
@@ -264,7 +268,11 @@ impl Records {
         down: bool,
         visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
     ) -> Result<(), RowError> {
-        self.table.visit(from, to, down, visit).map_err(|error| unread(error, self.why_missing()))
+        let rows = self.table.visit(from, to, down, &mut |row, value| {
+            self.progress.note();
+            visit(row, value)
+        });
+        rows.map_err(|error| unread(error, self.why_missing()))
     }
 
     fn guard_all(&self, from: &[u8], to: &[u8]) -> Result<(), RowError> {
@@ -323,6 +331,7 @@ impl Records {
         self.set_writer(None);
         self.undo_bulk_removals();
         for (row, old) in self.undo.rows.drain(..).rev() {
+            self.progress.note();
             self.table.put(row, old);
         }
         (self.digest, self.keys) = (self.undo.digest, self.undo.keys);
@@ -409,6 +418,7 @@ impl Records {
     }
 
     fn replace_row(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
+        self.progress.note();
         self.tell_watchers(row, old, new);
         let kind = RowKind::of(row);
         let (old_bytes, new_bytes) = (old.map(Bytes::as_ref), new.map(Bytes::as_ref));
@@ -458,6 +468,7 @@ impl Records {
 
 impl Rows for Records {
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
+        self.progress.note();
         self.guard(row)?;
         self.table.get(row).map_err(|error| unread(error, self.why_missing()))
     }

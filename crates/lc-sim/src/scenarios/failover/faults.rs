@@ -10,6 +10,9 @@ use crate::cluster::{ClusterEvent, EventLoop, Faults, Phase, ms};
 
 impl Faults for FailoverScenario {
     fn on_fault(&mut self) {
+        if self.blocks && self.sim.rng.chance(60.0) {
+            self.block(if self.sim.rng.chance(50.0) { self.a_home() } else { self.any() });
+        }
         // Most further faults would only keep a failback from completing.
         if self.failback.is_some() && self.sim.rng.chance(85.0) {
             return;

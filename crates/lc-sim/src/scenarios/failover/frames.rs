@@ -26,6 +26,12 @@ impl Frames for FailoverScenario {
     }
 
     fn on_frame(&mut self, from: usize, to: usize, frame: Bytes) -> Vec<Outgoing> {
+        self.unless_blocked(from, to, frame).map_or_else(Vec::new, |frame| self.deliver(from, to, frame))
+    }
+}
+
+impl FailoverScenario {
+    pub(super) fn deliver(&mut self, from: usize, to: usize, frame: Bytes) -> Vec<Outgoing> {
         let machine = &mut self.places[to].machine;
         let Some(member) = &mut machine.member else { return Vec::new() };
         let frame = self.bug.and_then(|bug| bug.falsified(&frame, member, &machine.in_use)).unwrap_or(frame);

@@ -39,6 +39,7 @@ pub(super) struct Place {
     pub disk_fault: Option<DiskFault>,
     /// True once a stopping node has closed its clients' connections.
     pub is_closed: bool,
+    pub block: Option<super::blocking::Block>,
     disk: SimDisk,
     store: MemoryStore,
     skew_ms: i64,
@@ -62,6 +63,7 @@ impl Place {
             lease: None,
             disk_fault: None,
             is_closed: false,
+            block: None,
             disk: SimDisk::new(rng.u64()),
             store: MemoryStore::default(),
             skew_ms: rng.below(400) as i64 - 200,
@@ -118,7 +120,7 @@ impl Place {
 
     /// The machine loses power, or only the process ends, perhaps in the middle of a sync.
     pub(super) fn end(&mut self, rng: &Rng, by_power: bool) {
-        self.machine.member = None;
+        (self.machine.member, self.block) = (None, None);
         if let Some(job) = self.machine.sync_job.take()
             && rng.chance(70.0)
         {

@@ -178,7 +178,8 @@ impl FailoverScenario {
     }
 
     fn accepts_clients(&self, index: usize) -> bool {
-        self.places[index].machine.member.is_some() && !self.places[index].is_closed
+        let place = &self.places[index];
+        place.machine.member.is_some() && !place.is_closed && place.block.is_none()
     }
 
     pub(super) fn begin(&mut self, index: usize, steps: Vec<Words>, about: About) {

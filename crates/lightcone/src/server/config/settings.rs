@@ -654,6 +654,14 @@ pub const SETTINGS: &[Setting] = &[
         text: "Maximum size of one reply. Enforced in the same way as reply_elements_max.",
     },
     Setting {
+        section: "limits",
+        name: "script_time_ms",
+        kind: Kind::Whole(10, 600_000),
+        absent: Absent::Default("5000"),
+        example: "5000",
+        text: "CPU time after which a Lua script or function is stopped and rolled back. The node serves no other client while a script runs. A forwarded script has the limit of the node that executes it.",
+    },
+    Setting {
         section: "clock",
         name: "max_offset_ms",
         kind: Kind::Whole(10, DAY_MS),

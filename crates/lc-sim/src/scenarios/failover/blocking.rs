@@ -1,0 +1,61 @@
+//! A long script, or a stuck thread, holds a member's lock. The member gets no ticks, frames, commands or catalogue
+//! changes meanwhile, and only its heartbeats continue.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::FailoverScenario;
+use crate::cluster::Links;
+use crate::settings::node;
+
+/// The operation that blocks a node.
+pub(super) struct Block {
+    until: Duration,
+    is_stuck: bool,
+    /// The frames that have arrived, with their senders.
+    backlog: Vec<(usize, Bytes)>,
+}
+
+impl FailoverScenario {
+    pub(super) fn block(&mut self, index: usize) {
+        let (lasts, is_stuck) = (self.sim.rng.between(Duration::ZERO, BLOCKED_MAX), self.sim.rng.chance(25.0));
+        let place = &mut self.places[index];
+        if place.machine.member.is_some() && place.block.is_none() {
+            place.block = Some(Block { until: self.sim.now + lasts, is_stuck, backlog: Vec::new() });
+            self.report.blocks += 1;
+            self.sim.note(format_args!("{index} is blocked for {lasts:?}, stuck: {is_stuck}"));
+        }
+    }
+
+    /// Does the work of the heartbeat thread, or ends the block. Returns false if the member can have its tick.
+    pub(super) fn stand_in(&mut self, index: usize) -> bool {
+        let place = &mut self.places[index];
+        if let Some(ended) = place.block.take_if(|block| block.until <= self.sim.now || !self.sim.is_busy()) {
+            for (from, frame) in ended.backlog {
+                let out = self.deliver(from, index, frame);
+                self.follow_up(index, out);
+            }
+            return false;
+        }
+        let (Some(block), Some(member)) = (&place.block, &place.machine.member) else { return false };
+        let mut out = Vec::new();
+        member.heartbeats().stand_in(place.time(self.sim.now), !block.is_stuck, &mut out);
+        self.send(index, out);
+        true
+    }
+
+    /// Returns the frame if its receiver is not blocked.
+    pub(super) fn unless_blocked(&mut self, from: usize, to: usize, frame: Bytes) -> Option<Bytes> {
+        let place = &mut self.places[to];
+        let now = place.time(self.sim.now);
+        let (Some(block), Some(member)) = (&mut place.block, &place.machine.member) else { return Some(frame) };
+        if !member.heartbeats().receive(now, node(from), &frame) {
+            block.backlog.push((from, frame));
+        }
+        None
+    }
+}
+
+/// Long enough for a stuck primary to be replaced.
+const BLOCKED_MAX: Duration = Duration::from_secs(7);

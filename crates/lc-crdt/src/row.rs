@@ -14,7 +14,7 @@ use bytes::Bytes;
 use lc_core::wire::{put_varint, varint_of};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{Address, BulkRows, Kind, Sibling};
+use crate::{Address, BulkRows, Kind, RangeCounts, Sibling};
 
 /// Rows could not be read or do not decode. The node must not trust its store any more.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -68,6 +68,11 @@ pub trait Rows {
 
     /// Bulk removal, if the store can do it at this moment. It must not offer it while an op applies to only some cells.
     fn bulk(&mut self) -> Option<&mut dyn BulkRows> {
+        None
+    }
+
+    /// The counts of ranges that the store keeps current, if it does.
+    fn range_counts(&self) -> Option<&RangeCounts> {
         None
     }
 

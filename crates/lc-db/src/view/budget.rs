@@ -51,6 +51,10 @@ impl Rows for Budgeted<'_> {
         self.check(LOOKUP_COST)
     }
 
+    fn range_counts(&self) -> Option<&lc_crdt::RangeCounts> {
+        self.rows.range_counts()
+    }
+
     fn key_count(&self) -> Option<u64> {
         self.rows.key_count()
     }

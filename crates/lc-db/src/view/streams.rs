@@ -1,7 +1,9 @@
 //! Reading streams.
 
 use bytes::Bytes;
-use lc_crdt::{Cell, Kind, element_of, element_prefix, last_id, last_late, late_behind, place_of_late};
+use lc_crdt::{
+    Cell, CountedRange, Counts, Kind, element_of, element_prefix, last_id, last_late, late_behind, place_of_late,
+};
 
 use super::{View, text_of};
 use crate::Error;
@@ -142,14 +144,73 @@ impl View<'_> {
         Ok(self.of_group(key, REMOVED)?.map(Removed::decode).unwrap_or_default())
     }
 
-    /// How many entries were ever added to a stream up to an id, and how many it has behind that.
-    pub(crate) fn entries_around(&self, key: &[u8], id: Id) -> Result<(i64, i64), Error> {
-        let mut behind = 0;
-        self.each_entry(key, (id, Id::MAX), false, &mut |other, _| {
-            behind += i64::from(other > id);
-            true
+    /// How many entries were ever added to a stream up to a group's position `id`, and how many it has behind that.
+    pub(crate) fn entries_around(&self, key: &[u8], names: &GroupNames, id: Id) -> Result<(i64, i64), Error> {
+        let mut before = 0;
+        self.each_entry(key, (Id::default(), id), false, &mut |_, _| {
+            before += 1;
+            before < FEW_ENTRIES
         })?;
-        Ok((self.entries_added(key)? - behind, behind))
+        let behind = if before < FEW_ENTRIES {
+            self.length(key, Kind::Stream)?.saturating_sub(before)
+        } else {
+            let (owner, from) = (&names.group(), &[id.bytes().as_slice(), &[0]].concat());
+            let range = CountedRange { key, kind: Kind::Stream, owner, from, to: &[0xff; 17], class_of: one_class };
+            range.count(self.rows)?.values().sum()
+        };
+        Ok((self.entries_added(key)? - behind as i64, behind as i64))
+    }
+
+    /// The number of pending entries of each consumer of a group that has any.
+    pub(crate) fn pending_counts(&self, key: &[u8], names: &GroupNames) -> Result<Counts, Error> {
+        self.count_of_group(key, names.span(3, 4), |row| {
+            let value = Cell::decode(row.clone()).ok().and_then(|cell| cell.visible()).map(text_of);
+            Pending::decode(value.unwrap_or_default()).consumer
+        })
+    }
+
+    pub(crate) fn consumer_count(&self, key: &[u8], names: &GroupNames) -> Result<u64, Error> {
+        Ok(self.count_of_group(key, names.span(4, 5), one_class)?.values().sum())
+    }
+
+    fn count_of_group(
+        &self,
+        key: &[u8],
+        (from, to): (Vec<u8>, Vec<u8>),
+        class_of: fn(&Bytes) -> Bytes,
+    ) -> Result<Counts, Error> {
+        if self.head_of_kind(key, Kind::Group)?.is_none() {
+            return Ok(Counts::new());
+        }
+        Ok(CountedRange { key, kind: Kind::Group, owner: b"", from: &from, to: &to, class_of }.count(self.rows)?)
+    }
+
+    /// Visits the pending entries of one consumer. The scan ends at its last one, so a consumer that has none costs nothing.
+    pub(crate) fn each_pending_of(
+        &self,
+        key: &[u8],
+        (names, consumer): (&GroupNames, &[u8]),
+        ids: (Id, Id),
+        visit: &mut dyn FnMut(Id, Pending) -> bool,
+    ) -> Result<(), Error> {
+        let Some(mut left) = self.pending_counts(key, names)?.remove(consumer) else { return Ok(()) };
+        self.each_pending(key, names, ids, &mut |id, pending| {
+            if pending.consumer != consumer {
+                return true;
+            }
+            left -= 1;
+            visit(id, pending) && left > 0
+        })
+    }
+
+    /// The first or the last pending entry of a group.
+    pub(crate) fn pending_edge(&self, key: &[u8], names: &GroupNames, is_last: bool) -> Result<Option<Id>, Error> {
+        let ((from, to), mut found) = (names.span(3, 4), None);
+        self.each_named(key, Kind::Group, (&from, &to), is_last, &mut |name, _| {
+            found = Some(Id::of(names.rest(name)));
+            false
+        })?;
+        Ok(found)
     }
 
     /// How many entries were ever added to a stream.
@@ -179,5 +240,11 @@ impl View<'_> {
     }
 }
 
+fn one_class(_: &Bytes) -> Bytes {
+    Bytes::new()
+}
+
+/// The lag of a group that has read fewer entries follows from the stream's length.
+const FEW_ENTRIES: u64 = 128;
 /// Late entries that are looked up together.
 const LATE_AT_ONCE: usize = 32;

@@ -23,6 +23,7 @@ mod rot;
 mod settling;
 mod small_disk;
 mod staleness;
+mod stream_counts;
 mod unknown_question;
 mod watching;
 mod zones;

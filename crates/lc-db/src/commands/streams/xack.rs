@@ -1,7 +1,5 @@
 //! `XACK`, `XPENDING`, `XCLAIM`, `XAUTOCLAIM`: entries that consumers were given and have not acknowledged.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use lc_crdt::Kind;
 
@@ -102,9 +100,9 @@ fn pending(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     if count == 0 {
         return Ok(Reply::Array(found));
     }
-    view.each_pending(key, &names, (from, to), &mut |id, open| {
+    let mut visit = |id: Id, open: Pending| {
         let idle = view.now_ms().saturating_sub(open.given_ms);
-        if idle >= idle_ms && consumer.is_none_or(|consumer| open.consumer == *consumer) {
+        if idle >= idle_ms {
             found.push(Reply::Array(vec![
                 Reply::bulk(id.to_string()),
                 Reply::Bulk(open.consumer),
@@ -113,20 +111,20 @@ fn pending(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
             ]));
         }
         found.len() < count
-    })?;
+    };
+    match consumer {
+        Some(consumer) => view.each_pending_of(key, (&names, consumer), (from, to), &mut visit)?,
+        None => view.each_pending(key, &names, (from, to), &mut visit)?,
+    }
     Ok(Reply::Array(found))
 }
 
 fn summary(view: &View<'_>, key: &[u8], names: &GroupNames) -> Result<Reply, Error> {
-    let (mut ends, mut of_consumers) = (None, BTreeMap::<Bytes, u64>::new());
-    view.each_pending(key, names, (Id::default(), Id::MAX), &mut |id, open| {
-        ends = Some((ends.map_or(id, |(first, _)| first), id));
-        *of_consumers.entry(open.consumer).or_default() += 1;
-        true
-    })?;
+    let ends = view.pending_edge(key, names, false)?.zip(view.pending_edge(key, names, true)?);
     let Some((first, last)) = ends else {
         return Ok(Reply::Array(vec![Reply::Int(0), Reply::Nil, Reply::Nil, Reply::NilArray]));
     };
+    let of_consumers = view.pending_counts(key, names)?;
     let count = of_consumers.values().sum::<u64>();
     let consumers = of_consumers
         .into_iter()

@@ -97,7 +97,7 @@ fn create(
 fn begin_behind(txn: &mut Txn<'_>, key: &[u8], names: &GroupNames, id: Id, read: Option<i64>) -> Result<(), Error> {
     txn.put_of_group(key, &names.group(), &id.bytes())?;
     let Some(read) = read else { return txn.remove_element(key, Kind::Group, &names.entries_read()).map(drop) };
-    let beyond = read - txn.view().entries_around(key, id)?.0;
+    let beyond = read - txn.view().entries_around(key, names, id)?.0;
     txn.put_of_group(key, &names.entries_read(), beyond.to_string().as_bytes()).map(drop)
 }
 
@@ -129,10 +129,8 @@ fn begin(txn: &Txn<'_>, key: &[u8], id: &[u8]) -> Result<Id, Error> {
 
 fn remove_consumer(txn: &mut Txn<'_>, key: &[u8], names: &GroupNames, consumer: &[u8]) -> Result<Reply, Error> {
     let mut own: Vec<Bytes> = Vec::new();
-    txn.view().each_pending(key, names, (Id::default(), Id::MAX), &mut |id, pending| {
-        if pending.consumer == consumer {
-            own.push(names.pending(id).into());
-        }
+    txn.view().each_pending_of(key, (names, consumer), (Id::default(), Id::MAX), &mut |id, _| {
+        own.push(names.pending(id).into());
         true
     })?;
     let count = own.len();

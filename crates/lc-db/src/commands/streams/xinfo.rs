@@ -117,23 +117,28 @@ fn whole_group(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8], count: u
     let Reply::Map(mut fields) = about(view, key, group.clone(), began)? else { return Err(Error::Syntax) };
     fields.retain(|(name, _)| ![Reply::bulk("consumers"), Reply::bulk("pending")].contains(name));
     let names = GroupNames::of(&group);
-    let (mut pending, mut all, mut of_consumer) = (Vec::new(), 0, BTreeMap::<Bytes, Vec<Reply>>::new());
+    let (known, shown_max) = (consumers_of(view, key, &names)?, if count == 0 { usize::MAX } else { count });
+    let all = known.values().map(|(_, pending)| pending).sum();
+    // The scan ends once every consumer has all the entries that are shown of it. By then the group has them too.
+    let mut missing: usize = known.values().map(|(_, pending)| shown_max.min(*pending as usize)).sum();
+    let (mut pending, mut of_consumer) = (Vec::new(), BTreeMap::<Bytes, Vec<Reply>>::new());
     view.each_pending(key, &names, (Id::default(), Id::MAX), &mut |id, open| {
         let (id, given, times) =
             (Reply::bulk(id.to_string()), Reply::Int(open.given_ms as i64), Reply::Int(open.count as i64));
-        all += 1;
-        if count == 0 || pending.len() < count {
+        if pending.len() < shown_max {
             let consumer = Reply::Bulk(open.consumer.clone());
             pending.push(Reply::Array(vec![id.clone(), consumer, given.clone(), times.clone()]));
         }
-        of_consumer.entry(open.consumer).or_default().push(Reply::Array(vec![id, given, times]));
-        true
+        let own = of_consumer.entry(open.consumer).or_default();
+        if own.len() < shown_max {
+            own.push(Reply::Array(vec![id, given, times]));
+            missing = missing.saturating_sub(1);
+        }
+        missing > 0
     })?;
-    let consumers = consumers_of(view, key, &names)?.into_iter().map(|(name, (seen_ms, _))| {
-        let mut given = of_consumer.remove(&name).unwrap_or_default();
-        let (seen, all) = (Reply::Int(seen_ms as i64), Reply::count(given.len()));
-        given.truncate(if count == 0 { usize::MAX } else { count });
-        let given = Reply::Array(given);
+    let consumers = known.into_iter().map(|(name, (seen_ms, pending))| {
+        let given = Reply::Array(of_consumer.remove(&name).unwrap_or_default());
+        let (seen, all) = (Reply::Int(seen_ms as i64), Reply::Int(pending));
         map([
             ("name", Reply::Bulk(name)),
             ("seen-time", seen.clone()),
@@ -170,22 +175,15 @@ fn names_of_groups(view: &View<'_>, key: &[u8]) -> Result<Vec<(Bytes, Bytes)>, E
 
 fn about(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8]) -> Result<Reply, Error> {
     let names = GroupNames::of(&group);
-    let (mut pending, mut consumers, mut last) = (0, 0, Id::of(began));
-    view.each_pending(key, &names, (Id::default(), Id::MAX), &mut |_, _| {
-        pending += 1;
-        true
-    })?;
-    let (from, to) = names.span(4, 5);
-    view.each_named(key, Kind::Group, (&from, &to), false, &mut |_, _| {
-        consumers += 1;
-        true
-    })?;
+    let (pending, consumers) =
+        (view.pending_counts(key, &names)?.values().sum::<u64>(), view.consumer_count(key, &names)?);
+    let mut last = Id::of(began);
     let (from, to) = names.span(2, 3);
     view.each_named(key, Kind::Group, (&from, &to), false, &mut |_, cell| {
         last = last.max(Id::of(&cell.visible().map(text_of).unwrap_or_default()));
         true
     })?;
-    let (before, behind) = view.entries_around(key, last)?;
+    let (before, behind) = view.entries_around(key, &names, last)?;
     let beyond = view.of_group(key, &names.entries_read())?.map(|text| int(&text)).transpose()?;
     // As in Redis, the count is unknown until the group has read something or was told it.
     let read = beyond.or((last > Id::of(began)).then_some(0)).map(|beyond| before.saturating_add(beyond));
@@ -194,8 +192,8 @@ fn about(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8]) -> Result<Repl
     let lag = behind.saturating_sub(beyond.filter(|_| !is_first).unwrap_or(0));
     Ok(map([
         ("name", Reply::Bulk(group)),
-        ("consumers", Reply::Int(consumers)),
-        ("pending", Reply::Int(pending)),
+        ("consumers", Reply::Int(consumers as i64)),
+        ("pending", Reply::Int(pending as i64)),
         ("last-delivered-id", Reply::bulk(last.to_string())),
         ("entries-read", read.map_or(Reply::Nil, Reply::Int)),
         ("lag", Reply::Int(lag)),
@@ -223,10 +221,9 @@ fn consumers_of(view: &View<'_>, key: &[u8], names: &GroupNames) -> Result<BTree
         found.insert(Bytes::copy_from_slice(names.rest(name)), (seen_ms, 0));
         true
     })?;
-    view.each_pending(key, names, (Id::default(), Id::MAX), &mut |_, open| {
-        found.entry(open.consumer).or_default().1 += 1;
-        true
-    })?;
+    for (consumer, count) in view.pending_counts(key, names)? {
+        found.entry(consumer).or_default().1 = count as i64;
+    }
     Ok(found)
 }
 
@@ -246,7 +243,11 @@ const HELP: &[&str] = &[
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::Replica;
+    use bytes::Bytes;
+    use lc_crdt::{RangeCounts, RowError, Rows};
+
+    use crate::testing::{MapRows, Replica, show};
+    use crate::{View, read_command};
 
     #[test]
     fn streams_groups_and_consumers_are_described() {
@@ -289,6 +290,66 @@ mod tests {
             paris.run(line);
             let about = paris.run(&format!("XINFO {asked} log"));
             assert!(about.contains(told), "{line}: {about}");
+        }
+    }
+
+    /// Rows that remember counts, as a node's do.
+    struct Remembering(MapRows, RangeCounts);
+
+    impl Rows for Remembering {
+        fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
+            self.0.get(row)
+        }
+
+        fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
+            self.0.scan(from, to, visit)
+        }
+
+        fn scan_back(
+            &self,
+            from: &[u8],
+            to: &[u8],
+            visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+        ) -> Result<(), RowError> {
+            self.0.scan_back(from, to, visit)
+        }
+
+        fn replace(&mut self, row: Vec<u8>, old: Option<&Bytes>, new: Option<Bytes>) {
+            self.1.replace(&row, old, new.as_ref());
+            self.0.replace(row, old, new);
+        }
+
+        fn range_counts(&self) -> Option<&RangeCounts> {
+            Some(&self.1)
+        }
+
+        fn touched(&mut self, _key: Option<&[u8]>) {}
+    }
+
+    #[test]
+    fn monitoring_a_long_stream_does_not_scan_it_again() {
+        let mut paris = Replica::new(1);
+        paris.run("EVAL \"for i = 1, 6000 do redis.call('XADD', KEYS[1], i, 'f', 'v') end\" 1 log");
+        paris.run("XGROUP CREATE log g 0");
+        paris.run("XGROUP CREATE log unread 0");
+        paris.run("XREADGROUP GROUP g me COUNT 3000 STREAMS log >");
+        let rows = Remembering(paris.rows.clone(), RangeCounts::default());
+        let read = |line: &str| {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            show(&read_command(&words, &View::new(&rows, paris.now_ms, 1)).unwrap())
+        };
+        assert!(read("XINFO GROUPS log").contains("3000"));
+        for line in [
+            "XINFO GROUPS log",
+            "XINFO STREAM log",
+            "XINFO STREAM log FULL",
+            "XINFO CONSUMERS log g",
+            "XPENDING log g",
+            "XPENDING log g - + 10 other",
+        ] {
+            let before = rows.0.visited();
+            read(line);
+            assert!(rows.0.visited() - before < 200, "{line}: {} rows", rows.0.visited() - before);
         }
     }
 }

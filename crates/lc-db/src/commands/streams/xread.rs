@@ -200,10 +200,8 @@ fn history(
 ) -> Result<Vec<Reply>, Error> {
     let mut own = Vec::new();
     let from = after.next().unwrap_or(Id::MAX);
-    txn.view().each_pending(key, names, (from, Id::MAX), &mut |id, pending| {
-        if pending.consumer == consumer {
-            own.push((id, pending));
-        }
+    txn.view().each_pending_of(key, (names, consumer), (from, Id::MAX), &mut |id, pending| {
+        own.push((id, pending));
         own.len() < count
     })?;
     let mut entries = Vec::new();

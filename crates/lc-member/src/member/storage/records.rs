@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Dot, ReplicaId, VersionVector, wire};
 use lc_crdt::{
-    Address, BulkRows, Digest, Head, Kind, Meeting, Merge, RowError, RowKind, Rows, Sibling, head_of, head_row,
+    Address, BulkRows, Digest, Head, Kind, Meeting, Merge, RangeCounts, RowError, RowKind, Rows, Sibling, head_of,
+    head_row,
 };
 use lc_db::WatchStamp;
 use lc_journal::Position;
@@ -81,6 +82,7 @@ pub(crate) struct Records {
     /// The keys that have an end at all.
     pub ends: Ends,
     pub watches: Watches,
+    range_counts: RangeCounts,
     /// Set at every use of a row, so that a long command keeps the node's lease.
     pub progress: Progress,
     /// Rules of the tables, to tell which of several values lost.
@@ -183,6 +185,7 @@ impl Records {
             ended: Ended::default(),
             ends: Ends::default(),
             watches: Watches::default(),
+            range_counts: RangeCounts::default(),
             progress: Progress::default(),
             shares: Shares::new(region, &tables),
             tables,
@@ -224,6 +227,7 @@ impl Records {
     pub(crate) fn miss(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         self.missing.add(missing);
         self.misses += 1;
+        self.range_counts = RangeCounts::default();
         self.given_back = false;
         self.table.put(Bytes::from_static(MISSING_ROW), Some(self.missing.encode()));
     }
@@ -238,6 +242,7 @@ impl Records {
     /// The store was rebuilt with other rows. `was` and `is`: digest and number of keys of all its rows before and after.
     pub(crate) fn rebuilt(&mut self, region: &str, was: (Digest, u64), is: (Digest, u64)) {
         self.table.forget_clean();
+        self.range_counts = RangeCounts::default();
         self.digest.0 = self.digest.0.wrapping_sub(was.0.0).wrapping_add(is.0.0);
         self.keys = self.keys.saturating_sub(was.1.saturating_sub(is.1));
         self.ended.begin_anew();
@@ -285,6 +290,7 @@ impl Records {
     /// Takes over the digest and the number of keys that a scrub found.
     pub(crate) fn recounted(&mut self, region: &str, (digest, keys): (Digest, u64)) {
         (self.digest, self.keys) = (digest, keys);
+        self.range_counts = RangeCounts::default();
         self.ended.begin_anew();
         self.ends = Ends::default();
         self.shares = Shares::new(region, &self.tables);
@@ -332,6 +338,7 @@ impl Records {
         self.undo_bulk_removals();
         for (row, old) in self.undo.rows.drain(..).rev() {
             self.progress.note();
+            self.range_counts.forget(&row);
             self.table.put(row, old);
         }
         (self.digest, self.keys) = (self.undo.digest, self.undo.keys);
@@ -420,6 +427,7 @@ impl Records {
     fn replace_row(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         self.progress.note();
         self.tell_watchers(row, old, new);
+        self.range_counts.replace(row, old, new);
         let kind = RowKind::of(row);
         let (old_bytes, new_bytes) = (old.map(Bytes::as_ref), new.map(Bytes::as_ref));
         if matches!(kind, RowKind::Head | RowKind::Element) {
@@ -488,6 +496,10 @@ impl Rows for Records {
         if self.undoable {
             self.undo.rows.push((row, old.cloned()));
         }
+    }
+
+    fn range_counts(&self) -> Option<&RangeCounts> {
+        self.missing.is_empty().then_some(&self.range_counts)
     }
 
     fn key_count(&self) -> Option<u64> {

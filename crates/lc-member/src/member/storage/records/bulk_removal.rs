@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
-use lc_crdt::{BulkRows, Digest, RowError, RowKind, RowRange, Rows, Stamp, head_row};
+use lc_crdt::{BulkRows, Digest, RangeCounts, RowError, RowKind, RowRange, Rows, Stamp, head_row};
 use lc_store::{RangeId, RangeSums, RowChange, Trailer};
 
 use super::plain_collections::PlainCollections;
@@ -81,6 +81,7 @@ impl Records {
     pub(super) fn undo_bulk_removals(&mut self) {
         let Some(&(rows, pending)) = self.undo.bulk_removals.first() else { return };
         self.undo.rows.truncate(rows);
+        self.range_counts = RangeCounts::default();
         self.bulk.pending.truncate(pending);
         self.undo.bulk_removals.drain(..).for_each(|_| self.table.restore_ranges());
         self.undo.shares.clear();
@@ -97,6 +98,7 @@ impl Records {
         if self.undoable {
             self.undo.bulk_removals.push((self.undo.rows.len(), self.bulk.pending.len()));
         }
+        ranges.iter().for_each(|range| self.range_counts.forget_range(&range.start, &range.end));
         let ranges = ranges.iter().map(|range| range.start.clone().into()..range.end.clone().into());
         let ids = self.table.remove_ranges(ranges.collect());
         self.bulk.pending.extend(&ids);

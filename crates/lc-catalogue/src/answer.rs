@@ -97,7 +97,8 @@ pub enum Outcome {
         round: u64,
     },
     /// Other nodes decide in place of one.
-    TakenOver {
+    #[serde(rename = "TakenOver")]
+    Promoted {
         /// The tables whose writes they decide.
         tables: Vec<String>,
     },

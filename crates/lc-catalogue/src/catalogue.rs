@@ -3,6 +3,7 @@
 mod admission;
 mod arrivals;
 mod declarations;
+mod failovers;
 mod handovers;
 mod hash_tags;
 pub(crate) mod homes;
@@ -11,7 +12,6 @@ mod membership;
 #[cfg(test)]
 mod moves;
 mod preparations;
-mod takeovers;
 #[cfg(test)]
 mod testing;
 mod witnesses;
@@ -50,9 +50,9 @@ pub struct Catalogue {
     /// The format level; 0: the cluster's first one.
     #[serde(default, skip_serializing_if = "levels::is_first")]
     level: u32,
-    /// The deciders of tables with homes.
-    #[serde(default, skip_serializing_if = "homes::Deciders::is_empty")]
-    deciders: homes::Deciders,
+    /// The primaries of tables with homes.
+    #[serde(rename = "deciders", default, skip_serializing_if = "homes::Primaries::is_empty")]
+    primaries: homes::Primaries,
     /// Size of all tables' versions when encoded, bytes.
     #[serde(skip)]
     versions_bytes: usize,
@@ -85,7 +85,7 @@ impl Catalogue {
     /// The reason for a refusal. It may come as a surprise to the proposer, because the catalogue may have changed since the proposer looked at it.
     pub fn apply(&mut self, command: &Command) -> Result<Answer, Refused> {
         names::check_actor(command)?;
-        if self.changes_decider(&command.change) && self.clone().carry_out(command)?.changed {
+        if self.changes_primary(&command.change) && self.clone().carry_out(command)?.changed {
             return Err(preparations::not_prepared_for(&command.change));
         }
         let Done { changed, outcome } = self.carry_out(command)?;
@@ -225,17 +225,17 @@ impl Catalogue {
         let homes = Homes {
             replaceable: self.replaceable(),
             rounds: self.rounds(),
-            voids: self.voids(),
-            untagged_voids: self.deciders.untagged_voids.clone(),
-            handovers: self.deciders.handovers.iter().map(|(node, it)| (NodeId(*node), it.clone())).collect(),
+            discards: self.discards(),
+            untagged_discards: self.primaries.untagged_discards.clone(),
+            handovers: self.primaries.handovers.iter().map(|(node, it)| (NodeId(*node), it.clone())).collect(),
             witnesses: self.witnesses(),
             temporary: self.temporary(&homes),
-            declared: self.deciders.declared.clone(),
+            declared: self.primaries.declared.clone(),
             ..homes
         };
         tables
             // Nodes that know of a take-over leave out writes that others still count, so their records are not comparable.
-            .placed_since(placed.unwrap_or(0).max(self.deciders.taken_at))
+            .placed_since(placed.unwrap_or(0).max(self.primaries.taken_at))
             .while_preparing(preparing)
             .at_level(self.level())
             .decided_by(homes)
@@ -293,8 +293,8 @@ impl Catalogue {
             Change::RenewNode { node, replaces } => self.renew_node(*node, *replaces),
             Change::RotateSessionKey { secret, replaces } => self.rotate_session_key(command, secret, *replaces),
             Change::Depose { of } => self.depose(*of),
-            Change::Seal { node, of, round, has } => Ok(self.seal(*node, *of, *round, *has)),
-            Change::TakeOver(take) => self.take_over(command, take),
+            Change::Fence { node, of, round, has } => Ok(self.fence(*node, *of, *round, *has)),
+            Change::Promotion(take) => self.promote(command, take),
             Change::Reopen { of, round } => Ok(self.reopen(*of, *round)),
             Change::Primary(step) => self.primary_step(command, step),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),

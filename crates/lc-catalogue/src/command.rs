@@ -188,7 +188,8 @@ pub enum Change {
         of: NodeId,
     },
     /// A node takes no more entries of another one, and will not before this round is over. Proposed by the node itself.
-    Seal {
+    #[serde(rename = "Seal")]
+    Fence {
         /// The node that takes no more.
         #[serde(with = "crate::node_id")]
         node: NodeId,
@@ -199,10 +200,11 @@ pub enum Change {
         round: u64,
         /// The writes that the node has.
         #[serde(flatten)]
-        has: SealedAt,
+        has: FencedAt,
     },
     /// Others decide in place of a node that enough of them have sealed.
-    TakeOver(TakeOver),
+    #[serde(rename = "TakeOver")]
+    Promotion(Promotion),
     /// A sealed node can be reached again and keeps its place: ends the round.
     Reopen {
         /// The sealed node.
@@ -229,7 +231,7 @@ impl Change {
     pub fn level(&self) -> Level {
         let zoned = |is_zoned: bool| if is_zoned { Level::ZONES } else { Level::FIRST };
         let dials = |writers: Option<&Writers>, ack: Option<&Ack>, failover: Option<&Failover>| match writers {
-            _ if failover.is_some_and(Failover::is_auto) => Level::TAKEOVERS,
+            _ if failover.is_some_and(Failover::is_auto) => Level::FAILOVER,
             Some(Writers::Home(_)) => Level::HOMES,
             _ => zoned(matches!(ack, Some(Ack::Zones(_)))),
         };
@@ -256,8 +258,8 @@ impl Change {
             Change::Prepare { change } | Change::Prepared { change, .. } => change.level(),
             Change::Arrived { node, .. } => zoned(node.is_some()),
             Change::Ready { decided: Some(_), .. } => Level::HOMES,
-            Change::Depose { .. } | Change::Seal { .. } | Change::TakeOver(_) | Change::Reopen { .. } => {
-                Level::TAKEOVERS
+            Change::Depose { .. } | Change::Fence { .. } | Change::Promotion(_) | Change::Reopen { .. } => {
+                Level::FAILOVER
             }
             _ => Level::FIRST,
         }
@@ -266,7 +268,7 @@ impl Change {
 
 /// The writes that a node has when it takes no more entries of another one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct SealedAt {
+pub struct FencedAt {
     /// The replica that the other node is, and its last entry here.
     pub last: (u16, u64),
     /// The version of the catalogue that it knew.
@@ -276,7 +278,7 @@ pub struct SealedAt {
 /// The order to replace a node that decides.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct TakeOver {
+pub struct Promotion {
     /// The node to be replaced.
     #[serde(with = "crate::node_id")]
     pub of: NodeId,

@@ -41,7 +41,7 @@ pub fn decode_command(bytes: &[u8]) -> Result<Command, Refused> {
 pub fn encode_answer(answer: &Result<Answer, Refused>) -> Vec<u8> {
     let version = match answer {
         Ok(Answer { outcome: Outcome::Noted, .. }) => 7,
-        Ok(Answer { outcome: Outcome::Round { .. } | Outcome::TakenOver { .. }, .. }) => 6,
+        Ok(Answer { outcome: Outcome::Round { .. } | Outcome::Promoted { .. }, .. }) => 6,
         Err(Refused::ZoneInTheWay { .. }) => 5,
         Ok(Answer { outcome: Outcome::Level { .. }, .. }) => 4,
         Ok(Answer { outcome: Outcome::Prepared { .. }, .. })
@@ -66,7 +66,7 @@ pub(crate) fn encode_snapshot(catalogue: &Catalogue) -> Vec<u8> {
     // The oldest format that can express the catalogue, so that members of earlier releases can read it.
     let version = match () {
         () if catalogue.level() >= Level::HANDOVER => 12,
-        () if catalogue.level() >= Level::TAKEOVERS => 8,
+        () if catalogue.level() >= Level::FAILOVER => 8,
         () if catalogue.level() >= Level::HOMES => 7,
         () if catalogue.level() >= Level::ZONES => 6,
         () if catalogue.level() > Level::FIRST => 5,

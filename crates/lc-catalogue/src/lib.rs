@@ -26,7 +26,7 @@ mod table_history;
 
 pub use answer::{Answer, Outcome};
 pub use catalogue::{Catalogue, Cluster};
-pub use command::{Alteration, Change, Command, NodeClaim, SealedAt, TakeOver};
+pub use command::{Alteration, Change, Command, FencedAt, NodeClaim, Promotion};
 pub use format::{decode_answer, decode_command, encode_answer, encode_command};
 pub use invitation::{Invitation, Used};
 pub use node::{Node, NodeState, zone_name};

@@ -18,7 +18,7 @@ impl Level {
     /// One region may decide for a table, and nodes pass writes on to it.
     pub const HOMES: Level = Level(7);
     /// A node that decides for its region can be replaced by another one, and homes hold leases.
-    pub const TAKEOVERS: Level = Level(8);
+    pub const FAILOVER: Level = Level(8);
     /// Keys hold lists and streams.
     pub const LISTS: Level = Level(9);
     /// An entry holds the reply to the node that had passed it on.

@@ -12,23 +12,23 @@ use crate::{Command, Error, ForwardedWrite, Reply, View, commands, read_command}
 
 /// Consistency levels that a request or a connection chooses instead of those of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Wish {
+pub struct ConsistencyOverride {
     /// The regions that must hold its writes.
     pub ack: Option<Ack>,
     /// The freshness that its reads must have.
     pub read: Option<Read>,
 }
 
-impl Wish {
+impl ConsistencyOverride {
     /// Fills the levels that this wish leaves open from `other`.
-    pub fn or(self, other: Wish) -> Wish {
-        Wish { ack: self.ack.or(other.ack), read: self.read.or(other.read) }
+    pub fn or(self, other: ConsistencyOverride) -> ConsistencyOverride {
+        ConsistencyOverride { ack: self.ack.or(other.ack), read: self.read.or(other.read) }
     }
 }
 
 /// The conditions under which a command may run here. If they cannot be met, another region may run it instead.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Demand {
+pub struct ReadRequirement {
     /// The entries that must be applied.
     pub covers: VersionVector,
     /// The greatest staleness, ms: every write that a region of the table acknowledged longer ago must be applied.
@@ -86,23 +86,23 @@ pub fn is_among(among: &Among, region: &str) -> bool {
     among.as_ref().is_none_or(|regions| regions.iter().any(|name| name == region))
 }
 
-impl Demand {
+impl ReadRequirement {
     /// Whether the command can run without any condition.
     pub fn is_empty(&self) -> bool {
         self.covers.is_empty() && self.fresh_ms.is_none() && self.quorum.is_none()
     }
 
     /// Adds the command and its keys, so that another region can run the read.
-    pub(crate) fn into_read(self, command: &Command, args: Args<'_>, keys: &[&[u8]]) -> Demand {
+    pub(crate) fn into_read(self, command: &Command, args: Args<'_>, keys: &[&[u8]]) -> ReadRequirement {
         let copied = |words: &[&[u8]]| words.iter().map(|word| Bytes::copy_from_slice(word)).collect::<Vec<_>>();
         let words = [vec![Bytes::from_static(command.name.as_bytes())], copied(args)].concat();
-        Demand { keys: copied(keys), work: Some(Work::Command(words)), ..self }
+        ReadRequirement { keys: copied(keys), work: Some(Work::Command(words)), ..self }
     }
 }
 
 /// The copies that a write must have before its reply is sent.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Promise {
+pub struct AckRequirement {
     /// The `ack` setting.
     pub ack: Ack,
     /// The copies, including that of the deciding node.
@@ -133,15 +133,15 @@ pub(crate) struct Dials {
 
 impl Dials {
     /// The dials for some keys; `regions` is the number of regions in the cluster.
-    pub(crate) fn of(tables: &Tables, keys: &[&[u8]], wish: Wish, regions: usize) -> Dials {
+    pub(crate) fn of(tables: &Tables, keys: &[&[u8]], overrides: ConsistencyOverride, regions: usize) -> Dials {
         let mut policies = keys.iter().map(|key| &tables.of_key(key).policy);
         let first = policies.next().unwrap_or_else(|| &tables.of_key(b"").policy);
         let mut dials = Dials::of_policy(first, regions);
         for policy in policies {
             dials.tighten(&Dials::of_policy(policy, regions));
         }
-        dials.read = wish.read.unwrap_or(dials.read);
-        dials.ack = wish.ack.unwrap_or(dials.ack);
+        dials.read = overrides.read.unwrap_or(dials.read);
+        dials.ack = overrides.ack.unwrap_or(dials.ack);
         dials
     }
 
@@ -189,7 +189,7 @@ impl Dials {
 
     /// The acknowledgements that a write waits for; `None` if this node's disk is enough. `here` is the region of this node, and `zones` the number of its
     /// zones.
-    pub(crate) fn promise(&self, here: &str, zones: usize) -> Result<Option<Promise>, Error> {
+    pub(crate) fn ack_requirement(&self, here: &str, zones: usize) -> Result<Option<AckRequirement>, Error> {
         let needed = self.ack.needed(self.regions);
         if needed > self.regions {
             return Err(Error::caller(format!(
@@ -211,26 +211,33 @@ impl Dials {
             )));
         }
         let among = self.among.clone();
-        let promise = Promise { ack: self.ack, copies, timeout_ms: self.ack_timeout_ms, among, has_id: false };
-        Ok((copies > Copies::ONE).then_some(promise))
+        let ack_requirement =
+            AckRequirement { ack: self.ack, copies, timeout_ms: self.ack_timeout_ms, among, has_id: false };
+        Ok((copies > Copies::ONE).then_some(ack_requirement))
     }
 
     /// The conditions for a command; `required` holds the entries that its session has seen.
-    pub(crate) fn demand(&self, required: &VersionVector, keys: &[&[u8]], writes: bool) -> Result<Demand, Error> {
-        let mut demand = Demand { wait_ms: self.wait_ms, among: self.among.clone(), ..Demand::default() };
+    pub(crate) fn require(
+        &self,
+        required: &VersionVector,
+        keys: &[&[u8]],
+        writes: bool,
+    ) -> Result<ReadRequirement, Error> {
+        let mut requirement =
+            ReadRequirement { wait_ms: self.wait_ms, among: self.among.clone(), ..ReadRequirement::default() };
         if writes || self.read != Read::Eventual {
-            demand.covers = required.clone();
+            requirement.covers = required.clone();
         }
         // A write is decided over the local records, so the freshness of reads does not apply to it.
         match self.read {
             _ if writes => {}
             Read::Eventual | Read::Causal | Read::Session => {}
-            Read::Bounded(ms) => demand.fresh_ms = Some(ms),
-            Read::Quorum(regions) => demand.quorum = self.quorum(usize::from(regions), keys)?,
+            Read::Bounded(ms) => requirement.fresh_ms = Some(ms),
+            Read::Quorum(regions) => requirement.quorum = self.quorum(usize::from(regions), keys)?,
             // Such a read runs where the keys' writes are decided.
             Read::Strong => {}
         }
-        Ok(demand)
+        Ok(requirement)
     }
 
     fn quorum(&self, regions: usize, keys: &[&[u8]]) -> Result<Option<usize>, Error> {
@@ -257,7 +264,7 @@ pub fn held_here(tables: &Tables, region: &str, keys: &[&[u8]]) -> Result<(), Er
 
 /// The regions that have all of `keys`.
 pub(crate) fn among(tables: &Tables, keys: &[&[u8]]) -> Among {
-    Dials::of(tables, keys, Wish::default(), 0).among
+    Dials::of(tables, keys, ConsistencyOverride::default(), 0).among
 }
 
 /// The rank of a read level: higher is stricter, and a shorter bound is stricter than a longer one.

@@ -9,7 +9,7 @@ use lc_crdt::Rows;
 use lc_policy::{Ack, NoHome, Primary, Tables, mark_of};
 
 use crate::command_spec::{Group, Run};
-use crate::consistency::{Dials, Promise, Wish, keys_of};
+use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{FORWARDED, Queued, WAIT_ELSEWHERE_MS, run_queue};
 use crate::{Error, Expiry, Lookups, Reply, Room, Txn, commands, key_state};
@@ -114,10 +114,17 @@ impl ForwardedWrite {
     }
 
     /// The acknowledgements that the reply waits for, counted from the region `here` with its zones.
-    pub fn promise(&self, tables: &Tables, regions: usize, here: &str, zones: usize) -> Result<Option<Promise>, Error> {
-        let promise =
-            Dials::of(tables, &self.keys(), Wish { ack: self.ack, read: None }, regions).promise(here, zones)?;
-        Ok(promise.map(|promise| Promise { has_id: self.id.is_some(), ..promise }))
+    pub fn ack_requirement(
+        &self,
+        tables: &Tables,
+        regions: usize,
+        here: &str,
+        zones: usize,
+    ) -> Result<Option<AckRequirement>, Error> {
+        let ack_requirement =
+            Dials::of(tables, &self.keys(), ConsistencyOverride { ack: self.ack, read: None }, regions)
+                .ack_requirement(here, zones)?;
+        Ok(ack_requirement.map(|ack_requirement| AckRequirement { has_id: self.id.is_some(), ..ack_requirement }))
     }
 }
 
@@ -255,24 +262,24 @@ pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>,
     }
     let mut first: Option<(&[u8], Primary<'a>)> = None;
     for key in keys {
-        let decider = tables.primary(key).map_err(|why| no_home(key, &why))?;
+        let primary = tables.primary(key).map_err(|why| no_home(key, &why))?;
         match &first {
-            None => first = Some((key, decider)),
-            Some((_, same)) if *same == decider => {}
+            None => first = Some((key, primary)),
+            Some((_, same)) if *same == primary => {}
             // The keys may have one primary again once the change is over.
-            Some((_, other)) if *other == Primary::Changing || decider == Primary::Changing => {
+            Some((_, other)) if *other == Primary::Changing || primary == Primary::Changing => {
                 first = Some((key, Primary::Changing));
             }
             Some((other, another)) => {
-                let [one, two] = [(*other, another), (*key, &decider)]
-                    .map(|(key, decider)| format!("{} {}", shown(key), by(decider)));
+                let [one, two] = [(*other, another), (*key, &primary)]
+                    .map(|(key, primary)| format!("{} {}", shown(key), by(primary)));
                 return Err(Error::CrossHome(format!(
                     "all keys of a write must have the same primary: {one}, {two}; write them separately"
                 )));
             }
         }
     }
-    Ok(first.map_or(Primary::Anybody, |(_, decider)| decider))
+    Ok(first.map_or(Primary::Anybody, |(_, primary)| primary))
 }
 
 /// Whether writes of these keys go to another node than `me`, or wait until it is clear which one decides.
@@ -296,8 +303,8 @@ pub fn check_clears(tables: &Tables) -> Result<(), Error> {
     }
 }
 
-fn by(decider: &Primary<'_>) -> String {
-    match decider {
+fn by(primary: &Primary<'_>) -> String {
+    match primary {
         Primary::Anybody => "has no home region".to_owned(),
         Primary::Node(_, region) => format!("has its primary in {region}"),
         Primary::Changing => "is changing its primary".to_owned(),

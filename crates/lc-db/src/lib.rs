@@ -42,7 +42,7 @@ pub use channel_scope::tables_named_by;
 pub use command_spec::{Arity, Command, Group, KeySpec, Run};
 pub use commands::{COMMANDS, find};
 pub use compatibility::compatibility_page;
-pub use consistency::{Among, Demand, Promise, Wish, Work, held_here, is_among};
+pub use consistency::{AckRequirement, Among, ConsistencyOverride, ReadRequirement, Work, held_here, is_among};
 pub use context::Context;
 pub use credential::Credential;
 pub use error::Error;

@@ -5,7 +5,7 @@
 
 use lc_core::VersionVector;
 
-use crate::consistency::{Demand, Promise, Work};
+use crate::consistency::{AckRequirement, ReadRequirement, Work};
 use crate::forwarded_write::{again_for, goes_elsewhere};
 use crate::{Again, Engine, Error, ForwardedWrite, Reply, Txn};
 
@@ -104,7 +104,7 @@ impl Routing {
     pub(crate) fn write(
         &mut self,
         engine: &mut dyn Engine,
-        (keys, promise): (&[&[u8]], Option<Promise>),
+        (keys, ack_requirement): (&[&[u8]], Option<AckRequirement>),
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
         forwardable: &dyn Fn() -> Result<Forwardable, Error>,
         seen: &mut VersionVector,
@@ -119,8 +119,11 @@ impl Routing {
         let is_primary = if tables.has_primaries() { engine.check_primary(keys) } else { Ok(()) };
         let outcome = is_primary.and_then(|()| {
             let earlier = self.earlier();
-            let promise = promise.map(|promise| Promise { has_id: promise.has_id || earlier.is_some(), ..promise });
-            promise.into_iter().for_each(|promise| engine.promise(promise));
+            let ack_requirement = ack_requirement.map(|ack_requirement| AckRequirement {
+                has_id: ack_requirement.has_id || earlier.is_some(),
+                ..ack_requirement
+            });
+            ack_requirement.into_iter().for_each(|ack_requirement| engine.ack_requirement(ack_requirement));
             engine.write(&mut |txn| again_for(txn, earlier, &mut *run))
         });
         match outcome {
@@ -138,7 +141,7 @@ impl Routing {
         write: Forwardable,
         seen: &mut VersionVector,
     ) -> Result<Option<Reply>, Error> {
-        let outcome = engine.demand(write.demand());
+        let outcome = engine.require(write.require());
         if outcome == Err(Error::Later) {
             self.phase = Phase::Forwarded;
         }
@@ -148,7 +151,7 @@ impl Routing {
 
     /// Forwards the next write of a pipeline before its turn. False: neither it nor any write behind it may be sent yet.
     pub(crate) fn forward_ahead(&mut self, engine: &mut dyn Engine, write: Forwardable) -> bool {
-        let is_sent = engine.forward_ahead(write.demand());
+        let is_sent = engine.forward_ahead(write.require());
         self.ahead += usize::from(is_sent);
         is_sent
     }
@@ -167,8 +170,12 @@ impl Routing {
 }
 
 impl Forwardable {
-    fn demand(self) -> Demand {
-        Demand { wait_ms: self.wait_ms, work: Some(Work::Write(Box::new(self.write))), ..Demand::default() }
+    fn require(self) -> ReadRequirement {
+        ReadRequirement {
+            wait_ms: self.wait_ms,
+            work: Some(Work::Write(Box::new(self.write))),
+            ..ReadRequirement::default()
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use lc_policy::{Read, Tables};
 
 use crate::arguments::{Args, is};
 use crate::command_spec::{Command, Group, Run};
-use crate::consistency::{Among, Demand, Dials, Promise, Wish, Work, among, held_here};
+use crate::consistency::{AckRequirement, Among, ConsistencyOverride, Dials, ReadRequirement, Work, among, held_here};
 use crate::databases::{self, Named};
 use crate::routing::Routing;
 use crate::{Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
@@ -53,7 +53,7 @@ pub struct Session {
     /// Whether a command may have changed any of the fields above; the reader resets it.
     pub changed: bool,
     /// The consistency levels that this connection chooses instead of those of the tables.
-    pub wish: Wish,
+    pub overrides: ConsistencyOverride,
     /// Whether replies come with receipts.
     pub receipts: bool,
     /// The name of the last command; empty before the first.
@@ -67,7 +67,7 @@ pub struct Session {
     /// Further entries that quorum reads showed; later reads must include them.
     glimpsed: VersionVector,
     /// The consistency levels that a single request chooses.
-    once: Wish,
+    once: ConsistencyOverride,
     /// The id by which a single request is told from others.
     request_id: Option<Bytes>,
     /// A cached result: none of the fields above demands anything. Reset whenever they may have changed.
@@ -308,8 +308,8 @@ impl Session {
         let nothing_seen = self.required.is_empty() && self.glimpsed.is_empty();
         self.usual = self.routing.is_idle()
             && nothing_seen
-            && self.wish == Wish::default()
-            && self.once == Wish::default()
+            && self.overrides == ConsistencyOverride::default()
+            && self.once == ConsistencyOverride::default()
             && self.request_id.is_none();
         self.usual
     }
@@ -329,12 +329,13 @@ impl Session {
             held_here(&engine.tables(), engine.region(), &[sought])?;
         }
         let writes = command.run.writes();
-        let promise = if writes { dials.promise(engine.region(), engine.zone_count())? } else { None };
-        let promise = promise.map(|promise| Promise { has_id: self.request_id.is_some(), ..promise });
-        let demand = dials.demand(&self.seen(writes), &keys, writes)?;
-        if !demand.is_empty() {
-            let demand = if writes { demand } else { demand.into_read(command, args, &keys) };
-            if let Some(reply) = self.ask(demand, engine)? {
+        let ack_requirement = if writes { dials.ack_requirement(engine.region(), engine.zone_count())? } else { None };
+        let ack_requirement = ack_requirement
+            .map(|ack_requirement| AckRequirement { has_id: self.request_id.is_some(), ..ack_requirement });
+        let requirement = dials.require(&self.seen(writes), &keys, writes)?;
+        if !requirement.is_empty() {
+            let requirement = if writes { requirement } else { requirement.into_read(command, args, &keys) };
+            if let Some(reply) = self.ask(requirement, engine)? {
                 return Ok(reply);
             }
         }
@@ -345,7 +346,8 @@ impl Session {
                     check_clears(&engine.tables())?;
                 }
                 let (id, mut beside) = (self.request_id.clone(), Beside::default());
-                let promise = promise.map(|promise| Promise { has_id: id.is_some(), ..promise });
+                let ack_requirement =
+                    ack_requirement.map(|ack_requirement| AckRequirement { has_id: id.is_some(), ..ack_requirement });
                 let write = &mut |txn: &mut Txn<'_>| {
                     txn.bound(bounds);
                     txn.run_alone();
@@ -355,7 +357,7 @@ impl Session {
                 let waits = self.waiting.is_some().then(|| self.waiting_words(command, args, engine.host().now_ms()));
                 let wait_ms = dials.ack_timeout_ms + if waits.is_some() { WAIT_ELSEWHERE_MS } else { 0 };
                 let has_waited = self.waiting.as_ref().is_some_and(|waiting| waiting.has_waited);
-                let ack = self.once.or(self.wish).ack;
+                let ack = self.once.or(self.overrides).ack;
                 let commands = || match &waits {
                     Some(words) => {
                         ForwardedWrite { commands: vec![words.clone()], has_waited, ..ForwardedWrite::default() }
@@ -363,7 +365,8 @@ impl Session {
                     None => forwarded(command, args),
                 };
                 let for_primary = || forwardable(ForwardedWrite { ack, id: id.clone(), ..commands() }, wait_ms);
-                let outcome = self.routing.write(engine, (&keys, promise), write, &for_primary, &mut self.required);
+                let outcome =
+                    self.routing.write(engine, (&keys, ack_requirement), write, &for_primary, &mut self.required);
                 self.keep(beside, engine.host(), outcome.is_ok());
                 outcome
             }
@@ -376,8 +379,8 @@ impl Session {
                 if let Some(outcome) = self.read_together(engine, &keys, promises, run) {
                     return outcome;
                 }
-                let demand = dials.demand(&self.seen(false), &keys, false)?.into_read(command, args, &keys);
-                match self.ask(demand, engine)? {
+                let requirement = dials.require(&self.seen(false), &keys, false)?.into_read(command, args, &keys);
+                match self.ask(requirement, engine)? {
                     Some(reply) => Ok(reply),
                     None => self.read_together(engine, &keys, promises, run).unwrap_or_else(|| Err(Error::arriving())),
                 }
@@ -434,16 +437,16 @@ impl Session {
         if !self.routing.is_resumed() {
             held_here(&tables, engine.region(), keys)?;
         }
-        let mut dials = Dials::of(&tables, keys, self.once.or(self.wish), engine.region_count());
+        let mut dials = Dials::of(&tables, keys, self.once.or(self.overrides), engine.region_count());
         dials.has_neighbours = engine.has_neighbours();
         Ok(dials)
     }
 
     /// Asks for the conditions that a command needs. Returns the reply if another region ran the command.
-    fn ask(&mut self, demand: Demand, engine: &mut dyn Engine) -> Result<Option<Reply>, Error> {
+    fn ask(&mut self, requirement: ReadRequirement, engine: &mut dyn Engine) -> Result<Option<Reply>, Error> {
         // Records merged for a quorum read are not available here for the next command.
-        let (alone, covers) = (demand.quorum.is_none(), demand.covers.clone());
-        let reply = engine.demand(demand)?;
+        let (alone, covers) = (requirement.quorum.is_none(), requirement.covers.clone());
+        let reply = engine.require(requirement)?;
         match reply {
             // The entries are applied here, and stay applied, so they need not be checked again.
             None if alone && !covers.is_empty() && engine.has_applied(&covers) => {
@@ -482,7 +485,7 @@ impl Session {
     /// `WITH`: runs one command with other consistency levels, or once for each id.
     pub(crate) fn with(
         &mut self,
-        wish: Wish,
+        overrides: ConsistencyOverride,
         id: Option<&[u8]>,
         words: Args<'_>,
         engine: &mut dyn Engine,
@@ -494,9 +497,9 @@ impl Session {
             ));
         }
         let (name, args) = words.split_first().ok_or(Error::Syntax)?;
-        (self.once, self.request_id, self.usual) = (wish, id.map(Bytes::copy_from_slice), false);
+        (self.once, self.request_id, self.usual) = (overrides, id.map(Bytes::copy_from_slice), false);
         let outcome = self.dispatch(name, args, engine);
-        (self.once, self.request_id, self.usual) = (Wish::default(), None, false);
+        (self.once, self.request_id, self.usual) = (ConsistencyOverride::default(), None, false);
         outcome
     }
 }

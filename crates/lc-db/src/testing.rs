@@ -14,8 +14,8 @@ use lc_crdt::{Digest, Entry, RowError, RowKind, Rows, Stamp, StoredHead, apply};
 use lc_policy::{Policy, Table, Tables, merge_text};
 
 use crate::{
-    Beyond, Bounds, Demand, Engine, Error, Host, Message, Promise, Reply, Session, SessionKey, Subscriptions, Token,
-    Topic, Txn, View, WatchStamp,
+    AckRequirement, Beyond, Bounds, Engine, Error, Host, Message, ReadRequirement, Reply, Session, SessionKey,
+    Subscriptions, Token, Topic, Txn, View, WatchStamp,
 };
 
 /// Rows in a map, with a digest.
@@ -105,7 +105,7 @@ pub struct Replica {
     /// The number of regions that it assumes; initially 1.
     pub regions: usize,
     /// The acknowledgements that the last write should wait for. Nothing here waits for them.
-    pub promised: Option<Promise>,
+    pub promised: Option<AckRequirement>,
     /// How many commands were refused.
     pub refused: u32,
     /// The size limits for its writes and reads.
@@ -287,7 +287,7 @@ macro_rules! single_node_engine {
         fn read_latest(
             &mut self,
             _keys: &[&[u8]],
-            _promise: Option<$crate::Promise>,
+            _ack_requirement: Option<$crate::AckRequirement>,
             _run: &mut dyn FnMut(&$crate::View<'_>) -> Result<$crate::Reply, $crate::Error>,
         ) -> Result<$crate::Reply, $crate::Error> {
             Err($crate::Error::NotOffered("this engine is no primary".to_owned()))
@@ -316,7 +316,7 @@ macro_rules! single_node_engine {
         fn again(&self) -> Option<$crate::Again> {
             None
         }
-        fn forward_ahead(&mut self, _demand: $crate::Demand) -> bool {
+        fn forward_ahead(&mut self, _requirement: $crate::ReadRequirement) -> bool {
             false
         }
         fn next_ahead(&mut self) -> Result<Option<$crate::Reply>, $crate::Error> {
@@ -325,7 +325,7 @@ macro_rules! single_node_engine {
         fn is_free(&mut self, _keys: &[&[u8]]) -> bool {
             true
         }
-        fn stand_in_line(&mut self, _: &[&[u8]], _: Option<u64>, _: bool) -> Result<$crate::Turn, $crate::Error> {
+        fn join_wait_queue(&mut self, _: &[&[u8]], _: Option<u64>, _: bool) -> Result<$crate::Turn, $crate::Error> {
             Ok($crate::Turn::Over)
         }
         fn is_in_line(&self) -> bool {
@@ -334,7 +334,7 @@ macro_rules! single_node_engine {
         fn is_unblocked(&mut self) -> Result<bool, $crate::Error> {
             Ok(false)
         }
-        fn leave_line(&mut self) {}
+        fn leave_wait_queue(&mut self) {}
         fn take_seen(&mut self) -> ::lc_core::VersionVector {
             ::lc_core::VersionVector::new()
         }
@@ -433,26 +433,26 @@ impl Engine for Replica {
 
     /// Succeeds if the conditions are met here, and otherwise fails at once, because a replica in a test has no others
     /// to ask.
-    fn demand(&mut self, demand: Demand) -> Result<Option<Reply>, Error> {
+    fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
         if let Some(outcome) = self.forwarded.pop() {
             return outcome;
         }
-        if let Some((replica, seq)) = demand.covers.iter().find(|&(replica, seq)| self.vector.get(replica) < seq) {
+        if let Some((replica, seq)) = requirement.covers.iter().find(|&(replica, seq)| self.vector.get(replica) < seq) {
             return Err(Error::Behind(format!("this replica lacks {replica}:{seq}")));
         }
         if self.ahead == Some(Beyond::Uneven) {
             return Err(Error::arriving());
         }
-        if let Some(quorum) = demand.quorum {
+        if let Some(quorum) = requirement.quorum {
             let silent = String::new();
             return Err(Error::NoQuorum {
                 have: 1,
                 need: quorum as u16,
-                waited_ms: demand.wait_ms as u32,
+                waited_ms: requirement.wait_ms as u32,
                 silent: silent.into(),
             });
         }
-        match demand.fresh_ms {
+        match requirement.fresh_ms {
             Some(ms) => Err(Error::Stale(format!("nobody is known to be fresh within {ms} ms"))),
             None => Ok(None),
         }
@@ -466,8 +466,8 @@ impl Engine for Replica {
         self.refused += 1;
     }
 
-    fn promise(&mut self, promise: Promise) {
-        self.promised = Some(promise);
+    fn ack_requirement(&mut self, ack_requirement: AckRequirement) {
+        self.promised = Some(ack_requirement);
     }
 
     fn session_token(&mut self, seen: &VersionVector) -> Result<String, Error> {

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_db::{Reply, Wish};
+use lc_db::{ConsistencyOverride, Reply};
 use lc_node::{Answered, Asked, ClientInfo, Node};
 use serde::{Deserialize, Serialize};
 
@@ -67,8 +67,8 @@ pub struct Call {
 impl Call {
     /// The command's words, and its options as a node takes them.
     pub(crate) fn parse(self) -> Result<(Vec<Bytes>, Asked), lc_db::Error> {
-        let wish = Wish { ack: dial(self.ack.as_deref())?, read: dial(self.read.as_deref())? };
-        Ok((self.words, Asked { session: self.session, wish }))
+        let overrides = ConsistencyOverride { ack: dial(self.ack.as_deref())?, read: dial(self.read.as_deref())? };
+        Ok((self.words, Asked { session: self.session, overrides }))
     }
 }
 

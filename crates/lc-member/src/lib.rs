@@ -29,7 +29,7 @@ pub use error::Error;
 pub use identity::Identity;
 pub use member::clock_watch::{Apart, ClockWatch};
 pub use member::failover::heartbeats::Heartbeats;
-pub use member::failover::leases::LeasePulse;
+pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;
 pub use member::reads::long_reads::LongRead;
 pub use member::storage::salvage::open_records;

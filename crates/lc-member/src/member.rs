@@ -23,7 +23,7 @@ use crate::settings::{Peer, Settings};
 use crate::unsynced::key_hash;
 use crate::{Error, FrameError, Identity, Label, Outgoing, wire};
 use blocking::waiters::Waiters;
-use forwarding::recent_writes::Recently;
+use forwarding::recent_writes::RecentWrites;
 use storage::records::Records;
 
 mod ack_waiters;
@@ -70,10 +70,10 @@ pub use traffic::Traffic;
 use ack_waiters::AckWaiters;
 use clocks::Clocks;
 use expiry::Expiring;
-use failover::promotion::Places;
-use failover::rollback::Voids;
+use failover::promotion::FailoverState;
+use failover::rollback::Rollback;
 use forwarding::Forwarding;
-use forwarding::reply_cache::Answered;
+use forwarding::reply_cache::ReplyCache;
 use reads::answers::Answers;
 use reads::requests::Requests;
 use state_transfer::StateTransfer;
@@ -104,7 +104,7 @@ pub struct Member {
     write_path: WritePath,
     exchange: Exchange,
     state_transfer: StateTransfer,
-    places: Places,
+    failover: FailoverState,
     upkeep: Upkeep,
 }
 
@@ -117,8 +117,8 @@ struct Exchange {
     /// Clients that wait for elements.
     waiters: Waiters,
     /// The last writes of keys that one node decides.
-    recently: Recently,
-    answered: Answered,
+    recently: RecentWrites,
+    answered: ReplyCache,
     notifier: notices::Notifier,
     popped_twice: std::collections::BTreeMap<String, PoppedTwice>,
 }
@@ -131,7 +131,7 @@ struct Upkeep {
     disk_repair: DiskRepair,
     room: Room,
     flushes: Flushes,
-    voids: Voids,
+    rollback: Rollback,
     /// When losses were last removed from the conflict ledger because of their age, Unix ms.
     evicted_ms: u64,
 }
@@ -209,13 +209,13 @@ impl Member {
         let before = std::mem::replace(&mut self.tables, tables);
         self.upkeep.retention.look_again();
         self.departed_changed();
-        self.tell_placement();
+        self.report_placement();
         self.tell_regions();
-        self.tell_leases();
+        self.update_lease_peers();
         self.placements_changed(&before);
-        self.refuse_void();
-        self.begin_behind_void();
-        self.give_back_void();
+        self.fail_discarded();
+        self.skip_discarded_seqs();
+        self.roll_back_discarded();
     }
 
     /// A number that stands for the state of a key, see [`lc_db::key_state`].
@@ -236,9 +236,9 @@ impl Member {
         let alone = Alone::of(&self.tables, &self.settings.region, self.settings.regions());
         self.state_transfer.ranges.set_alone(alone);
         self.departed_changed();
-        self.tell_placement();
+        self.report_placement();
         self.tell_regions();
-        self.tell_leases();
+        self.update_lease_peers();
     }
 
     /// Tells the replicator which nodes share a region, so that entries cross to each region once. Nodes of releases before that level would not pass them
@@ -421,7 +421,7 @@ impl Member {
                 continue;
             }
             if self.state_transfer.takes_no_entries()
-                || self.is_sealed(origin)
+                || self.is_fenced(origin)
                 || self.health.writable().is_err()
                 || self.upkeep.room.is_used_up()
                 || taken > room
@@ -470,16 +470,16 @@ impl Member {
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
         self.look_at_write_health(now);
         self.tick_failover(now, out);
-        self.give_back_void();
+        self.roll_back_discarded();
         let right_ms = self.judge_clock(now, wall_ms);
         self.expire_holds(now);
-        self.look_at_lines(now);
+        self.tick_wait_queues(now);
         self.tick_forwarding(now, wall_ms, out);
         self.advance_all(now, out);
         self.look_at_disk(now);
         self.look_at_retention(now, right_ms);
         let decided = self.counters.entries_decided;
-        self.look_for_rot(now);
+        self.check_for_corruption(now);
         self.fill(now, out);
         self.note_stranded(wall_ms);
         if self.counters.entries_decided == decided {
@@ -493,7 +493,7 @@ impl Member {
         if !self.is_rebuilding() && self.records.missing.is_empty() {
             self.walk_placements();
             self.records.search_increments();
-            self.recount(now);
+            self.tick_scrub(now);
         }
     }
 
@@ -501,9 +501,9 @@ impl Member {
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
-        let goes_through_rows = self.records.shares.walk_from().is_some() || self.recounts_at_once();
+        let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments();
-        waits || gives_out || goes_through_rows || self.is_filling() || self.is_rebuilding()
+        waits || gives_out || goes_through_rows || self.is_transferring() || self.is_rebuilding()
     }
 
     /// Runs one step of replication, and carries out its outputs.

@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::JoinedKeys;
-use lc_db::{Again, Demand, Error, Promise, Receipt, Reply, Source, View};
+use lc_db::{AckRequirement, Again, Error, ReadRequirement, Receipt, Reply, Source, View};
 use lc_journal::Position;
 use lc_policy::{Ack, Copies};
 use lc_repl::Time;
@@ -35,7 +35,7 @@ pub struct Request {
     journal_wait: Time,
     journal_full_since: Option<Time>,
     /// The copies that the next write is to have, and the regions that count.
-    promise: Option<Promise>,
+    ack_requirement: Option<AckRequirement>,
     /// The position that must be durable before the replies made so far may leave.
     wait: Option<Position>,
     /// The ticket that settles once enough regions hold the write.
@@ -159,7 +159,7 @@ impl Request {
         member: &mut Member,
         now: Time,
         moment: (u64, u64),
-        (keys, promise): (&[&[u8]], Option<Promise>),
+        (keys, ack_requirement): (&[&[u8]], Option<AckRequirement>),
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
         self.hold = None;
@@ -167,7 +167,9 @@ impl Request {
         member.check_latest(keys)?;
         let outcome = self.read(member, moment, keys, run);
         let dot = member.last_dot();
-        self.hold = promise.filter(|promise| !member.has_copies(promise)).map(|promise| member.hold(now, dot, promise));
+        self.hold = ack_requirement
+            .filter(|ack_requirement| !member.has_copies(ack_requirement))
+            .map(|ack_requirement| member.hold(now, dot, ack_requirement));
         self.holds_read = true;
         outcome
     }
@@ -180,7 +182,7 @@ impl Request {
         now: Time,
         run: impl FnOnce(&mut Member) -> (Result<T, Error>, Option<Position>),
     ) -> Result<T, Error> {
-        let promise = self.promise.take();
+        let ack_requirement = self.ack_requirement.take();
         (self.hold, self.holds_read) = (None, false);
         member.caught_up()?;
         member.note_time(now);
@@ -195,13 +197,15 @@ impl Request {
         self.last = Last {
             delivered: std::mem::take(&mut self.step).delivered_here(),
             wrote,
-            ack: promise.as_ref().map_or(Ack::Local, |promise| promise.ack),
-            promised: promise.as_ref().map_or(Copies::ONE, |promise| promise.copies),
+            ack: ack_requirement.as_ref().map_or(Ack::Local, |ack_requirement| ack_requirement.ack),
+            promised: ack_requirement.as_ref().map_or(Copies::ONE, |ack_requirement| ack_requirement.copies),
             sent_bytes: if wrote { member.last_entry_bytes() as u64 * member.peer_count() as u64 } else { 0 },
         };
-        let tells_again = |promise: &Promise| outcome.is_ok() && promise.has_id && !member.has_copies(promise);
-        let holds = promise.filter(|promise| wrote || tells_again(promise));
-        self.hold = holds.map(|promise| member.hold(now, dot, promise));
+        let tells_again = |ack_requirement: &AckRequirement| {
+            outcome.is_ok() && ack_requirement.has_id && !member.has_copies(ack_requirement)
+        };
+        let holds = ack_requirement.filter(|ack_requirement| wrote || tells_again(ack_requirement));
+        self.hold = holds.map(|ack_requirement| member.hold(now, dot, ack_requirement));
         self.holds_read = !wrote;
         self.must_wait(wait);
         outcome
@@ -227,16 +231,16 @@ impl Request {
         self.journal_full_since.map(|since| (since + self.journal_wait).saturating_sub(now))
     }
 
-    /// Answers [`lc_db::Engine::demand`]. `ask` hands the read requirement to the member, and returns the ticket that settles it; `None`: it is met already.
-    pub fn demand(
+    /// Answers [`lc_db::Engine::require`]. `ask` hands the read requirement to the member, and returns the ticket that settles it; `None`: it is met already.
+    pub fn require(
         &mut self,
-        demand: Demand,
-        ask: impl FnOnce(Demand) -> Option<Ticket>,
+        requirement: ReadRequirement,
+        ask: impl FnOnce(ReadRequirement) -> Option<Ticket>,
     ) -> Result<Option<Reply>, Error> {
         let settled = match std::mem::take(&mut self.step) {
             Step::Settled(settled) => settled,
             step => {
-                let Some(ticket) = ask(demand) else {
+                let Some(ticket) = ask(requirement) else {
                     // The command may run again because the journal was full, and has waited for other regions before.
                     self.step = if matches!(step, Step::Here(_)) { step } else { Step::Ready };
                     return Ok(None);
@@ -270,10 +274,10 @@ impl Request {
         &mut self,
         member: &mut Member,
         now: Time,
-        demand: Demand,
+        requirement: ReadRequirement,
         out: &mut Vec<Outgoing>,
     ) -> Option<Ticket> {
-        let ticket = member.forward_after(now, demand, self.last_asked?, out)?;
+        let ticket = member.forward_after(now, requirement, self.last_asked?, out)?;
         self.last_asked = Some(ticket);
         Some(ticket)
     }
@@ -291,8 +295,8 @@ impl Request {
     }
 
     /// Makes the reply to the next write wait until this many regions hold it.
-    pub fn promise(&mut self, promise: Promise) {
-        self.promise = Some(promise);
+    pub fn ack_requirement(&mut self, ack_requirement: AckRequirement) {
+        self.ack_requirement = Some(ack_requirement);
     }
 
     /// Whether this ticket settles the command's read requirement. The command is to be executed again then.

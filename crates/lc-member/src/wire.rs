@@ -23,7 +23,7 @@ use lc_repl::ranges::RangeMessage;
 use lc_repl::{JournalState, Known, Message, Pulse, Shared, Standing, Watermark};
 use prost::Message as _;
 
-use crate::{Label, LeasePulse, UnheldTable};
+use crate::{Label, LeaseHeartbeat, UnheldTable};
 
 pub use forwarding_wire::{Forwarding, Target};
 
@@ -68,8 +68,8 @@ pub enum Frame {
         /// The kind of the question.
         kind: u32,
     },
-    /// A pulse between nodes, by which they grant each other leases. Only nodes from [`lc_core::Level::TAKEOVERS`] on know it.
-    Lease(LeasePulse),
+    /// A pulse between nodes, by which they grant each other leases. Only nodes from [`lc_core::Level::FAILOVER`] on know it.
+    Lease(LeaseHeartbeat),
     /// A message of write forwarding.
     Forwarding(Forwarding),
     /// A message of state transfer.
@@ -104,7 +104,7 @@ pub enum Ask {
     },
     /// Asks the node that decides a write to do so. Only nodes from [`lc_core::Level::HOMES`] on know this question.
     Write(Box<WriteRequest>),
-    /// Asks a node which of its writes no other region holds. Only nodes from [`lc_core::Level::TAKEOVERS`] on know this question.
+    /// Asks a node which of its writes no other region holds. Only nodes from [`lc_core::Level::FAILOVER`] on know this question.
     Unheld {
         /// How many keys it may name for each table.
         keys_max: u32,
@@ -166,7 +166,7 @@ pub enum Intent {
 
 /// The outcome of a write that was passed on.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Decided {
+pub enum ForwardOutcome {
     /// It was decided, or refused by its command.
     Reply {
         /// The reply; an error is one too.
@@ -207,11 +207,11 @@ pub enum Answer {
         staleness_ms: Option<u64>,
     },
     /// The outcome of a write.
-    Decided {
+    ForwardOutcome {
         /// The process that decided, by a random number.
         by: u64,
         /// The outcome.
-        outcome: Decided,
+        outcome: ForwardOutcome,
     },
     /// Writes of the asked node that no other region holds.
     Unheld {
@@ -309,7 +309,7 @@ pub fn encode_answer(id: u64, answer: &Answer) -> Bytes {
             staleness_ms: *staleness_ms,
             ..AnswerMessage::default()
         },
-        Answer::Decided { by, outcome } => {
+        Answer::ForwardOutcome { by, outcome } => {
             AnswerMessage { id, decided: Some(decide_wire::of_outcome(*by, outcome)), ..AnswerMessage::default() }
         }
         Answer::Unheld { tables } => {
@@ -322,12 +322,12 @@ pub fn encode_answer(id: u64, answer: &Answer) -> Bytes {
 }
 
 /// The bytes of a pulse between nodes.
-pub fn encode_lease(pulse: &LeasePulse) -> Bytes {
+pub fn encode_lease(pulse: &LeaseHeartbeat) -> Bytes {
     Control { lease: Some(lease_wire::of(pulse)), ..Control::default() }.frame()
 }
 
 /// The lease heartbeat in a frame; `None` for any other frame, which is recognized by its first bytes.
-pub(crate) fn decode_lease(frame: &Bytes) -> Option<LeasePulse> {
+pub(crate) fn decode_lease(frame: &Bytes) -> Option<LeaseHeartbeat> {
     // The protobuf key of `Control::lease`: field 6, length-delimited.
     match frame.starts_with(&[CONTROL, 6 << 3 | 2]).then(|| decode(frame.clone()))? {
         Ok(Frame::Lease(pulse)) => Some(pulse),

@@ -23,7 +23,7 @@ pub struct Dials {
     restarts: u64,
     slow: u64,
     moves: u64,
-    unseals: u64,
+    unfences: u64,
     abdications: u64,
     reads: u64,
     heal: u64,
@@ -42,8 +42,8 @@ DIALS, as name=value, with what they are unless told:
   lease=1        ticks that a lease lasts; a promise lasts one more
   ids=1          different requests; more writes than ids are repeated requests
 How often things may happen:
-  writes=1  restarts=0  reads=0 (strong reads)  moves=0 (planned switch-overs)  unseals=0
-  slow=0 (ticks that one clock misses)  abdications=0 (an operator makes a home seal)
+  writes=1  restarts=0  reads=0 (strong reads)  moves=0 (planned switch-overs)  unfences=0
+  slow=0 (ticks that one clock misses)  abdications=0 (an operator makes a home fence)
 The search:
   heal=0         1: try from every world whether some region decides again; 100: from one in 100
   states=60000000 seconds=60     stop after so many worlds, or so long";
@@ -62,7 +62,7 @@ impl Default for Dials {
             restarts: 0,
             slow: 0,
             moves: 0,
-            unseals: 0,
+            unfences: 0,
             abdications: 0,
             reads: 0,
             heal: 0,
@@ -106,7 +106,7 @@ impl Dials {
             "restarts" => (&mut self.restarts, few),
             "slow" => (&mut self.slow, few),
             "moves" => (&mut self.moves, few),
-            "unseals" => (&mut self.unseals, few),
+            "unfences" => (&mut self.unfences, few),
             "abdications" => (&mut self.abdications, few),
             "reads" => (&mut self.reads, few),
             "heal" => (&mut self.heal, 0..=u64::MAX),
@@ -144,7 +144,7 @@ impl Dials {
             restarts: self.restarts as u8,
             slow_ticks: self.slow as u8,
             moves: self.moves as u8,
-            unseals: self.unseals as u8,
+            unfences: self.unfences as u8,
             abdications: self.abdications as u8,
             reads: self.reads as u8,
         }

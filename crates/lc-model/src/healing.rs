@@ -43,12 +43,12 @@ struct Schedule<'a, const N: usize> {
 impl<const N: usize> Schedule<'_, N> {
     /// Plays one round. Returns whether some region may decide.
     fn round(&mut self) -> bool {
-        (self.w.left.unseals, self.w.left.abdications) = (9, 0);
+        (self.w.left.unfences, self.w.left.abdications) = (9, 0);
         self.spread_news();
         self.spread_entries();
         // At the last epoch the model has no numbers left; that is its limit, not the rules'.
         let out_of_numbers = self.w.latest().epoch + 1 >= EPOCHS;
-        if out_of_numbers || self.healthy.iter().any(|region| self.rules.may_decide(&self.w, *region).is_some()) {
+        if out_of_numbers || self.healthy.iter().any(|region| self.rules.may_execute(&self.w, *region).is_some()) {
             return true;
         }
         self.replace_home();
@@ -92,24 +92,24 @@ impl<const N: usize> Schedule<'_, N> {
         }
     }
 
-    /// R4 with its majority, R5, and R8 for seals that led to nothing while the regions that may decide are back.
+    /// R4 with its majority, R5, and R8 for fences that led to nothing while the regions that may decide are back.
     fn replace_home(&mut self) {
         let (home, to) = (self.w.latest().home, self.w.latest().to);
         if self.is_lost(home) || self.is_lost(to) {
-            // Twice, because some wait for the seal of a home that gives up.
+            // Twice, because some wait for the fence of a home that gives up.
             for region in self.healthy.clone().into_iter().chain(self.healthy.clone()) {
-                self.go(|rules, w| rules.seal(w, region));
-                self.go(|rules, w| rules.seal_arrives(w, region));
+                self.go(|rules, w| rules.fence(w, region));
+                self.go(|rules, w| rules.fence_arrives(w, region));
             }
         }
-        while self.go_in_each(Rules::seal_arrives) {}
-        if (0..N).any(|region| self.go(|rules, w| rules.take_over(w, region))) || self.go(Rules::moved) {
+        while self.go_in_each(Rules::fence_arrives) {}
+        if (0..N).any(|region| self.go(|rules, w| rules.promote(w, region))) || self.go(Rules::moved) {
             return;
         }
         for region in self.healthy.clone() {
             let waits = self.waits_for(region, home) || self.waits_for(region, to) || region == home as usize;
-            if waits && !self.rules.makes(Mistake::NoUnseal) {
-                self.go(|rules, w| rules.unseal(w, region));
+            if waits && !self.rules.makes(Mistake::NoUnfence) {
+                self.go(|rules, w| rules.unfence(w, region));
                 self.spread_news();
             }
         }
@@ -126,6 +126,6 @@ impl<const N: usize> Schedule<'_, N> {
 
     /// Whether a region hears a home again that has not given up.
     fn waits_for(&self, region: usize, home: u8) -> bool {
-        home != NONE && self.hears(region, home) && self.w.seals[home as usize] == NONE
+        home != NONE && self.hears(region, home) && self.w.fences[home as usize] == NONE
     }
 }

@@ -10,11 +10,11 @@ pub fn broken<const N: usize>(rules: &Rules, w: &World<N>) -> Option<&'static st
     let settled = w.chain(latest.begin());
     // Writes of the current epoch may still come to every region.
     let closed = bit(first_of(latest.epoch)) - 1;
-    let deciders = (0..N).filter(|region| rules.may_decide(w, *region).is_some()).count();
+    let primaries = (0..N).filter(|region| rules.may_execute(w, *region).is_some()).count();
     let lost = rules.acknowledged(w) & closed & !settled;
-    let forgotten = |number: u8| w.regions[w.decider(number) as usize].held() & bit(number) == 0;
+    let forgotten = |number: u8| w.regions[w.primary(number) as usize].held() & bit(number) == 0;
     let checks = [
-        (deciders > 1 && !rules.manual, "two regions may decide at the same time"),
+        (primaries > 1 && !rules.manual, "two regions may decide at the same time"),
         (lost != 0 && rules.ack > 1, "an acknowledged write is not on the chain"),
         (
             numbers(settled).any(|number| !latest.counts(number)),

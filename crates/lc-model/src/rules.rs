@@ -3,9 +3,9 @@
 //! Each rule is a function from a world to the next one, or to `None` where the rules forbid it.
 
 mod deciding;
+mod fences;
 mod leases;
 mod replies;
-mod seals;
 mod switch_over;
 
 use crate::mistake::Mistake;
@@ -23,7 +23,7 @@ pub struct Rules {
     pub promise: u8,
     /// No take-over leads beyond this epoch.
     pub epochs: u8,
-    /// `failover=manual`: there is no lease and no promise, and an operator asks for the seals.
+    /// `failover=manual`: there is no lease and no promise, and an operator asks for the fences.
     pub manual: bool,
     /// The last region holds no table.
     pub witness: bool,
@@ -67,10 +67,10 @@ impl Rules {
         };
         add("tick with a slow clock", None, self.slow_tick(w, r));
         add("hand over", None, self.decide(w, r, Op::HandOver));
-        add("seal", None, self.seal(w, r));
-        add("seal reaches catalogue", None, self.seal_arrives(w, r));
-        add("unseal", None, self.unseal(w, r));
-        add("take over", None, self.take_over(w, r));
+        add("fence", None, self.fence(w, r));
+        add("fence reaches catalogue", None, self.fence_arrives(w, r));
+        add("unfence", None, self.unfence(w, r));
+        add("take over", None, self.promote(w, r));
         add("moving to", None, self.moving(w, r));
         add("learn", None, self.learn(w, r));
         add("strong read begins", None, self.read_rows(w, r));

@@ -39,7 +39,7 @@ pub struct Catalogue {
     pub to: u8,
     /// For each epoch, the last number that counts.
     pub ends: [u8; EPOCHS as usize],
-    /// Seals of an earlier round are void. A planned switch-over begins a new one, and so does every unseal.
+    /// Fences of an earlier round are void. A planned switch-over begins a new one, and so does every unfence.
     pub round: u8,
 }
 
@@ -55,7 +55,7 @@ impl Catalogue {
     }
 }
 
-/// A seal on its way to the catalogue. It may arrive late, twice, or never.
+/// A fence on its way to the catalogue. It may arrive late, twice, or never.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Proposal {
     pub epoch: u8,
@@ -83,9 +83,9 @@ pub struct Region<const N: usize> {
     pub rows: u16,
     /// On disk: the entries that a rewind has set aside.
     pub stranded: u16,
-    /// On disk: the highest epoch that the region has sealed.
-    pub sealed: u8,
-    /// On disk: the round of that seal.
+    /// On disk: the highest epoch that the region has fenced.
+    pub fenced: u8,
+    /// On disk: the round of that fence.
     pub round: u8,
     pub proposal: Proposal,
     /// The version of the catalogue that the region has.
@@ -134,8 +134,8 @@ pub struct Budget {
     pub slow_ticks: u8,
     /// Planned switch-overs.
     pub moves: u8,
-    pub unseals: u8,
-    /// Seals that an operator asks a home for.
+    pub unfences: u8,
+    /// Fences that an operator asks a home for.
     pub abdications: u8,
     /// Strong reads.
     pub reads: u8,
@@ -145,13 +145,13 @@ pub struct Budget {
 pub struct World<const N: usize> {
     pub entries: [Entry; ENTRIES as usize],
     /// The region that decided in each epoch.
-    pub deciders: [u8; EPOCHS as usize],
+    pub primaries: [u8; EPOCHS as usize],
     pub regions: [Region<N>; N],
     /// The versions of the catalogue that some region may still have, oldest first. Places after the latest one repeat it.
     pub history: [Catalogue; VERSIONS],
     pub versions: u8,
-    /// For each region, the `last` of the seal that the catalogue has now, or `NONE`. No rule asks which other regions learned of it.
-    pub seals: [u8; N],
+    /// For each region, the `last` of the fence that the catalogue has now, or `NONE`. No rule asks which other regions learned of it.
+    pub fences: [u8; N],
     pub read: Read,
     /// Writes that a client was told of by another way than the count of `ack`.
     pub told: u16,
@@ -166,7 +166,7 @@ impl<const N: usize> World<N> {
         let region = Region {
             rows: bit(0),
             stranded: 0,
-            sealed: 0,
+            fenced: 0,
             round: 0,
             proposal: Proposal::NONE,
             seen: 0,
@@ -176,18 +176,18 @@ impl<const N: usize> World<N> {
         let first = Catalogue { epoch: 1, home: 0, to: NONE, ends: [NONE; EPOCHS as usize], round: 0 };
         let mut new = World {
             entries: [Entry::default(); ENTRIES as usize],
-            deciders: [NONE; EPOCHS as usize],
+            primaries: [NONE; EPOCHS as usize],
             regions: [region; N],
             history: [first; VERSIONS],
             versions: 1,
-            seals: [NONE; N],
+            fences: [NONE; N],
             read: Read::NONE,
             told: 0,
             left,
             flaw: None,
         };
         new.entries[0] = Entry { op: Op::Opening, prev: NONE };
-        new.deciders[0] = 0;
+        new.primaries[0] = 0;
         new
     }
 
@@ -202,8 +202,8 @@ impl<const N: usize> World<N> {
     }
 
     /// The region that decided this number.
-    pub fn decider(&self, number: u8) -> u8 {
-        self.deciders[epoch_of(number) as usize - 1]
+    pub fn primary(&self, number: u8) -> u8 {
+        self.primaries[epoch_of(number) as usize - 1]
     }
 
     /// An entry and all those before it, as their `prev` names them.
@@ -246,7 +246,7 @@ impl<const N: usize> World<N> {
         Some(next)
     }
 
-    /// The catalogue decides a change, and no region knows of it yet. A new epoch or round voids all seals. `None` if a region would be too far behind
+    /// The catalogue decides a change, and no region knows of it yet. A new epoch or round voids all fences. `None` if a region would be too far behind
     /// for the model.
     pub fn changed(&self, edit: impl FnOnce(&mut Catalogue)) -> Option<Self> {
         let (mut next, mut new) = (self.clone(), *self.latest());
@@ -254,7 +254,7 @@ impl<const N: usize> World<N> {
         *next.history.get_mut(self.versions as usize)? = new;
         next.versions += 1;
         if (new.epoch, new.round) != (self.latest().epoch, self.latest().round) {
-            next.seals = [NONE; N];
+            next.fences = [NONE; N];
         }
         Some(next)
     }

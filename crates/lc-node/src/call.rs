@@ -1,7 +1,7 @@
 //! Runs a single command to its reply, for doors that take one command at a time.
 
 use bytes::Bytes;
-use lc_db::{Engine, Error, Receipt, Reply, Session, Wish};
+use lc_db::{ConsistencyOverride, Engine, Error, Receipt, Reply, Session};
 
 use crate::Connection;
 
@@ -11,7 +11,7 @@ pub struct Asked {
     /// The session's token.
     pub session: Option<String>,
     /// Replaces the table's dials for this request.
-    pub wish: Wish,
+    pub overrides: ConsistencyOverride,
 }
 
 /// A command that was carried out.
@@ -63,7 +63,7 @@ impl Connection {
     pub async fn call(&mut self, words: &[Bytes], asked: Asked) -> Result<Answered, Error> {
         let mut session = Session::new(self.id());
         session.authenticated = true;
-        session.wish = asked.wish;
+        session.overrides = asked.overrides;
         if let Some(token) = &asked.session {
             session.resume(self, token.as_bytes())?;
         }

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
-use lc_db::{Again, Demand, Engine, Error, Host, Promise, Receipt, Reply, Session, Turn, Txn, View, WatchStamp};
+use lc_db::{
+    AckRequirement, Again, Engine, Error, Host, ReadRequirement, Receipt, Reply, Session, Turn, Txn, View, WatchStamp,
+};
 use lc_member::{LongRead, Member, Request};
 use lc_policy::Tables;
 use tokio::runtime::{Handle, RuntimeFlavor::MultiThread};
@@ -192,7 +194,7 @@ impl Connection {
         if self.slot.is_none() && self.node.write_queue.waiting() > 0 {
             // Earlier writers go first.
             let pending_bytes_max = self.node.config.queues.journal_pending_bytes_max;
-            return Err(self.stand_in_line(&Error::JournalFull { pending_bytes_max }, None));
+            return Err(self.join_wait_queue(&Error::JournalFull { pending_bytes_max }, None));
         }
         let mut member = self.node.member.write();
         let now = self.node.now();
@@ -202,7 +204,7 @@ impl Connection {
             let synced = self.node.durable.subscribe();
             drop(member);
             self.node.wakeup.urgent();
-            return Err(self.stand_in_line(&full, Some(synced)));
+            return Err(self.join_wait_queue(&full, Some(synced)));
         }
         self.slot = None;
         // Registered with the member locked: no acknowledgement can settle the ticket before its waiter exists.
@@ -222,7 +224,7 @@ impl Connection {
     }
 
     #[cold]
-    fn stand_in_line(&mut self, full: &Error, synced: Option<watch::Receiver<Durable>>) -> Error {
+    fn join_wait_queue(&mut self, full: &Error, synced: Option<watch::Receiver<Durable>>) -> Error {
         let line = self.node.write_queue.clone();
         let mut verdict = self.request.wait_for_journal(self.node.now(), full);
         if verdict == Error::Later && self.slot.is_none() {
@@ -290,7 +292,7 @@ impl Engine for Connection {
     fn read_latest(
         &mut self,
         keys: &[&[u8]],
-        promise: Option<Promise>,
+        ack_requirement: Option<AckRequirement>,
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
@@ -298,8 +300,13 @@ impl Engine for Connection {
         let moment = (self.node.wall_ms(), self.node.seed());
         let mut member = self.node.member.write();
         let (now, mut is_long) = (self.node.now(), false);
-        let outcome =
-            self.request.read_latest(&mut member, now, moment, (keys, promise), &mut briefly(run, &mut is_long));
+        let outcome = self.request.read_latest(
+            &mut member,
+            now,
+            moment,
+            (keys, ack_requirement),
+            &mut briefly(run, &mut is_long),
+        );
         let hold = self.request.take_hold();
         self.hold = hold.map(|ticket| Hold(self.node.waiting.enter(&self.node, ticket)));
         if !is_long {
@@ -312,7 +319,7 @@ impl Engine for Connection {
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
         let now = self.node.now();
-        self.node.member.write().check_place(now, keys)
+        self.node.member.write().check_is_primary(now, keys)
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
@@ -379,14 +386,14 @@ impl Engine for Connection {
         &self.node.config.region
     }
 
-    fn demand(&mut self, demand: Demand) -> Result<Option<Reply>, Error> {
+    fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
         self.pending = None;
         let (node, pending, slot) = (&self.node, &mut self.pending, &mut self.slot);
-        self.request.demand(demand, |demand| {
+        self.request.require(requirement, |requirement| {
             let mut frames = Vec::new();
             let mut member = node.member.write();
-            let ticket = member.demand(node.now(), demand, &mut frames)?;
+            let ticket = member.require(node.now(), requirement, &mut frames)?;
             *pending = Some(node.waiting.enter(node, ticket));
             if let Some(slot) = slot {
                 slot.step_back();
@@ -402,13 +409,13 @@ impl Engine for Connection {
         self.request.again()
     }
 
-    fn forward_ahead(&mut self, demand: Demand) -> bool {
+    fn forward_ahead(&mut self, requirement: ReadRequirement) -> bool {
         if self.ahead.len() >= AHEAD_MAX {
             return false;
         }
         let (node, mut frames) = (&self.node, Vec::new());
         let mut member = node.member.write();
-        let ticket = self.request.forward_ahead(&mut member, node.now(), demand, &mut frames);
+        let ticket = self.request.forward_ahead(&mut member, node.now(), requirement, &mut frames);
         self.ahead.extend(ticket.map(|ticket| node.waiting.enter(node, ticket)));
         node.deliver_settled(&mut member);
         node.send(frames);
@@ -417,7 +424,7 @@ impl Engine for Connection {
 
     fn next_ahead(&mut self) -> Result<Option<Reply>, Error> {
         let (pending, ahead) = (&mut self.pending, &mut self.ahead);
-        self.request.demand(Demand::default(), |_| {
+        self.request.require(ReadRequirement::default(), |_| {
             let awaited = ahead.pop_front()?;
             let ticket = awaited.ticket();
             *pending = Some(awaited);
@@ -429,7 +436,7 @@ impl Engine for Connection {
         self.node.member.write().is_free(self.line.as_ref().map(Line::ticket), keys)
     }
 
-    fn stand_in_line(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
+    fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
         if self.is_unblocked()? {
             return Ok(Turn::Over);
         }
@@ -449,7 +456,7 @@ impl Engine for Connection {
         }
     }
 
-    fn leave_line(&mut self) {
+    fn leave_wait_queue(&mut self) {
         self.line = None;
         self.client.is_blocked.store(false, Ordering::Relaxed);
         self.client.unblocked.store(NOT_UNBLOCKED, Ordering::Relaxed);
@@ -459,8 +466,8 @@ impl Engine for Connection {
         self.node.member.read().has_applied(vector)
     }
 
-    fn promise(&mut self, promise: Promise) {
-        self.request.promise(promise);
+    fn ack_requirement(&mut self, ack_requirement: AckRequirement) {
+        self.request.ack_requirement(ack_requirement);
     }
 
     fn take_seen(&mut self) -> VersionVector {

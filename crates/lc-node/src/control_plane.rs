@@ -388,7 +388,7 @@ fn follow_incarnation(node: &Node, catalogue: &Catalogue) {
     let has_place = node.control_plane.has_place(catalogue);
     if known.incarnation <= member.incarnation() {
         if has_place {
-            member.take_place();
+            member.confirm_membership();
         }
         return;
     }

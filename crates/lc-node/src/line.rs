@@ -32,7 +32,7 @@ impl Line {
         }
         let now = node.now();
         let mut member = node.member.write();
-        let (ticket, runs_again) = member.stand_in_line(now, place.as_ref().map(|line| line.ticket), keys, takes);
+        let (ticket, runs_again) = member.join_wait_queue(now, place.as_ref().map(|line| line.ticket), keys, takes);
         let line = place.get_or_insert_with(|| Line { node: node.clone(), ticket, awaited: None, until: None });
         line.until = left_ms.map(|left_ms| now + Duration::from_millis(left_ms));
         if !runs_again {
@@ -69,7 +69,7 @@ impl Drop for Line {
         // Giving up a wait takes the lock as well.
         self.awaited = None;
         let mut member = self.node.member.write();
-        member.leave_line(self.ticket);
+        member.leave_wait_queue(self.ticket);
         self.node.deliver_settled(&mut member);
     }
 }

@@ -84,7 +84,7 @@ impl Node {
             let mut sent = self.messages.sent.lock();
             for &peer in &peers {
                 let outgoing = Outgoing { to: NodeId(peer), frame: frame.clone(), label: label.clone() };
-                if wired.links.speaks(peer, Level::TAKEOVERS.0) && self.send_frame(outgoing) {
+                if wired.links.speaks(peer, Level::FAILOVER.0) && self.send_frame(outgoing) {
                     *sent.entry(peer).or_default() += 1;
                 } else {
                     self.messages.dropped.fetch_add(1, Ordering::Relaxed);

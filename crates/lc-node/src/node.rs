@@ -97,7 +97,7 @@ impl Node {
             member.await_records();
             member.await_missed();
         } else if !control_plane.founds_alone(&config) {
-            member.await_place();
+            member.await_membership();
         }
         crate::disk_repair_log::tell_put_aside(&member, &config.data_dir);
         let durable = Durable { position: member.durable(), ..Durable::default() };

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, NodeId, limits};
-use lc_db::{Error, Reply, Wish, check_relayed};
+use lc_db::{ConsistencyOverride, Error, Reply, check_relayed};
 use lc_member::{Label, MAX_FRAME_BYTES, Outgoing};
 use lc_policy::Tables;
 use parking_lot::Mutex;
@@ -165,8 +165,8 @@ fn encode(number: u64, words: &[Bytes], asked: &Asked) -> Bytes {
     let mut frame = vec![ERRAND_FRAME];
     put_varint(&mut frame, number);
     put_bytes(&mut frame, asked.session.as_deref().unwrap_or_default().as_bytes());
-    put_bytes(&mut frame, asked.wish.ack.map(|ack| ack.to_string()).unwrap_or_default().as_bytes());
-    put_bytes(&mut frame, asked.wish.read.map(|read| read.to_string()).unwrap_or_default().as_bytes());
+    put_bytes(&mut frame, asked.overrides.ack.map(|ack| ack.to_string()).unwrap_or_default().as_bytes());
+    put_bytes(&mut frame, asked.overrides.read.map(|read| read.to_string()).unwrap_or_default().as_bytes());
     words.iter().for_each(|word| put_bytes(&mut frame, word));
     frame.into()
 }
@@ -176,12 +176,12 @@ fn decode(frame: Bytes) -> Result<(u64, Vec<Bytes>, Asked), Malformed> {
     let number = reader.varint("number of an errand")?;
     let mut text = |what| reader.bytes(TEXT_BYTES_MAX, what).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     let (session, ack, read) = (text("session")?, text("ack")?, text("read")?);
-    let wish = Wish { ack: ack.parse().ok(), read: read.parse().ok() };
+    let overrides = ConsistencyOverride { ack: ack.parse().ok(), read: read.parse().ok() };
     let mut words = Vec::new();
     while reader.remaining() > 0 {
         words.push(reader.bytes(limits::ENTRY_BYTES_MAX, "word of a command")?);
     }
-    Ok((number, words, Asked { session: Some(session).filter(|session| !session.is_empty()), wish }))
+    Ok((number, words, Asked { session: Some(session).filter(|session| !session.is_empty()), overrides }))
 }
 
 fn refused(error: &Error) -> Value {
@@ -242,7 +242,7 @@ const TEXT_BYTES_MAX: usize = 64 * 1024;
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use lc_db::{Reply, Wish};
+    use lc_db::{ConsistencyOverride, Reply};
     use serde_json::json;
 
     use super::{decode, encode, shown_reply};
@@ -251,8 +251,8 @@ mod tests {
     #[test]
     fn a_command_is_read_as_it_was_sent_and_garbage_is_refused() {
         let words = vec![Bytes::from_static(b"SET"), Bytes::from_static(b"a\0b"), Bytes::new()];
-        let wish = Wish { ack: "regions(2)".parse().ok(), read: None };
-        let asked = Asked { session: Some("token".to_owned()), wish };
+        let overrides = ConsistencyOverride { ack: "regions(2)".parse().ok(), read: None };
+        let asked = Asked { session: Some("token".to_owned()), overrides };
         let frame = encode(300, &words, &asked);
         assert_eq!(decode(frame.slice(1..)), Ok((300, words, asked)));
         assert!((1..12).all(|length| decode(frame.slice(1..length)).is_err()), "{frame:?}");

@@ -333,7 +333,7 @@ impl Node {
             node_id: self.config.node_id,
             replica: snapshot.replica.to_string(),
             uptime_s: self.now().as_secs(),
-            takes_writes: snapshot.health.decides().is_ok() && snapshot.room.refuses().is_none(),
+            takes_writes: snapshot.health.executes_writes().is_ok() && snapshot.room.refuses().is_none(),
             trouble: trouble.unwrap_or_default(),
             applied: named(&snapshot.applied),
             applied_text: snapshot.applied.to_string(),
@@ -373,12 +373,12 @@ impl Node {
     fn homes_status(&self, snapshot: &Snapshot) -> Option<HomesStatus> {
         let (tables, may_decide) = (self.tables(), self.member.read().lease()?);
         let homes = tables.homes();
-        let lost = homes.rounds.iter().filter(|(_, round)| !round.sealed.is_empty());
+        let lost = homes.rounds.iter().filter(|(_, round)| !round.fenced.is_empty());
         let excluded = homes.witnesses.get(&NodeId(self.config.node_id)).into_iter().flat_map(|own| &own.excluded);
         Some(HomesStatus {
             may_decide,
             lost: lost.map(|(node, _)| format!("{} (node {})", self.region_of(node.0), node.0)).collect(),
-            take_overs: homes.voids.values().map(|voids| voids.len() as u64).sum(),
+            take_overs: homes.discards.values().map(|discards| discards.len() as u64).sum(),
             writes_stranded: snapshot.counters.writes_stranded,
             temporary_primaries: temporary_primaries(&tables, None),
             excluded: excluded.filter(|(_, excluded)| excluded.last.is_some()).map(|(node, _)| *node).collect(),
@@ -506,7 +506,7 @@ fn trouble(snapshot: &Snapshot, diverged: &[DivergenceStatus]) -> Option<String>
     let diverged = || diverged.first().map(DivergenceStatus::text);
     let failed =
         health.disk_failure().map(|error| format!("this node rejects writes because its disk has failed: {error}"));
-    let stopped = failed.or_else(|| health.decides().err()).or_else(|| snapshot.room.refuses());
+    let stopped = failed.or_else(|| health.executes_writes().err()).or_else(|| snapshot.room.refuses());
     let stranded = || health.stranded().map(str::to_owned);
     stopped.or_else(alarm).or_else(rotten).or_else(diverged).or_else(damage).or_else(stranded)
 }

@@ -117,12 +117,12 @@ fn refused(better: &str, nearest: &'static Preset, topology: &Topology) -> Vec<N
 /// The available preset that shares most promises with another one. The freshness of reads and a single decider count double: applications rely on them.
 fn nearest(asked: &'static Preset, topology: &Topology) -> &'static Preset {
     let asked = asked.policy(topology);
-    let has_decider = |policy: &Policy| policy.writers != Writers::Any;
+    let has_primary = |policy: &Policy| policy.writers != Writers::Any;
     let likeness = |preset: &&'static Preset| {
         let other = preset.policy(topology);
         let differs = |dial: Dial| asked.setting(dial) != other.setting(dial);
         2 * usize::from(!differs(Dial::Read))
-            + 2 * usize::from(has_decider(&asked) == has_decider(&other))
+            + 2 * usize::from(has_primary(&asked) == has_primary(&other))
             + [Dial::Ack, Dial::Merge, Dial::Placement].into_iter().filter(|dial| !differs(*dial)).count()
     };
     Preset::ALL

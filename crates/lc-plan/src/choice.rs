@@ -40,7 +40,7 @@ impl Choice {
     pub fn policy(&self, distances: &Distances) -> Policy {
         let topology = &distances.measured;
         let base = self.preset.policy_at(&topology.clone().within(self.dials.placement.as_ref()), self.home());
-        self.dials.apply(&base).with_takeover(topology)
+        self.dials.apply(&base).with_auto_failover(topology)
     }
 }
 

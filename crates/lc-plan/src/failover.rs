@@ -153,7 +153,8 @@ mod tests {
         );
         let plan = Plan::parse(&text).expect("a right plan");
         let distances = Distances::of(&plan);
-        let policy = Policy::from_words(dials.iter().copied()).expect("right dials").with_takeover(&distances.expected);
+        let policy =
+            Policy::from_words(dials.iter().copied()).expect("right dials").with_auto_failover(&distances.expected);
         let explained = explain(&policy, &distances.expected, &Measured::default());
         failover(&plan, &plan.tables[0], &policy, &explained, &distances)
     }

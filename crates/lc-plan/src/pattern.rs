@@ -114,8 +114,8 @@ fn recommended(plan: &Plan, distances: &Distances, advice: &[Advice], machines: 
             let answers = (explained.read_answers.saturating_sub(1)) as f64 * table.value_bytes;
             let is_served_elsewhere = waits.served_by != region.name;
             let from_afar = if is_served_elsewhere { (writes + reads) * table.value_bytes } else { 0.0 };
-            let is_passed_on = advice.home.as_ref().is_some_and(|home| *home != region.name) && !is_served_elsewhere;
-            let passed_on = if is_passed_on { writes * table.value_bytes } else { 0.0 };
+            let is_forwarded = advice.home.as_ref().is_some_and(|home| *home != region.name) && !is_served_elsewhere;
+            let passed_on = if is_forwarded { writes * table.value_bytes } else { 0.0 };
             bytes_per_s += writes * copies + reads * answers + from_afar + passed_on;
             read.add(reads, waits.read_ms);
             write.add(writes, (waits.write_ms - DISK_MS).max(0.0));

@@ -33,7 +33,7 @@ const RULES: &[Rule] = &[
     a_home_is_said,
     a_home_holds_the_table,
     a_bound_is_in_range,
-    ack_counts_the_decider,
+    ack_counts_the_primary,
     ack_finds_enough_regions,
     ack_finds_enough_zones,
     ack_of_consensus_is_a_majority,
@@ -41,12 +41,12 @@ const RULES: &[Rule] = &[
     read_finds_enough_regions,
     a_read_is_no_fresher_than_news,
     a_strong_read_has_one_decider,
-    a_takeover_needs_a_majority,
+    a_failover_needs_a_majority,
     successors_hold_the_table,
     failback_needs_a_home,
     a_write_waits_long_enough,
     a_read_waits_long_enough,
-    one_decider_exists,
+    one_primary_exists,
 ];
 
 fn contradiction(dial: Dial, reason: String, instead: Policy) -> Option<Problem> {
@@ -169,7 +169,7 @@ fn a_bound_is_in_range(policy: &Policy, _: &Topology) -> Option<Problem> {
     contradiction(dial, format!("must be from {least} to {most}"), instead)
 }
 
-fn ack_counts_the_decider(policy: &Policy, _: &Topology) -> Option<Problem> {
+fn ack_counts_the_primary(policy: &Policy, _: &Topology) -> Option<Problem> {
     let (what, least) = match policy.ack {
         Ack::Regions(0) => ("region", Ack::Regions(1)),
         Ack::Zones(0) => ("zone", Ack::Zones(1)),
@@ -269,7 +269,7 @@ fn a_strong_read_has_one_decider(policy: &Policy, topology: &Topology) -> Option
 }
 
 /// Neither of two nodes can tell a failed primary from a partition.
-fn a_takeover_needs_a_majority(policy: &Policy, topology: &Topology) -> Option<Problem> {
+fn a_failover_needs_a_majority(policy: &Policy, topology: &Topology) -> Option<Problem> {
     let instead = || Policy { failover: Failover::Manual, ..policy.clone() };
     if !policy.failover.is_auto() {
         return None;
@@ -342,7 +342,7 @@ fn a_read_waits_long_enough(policy: &Policy, topology: &Topology) -> Option<Prob
     (policy.wait_ms < least).then(|| contradiction(Dial::WaitMs, reason(), instead()))?
 }
 
-fn one_decider_exists(policy: &Policy, _: &Topology) -> Option<Problem> {
+fn one_primary_exists(policy: &Policy, _: &Topology) -> Option<Problem> {
     if policy.writers != Writers::Consensus {
         return None;
     }
@@ -379,4 +379,4 @@ fn narrow(count: usize) -> u8 {
 }
 
 /// With fewer regions than these, none can take the place of a lost home by itself.
-pub const REGIONS_TO_TAKE_OVER: usize = 3;
+pub const REGIONS_FOR_FAILOVER: usize = 3;

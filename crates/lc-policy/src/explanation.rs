@@ -3,7 +3,7 @@
 use lc_crdt::Merge;
 use serde::Serialize;
 
-use crate::{Failover, Home, Placement, Policy, REGIONS_TO_TAKE_OVER, Read, Region, Topology, Writers, merge_text};
+use crate::{Failover, Home, Placement, Policy, REGIONS_FOR_FAILOVER, Read, Region, Topology, Writers, merge_text};
 
 mod exclusion;
 pub(crate) mod latencies;
@@ -191,7 +191,7 @@ fn decides(policy: &Policy, topology: &Topology) -> String {
             }
             let lost = match &policy.failover {
                 Failover::Manual => "if it fails, writes are unavailable until an operator fails over",
-                Failover::Auto(_) if topology.regions.len() < REGIONS_TO_TAKE_OVER && topology.allows_failover() => {
+                Failover::Auto(_) if topology.regions.len() < REGIONS_FOR_FAILOVER && topology.allows_failover() => {
                     "if its primary fails, another node takes over within seconds, provided that most nodes are up"
                 }
                 Failover::Auto(_) => "if it fails, the table fails over to another region within seconds",

@@ -18,9 +18,9 @@ pub struct Homes {
     /// For tables with homes: whoever decides must have applied what others had decided before. Where every region decides again, late writes are merged.
     pub floors: BTreeMap<String, VersionVector>,
     /// For each table the writes that nodes decided after they had lost their place.
-    pub voids: BTreeMap<String, Vec<Void>>,
-    /// For each table how many of its first `voids` are from before it had hash tags, and so do not concern tagged keys.
-    pub untagged_voids: BTreeMap<String, usize>,
+    pub discards: BTreeMap<String, Vec<DiscardedRange>>,
+    /// For each table how many of its first `discards` are from before it had hash tags, and so do not concern tagged keys.
+    pub untagged_discards: BTreeMap<String, usize>,
     /// Nodes whose place another one takes by itself when they are lost.
     pub replaceable: BTreeSet<NodeId>,
     /// The incarnation of each node that was restored or renewed. Other nodes have incarnation 0.
@@ -39,7 +39,7 @@ pub struct Homes {
 
 /// Writes that do not count, because another node had taken the place of the one that decided them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Void {
+pub struct DiscardedRange {
     /// The replica that decided them.
     pub replica: ReplicaId,
     /// Its last write that counts.
@@ -48,7 +48,7 @@ pub struct Void {
     pub upto: u64,
 }
 
-impl Void {
+impl DiscardedRange {
     /// Whether a write is one of these.
     pub fn has(&self, dot: Dot) -> bool {
         dot.replica == self.replica && (self.after + 1..=self.upto).contains(&dot.seq)
@@ -63,7 +63,7 @@ pub struct Round {
     /// Whether an operator has asked for it.
     pub is_asked: bool,
     /// Nodes that take none of its writes until the round is over.
-    pub sealed: BTreeSet<NodeId>,
+    pub fenced: BTreeSet<NodeId>,
     /// Whether these are enough for another node to take the place, for some table.
     pub is_enough: bool,
 }
@@ -125,12 +125,12 @@ impl Homes {
 mod tests {
     use lc_core::{Dot, ReplicaId};
 
-    use super::Void;
+    use super::DiscardedRange;
 
     #[test]
     fn writes_between_the_loss_of_the_place_and_its_return_are_void() {
-        let void = Void { replica: ReplicaId(2), after: 5, upto: 9 };
-        assert_eq!([5, 6, 9, 10].map(|seq| void.has(Dot::new(ReplicaId(2), seq))), [false, true, true, false]);
-        assert!(!void.has(Dot::new(ReplicaId(3), 7)), "another node's");
+        let discard = DiscardedRange { replica: ReplicaId(2), after: 5, upto: 9 };
+        assert_eq!([5, 6, 9, 10].map(|seq| discard.has(Dot::new(ReplicaId(2), seq))), [false, true, true, false]);
+        assert!(!discard.has(Dot::new(ReplicaId(3), 7)), "another node's");
     }
 }

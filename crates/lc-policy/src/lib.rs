@@ -35,7 +35,7 @@ mod writers;
 
 pub use ack::{Ack, Copies};
 pub use change::PolicyChange;
-pub use contradiction::REGIONS_TO_TAKE_OVER;
+pub use contradiction::REGIONS_FOR_FAILOVER;
 pub use dial::Dial;
 pub use drain::Drain;
 pub use error::Error;
@@ -44,7 +44,7 @@ pub use failback::Failback;
 pub use failover::Failover;
 pub use hash_tags::tagged_table_of;
 pub use home::Home;
-pub use homes::{Homes, Round, Void};
+pub use homes::{DiscardedRange, Homes, Round};
 pub use placement::Placement;
 pub use policy::Policy;
 pub use preset::{Offer, Preset};

@@ -7,7 +7,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    Ack, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_TO_TAKE_OVER, Read, Region, Topology,
+    Ack, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_FOR_FAILOVER, Read, Region, Topology,
     Writers, hash_tags, merge_text,
 };
 
@@ -120,10 +120,10 @@ impl Policy {
 
     /// The dials of a table that gets a home, where nothing else was said: failover is automatic if the cluster allows it and the table has a successor.
     #[must_use]
-    pub fn with_takeover(self, topology: &Topology) -> Policy {
+    pub fn with_auto_failover(self, topology: &Topology) -> Policy {
         // The only region that has a table has no successor elsewhere. It should not stop when it is partitioned, so it must be able to hold the lease alone.
         let holders: usize = self.regions(topology).iter().map(|region| region.nodes).sum();
-        let has_neighbour = topology.regions.len() < REGIONS_TO_TAKE_OVER && holders * 2 >= topology.node_count();
+        let has_neighbour = topology.regions.len() < REGIONS_FOR_FAILOVER && holders * 2 >= topology.node_count();
         let is_able = topology.allows_failover() && (self.region_count(topology) > 1 || has_neighbour);
         match self.writers {
             Writers::Home(_) if is_able && !self.failover.is_auto() => {

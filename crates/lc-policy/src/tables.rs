@@ -221,20 +221,23 @@ impl Tables {
     }
 
     /// Whether a write of this key does not count, because another node had taken the place of the one that decided it.
-    pub fn is_void(&self, key: &[u8], dot: Dot) -> bool {
-        if self.homes.voids.is_empty() || is_stranded(key) {
+    pub fn is_discarded(&self, key: &[u8], dot: Dot) -> bool {
+        if self.homes.discards.is_empty() || is_stranded(key) {
             return false;
         }
         let table = &self.of_key(key).name;
-        let exempt = self.homes.untagged_voids.get(table).filter(|_| key.starts_with(b"{")).copied().unwrap_or(0);
-        self.homes.voids.get(table).is_some_and(|voids| voids.iter().skip(exempt).any(|void| void.has(dot)))
+        let exempt = self.homes.untagged_discards.get(table).filter(|_| key.starts_with(b"{")).copied().unwrap_or(0);
+        self.homes
+            .discards
+            .get(table)
+            .is_some_and(|discards| discards.iter().skip(exempt).any(|discard| discard.has(dot)))
     }
 
     /// Whether homes need to know that no other node has taken their place: for a take-over without an operator, or for strong reads, which any request may ask for.
     pub fn needs_leases(&self) -> bool {
         let needs = |table: &&Arc<Table>| matches!(table.policy.writers, Writers::Home(_));
         !self.plain
-            && self.level >= Level::TAKEOVERS
+            && self.level >= Level::FAILOVER
             && self.declared.values().chain([&self.default]).any(|table| needs(&table))
     }
 

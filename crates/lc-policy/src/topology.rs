@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{Placement, REGIONS_TO_TAKE_OVER};
+use crate::{Placement, REGIONS_FOR_FAILOVER};
 
 /// The regions of a cluster.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -110,7 +110,7 @@ impl Topology {
 
     /// True if a majority remains when a primary fails: the cluster has three regions, or three nodes.
     pub fn allows_failover(&self) -> bool {
-        self.regions.len().max(self.node_count()) >= REGIONS_TO_TAKE_OVER
+        self.regions.len().max(self.node_count()) >= REGIONS_FOR_FAILOVER
     }
 
     /// The same without the regions that a placement leaves out. Presets that count regions count these.

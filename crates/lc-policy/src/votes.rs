@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::NodeId;
 
-use crate::REGIONS_TO_TAKE_OVER;
+use crate::REGIONS_FOR_FAILOVER;
 
 /// The votes of a cluster's nodes. With three regions or more, all regions have equal weight and a region's nodes share it, so the loss of any one region leaves a
 /// majority. With fewer regions each node has one vote.
@@ -30,7 +30,7 @@ impl Votes {
         let per_region: u64 = sizes.iter().product();
         let mut votes = Vec::new();
         for nodes in regions.values() {
-            let each = if regions.len() < REGIONS_TO_TAKE_OVER { 1 } else { per_region / nodes.len() as u64 };
+            let each = if regions.len() < REGIONS_FOR_FAILOVER { 1 } else { per_region / nodes.len() as u64 };
             votes.extend(nodes.iter().map(|node| (*node, each)));
         }
         Votes { total: votes.iter().map(|(_, votes)| votes).sum(), votes, regions: regions.len() }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_db::testing::Replica;
-use lc_db::{Demand, Engine, Error, Host, Promise, Reply, Session, Txn, View, WatchStamp};
+use lc_db::{AckRequirement, Engine, Error, Host, ReadRequirement, Reply, Session, Txn, View, WatchStamp};
 use lc_policy::{Ack, Policy, Read, Table, Tables};
 use lc_resp::{Client, Connect, Door, Ends, Excess, Plain, Settings};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -187,7 +187,7 @@ impl Engine for Visitor {
     fn region_count(&self) -> usize {
         3
     }
-    fn demand(&mut self, _demand: Demand) -> Result<Option<Reply>, Error> {
+    fn require(&mut self, _requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
         match self.asked.take() {
             None => Err(Error::Later),
             Some(Others::Answering) => Ok(None),
@@ -197,7 +197,7 @@ impl Engine for Visitor {
             }
         }
     }
-    fn promise(&mut self, _promise: Promise) {
+    fn ack_requirement(&mut self, _ack_requirement: AckRequirement) {
         self.promised = true;
     }
 }

@@ -55,7 +55,7 @@ impl Kind for Failovers {
         sum.blocks += report.blocks;
         sum.outages += report.outages;
         sum.faults += report.faults;
-        sum.seals += report.seals;
+        sum.fences += report.fences;
         sum.take_overs += report.take_overs;
         sum.reopened += report.reopened;
         sum.handovers += report.handovers;
@@ -81,7 +81,7 @@ impl Kind for Failovers {
             ("blocked nodes", sum.blocks),
             ("outages", sum.outages),
             ("faults", sum.faults),
-            ("seals", sum.seals),
+            ("seals", sum.fences),
             ("take-overs", sum.take_overs),
             ("homes back", sum.reopened),
             ("handovers", sum.handovers),

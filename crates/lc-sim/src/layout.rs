@@ -57,11 +57,11 @@ impl Layout {
         (self.region_of(node)..self.node_count()).step_by(self.regions)
     }
 
-    /// How many regions, or zones of the region of `decider`, these nodes are in: whatever `need` counts.
-    pub(crate) fn places_of(self, decider: usize, nodes: impl Iterator<Item = usize>, need: Copies) -> usize {
+    /// How many regions, or zones of the region of `primary`, these nodes are in: whatever `need` counts.
+    pub(crate) fn places_of(self, primary: usize, nodes: impl Iterator<Item = usize>, need: Copies) -> usize {
         let place = |node: usize| match need {
             Copies::Regions(_) => Some(self.region_of(node)),
-            Copies::Zones(_) => self.are_neighbours(node, decider).then(|| self.zone_of(node)),
+            Copies::Zones(_) => self.are_neighbours(node, primary).then(|| self.zone_of(node)),
         };
         nodes.filter_map(place).collect::<BTreeSet<usize>>().len()
     }

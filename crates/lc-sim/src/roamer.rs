@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_db::{Session, Wish};
+use lc_db::{ConsistencyOverride, Session};
 use lc_policy::{Ack, Read};
 
 use crate::clients::Words;
@@ -62,7 +62,7 @@ pub(crate) enum Doing {
 
 pub(crate) struct Request {
     pub doing: Doing,
-    pub wish: Wish,
+    pub overrides: ConsistencyOverride,
     pub words: Words,
     /// A read that follows at once, without waiting for the answer: the same keys, in another way.
     pub again: Option<Again>,
@@ -72,7 +72,7 @@ pub(crate) struct Request {
 #[derive(Clone, Debug)]
 pub(crate) struct Again {
     pub keys: Vec<String>,
-    pub wish: Wish,
+    pub overrides: ConsistencyOverride,
 }
 
 impl Roamer {
@@ -80,13 +80,13 @@ impl Roamer {
     pub(crate) fn next(&self, rng: &Rng, own: usize, others: &[u64], newest: &[String], layout: Layout) -> Request {
         let regions = layout.regions;
         let table = [0, 1, 2, 2, 3][rng.below(5) as usize];
-        let (wish, doing) = match rng.chance(45.0) {
+        let (overrides, doing) = match rng.chance(45.0) {
             true => (ack_wish(rng, layout), self.write(rng, own, table)),
             false => (read_wish(rng, regions), self.read_hot(rng, newest).unwrap_or_else(|| read(rng, table, others))),
         };
-        let words = words(&wish, &doing);
-        let again = rng.chance(30.0).then(|| Again { keys: doing.keys(), wish: read_wish(rng, regions) });
-        Request { doing, wish, words, again }
+        let words = words(&overrides, &doing);
+        let again = rng.chance(30.0).then(|| Again { keys: doing.keys(), overrides: read_wish(rng, regions) });
+        Request { doing, overrides, words, again }
     }
 
     /// A read of the keys of the last request, or of those that a client has just written.
@@ -156,12 +156,12 @@ impl Doing {
 
 impl Again {
     pub(crate) fn words(&self) -> Words {
-        words(&self.wish, &Doing::Read { keys: self.keys.clone() })
+        words(&self.overrides, &Doing::Read { keys: self.keys.clone() })
     }
 }
 
-fn words(wish: &Wish, doing: &Doing) -> Words {
-    wish_words(wish).into_iter().chain(command(doing)).map(String::into_bytes).collect()
+fn words(overrides: &ConsistencyOverride, doing: &Doing) -> Words {
+    wish_words(overrides).into_iter().chain(command(doing)).map(String::into_bytes).collect()
 }
 
 fn read(rng: &Rng, table: usize, others: &[u64]) -> Doing {
@@ -192,7 +192,7 @@ fn command(doing: &Doing) -> Vec<String> {
     }
 }
 
-fn ack_wish(rng: &Rng, layout: Layout) -> Wish {
+fn ack_wish(rng: &Rng, layout: Layout) -> ConsistencyOverride {
     let ack = match rng.below(20) {
         0 => Some(Ack::All),
         1 => Some(Ack::Majority),
@@ -201,10 +201,10 @@ fn ack_wish(rng: &Rng, layout: Layout) -> Wish {
         3..7 if layout.nodes_per_region > 1 => Some(Ack::Zones(2)),
         _ => None,
     };
-    Wish { ack, read: None }
+    ConsistencyOverride { ack, read: None }
 }
 
-fn read_wish(rng: &Rng, regions: usize) -> Wish {
+fn read_wish(rng: &Rng, regions: usize) -> ConsistencyOverride {
     let read = match rng.below(20) {
         0 => Some(Read::Eventual),
         1 | 2 | 9 => Some(Read::Bounded(20 << rng.below(7))),
@@ -212,12 +212,12 @@ fn read_wish(rng: &Rng, regions: usize) -> Wish {
         7 | 8 => Some(Read::Session),
         _ => None,
     };
-    Wish { ack: None, read }
+    ConsistencyOverride { ack: None, read }
 }
 
-fn wish_words(wish: &Wish) -> Vec<String> {
-    let ack = wish.ack.map(|ack| ["ACK".to_owned(), ack.to_string()]);
-    let read = wish.read.map(|read| ["READ".to_owned(), read.to_string()]);
+fn wish_words(overrides: &ConsistencyOverride) -> Vec<String> {
+    let ack = overrides.ack.map(|ack| ["ACK".to_owned(), ack.to_string()]);
+    let read = overrides.read.map(|read| ["READ".to_owned(), read.to_string()]);
     let words: Vec<String> = ack.into_iter().chain(read).flatten().collect();
     if words.is_empty() { words } else { std::iter::once("WITH".to_owned()).chain(words).collect() }
 }

@@ -11,25 +11,25 @@ const SHORT: &[&[&str]] = &[
     &["check", "epochs=3"],
     &[
         "break",
-        "OwnSealIgnored",
+        "OwnFenceIgnored",
         "LeaseWithoutEpoch",
         "PromiseForgotten",
-        "SealForgotten",
+        "FenceForgotten",
         "AnySuccessor",
         "TailKept",
         "AcksOfOtherEpochs",
-        "SealsNotCounted",
+        "FencesNotCounted",
         "MoveSkipsNoEpoch",
         "MarksNotReplicated",
         "ReadWithoutLease",
-        "NoUnseal",
+        "NoUnfence",
     ],
 ];
 
 /// The time is a bound for a machine that hangs: a harmless mistake is only known to be so once all worlds were seen.
 const LONG: &[&[&str]] = &[
     &["check", "heal=1"],
-    &["check", "epochs=3", "unseals=1", "seconds=1200"],
+    &["check", "epochs=3", "unfences=1", "seconds=1200"],
     &["check", "epochs=3", "reads=1", "seconds=1200"],
     &["break", "all", "seconds=1200"],
 ];

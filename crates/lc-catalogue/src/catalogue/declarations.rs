@@ -179,7 +179,7 @@ impl Catalogue {
             self.make_room();
         }
         if gains_tags {
-            self.exempt_tagged_keys_from_voids(name);
+            self.exempt_tagged_keys_from_discards(name);
         }
         self.forget_arrivals();
         Ok(())

@@ -30,16 +30,16 @@ impl Catalogue {
     fn begin_handover(&mut self, from: u16, moves: &[Move]) -> bool {
         let homes = self.homes();
         let moves: Vec<Move> = moves.iter().filter(|it| self.ends_of(&homes, from, it).is_some()).cloned().collect();
-        if moves.is_empty() || self.deciders.handovers.contains_key(&from) {
+        if moves.is_empty() || self.primaries.handovers.contains_key(&from) {
             return false;
         }
-        self.deciders.handovers.insert(from, Handover { version: self.version + 1, moves });
+        self.primaries.handovers.insert(from, Handover { version: self.version + 1, moves });
         true
     }
 
     fn take_handover(&mut self, from: u16, version: u64) -> Option<Handover> {
-        self.deciders.handovers.get(&from).filter(|handover| handover.version == version)?;
-        self.deciders.handovers.remove(&from)
+        self.primaries.handovers.get(&from).filter(|handover| handover.version == version)?;
+        self.primaries.handovers.remove(&from)
     }
 
     fn finish_handover(
@@ -65,9 +65,9 @@ impl Catalogue {
             };
             after.reassign(command, table, (&old, &new), step.cause == Cause::Failback, &note)?;
             if step.cause == Cause::Stop && is_usual {
-                after.deciders.stopped.entry(table.to_owned()).or_default().insert(old.region);
+                after.primaries.stopped.entry(table.to_owned()).or_default().insert(old.region);
             }
-            let floor = after.deciders.floors.entry(table.to_owned()).or_default();
+            let floor = after.primaries.floors.entry(table.to_owned()).or_default();
             floor.retain(|(replica, _)| *replica != last.0);
             floor.push(last);
         }
@@ -106,21 +106,21 @@ impl Catalogue {
         self.forget_preparation_of(table);
         match home {
             _ if old.region == new.region => {}
-            Home::Segment(_) if is_failback => self.deciders.disinherit(table, &new.region),
-            Home::Segment(_) => self.deciders.inherit(table, &old.region, &new.region),
+            Home::Segment(_) if is_failback => self.primaries.disinherit(table, &new.region),
+            Home::Segment(_) => self.primaries.inherit(table, &old.region, &new.region),
             home => {
-                let declared = self.deciders.declared.get(table).cloned().unwrap_or_else(|| home.named().to_vec());
+                let declared = self.primaries.declared.get(table).cloned().unwrap_or_else(|| home.named().to_vec());
                 let moves = |place: usize| !is_failback || declared.get(place) == Some(&new.region);
                 let writers = Writers::Home(home.partly_inherited(&old.region, &new.region, moves));
                 let policy = Policy { writers, ..placed.policy.clone() };
                 self.record(command, table, Some(Placed { policy, ..placed }), note)?;
                 if self.level() >= Level::HANDOVER {
-                    self.deciders.declared.insert(table.to_owned(), declared);
+                    self.primaries.declared.insert(table.to_owned(), declared);
                 }
             }
         }
         if self.homes().node_in(table, &new.region).is_none_or(|(_, primary)| primary != new.id) {
-            self.deciders.seats.entry(table.to_owned()).or_default().insert(new.region.clone(), new.id.0);
+            self.primaries.seats.entry(table.to_owned()).or_default().insert(new.region.clone(), new.id.0);
         }
         Ok(())
     }
@@ -136,7 +136,7 @@ impl Catalogue {
                 own.chain(heirs.into_iter().flatten()).map(|(home, region)| (home.clone(), region.clone())).collect()
             }
             Some((Writers::Home(home), _)) => {
-                let declared = self.deciders.declared.get(table).map_or(home.named(), Vec::as_slice);
+                let declared = self.primaries.declared.get(table).map_or(home.named(), Vec::as_slice);
                 declared.iter().cloned().zip(home.named().iter().cloned()).collect()
             }
             _ => BTreeSet::new(),
@@ -149,7 +149,7 @@ impl Catalogue {
         let temporary = |(home, region): (String, String)| {
             let home_node = *homes.nodes.get(&home).filter(|_| policy.placement.holds(&home))?;
             let (_, node) = homes.node_in(table, &region).filter(|(_, node)| *node != home_node)?;
-            let after_stop = self.deciders.stopped.get(table).is_some_and(|stopped| stopped.contains(&home));
+            let after_stop = self.primaries.stopped.get(table).is_some_and(|stopped| stopped.contains(&home));
             let returns = self.level() >= Level::HANDOVER && (after_stop || policy.failback == Failback::Auto);
             Some(TemporaryPrimary { table: table.to_owned(), home, home_node, region, node, after_stop, returns })
         };
@@ -168,9 +168,9 @@ impl Catalogue {
         for temporary in self.temporary(&homes).into_iter().filter(|temporary| temporary.after_stop) {
             stopped.entry(temporary.table).or_default().insert(temporary.home);
         }
-        self.deciders.stopped = stopped;
+        self.primaries.stopped = stopped;
         let (tables, regions) = (&self.tables, &self.regions);
-        self.deciders.declared.retain(|table, declared| {
+        self.primaries.declared.retain(|table, declared| {
             let writers = tables.get(table).and_then(crate::TableHistory::policy).map(|policy| &policy.writers);
             let Some(Writers::Home(home)) = writers else { return false };
             for (name, now) in declared.iter_mut().zip(home.named()).filter(|(name, _)| !regions.contains_key(*name)) {

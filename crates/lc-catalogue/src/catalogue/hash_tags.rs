@@ -48,9 +48,9 @@ impl Catalogue {
     }
 
     /// Notes that the table's failovers so far discarded no write of a tagged key, because those keys were in `default`.
-    pub(super) fn exempt_tagged_keys_from_voids(&mut self, name: &str) {
-        if let Some(voids) = self.deciders.voids.get(name) {
-            self.deciders.untagged_voids.insert(name.to_owned(), voids.len());
+    pub(super) fn exempt_tagged_keys_from_discards(&mut self, name: &str) {
+        if let Some(discards) = self.primaries.discards.get(name) {
+            self.primaries.untagged_discards.insert(name.to_owned(), discards.len());
         }
     }
 }
@@ -60,7 +60,7 @@ mod tests {
     use lc_core::{Level, NodeId};
     use lc_policy::Primary;
 
-    use crate::catalogue::takeovers::tests::prepared;
+    use crate::catalogue::failovers::tests::prepared;
     use crate::catalogue::testing::{alter, apply, create, three_regions};
     use crate::{Catalogue, Change, Refused};
 

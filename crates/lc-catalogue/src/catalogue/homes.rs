@@ -11,13 +11,13 @@ use lc_policy::{Failback, Handover, Home, Homes, Placement, Policy, Read, Witnes
 use serde::{Deserialize, Serialize};
 
 use super::Catalogue;
-use super::takeovers::{Attempt, Voided};
+use super::failovers::{Attempt, StoredRange};
 use crate::{Change, Refused};
 
 /// The state of homes beside the dials of their tables.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Deciders {
+pub(super) struct Primaries {
     /// For each table with homes the last entries that were decided before.
     pub(super) floors: BTreeMap<String, Vec<(u16, u64)>>,
     /// For tables whose keys name their home: the regions that decide in place of others, which have left the cluster.
@@ -26,11 +26,11 @@ pub(super) struct Deciders {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) seats: BTreeMap<String, BTreeMap<String, u16>>,
     /// For each table the writes that nodes decided after they had lost their place.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) voids: BTreeMap<String, Vec<Voided>>,
-    /// For each table how many of its first `voids` are from before it had hash tags.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) untagged_voids: BTreeMap<String, usize>,
+    #[serde(rename = "voids", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) discards: BTreeMap<String, Vec<StoredRange>>,
+    /// For each table how many of its first `discards` are from before it had hash tags.
+    #[serde(rename = "untagged_voids", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) untagged_discards: BTreeMap<String, usize>,
     /// For nodes that were replaced or may be: the latest attempt.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) attempts: BTreeMap<u16, Attempt>,
@@ -56,9 +56,9 @@ fn is_never(version: &u64) -> bool {
     *version == 0
 }
 
-impl Deciders {
+impl Primaries {
     pub(super) fn is_empty(&self) -> bool {
-        *self == Deciders::default()
+        *self == Primaries::default()
     }
 
     /// Another region decides where keys of a table name this one as their home.
@@ -98,26 +98,26 @@ impl Deciders {
 impl Catalogue {
     /// The nodes that decide in the place of home regions.
     pub(super) fn homes(&self) -> Homes {
-        let decider = |region: &String| {
+        let primary = |region: &String| {
             let here = self.active_nodes().filter(|node| node.region == *region);
             // A node that joins later does not take over.
             Some((region.clone(), here.min_by_key(|node| (node.joined_ms, node.id))?.id))
         };
-        let nodes = self.regions.keys().filter_map(decider).collect();
+        let nodes = self.regions.keys().filter_map(primary).collect();
         let floor = |entries: &Vec<(u16, u64)>| -> VersionVector {
             entries.iter().map(|&(replica, seq)| (ReplicaId(replica), seq)).collect()
         };
-        let floors = self.deciders.floors.iter().map(|(table, entries)| (table.clone(), floor(entries)));
+        let floors = self.primaries.floors.iter().map(|(table, entries)| (table.clone(), floor(entries)));
         let seats = |seats: &BTreeMap<String, u16>| {
             seats.iter().map(|(region, node)| (region.clone(), NodeId(*node))).collect::<BTreeMap<_, _>>()
         };
-        let seats = self.deciders.seats.iter().map(|(table, of_table)| (table.clone(), seats(of_table)));
+        let seats = self.primaries.seats.iter().map(|(table, of_table)| (table.clone(), seats(of_table)));
         let renewed = self.active_nodes().filter(|node| node.incarnation > 0);
         Homes {
             nodes,
             incarnations: renewed.map(|node| (node.id, node.incarnation)).collect(),
             seats: seats.collect(),
-            heirs: self.deciders.heirs.clone(),
+            heirs: self.primaries.heirs.clone(),
             floors: floors.collect(),
             ..Homes::default()
         }
@@ -147,7 +147,7 @@ impl Catalogue {
     /// [`Level::HANDOVER`] on, naming the home ends every temporary primary of the table.
     pub(super) fn gives_back(&self, change: &Change) -> bool {
         let Change::AlterTable { name, alteration, .. } = change else { return false };
-        let heirs = self.deciders.heirs.get(name);
+        let heirs = self.primaries.heirs.get(name);
         let is_temporary = || self.level() >= Level::HANDOVER && !self.temporary_of(&self.homes(), name).is_empty();
         alteration.names_writers()
             && (heirs.is_some_and(|heirs| heirs.keys().any(|gone| self.regions.contains_key(gone))) || is_temporary())
@@ -160,9 +160,9 @@ impl Catalogue {
             _ if policy.hash_tags => (Level::HANDOVER, "hash_tags=on".to_owned()),
             _ if policy.failback != Failback::Manual => (Level::HANDOVER, format!("failback={}", policy.failback)),
             Writers::Home(_) if needs_lease && policy.read == Read::Strong => {
-                (Level::TAKEOVERS, "read=strong".to_owned())
+                (Level::FAILOVER, "read=strong".to_owned())
             }
-            Writers::Home(_) if needs_lease => (Level::TAKEOVERS, format!("failover={}", policy.failover)),
+            Writers::Home(_) if needs_lease => (Level::FAILOVER, format!("failover={}", policy.failover)),
             Writers::Home(_) => (Level::HOMES, format!("writers={}", policy.writers)),
             _ => return Ok(()),
         };
@@ -179,21 +179,21 @@ impl Catalogue {
     /// A table has other deciders from now on, and they must have applied these entries. Where every region decides, there is no such bound: late writes
     /// are merged.
     pub(super) fn decides_from(&mut self, table: &str, entries: Vec<(u16, u64)>) {
-        self.deciders.seats.remove(table);
-        self.deciders.declared.remove(table);
-        self.deciders.stopped.remove(table);
-        self.deciders.forget_moves(table);
+        self.primaries.seats.remove(table);
+        self.primaries.declared.remove(table);
+        self.primaries.stopped.remove(table);
+        self.primaries.forget_moves(table);
         let policy = self.history(table).and_then(|table| table.policy());
         let writers = policy.map_or(Writers::Any, |policy| policy.writers.clone());
         match &writers {
-            Writers::Home(_) => self.deciders.floors.insert(table.to_owned(), entries),
-            _ => self.deciders.floors.remove(table),
+            Writers::Home(_) => self.primaries.floors.insert(table.to_owned(), entries),
+            _ => self.primaries.floors.remove(table),
         };
         let regions = &self.regions;
-        if let Some(heirs) = self.deciders.heirs.get_mut(table) {
+        if let Some(heirs) = self.primaries.heirs.get_mut(table) {
             heirs.retain(|gone, _| matches!(writers, Writers::Home(Home::Segment(_))) && !regions.contains_key(gone));
         }
-        self.deciders.heirs.retain(|_, heirs| !heirs.is_empty());
+        self.primaries.heirs.retain(|_, heirs| !heirs.is_empty());
     }
 
     /// A region has left: another one decides where keys name it as their home.
@@ -204,7 +204,7 @@ impl Catalogue {
         let inherited = tables.filter(|(_, policy)| by_name(policy));
         let inherited: Vec<_> =
             inherited.filter_map(|(table, policy)| Some((table.to_owned(), heir(policy)?))).collect();
-        inherited.iter().for_each(|(table, heir)| self.deciders.inherit(table, gone, heir));
+        inherited.iter().for_each(|(table, heir)| self.primaries.inherit(table, gone, heir));
     }
 }
 
@@ -256,7 +256,7 @@ mod tests {
         apply(catalogue, at_ms, Change::Prepared { version, change }).map(drop)
     }
 
-    fn decider(catalogue: &Catalogue, key: &str) -> Option<(u16, String)> {
+    fn primary(catalogue: &Catalogue, key: &str) -> Option<(u16, String)> {
         match catalogue.tables().primary(key.as_bytes()).expect("a home") {
             Primary::Node(node, region) => Some((node.0, region.to_owned())),
             Primary::Anybody | Primary::Changing => None,
@@ -272,7 +272,7 @@ mod tests {
         let unprepared = apply(&mut catalogue, 20, orders.clone());
         assert_eq!(unprepared, Err(Refused::NotPrepared { table: "orders".to_owned() }));
         prepared(&mut catalogue, 21, &orders).expect("right");
-        assert_eq!(decider(&catalogue, "orders:1"), Some((2, "oslo".to_owned())));
+        assert_eq!(primary(&catalogue, "orders:1"), Some((2, "oslo".to_owned())));
         let tables = catalogue.tables();
         let floor = tables.floor(b"orders:1").expect("a home begins with what was decided before");
         assert_eq!([1, 2, 3].map(|replica| floor.get(ReplicaId(replica))), [10, 20, 30]);
@@ -283,7 +283,7 @@ mod tests {
         let dropped = Change::DropTable { name: "orders".to_owned(), expect_version: None, note: String::new() };
         assert!(matches!(apply(&mut catalogue, 23, dropped), Err(Refused::Policy { .. })));
         prepared(&mut catalogue, 24, &alter("orders", &[("writers", "any")], None)).expect("right");
-        assert_eq!((decider(&catalogue, "orders:1"), catalogue.tables().floor(b"orders:1")), (None, None));
+        assert_eq!((primary(&catalogue, "orders:1"), catalogue.tables().floor(b"orders:1")), (None, None));
     }
 
     #[test]
@@ -296,15 +296,15 @@ mod tests {
         assert_eq!(hash, "home(hash(kyiv, oslo, paris))");
         apply(&mut catalogue, 30, Change::RemoveRegion { region: "oslo".to_owned() }).expect("others are left");
         for key in ["orders:1", "users:oslo:1"] {
-            assert_eq!(decider(&catalogue, key), Some((3, "kyiv".to_owned())), "{key}");
+            assert_eq!(primary(&catalogue, key), Some((3, "kyiv".to_owned())), "{key}");
         }
         let hash = catalogue.tables().named("jobs").expect("declared").policy.writers.to_string();
         assert_eq!(hash, "home(hash(kyiv, kyiv, paris))", "no other key has moved");
         // A region of that name gets its keys back when somebody says so.
         apply(&mut catalogue, 40, Change::RegisterNode(claim(4, "oslo"))).expect("an id that is free");
-        assert_eq!(decider(&catalogue, "users:oslo:1"), Some((3, "kyiv".to_owned())));
+        assert_eq!(primary(&catalogue, "users:oslo:1"), Some((3, "kyiv".to_owned())));
         prepared(&mut catalogue, 41, &alter("users", &[("writers", "home(segment(2))")], None)).expect("right");
-        assert_eq!(decider(&catalogue, "users:oslo:1"), Some((4, "oslo".to_owned())));
+        assert_eq!(primary(&catalogue, "users:oslo:1"), Some((4, "oslo".to_owned())));
         assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue));
     }
 }

@@ -145,7 +145,7 @@ impl Catalogue {
             Writers::Home(home) => home.named().is_empty() || home.named().contains(region),
             Writers::Any | Writers::Consensus => true,
         };
-        if self.level() < Level::TAKEOVERS || !decides || !policy.placement.holds(region) {
+        if self.level() < Level::FAILOVER || !decides || !policy.placement.holds(region) {
             return None;
         }
         let (has, left) = (self.placeless().region(region)?.zone_count(), after.region(region)?.zone_count());
@@ -277,7 +277,7 @@ impl Catalogue {
     fn retire(&mut self, id: NodeId, at_ms: u64) {
         let node = self.nodes.get_mut(&id.0).expect("only known nodes are retired");
         node.state = NodeState::Left(at_ms);
-        self.deciders.forget(id.0);
+        self.primaries.forget(id.0);
         self.forget_returned();
         self.forget_arrivals();
     }

@@ -103,7 +103,7 @@ impl Catalogue {
     }
 
     /// Whether a table would get another decider by this change, which has to be prepared then.
-    pub(super) fn changes_decider(&self, change: &Change) -> bool {
+    pub(super) fn changes_primary(&self, change: &Change) -> bool {
         let declares = matches!(change, Change::CreateTable { .. } | Change::AlterTable { .. });
         declares && self.cluster.is_some() && self.new_writers(change).is_some()
     }
@@ -185,8 +185,8 @@ impl Catalogue {
             // A change that does not name the home, such as one of hash_tags, must not make a temporary home permanent.
             let before = self.history(&table).and_then(crate::TableHistory::policy);
             if !gives_back && before.is_some_and(|before| before.writers == placed.policy.writers) {
-                after.deciders.declared.clone_from(&self.deciders.declared);
-                after.deciders.stopped.clone_from(&self.deciders.stopped);
+                after.primaries.declared.clone_from(&self.primaries.declared);
+                after.primaries.stopped.clone_from(&self.primaries.stopped);
                 after.forget_returned();
             }
         }

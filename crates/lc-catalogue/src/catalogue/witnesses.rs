@@ -13,7 +13,7 @@ use super::Catalogue;
 impl Catalogue {
     /// Applies a node's report; returns whether anything changed.
     pub(super) fn note_report(&mut self, report: &Report) -> bool {
-        let before = self.deciders.witnesses.get(&report.node).cloned().unwrap_or_default();
+        let before = self.primaries.witnesses.get(&report.node).cloned().unwrap_or_default();
         if self.active(NodeId(report.node)).is_err() || report.version < before.version {
             return false;
         }
@@ -34,7 +34,7 @@ impl Catalogue {
             return false;
         }
         let version = report.version.min(self.version);
-        self.deciders.witnesses.insert(report.node, Witnesses { version, ..after });
+        self.primaries.witnesses.insert(report.node, Witnesses { version, ..after });
         true
     }
 
@@ -46,23 +46,23 @@ impl Catalogue {
     /// True if `primary` is sure to know `peer`. A primary that has not heard of a new node counts votes without it, so the new node must not help to fence it.
     pub(super) fn is_known_to(&self, primary: NodeId, table: &str, peer: NodeId) -> bool {
         // A primary knows the table's floor, and every node in the floor had joined before.
-        let mut floor = self.deciders.floors.get(table).into_iter().flatten();
+        let mut floor = self.primaries.floors.get(table).into_iter().flatten();
         floor.any(|(replica, _)| ReplicaId(*replica).node() == peer)
-            || self.deciders.witnesses.get(&primary.0).is_some_and(|witnesses| witnesses.known.contains(&peer.0))
+            || self.primaries.witnesses.get(&primary.0).is_some_and(|witnesses| witnesses.known.contains(&peer.0))
     }
 
     /// The last entry for which `primary` may have counted `peer`; `None` if the primary may still count the peer.
     pub(super) fn excluded_after(&self, primary: NodeId, peer: NodeId) -> Option<(u16, u64)> {
-        self.deciders.witnesses.get(&primary.0)?.excluded.get(&peer.0)?.last
+        self.primaries.witnesses.get(&primary.0)?.excluded.get(&peer.0)?.last
     }
 
     /// False if the node has reported that it cannot write.
     pub(super) fn can_write(&self, node: NodeId) -> bool {
-        self.deciders.witnesses.get(&node.0).is_none_or(|witnesses| !witnesses.cannot_write)
+        self.primaries.witnesses.get(&node.0).is_none_or(|witnesses| !witnesses.cannot_write)
     }
 
     /// The witnesses in the form that the data path uses.
     pub(super) fn witnesses(&self) -> BTreeMap<NodeId, Witnesses> {
-        self.deciders.witnesses.iter().map(|(node, witnesses)| (NodeId(*node), witnesses.clone())).collect()
+        self.primaries.witnesses.iter().map(|(node, witnesses)| (NodeId(*node), witnesses.clone())).collect()
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_policy::Tables;
 
-use crate::consistency::{Demand, Promise};
+use crate::consistency::{AckRequirement, ReadRequirement};
 use crate::{Again, Bounds, Error, Message, Receipt, Reply, Topic, Txn, View};
 
 /// The node as a client can query and configure it, apart from records.
@@ -113,7 +113,7 @@ pub trait Engine {
     fn read_latest(
         &mut self,
         keys: &[&[u8]],
-        promise: Option<Promise>,
+        ack_requirement: Option<AckRequirement>,
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error>;
 
@@ -168,15 +168,15 @@ pub trait Engine {
 
     /// Asks for the conditions that a command needs. [`Error::Later`] means that they are not met yet: the same command
     /// must be executed again later, and then this returns `Ok`, with the reply if another region ran the command.
-    fn demand(&mut self, demand: Demand) -> Result<Option<Reply>, Error>;
+    fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error>;
 
     /// The last write that was passed on, with all that is known of it, if the node that was asked is lost and this one decides in its place.
     fn again(&self) -> Option<Again>;
 
     /// Passes a write on although an earlier command of the connection still waits; false: it has to wait for its turn.
-    fn forward_ahead(&mut self, demand: Demand) -> bool;
+    fn forward_ahead(&mut self, requirement: ReadRequirement) -> bool;
 
-    /// The reply to the first write that was passed on ahead and has no reply yet, as [`Engine::demand`] gives it.
+    /// The reply to the first write that was passed on ahead and has no reply yet, as [`Engine::require`] gives it.
     fn next_ahead(&mut self) -> Result<Option<Reply>, Error>;
 
     /// Whether a command that takes an element of these keys may run now: nobody who has waited for longer is about to.
@@ -184,7 +184,7 @@ pub trait Engine {
 
     /// Gives the client a place among those that wait for elements of these keys, for so long; `None`: for ever. A client that has one keeps it. One that
     /// does not take elements away need not wait for the others.
-    fn stand_in_line(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error>;
+    fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error>;
 
     /// Whether the client has a place there.
     fn is_in_line(&self) -> bool;
@@ -193,13 +193,13 @@ pub trait Engine {
     fn is_unblocked(&mut self) -> Result<bool, Error>;
 
     /// Gives up the client's place.
-    fn leave_line(&mut self);
+    fn leave_wait_queue(&mut self);
 
     /// Whether every entry in `vector` is applied here. Once true, this stays true.
     fn has_applied(&self, vector: &VersionVector) -> bool;
 
     /// Sets the acknowledgements that the next write waits for before its reply is sent, if it writes anything.
-    fn promise(&mut self, promise: Promise);
+    fn ack_requirement(&mut self, ack_requirement: AckRequirement);
 
     /// Takes the entries that the last answer showed beyond those applied here. Later reads of the session must include
     /// them.

@@ -41,8 +41,8 @@ impl Session {
         {
             return Ok(only(reply));
         }
-        let promise = dials.promise(engine.region(), engine.zone_count())?;
-        match engine.read_latest(keys, promise, run) {
+        let ack_requirement = dials.ack_requirement(engine.region(), engine.zone_count())?;
+        match engine.read_latest(keys, ack_requirement, run) {
             // This node decides, but cannot be sure of it now, or the tables have changed this moment.
             Err(Error::NoHome(why)) => {
                 self.forward(engine, asked(), dials.ack_timeout_ms)?.map(only).ok_or(Error::NoHome(why))
@@ -103,7 +103,7 @@ impl Session {
     }
 
     fn chosen_ack(&self) -> Option<Ack> {
-        self.once.or(self.wish).ack
+        self.once.or(self.overrides).ack
     }
 
     /// `WATCH` of a key that one node decides, be it this one: the state that this region shows is what the client goes by, wherever its transaction is

@@ -8,7 +8,7 @@ use super::forwarding::Elsewhere;
 use super::{Session, bounded, counted, publish_all, refs};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group, Run};
-use crate::consistency::{Dials, Promise};
+use crate::consistency::{AckRequirement, Dials};
 use crate::databases::unnamed;
 use crate::forwarded_write::again_for;
 use crate::{Again, Error, ForwardedWrite, Lookups, Reply, Room, Txn, View, commands};
@@ -85,15 +85,15 @@ fn reply_of(outcome: Result<Reply, Error>) -> Result<Option<Reply>, Error> {
 /// The way in which a transaction runs.
 pub(super) enum Prepared {
     /// It runs here, and its reply waits for these acknowledgements.
-    Here(Option<Promise>),
+    Here(Option<AckRequirement>),
     /// Another node decides such writes, and has run it.
     Done(Reply),
 }
 
 impl Prepared {
-    fn promise(self) -> Option<Promise> {
+    fn ack_requirement(self) -> Option<AckRequirement> {
         match self {
-            Prepared::Here(promise) => promise,
+            Prepared::Here(ack_requirement) => ack_requirement,
             Prepared::Done(_) => None,
         }
     }
@@ -182,7 +182,7 @@ impl Session {
 
     fn attempt_exec(&mut self, engine: &mut dyn Engine, may_repeat: bool) -> Result<Reply, Error> {
         let plain = self.is_plain(engine);
-        let promise = match self.queue {
+        let ack_requirement = match self.queue {
             Some(_) if !self.queue_broken && !plain => match self.prepare_exec(engine) {
                 // After `Later` the same EXEC is executed again. Any other refusal ends the transaction, as the client
                 // will believe.
@@ -195,7 +195,7 @@ impl Session {
                     self.discard(engine);
                     return Ok(self.joined(engine, &queue, reply));
                 }
-                prepared => prepared?.promise(),
+                prepared => prepared?.ack_requirement(),
             },
             _ => None,
         };
@@ -203,7 +203,7 @@ impl Session {
         let watched = std::mem::take(&mut self.watched);
         let broken = std::mem::take(&mut self.queue_broken);
         self.queued_bytes = 0;
-        promise.into_iter().for_each(|promise| engine.promise(promise));
+        ack_requirement.into_iter().for_each(|ack_requirement| engine.ack_requirement(ack_requirement));
         let outcome = if broken { Err(Error::ExecAbort) } else { self.exec_queue(engine, &watched, &queue) };
         if outcome == Err(Error::Later) {
             // Nothing was decided, and the same EXEC is executed again.
@@ -249,12 +249,12 @@ impl Session {
         if let Some(reply) = reply {
             return Ok(Prepared::Done(reply));
         }
-        let promise = dials.promise(engine.region(), engine.zone_count())?;
-        let demand = dials.demand(&self.required, &keys, true)?;
-        if !demand.is_empty() {
-            self.ask(demand, engine)?;
+        let ack_requirement = dials.ack_requirement(engine.region(), engine.zone_count())?;
+        let requirement = dials.require(&self.required, &keys, true)?;
+        if !requirement.is_empty() {
+            self.ask(requirement, engine)?;
         }
-        Ok(Prepared::Here(promise))
+        Ok(Prepared::Here(ack_requirement))
     }
 
     /// Runs a transaction that was passed on to a lost node, in its place.
@@ -266,8 +266,10 @@ impl Session {
         dials: &Dials,
     ) -> Result<Reply, Error> {
         let (bounds, mut messages) = (engine.host().bounds(), Vec::new());
-        let promise = dials.promise(engine.region(), engine.zone_count())?;
-        promise.into_iter().for_each(|promise| engine.promise(Promise { has_id: true, ..promise }));
+        let ack_requirement = dials.ack_requirement(engine.region(), engine.zone_count())?;
+        ack_requirement
+            .into_iter()
+            .for_each(|ack_requirement| engine.ack_requirement(AckRequirement { has_id: true, ..ack_requirement }));
         // A transaction that the lost node has carried out has changed the watched keys itself.
         let watched = if lost.reply.is_some() { &[] } else { self.watched.as_slice() };
         let reply = engine.write_if_unchanged(watched, &mut |txn| {

@@ -64,7 +64,7 @@ impl Session {
         };
         if outcome != Err(Error::Later) {
             self.waiting = None;
-            engine.leave_line();
+            engine.leave_wait_queue();
         }
         outcome
     }
@@ -98,7 +98,7 @@ impl Session {
                 is_free = !engine.is_unblocked()?;
                 if is_free { continue } else { return Ok(Reply::NilArray) }
             }
-            match engine.stand_in_line(&keys, left_ms, takes)? {
+            match engine.join_wait_queue(&keys, left_ms, takes)? {
                 Turn::Again => is_free = engine.is_free(&keys) || !takes,
                 Turn::Later => return Err(Error::Later),
                 Turn::Over => return Ok(Reply::NilArray),

@@ -96,7 +96,7 @@ impl Position {
 pub(crate) fn cursor_epoch(tables: Option<&Tables>, key: &[u8]) -> Vec<u8> {
     let Some(tables) = tables.filter(|tables| tables.level() >= Level::HANDOVER) else { return Vec::new() };
     let table = tables.of_key(key);
-    let failovers = tables.homes().voids.get(&table.name).map_or(0, Vec::len);
+    let failovers = tables.homes().discards.get(&table.name).map_or(0, Vec::len);
     match table.placement_version + failovers as u64 {
         0 => Vec::new(),
         epoch => epoch.to_be_bytes().to_vec(),

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Dot, NodeId};
-use lc_db::{Among, Promise, is_among};
-use lc_policy::{Copies, Tables, Void};
+use lc_db::{AckRequirement, Among, is_among};
+use lc_policy::{Copies, DiscardedRange, Tables};
 use lc_repl::{Input, PeerView, Time};
 
 use super::Member;
@@ -25,7 +25,7 @@ pub(super) type Need = (Copies, Among);
 pub(super) struct AckWaiter {
     pub(super) ticket: Ticket,
     pub(super) dot: Dot,
-    promise: Promise,
+    ack_requirement: AckRequirement,
     since: Time,
     deadline: Time,
 }
@@ -40,19 +40,19 @@ impl AckWaiters {
 impl Member {
     /// Makes the write decided last wait for copies in several regions or zones. Its ticket settles once they have reported that they have the write durably, or with an error
     /// when the time is up. The write itself stays, whatever becomes of the ticket.
-    pub fn hold(&mut self, now: Time, dot: Dot, promise: Promise) -> Ticket {
+    pub fn hold(&mut self, now: Time, dot: Dot, ack_requirement: AckRequirement) -> Ticket {
         let ticket = self.exchange.requests.ticket();
-        let deadline = now + Time::from_millis(promise.timeout_ms);
-        let need = (promise.copies, promise.among.clone());
-        let hold = AckWaiter { ticket, dot, promise, since: now, deadline };
+        let deadline = now + Time::from_millis(ack_requirement.timeout_ms);
+        let need = (ack_requirement.copies, ack_requirement.among.clone());
+        let hold = AckWaiter { ticket, dot, ack_requirement, since: now, deadline };
         self.exchange.ack_waiters.by_need.entry(need).or_default().push(hold);
         self.replicate(now, Input::Hurry { seq: dot.seq }, &mut Vec::new());
         ticket
     }
 
     /// Whether there are as many copies of this node's last write as promised.
-    pub(crate) fn has_copies(&self, promise: &Promise) -> bool {
-        self.held_by(promise.copies, &promise.among) >= self.write_path.last_seq
+    pub(crate) fn has_copies(&self, ack_requirement: &AckRequirement) -> bool {
+        self.held_by(ack_requirement.copies, &ack_requirement.among) >= self.write_path.last_seq
     }
 
     /// Settles every write that enough regions have, after a peer has reported what it has.
@@ -74,13 +74,13 @@ impl Member {
     }
 
     /// Settles waiting writes that turn out not to count. Other regions pass over them, and would seem to have them.
-    pub(super) fn refuse_void(&mut self) {
-        let voids = self.tables.homes().voids.values().flatten();
-        let own: Vec<Void> = voids.filter(|void| void.replica == self.me).copied().collect();
+    pub(super) fn fail_discarded(&mut self) {
+        let discards = self.tables.homes().discards.values().flatten();
+        let own: Vec<DiscardedRange> = discards.filter(|discard| discard.replica == self.me).copied().collect();
         let mut by_need = std::mem::take(&mut self.exchange.ack_waiters.by_need);
         for hold in by_need.values_mut().flat_map(|holds| {
             // A write does not say which table it is on, so one on another table may be called unknown, too.
-            holds.extract_if(.., |hold| own.iter().any(|void| void.has(hold.dot)))
+            holds.extract_if(.., |hold| own.iter().any(|discard| discard.has(hold.dot)))
         }) {
             let error = "the primary failed over before another node had the write: the write may have been discarded";
             self.exchange.requests.settle(hold.ticket, Settled::Failed(lc_db::Error::Unknown(error.to_owned())));
@@ -97,13 +97,13 @@ impl Member {
                 std::mem::take(holds).into_iter().partition(|hold| hold.deadline <= now);
             *holds = left;
             for hold in late {
-                let holders = self.holders(hold.dot, hold.promise.copies, &hold.promise.among);
-                let have = self.copy_count(hold.promise.copies, &holders);
+                let holders = self.holders(hold.dot, hold.ack_requirement.copies, &hold.ack_requirement.among);
+                let have = self.copy_count(hold.ack_requirement.copies, &holders);
                 let waited = now.saturating_sub(hold.since);
                 let error = lc_db::Error::NoAck {
                     have: have as u16,
-                    need: hold.promise.copies.count() as u16,
-                    ack: hold.promise.ack.to_string().into(),
+                    need: hold.ack_requirement.copies.count() as u16,
+                    ack: hold.ack_requirement.ack.to_string().into(),
                     waited_ms: waited.as_millis() as u32,
                 };
                 let delivered = Delivered { regions: holders, copies: have, waited, ..Delivered::default() };
@@ -131,7 +131,7 @@ impl Member {
             let stays =
                 |region: &&String| is_among(&among, region) && moved.iter().all(|table| table.is_held_in(region));
             let among: Among = Some(regions.iter().filter(stays).cloned().collect());
-            holds.iter_mut().for_each(|hold| hold.promise.among = among.clone());
+            holds.iter_mut().for_each(|hold| hold.ack_requirement.among = among.clone());
             self.exchange.ack_waiters.by_need.entry((need, among)).or_default().extend(holds);
         }
         self.exchange.ack_waiters.by_need.values_mut().for_each(|holds| holds.sort_by_key(|hold| hold.dot.seq));

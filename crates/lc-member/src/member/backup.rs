@@ -53,12 +53,12 @@ impl FlushWish {
 impl Member {
     /// Makes the next flush begin soon, however few rows it has. Rows that change without an entry are then no older in the store than in memory.
     pub fn ask_flush(&mut self) {
-        self.upkeep.flushes.wish = FlushWish::Asked;
+        self.upkeep.flushes.overrides = FlushWish::Asked;
     }
 
     /// Whether the flush that was asked for has succeeded.
     pub fn is_flushed_as_asked(&self) -> bool {
-        match self.upkeep.flushes.wish {
+        match self.upkeep.flushes.overrides {
             FlushWish::No => true,
             FlushWish::Asked => false,
             FlushWish::Begun(succeeded) => self.counters.flushes > succeeded,
@@ -98,7 +98,7 @@ impl Member {
 
     /// Whether a state transfer is unfinished or keys are missing, so that the vector does not describe the rows.
     pub fn is_being_filled(&self) -> Result<bool, Error> {
-        for rows in FILLING_ROWS {
+        for rows in TRANSFER_ROWS {
             let mut end = rows.to_vec();
             *end.last_mut().expect("their names are not empty") += 1;
             if let Some(row) = self.records.table.scan(rows, Some(&end)).next() {
@@ -151,6 +151,6 @@ pub(super) fn is_ledger(row: &[u8]) -> bool {
 }
 
 /// Notes of an unfinished state transfer, of ranges that are ahead of the vector, and of missing keys.
-const FILLING_ROWS: [&[u8]; 4] = [b"m\0catch-up", b"m\0context", b"m\0doubt", b"m\0missing"];
+const TRANSFER_ROWS: [&[u8]; 4] = [b"m\0catch-up", b"m\0context", b"m\0doubt", b"m\0missing"];
 /// The first byte of the conflict ledger's rows.
 const LEDGER: u8 = b'l';

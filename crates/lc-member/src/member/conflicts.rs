@@ -150,7 +150,7 @@ impl Member {
         match note_lost(&mut self.records, &self.settings.region, &mut self.ledger) {
             Ok(new) => self.counters.conflicts += new,
             // A ledger that cannot be read is a record of the past, and no reason to stop.
-            Err(_) if self.rot_was_met() => {}
+            Err(_) if self.met_corruption() => {}
             Err(error) => self.health.fail(format!("conflict ledger: {error}")),
         }
     }
@@ -164,7 +164,7 @@ impl Member {
         let (tables, region) = (self.tables.clone(), self.settings.region.clone());
         if let Err(error) =
             self.ledger.evict(&mut self.records.table, wall_ms, &|table| bounds(&tables, &region, table))
-            && !self.rot_was_met()
+            && !self.met_corruption()
         {
             self.health.fail(format!("conflict ledger: {error}"));
         }

@@ -181,7 +181,7 @@ impl Member {
         let may = (end_ms <= bounds.others_ms || is_own)
             && (!early || end_ms.saturating_add(patience_ms) <= bounds.anyway_ms);
         // Where one node decides, only that one removes.
-        (may && self.decides(key)).then(|| Due { key: Bytes::copy_from_slice(key), early, rows })
+        (may && self.executes_writes(key)).then(|| Due { key: Bytes::copy_from_slice(key), early, rows })
     }
 }
 

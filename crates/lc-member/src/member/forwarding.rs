@@ -136,7 +136,7 @@ impl Member {
         let bytes = frame.len();
         match wire::decode(frame)? {
             Frame::Ask { id, ask: Ask::Write(request) } => self.on_request((now, wall_ms), from, id, &request, out),
-            Frame::Answer { id, answer: Answer::Decided { by, outcome } } => {
+            Frame::Answer { id, answer: Answer::ForwardOutcome { by, outcome } } => {
                 self.on_outcome(now, (from.node, by), Ticket(id), (outcome, bytes));
             }
             Frame::Forwarding(message) => self.on_message(now, from, message, out),

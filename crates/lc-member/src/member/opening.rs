@@ -11,9 +11,9 @@ use lc_repl::Replicator;
 use lc_store::{RowTable, Store};
 
 use super::conflicts::note_lost;
-use super::failover::fencing::Seals;
-use super::failover::rollback::{VOIDS_ROW, Voids};
-use super::forwarding::recent_writes::Recently;
+use super::failover::fencing::Fences;
+use super::failover::rollback::{ROLLBACK_ROW, Rollback};
+use super::forwarding::recent_writes::RecentWrites;
 use super::state_transfer::StateTransfer;
 use super::state_transfer::ranges::Ranges;
 use super::storage::disk_repair::apply_readable;
@@ -56,11 +56,11 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
     }
     let next_seq = identity.first_seq.max(last_seq + 1);
     let replicator = Replicator::new(me, standing.applied.clone(), settings.replication);
-    let seals = Seals::open(disk.as_ref())?;
+    let fences = Fences::open(disk.as_ref())?;
     let malformed = |source| Error::Malformed { what: "list of discarded writes", source };
-    let voids = Voids::decode(records.table.get(VOIDS_ROW)?).map_err(malformed)?;
-    let recently = Recently::after(replicator.applied().clone());
-    let places = super::Places::new(settings.table.hash_seed, seals, records.progress.clone());
+    let rollback = Rollback::decode(records.table.get(ROLLBACK_ROW)?).map_err(malformed)?;
+    let recently = RecentWrites::after(replicator.applied().clone());
+    let failover = super::FailoverState::new(settings.table.hash_seed, fences, records.progress.clone());
     let mut member = Member {
         identity,
         me,
@@ -89,21 +89,21 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         },
         exchange: exchange(recently, settings.table.hash_seed),
         state_transfer,
-        places,
-        upkeep: super::Upkeep { voids, ..upkeep(super::Retention::new(stored), disk_repair) },
+        failover,
+        upkeep: super::Upkeep { rollback, ..upkeep(super::Retention::new(stored), disk_repair) },
         settings,
     };
     begin(&mut member, &recovery.damage, &held);
     Ok(member)
 }
 
-fn exchange(recently: Recently, random: u64) -> super::Exchange {
+fn exchange(recently: RecentWrites, random: u64) -> super::Exchange {
     super::Exchange {
         popped_twice: Default::default(),
         requests: super::Requests::beginning_at(random),
         ack_waiters: super::AckWaiters::default(),
         answers: super::Answers::default(),
-        answered: super::Answered::default(),
+        answered: super::ReplyCache::default(),
         forwarding: super::Forwarding::of_process(random),
         waiters: super::Waiters::default(),
         recently,
@@ -115,13 +115,13 @@ fn exchange(recently: Recently, random: u64) -> super::Exchange {
 fn begin(member: &mut Member, damage: &[lc_journal::Damage], held: &Held) {
     member.records.count_ends(ENDS_COUNTED);
     member.begin_with_damage(damage, held);
-    member.tell_placement();
+    member.report_placement();
     member.tell_regions();
-    member.tell_leases();
+    member.update_lease_peers();
     member.exchange.answered.resume(&member.write_path.journal, member.me, member.write_path.last_seq);
-    member.begin_behind_void();
-    member.give_back_void();
-    member.tell_journal(lc_repl::Time::ZERO);
+    member.skip_discarded_seqs();
+    member.roll_back_discarded();
+    member.report_journal(lc_repl::Time::ZERO);
 }
 
 /// The part of the journal whose entries are in the rows, too. Where rows are missing, the journal may be the only place that has an entry.
@@ -141,7 +141,7 @@ fn upkeep(retention: super::Retention, disk_repair: super::DiskRepair) -> super:
         disk_repair,
         room: super::Room::default(),
         flushes: super::Flushes::default(),
-        voids: Voids::default(),
+        rollback: Rollback::default(),
         evicted_ms: 0,
     }
 }
@@ -152,7 +152,7 @@ fn counters(disk_repair: &super::DiskRepair, entries_replayed: u64, journal_cut_
     Counters {
         entries_replayed,
         journal_cut_bytes,
-        unreadable_stretches: disk_repair.stretches_at_opening(),
+        unreadable_stretches: disk_repair.gaps_at_opening(),
         files_put_aside,
         bytes_put_aside,
         alarms: u64::from(files_put_aside > 0),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lc_core::NodeId;
 use lc_crdt::{Entry, Op, Rows, forget_row};
-use lc_db::{Among, Demand, Work, held_here};
+use lc_db::{Among, ReadRequirement, Work, held_here};
 use lc_repl::Digests;
 
 use super::Member;
@@ -58,10 +58,10 @@ impl Member {
     }
 
     /// Whether a peer may be asked this: the question alone reveals the keys, and tables may have changed since it was made.
-    pub(super) fn may_be_asked(&self, peer: NodeId, demand: &Demand) -> bool {
-        match &demand.quorum {
-            Some(_) => self.may_have(peer, &demand.keys).is_ok(),
-            None => demand.work.as_ref().is_some_and(|work| self.may_answer(peer, work).is_ok()),
+    pub(super) fn may_be_asked(&self, peer: NodeId, requirement: &ReadRequirement) -> bool {
+        match &requirement.quorum {
+            Some(_) => self.may_have(peer, &requirement.keys).is_ok(),
+            None => requirement.work.as_ref().is_some_and(|work| self.may_answer(peer, work).is_ok()),
         }
     }
 
@@ -78,7 +78,7 @@ impl Member {
         }
         if self.tables.restricted().is_empty() {
             // A node that has not heard of a take-over still counts writes that are void here.
-            let placement = if self.tables.homes().voids.is_empty() { 0 } else { self.tables.placement_version() };
+            let placement = if self.tables.homes().discards.is_empty() { 0 } else { self.tables.placement_version() };
             return Digests { placement, ..Digests::of_all(all.0) };
         }
         let peers = self.settings.peers.iter();
@@ -97,7 +97,7 @@ impl Member {
             rows.push((Bytes::copy_from_slice(row), value.clone()));
             rows.len() < ROWS_AT_ONCE
         });
-        if scanned.is_err() && self.rot_was_met() {
+        if scanned.is_err() && self.met_corruption() {
             return;
         }
         let ends = rows.len() < ROWS_AT_ONCE;

@@ -89,7 +89,7 @@ impl Member {
         seed: u64,
         at: &[Address],
     ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        let decided = self.decide_stamped(HlcClock::of_wall, wall_ms, seed, &mut |txn| {
+        let decided = self.execute_stamped(HlcClock::of_wall, wall_ms, seed, &mut |txn| {
             let mut rewritten = 0;
             for at in at {
                 match txn.rewrite(at) {

@@ -226,7 +226,7 @@ impl StateTransfer {
 
 impl Member {
     /// Whether a state transfer is in progress, or transferred records are waiting for their flush.
-    pub fn is_filling(&self) -> bool {
+    pub fn is_transferring(&self) -> bool {
         self.state_transfer.ranges.progress().is_some()
             || !self.state_transfer.waiting.is_empty()
             || !self.state_transfer.flushed.is_empty()
@@ -296,7 +296,7 @@ impl Member {
 
     /// The version vector of the rows of these keys, if it is the same for all of them. Quorum reads need it to join rows.
     pub(super) fn covered_of<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<VersionVector> {
-        if self.are_given_back(keys) {
+        if self.are_rolled_back(keys) {
             return None;
         }
         let applied = self.state_transfer.standing(self.replicator.applied());
@@ -304,13 +304,13 @@ impl Member {
     }
 
     /// Whether the records of these keys were rolled back after a failover, and have not been fetched from another region yet.
-    fn are_given_back<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
-        self.records.given_back && keys.iter().any(|key| self.records.missing.has(key.as_ref()))
+    fn are_rolled_back<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
+        self.records.rolled_back && keys.iter().any(|key| self.records.missing.has(key.as_ref()))
     }
 
     /// How far the rows of these keys are ahead of the applied vector; `None`: they are not.
     pub(super) fn beyond<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<Beyond> {
-        if !self.state_transfer.ranges.is_uneven() && !self.are_given_back(keys) {
+        if !self.state_transfer.ranges.is_uneven() && !self.are_rolled_back(keys) {
             return None;
         }
         match self.covered_of(keys) {
@@ -335,7 +335,7 @@ impl Member {
     }
 
     /// Refuses writes while merged records are not durable yet.
-    pub(super) fn check_filling(&self) -> Result<(), lc_db::Error> {
+    pub(super) fn check_merges_durable(&self) -> Result<(), lc_db::Error> {
         if self.state_transfer.waiting.is_empty() || !self.state_transfer.is_merging() {
             return Ok(());
         }
@@ -346,7 +346,7 @@ impl Member {
     }
 
     /// Reports to peers where this journal's entries begin, and whether they should send any.
-    pub(super) fn tell_journal(&mut self, now: Time) {
+    pub(super) fn report_journal(&mut self, now: Time) {
         let begins_after = begins_after(&self.write_path.journal, &self.state_transfer.adopted);
         self.replicator.set_journal(now, JournalState { begins_after, paused: self.state_transfer.paused });
     }
@@ -399,7 +399,7 @@ impl Member {
         if self.state_transfer.ranges.is_uneven()
             && let Err(error) = self.state_transfer.ranges.settle(&mut self.records, self.replicator.applied())
         {
-            self.filling_failed(&error.to_string());
+            self.transfer_failed(&error.to_string());
         }
     }
 
@@ -438,7 +438,7 @@ impl Member {
                 AfterFlush::Adopt(applied) => {
                     self.counters.catch_ups += 1;
                     self.state_transfer.paused = false;
-                    self.tell_journal(now);
+                    self.report_journal(now);
                     self.replicate(now, Input::Adopted { applied }, out);
                 }
                 AfterFlush::Merged if !self.may_settle() => self.state_transfer.flushed.push(AfterFlush::Merged),
@@ -457,7 +457,9 @@ impl Member {
     /// will retry it.
     fn may_settle(&self) -> bool {
         let fits = self.has_room_for_pending(limits::ENTRY_BYTES_MAX);
-        fits && self.records.missing.is_empty() && self.health.decides().is_ok() && !self.upkeep.room.is_used_up()
+        fits && self.records.missing.is_empty()
+            && self.health.executes_writes().is_ok()
+            && !self.upkeep.room.is_used_up()
     }
 
     /// Rewrites one merged cell whose rows do not show which increments were reset. Handles one cell per tick.
@@ -472,12 +474,12 @@ impl Member {
                     // A region that stores the table has this cell too, and rewrites it.
                     return;
                 }
-                if let Err(error) = self.decide_op(deps, op) {
-                    self.filling_failed(&error.to_string());
+                if let Err(error) = self.execute_op(deps, op) {
+                    self.transfer_failed(&error.to_string());
                 }
             }
             Ok(None) => {}
-            Err(error) => self.filling_failed(&error.to_string()),
+            Err(error) => self.transfer_failed(&error.to_string()),
         }
     }
 
@@ -494,11 +496,11 @@ impl Member {
         }
         let waits = lacks.stranded || !self.records.missing.is_empty();
         let is_far_behind = self.is_far_behind(now, &lacks, !sources.is_empty());
-        self.tell_stranded(now, sources.is_empty());
+        self.report_unavailable_writes(now, sources.is_empty());
         if waits && self.state_transfer.is_comparing() || is_far_behind {
             // A comparison or a table's transfer can wait: its remaining records may be replaced by then, and the
             // records that it has received may depend on entries that never arrive.
-            self.state_transfer.ranges.give_up_filling();
+            self.state_transfer.ranges.abort_fill();
         }
         if self.state_transfer.ranges.progress().is_some() {
             if self.state_transfer.ranges.is_catching_up() {
@@ -511,7 +513,7 @@ impl Member {
                 }
                 let others = others.into_iter().filter(|node| !sources.contains(node));
                 self.state_transfer.ranges.set_sources(sources.iter().copied().chain(others).collect());
-            } else if self.is_mending() {
+            } else if self.is_repairing_disk() {
                 // The first sources may themselves be waiting for this node's records, while other sources have become reachable.
                 let sources = self.sources_of_missing();
                 if !sources.is_empty() {
@@ -541,7 +543,7 @@ impl Member {
         }
     }
 
-    fn is_mending(&self) -> bool {
+    fn is_repairing_disk(&self) -> bool {
         matches!(self.state_transfer.ranges.progress(), Some((Purpose::Mend(_), _)))
     }
 
@@ -558,7 +560,7 @@ impl Member {
             }
             if heard {
                 self.state_transfer.paused = false;
-                self.tell_journal(now);
+                self.report_journal(now);
             }
             return false;
         }
@@ -567,7 +569,7 @@ impl Member {
     }
 
     /// Reports missing writes that no reachable region can supply, once that has lasted longer than a restart.
-    fn tell_stranded(&mut self, now: Time, nobody_can: bool) {
+    fn report_unavailable_writes(&mut self, now: Time, nobody_can: bool) {
         let lasts = self.state_transfer.stranded_since.is_some_and(|since| now.saturating_sub(since) >= STRANDED_TOLD);
         self.health.strand((nobody_can && lasts).then_some(STRANDED_TEXT));
     }
@@ -625,7 +627,7 @@ impl Member {
     /// Ends a transfer that no region can continue under the current placements, if the missing entries are available instead.
     pub(super) fn leave_to_journal(&mut self, applied: &VersionVector) {
         if let Err(error) = self.state_transfer.ranges.leave_to_journal(&mut self.records, applied) {
-            self.filling_failed(&error.to_string());
+            self.transfer_failed(&error.to_string());
         }
     }
 
@@ -641,13 +643,13 @@ impl Member {
         };
         if purpose == Purpose::CatchUp {
             self.state_transfer.paused = empty;
-            self.tell_journal(now);
+            self.report_journal(now);
         }
         let bytes_per_second = self.settings.replication.catch_up_bytes_per_second;
         let settings = CatchUpSettings { bytes_per_second, ..CatchUpSettings::default() };
         let begun = self.lend(|ranges, here| ranges.begin(here, purpose, settings, sources, mode, random));
         if let Err(error) = begun {
-            self.filling_failed(&error.to_string());
+            self.transfer_failed(&error.to_string());
         }
     }
 
@@ -713,7 +715,7 @@ impl Member {
             }
         }
         if let Err(error) = outcome {
-            self.filling_failed(&error.to_string());
+            self.transfer_failed(&error.to_string());
         }
     }
 
@@ -727,7 +729,7 @@ impl Member {
         let bytes = adopted_bytes(&self.state_transfer.adopted);
         match self.records.get(ADOPTED_ROW) {
             Ok(old) => self.records.replace(ADOPTED_ROW.to_vec(), old.as_ref(), Some(bytes)),
-            Err(error) => return self.filling_failed(&error.to_string()),
+            Err(error) => return self.transfer_failed(&error.to_string()),
         }
         self.state_transfer.then(AfterFlush::Adopt(applied));
     }
@@ -746,8 +748,8 @@ impl Member {
         }
     }
 
-    fn filling_failed(&mut self, why: &str) {
-        if self.rot_was_met() {
+    fn transfer_failed(&mut self, why: &str) {
+        if self.met_corruption() {
             self.state_transfer.ranges.interrupted(&self.records);
             return;
         }
@@ -756,7 +758,7 @@ impl Member {
     }
 
     /// Executes a write of this one op with these dependencies, on the current rows.
-    fn decide_op(&mut self, deps: VersionVector, op: Op) -> Result<(), lc_db::Error> {
+    fn execute_op(&mut self, deps: VersionVector, op: Op) -> Result<(), lc_db::Error> {
         let dot = lc_core::Dot::new(self.me, self.write_path.next_seq);
         let hlc = self.write_path.clock.next(0);
         let deps = self.of_others(&deps);

@@ -121,13 +121,13 @@ impl Health {
     }
 
     /// Why no client's write is taken here, if so; peers' entries may be taken all the same.
-    pub fn decides(&self) -> Result<(), String> {
-        self.may_decide()?;
+    pub fn executes_writes(&self) -> Result<(), String> {
+        self.may_execute()?;
         self.caught_up()
     }
 
     /// Why no write is decided here, if so. A node that came back decides writes that others pass on, because no other node could.
-    pub(super) fn may_decide(&self) -> Result<(), String> {
+    pub(super) fn may_execute(&self) -> Result<(), String> {
         // Comes first, because peers also turn away a directory that is too old, and that refusal tells less.
         let stale = self.stale_data.as_ref().map_or(Ok(()), |why| Err(format!("this node refuses writes: {why}")));
         stale?;
@@ -280,7 +280,7 @@ impl Health {
         self.stranded = why;
     }
 
-    pub(super) fn forget_rot(&mut self) {
+    pub(super) fn forget_corruption(&mut self) {
         self.rot = None;
     }
 

@@ -107,7 +107,7 @@ impl Member {
     ) -> Result<(Reply, Option<Position>), lc_db::Error> {
         loop {
             let mut next = None;
-            let outcome = self.decide_stamped(HlcClock::next, wall_ms, seed, &mut |txn| {
+            let outcome = self.execute_stamped(HlcClock::next, wall_ms, seed, &mut |txn| {
                 let reply = run(txn)?;
                 next = txn.next_part();
                 Ok(reply)
@@ -119,17 +119,17 @@ impl Member {
         }
     }
 
-    pub(super) fn decide_stamped(
+    pub(super) fn execute_stamped(
         &mut self,
         stamp: fn(&mut HlcClock, u64) -> Hlc,
         wall_ms: u64,
         seed: u64,
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
     ) -> Result<(Reply, Option<Position>), lc_db::Error> {
-        self.health.may_decide().map_err(lc_db::Error::Unavailable)?;
-        self.check_filling()?;
-        self.check_room()?;
-        self.upkeep.voids.check_skipped()?;
+        self.health.may_execute().map_err(lc_db::Error::Unavailable)?;
+        self.check_merges_durable()?;
+        self.check_space()?;
+        self.upkeep.rollback.check_skipped()?;
         let dot = Dot::new(self.me, self.write_path.next_seq);
         let wall_ms = self.clocks.right(wall_ms);
         let hlc = stamp(&mut self.write_path.clock, wall_ms);
@@ -162,7 +162,7 @@ impl Member {
                 continue;
             }
             let checked = self.check_residency(&ops).and_then(|()| self.check_primary_at_end(&ops));
-            if let Err(error) = checked.and_then(|()| self.check_room_for(&ops)) {
+            if let Err(error) = checked.and_then(|()| self.check_space_for(&ops)) {
                 self.records.undo();
                 return Err(error);
             }
@@ -260,7 +260,7 @@ impl Member {
                 let vector = self.write_path.unsynced.synced(durable);
                 self.counters.syncs += 1;
                 self.journal_waits(None);
-                self.tell_placement();
+                self.report_placement();
                 self.replicate(now, Input::Durable { durable: vector }, out);
                 self.release_answers(durable, out);
                 Ok(durable)

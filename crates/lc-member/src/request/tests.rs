@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_core::NodeId;
-use lc_db::{Demand, Error, Expiry, Promise, Reply, Source, Txn};
+use lc_db::{AckRequirement, Error, Expiry, ReadRequirement, Reply, Source, Txn};
 use lc_env::MemoryDisk;
 use lc_policy::{Ack, Copies};
 use lc_store::MemoryStore;
@@ -43,11 +43,11 @@ fn receipt(request: &Request) -> lc_db::Receipt {
 #[test]
 fn a_command_runs_again_once_what_it_needs_has_come() {
     let (mut request, member) = (Request::new(PATIENCE), member());
-    let demand = |request: &mut Request, ticket| request.demand(Demand::default(), |_| ticket);
-    assert_eq!(demand(&mut request, Some(Ticket(3))), Err(Error::Later));
+    let require = |request: &mut Request, ticket| request.require(ReadRequirement::default(), |_| ticket);
+    assert_eq!(require(&mut request, Some(Ticket(3))), Err(Error::Later));
     assert!(request.asks(Ticket(3)) && !request.asks(Ticket(4)));
     request.settled(Settled::Here(delivered()));
-    assert_eq!(demand(&mut request, None), Ok(None), "the member is not asked again");
+    assert_eq!(require(&mut request, None), Ok(None), "the member is not asked again");
     let run = &mut |_: &lc_db::View<'_>| Ok(Reply::Nil);
     assert_eq!(request.read(&member, (WALL_MS, 1), &[b"k"], run), Ok(Reply::Nil));
     assert_eq!((receipt(&request).read, receipt(&request).waited_ms), (Source::Local, 7));
@@ -62,7 +62,7 @@ fn another_regions_answer_is_the_reply_and_part_of_the_session() {
     let mut seen = lc_core::VersionVector::new();
     seen.raise(lc_core::ReplicaId(2), 9);
     request.settled(Settled::Answered(Reply::Int(5), Delivered { seen: seen.clone(), ..delivered() }));
-    assert_eq!(request.demand(Demand::default(), |_| panic!("it was answered")), Ok(Some(Reply::Int(5))));
+    assert_eq!(request.require(ReadRequirement::default(), |_| panic!("it was answered")), Ok(Some(Reply::Int(5))));
     assert_eq!(request.take_seen(), seen);
     assert_eq!(
         (receipt(&request).read, receipt(&request).regions),
@@ -74,13 +74,13 @@ fn another_regions_answer_is_the_reply_and_part_of_the_session() {
 fn what_cannot_be_had_is_the_commands_error() {
     let mut request = Request::new(PATIENCE);
     request.settled(Settled::Failed(Error::Stale("old".to_owned())));
-    assert_eq!(request.demand(Demand::default(), |_| None), Err(Error::Stale("old".to_owned())));
+    assert_eq!(request.require(ReadRequirement::default(), |_| None), Err(Error::Stale("old".to_owned())));
 }
 
 #[test]
 fn a_reply_leaves_once_it_is_durable_and_held() {
     let (mut request, mut member) = (Request::new(PATIENCE), member());
-    request.promise(two_regions());
+    request.ack_requirement(two_regions());
     set(&mut request, &mut member, 10).unwrap();
     let ticket = request.hold.expect("another region has to hold it");
     assert!(request.holds(ticket) && !request.may_leave(member.appended()));
@@ -106,15 +106,15 @@ fn the_reply_to_a_repeated_request_waits_for_the_copies_of_the_earlier_one() {
     let (mut request, mut member) = (Request::new(PATIENCE), member());
     set(&mut request, &mut member, 10).unwrap();
     for (has_id, waits) in [(true, true), (false, false)] {
-        request.promise(Promise { has_id, ..two_regions() });
+        request.ack_requirement(AckRequirement { has_id, ..two_regions() });
         let told_again = |member: &mut Member| member.write(1, 1, &mut |_| Ok(Reply::OK));
         request.write(&mut member, Duration::ZERO, told_again).unwrap();
         assert_eq!(request.take_hold().is_some(), waits);
     }
 }
 
-fn two_regions() -> Promise {
-    Promise { ack: Ack::All, copies: Copies::Regions(2), timeout_ms: 1000, among: None, has_id: false }
+fn two_regions() -> AckRequirement {
+    AckRequirement { ack: Ack::All, copies: Copies::Regions(2), timeout_ms: 1000, among: None, has_id: false }
 }
 
 #[test]

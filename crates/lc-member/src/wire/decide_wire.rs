@@ -5,7 +5,7 @@ use lc_core::limits;
 use lc_core::wire::{Malformed, Reader};
 use lc_db::{ForwardedWrite, Reply};
 
-use super::{Answer, Decided, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
+use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
 
 pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
     let WriteRequest { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = decide;
@@ -70,19 +70,19 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
     })
 }
 
-pub(super) fn of_outcome(by: u64, outcome: &Decided) -> OutcomeMessage {
+pub(super) fn of_outcome(by: u64, outcome: &ForwardOutcome) -> OutcomeMessage {
     let message = OutcomeMessage { by, ..OutcomeMessage::default() };
     match outcome {
-        Decided::Reply { reply, entry, held_by } => OutcomeMessage {
+        ForwardOutcome::Reply { reply, entry, held_by } => OutcomeMessage {
             reply: Some(encoded(|out| reply.encode(out))),
             entry: pairs(entry),
             held_by: (*held_by).into(),
             ..message
         },
-        Decided::NotHere { why, attempt } => {
+        ForwardOutcome::NotHere { why, attempt } => {
             OutcomeMessage { not_here: Some(why.clone()), attempt: *attempt, ..message }
         }
-        Decided::Unknown => message,
+        ForwardOutcome::Unknown => message,
     }
 }
 
@@ -93,12 +93,12 @@ pub(super) fn decoded_outcome(message: OutcomeMessage) -> Result<Answer, FrameEr
             let reply = Reply::decode(&mut reader)?;
             reader.end("reply")?;
             let held_by = message.held_by.min(limits::REPLICAS_MAX as u32) as u16;
-            Decided::Reply { reply, entry: vector(&message.entry)?, held_by }
+            ForwardOutcome::Reply { reply, entry: vector(&message.entry)?, held_by }
         }
-        (None, Some(why)) => Decided::NotHere { why, attempt: message.attempt },
-        (None, None) => Decided::Unknown,
+        (None, Some(why)) => ForwardOutcome::NotHere { why, attempt: message.attempt },
+        (None, None) => ForwardOutcome::Unknown,
     };
-    Ok(Answer::Decided { by: message.by, outcome })
+    Ok(Answer::ForwardOutcome { by: message.by, outcome })
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -177,7 +177,9 @@ mod tests {
     use lc_db::{ForwardedWrite, Reply};
     use lc_policy::Ack;
 
-    use super::super::{Answer, Ask, Decided, Frame, Intent, Target, WriteRequest, decode, encode_answer, encode_ask};
+    use super::super::{
+        Answer, Ask, ForwardOutcome, Frame, Intent, Target, WriteRequest, decode, encode_answer, encode_ask,
+    };
 
     #[test]
     fn a_write_and_its_outcome_come_back() {
@@ -210,11 +212,11 @@ mod tests {
         assert_eq!(read, ask);
         let entry: VersionVector = [(ReplicaId(2), 9)].into_iter().collect();
         for outcome in [
-            Decided::Reply { reply: Reply::Int(3), entry, held_by: 2 },
-            Decided::NotHere { why: "eu-west decides".to_owned(), attempt: 3 },
-            Decided::Unknown,
+            ForwardOutcome::Reply { reply: Reply::Int(3), entry, held_by: 2 },
+            ForwardOutcome::NotHere { why: "eu-west decides".to_owned(), attempt: 3 },
+            ForwardOutcome::Unknown,
         ] {
-            let answer = Answer::Decided { by: 5, outcome };
+            let answer = Answer::ForwardOutcome { by: 5, outcome };
             let Ok(Frame::Answer { id: 41, answer: read }) = decode(encode_answer(41, &answer)) else { panic!("one") };
             assert_eq!(read, answer);
         }

@@ -1,8 +1,8 @@
 //! The bytes of the pulses by which nodes grant each other leases.
 
-use crate::{LeasePulse, Readiness};
+use crate::{LeaseHeartbeat, Readiness};
 
-pub(super) fn of(pulse: &LeasePulse) -> LeaseMessage {
+pub(super) fn of(pulse: &LeaseHeartbeat) -> LeaseMessage {
     LeaseMessage {
         process: pulse.sent.0,
         sent_ns: pulse.sent.1,
@@ -16,8 +16,8 @@ pub(super) fn of(pulse: &LeasePulse) -> LeaseMessage {
     }
 }
 
-pub(super) fn decoded(message: &LeaseMessage) -> LeasePulse {
-    LeasePulse {
+pub(super) fn decoded(message: &LeaseMessage) -> LeaseHeartbeat {
+    LeaseHeartbeat {
         sent: (message.process, message.sent_ns),
         taken: message.taken_of.map(|process| (process, message.taken_ns)),
         round: message.round,
@@ -57,11 +57,11 @@ pub(super) struct LeaseMessage {
 #[cfg(test)]
 mod tests {
     use super::super::{Frame, decode, encode_lease};
-    use crate::{LeasePulse, Readiness};
+    use crate::{LeaseHeartbeat, Readiness};
 
     #[test]
     fn a_pulse_comes_back() {
-        let pulse = LeasePulse {
+        let pulse = LeaseHeartbeat {
             sent: (7, 9),
             taken: Some((1 << 60, 3)),
             round: 2,
@@ -70,7 +70,7 @@ mod tests {
             readiness: Readiness::DiskLow,
             is_blocked: true,
         };
-        for pulse in [pulse, LeasePulse { taken: None, ..pulse }, LeasePulse::default()] {
+        for pulse in [pulse, LeaseHeartbeat { taken: None, ..pulse }, LeaseHeartbeat::default()] {
             assert!(matches!(decode(encode_lease(&pulse)), Ok(Frame::Lease(read)) if read == pulse));
         }
     }

@@ -1,7 +1,7 @@
 //! A member that one long operation blocks keeps its lease and grants leases. One that is stuck loses its lease.
 
 use lc_core::{Level, NodeId};
-use lc_db::{Error, Promise, Reply};
+use lc_db::{AckRequirement, Error, Reply};
 use lc_member::{FailoverStep, Settled};
 use lc_policy::{Ack, Copies, Homes, Policy, Table, Tables};
 
@@ -23,7 +23,7 @@ fn started(level: Level) -> Cluster {
 
 fn has_fenced(cluster: &mut Cluster, index: usize) -> bool {
     let now = cluster.now(index);
-    cluster.members[index].failover_steps(now).iter().any(|step| matches!(step, FailoverStep::Seal { .. }))
+    cluster.members[index].failover_steps(now).iter().any(|step| matches!(step, FailoverStep::Fence { .. }))
 }
 
 /// The ms until a peer fences the primary. Checks that the primary's lease has ended by then.
@@ -41,7 +41,7 @@ fn a_primary_keeps_its_lease_during_a_script_or_a_long_command() {
     for (level, blocker, ms) in [
         (Level::NEWEST, Blocker::Script, 70_000),
         (Level::NEWEST, Blocker::Command, 20_000),
-        (Level::TAKEOVERS, Blocker::Script, 5000),
+        (Level::FAILOVER, Blocker::Script, 5000),
     ] {
         let mut cluster = started(level);
         cluster.blocked.insert(HOME, blocker);
@@ -124,14 +124,19 @@ fn a_forwarded_write_to_a_stuck_primary_times_out() {
 #[test]
 fn the_time_of_a_long_write_does_not_count_towards_its_ack_timeout() {
     let mut cluster = started(Level::NEWEST);
-    let promise =
-        Promise { ack: Ack::Regions(2), copies: Copies::Regions(2), timeout_ms: 1000, among: None, has_id: false };
+    let ack_requirement = AckRequirement {
+        ack: Ack::Regions(2),
+        copies: Copies::Regions(2),
+        timeout_ms: 1000,
+        among: None,
+        has_id: false,
+    };
     let began = cluster.now(HOME);
     cluster.blocked.insert(HOME, Blocker::Script);
     cluster.pass(5000);
     cluster.set(HOME, "orders:1", "x").unwrap();
     let dot = cluster.members[HOME].last_dot();
-    cluster.members[HOME].hold(began, dot, promise);
+    cluster.members[HOME].hold(began, dot, ack_requirement);
     cluster.blocked.clear();
     cluster.pass(300);
     assert!(matches!(cluster.members[HOME].take_settled().as_slice(), [(_, Settled::Held(_))]));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::NodeId;
 use lc_crdt::{Address, Kind};
-use lc_db::{Demand, Expiry, Promise, Reply, Txn};
+use lc_db::{AckRequirement, Expiry, ReadRequirement, Reply, Txn};
 use lc_env::MemoryDisk;
 use lc_member::{Frame, Member, Outgoing, Peer, Settings, Ticket, wire};
 use lc_repl::Message;
@@ -185,17 +185,17 @@ impl Cluster {
     }
 
     /// Asks other members for what a command needs.
-    pub fn demand(&mut self, index: usize, demand: Demand) -> Option<Ticket> {
+    pub fn require(&mut self, index: usize, requirement: ReadRequirement) -> Option<Ticket> {
         let (now, mut out) = (self.now(index), Vec::new());
-        let ticket = self.members[index].demand(now, demand, &mut out);
+        let ticket = self.members[index].require(now, requirement, &mut out);
         self.send(index, out);
         ticket
     }
 
     /// Makes a member's last write wait for copies.
-    pub fn hold(&mut self, index: usize, promise: Promise) -> Ticket {
+    pub fn hold(&mut self, index: usize, ack_requirement: AckRequirement) -> Ticket {
         let (now, dot) = (self.now(index), self.members[index].last_dot());
-        self.members[index].hold(now, dot, promise)
+        self.members[index].hold(now, dot, ack_requirement)
     }
 
     pub fn set_until(&mut self, index: usize, key: &str, value: &str, end_ms: u64) -> Result<(), String> {

@@ -62,5 +62,5 @@ fn what_came_before_the_far_stamp_is_taken_and_nothing_behind_it() {
     let mut member = member();
     let stamps = [(1, NOON_MS), (2, NOON_MS + HOUR_MS), (3, NOON_MS)];
     assert_eq!(receive(&mut member, NOON_MS, &stamps), 1);
-    assert_eq!(member.health().decides(), Ok(()), "a peer's clock is no reason to stop here");
+    assert_eq!(member.health().executes_writes(), Ok(()), "a peer's clock is no reason to stop here");
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use lc_core::{Level, ReplicaId};
-use lc_db::{Demand, Error, ForwardedWrite, Reply, Work};
+use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work};
 use lc_member::{Settled, Ticket};
-use lc_policy::{Homes, Placement, Policy, Table, Tables, Void};
+use lc_policy::{DiscardedRange, Homes, Placement, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
 use crate::homes::{AFAR, HOME, adopt, ask, forwarded, reply, table, tables, three_regions};
@@ -42,9 +42,13 @@ fn replies(cluster: &mut Cluster, index: usize) -> Vec<Reply> {
 }
 
 fn ask_after(cluster: &mut Cluster, previous: Ticket, line: &str) -> Option<Ticket> {
-    let demand = Demand { wait_ms: 2000, work: Some(Work::Write(Box::new(forwarded(line)))), ..Demand::default() };
+    let requirement = ReadRequirement {
+        wait_ms: 2000,
+        work: Some(Work::Write(Box::new(forwarded(line)))),
+        ..ReadRequirement::default()
+    };
     let (now, mut out) = (cluster.now(AFAR), Vec::new());
-    let ticket = cluster.members[AFAR].forward_after(now, demand, previous, &mut out);
+    let ticket = cluster.members[AFAR].forward_after(now, requirement, previous, &mut out);
     cluster.send(AFAR, out);
     ticket
 }
@@ -259,8 +263,9 @@ fn a_primary_that_lacks_a_record_runs_no_part_of_a_transaction() {
     run_at(&mut cluster, HOME, &forwarded("SET orders:bob 500")).unwrap();
     cluster.pass(20);
     let back = tables(4, "home(region-0)", &[]);
-    let voids = BTreeMap::from([("orders".to_owned(), vec![Void { replica: ReplicaId(1), after: 1, upto: 1000 }])]);
-    let homes = Homes { voids, ..back.homes().clone() };
+    let discards =
+        BTreeMap::from([("orders".to_owned(), vec![DiscardedRange { replica: ReplicaId(1), after: 1, upto: 1000 }])]);
+    let homes = Homes { discards, ..back.homes().clone() };
     adopt(&mut cluster, back.decided_by(homes));
     let commands = [forwarded("DECR orders:ann").commands, forwarded("INCR orders:bob").commands].concat();
     let transfer = ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() };

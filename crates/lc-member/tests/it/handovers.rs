@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lc_core::{Level, NodeId};
-use lc_db::Promise;
+use lc_db::AckRequirement;
 use lc_member::Settled;
 use lc_policy::{
     Ack, Cause, Copies, Excluded, Handover, Homes, Move, Policy, PrimaryStep, Table, Tables, TemporaryPrimary,
@@ -124,9 +124,14 @@ fn a_copy_on_an_excluded_peer_acknowledges_nothing() {
     let mut cluster = started(3, Homes { witnesses, ..Homes::default() });
     cluster.unlink(2);
     cluster.set(PRIMARY, "orders:1", "x").unwrap();
-    let promise =
-        Promise { ack: Ack::Regions(2), copies: Copies::Regions(2), timeout_ms: 500, among: None, has_id: false };
-    cluster.hold(PRIMARY, promise);
+    let ack_requirement = AckRequirement {
+        ack: Ack::Regions(2),
+        copies: Copies::Regions(2),
+        timeout_ms: 500,
+        among: None,
+        has_id: false,
+    };
+    cluster.hold(PRIMARY, ack_requirement);
     cluster.pass(600);
     assert_eq!(cluster.get(1, "orders:1").as_deref(), Some("x"));
     assert!(matches!(cluster.members[PRIMARY].take_settled()[..], [(_, Settled::NotHeld(..))]));

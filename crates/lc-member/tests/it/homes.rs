@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_db::{Demand, Error, ForwardedWrite, Promise, Reply, Work};
+use lc_db::{AckRequirement, Error, ForwardedWrite, ReadRequirement, Reply, Work};
 use lc_member::{Settled, Ticket};
-use lc_policy::{Ack, Copies, Homes, Policy, Preparing, Table, Tables, Void};
+use lc_policy::{Ack, Copies, DiscardedRange, Homes, Policy, Preparing, Table, Tables};
 
 use crate::cluster::Cluster;
 
@@ -48,8 +48,9 @@ pub fn forwarded(line: &str) -> ForwardedWrite {
 }
 
 pub fn ask(cluster: &mut Cluster, from: usize, write: ForwardedWrite) -> Option<Ticket> {
-    let demand = Demand { wait_ms: 2000, work: Some(Work::Write(Box::new(write))), ..Demand::default() };
-    cluster.demand(from, demand)
+    let requirement =
+        ReadRequirement { wait_ms: 2000, work: Some(Work::Write(Box::new(write))), ..ReadRequirement::default() };
+    cluster.require(from, requirement)
 }
 
 /// The reply to a write that another node decides, after at most this long.
@@ -99,13 +100,18 @@ fn a_write_that_is_void_is_never_acknowledged_and_the_next_ones_come_behind_it()
     let mut cluster = three_regions();
     cluster.cut_off = Some(HOME);
     cluster.set(HOME, "orders:1", "x").unwrap();
-    let promise =
-        Promise { ack: Ack::Regions(2), copies: Copies::Regions(2), timeout_ms: 9000, among: None, has_id: false };
-    let ticket = cluster.hold(HOME, promise);
-    let void = Void { replica: ReplicaId(1), after: 0, upto: 1000 };
+    let ack_requirement = AckRequirement {
+        ack: Ack::Regions(2),
+        copies: Copies::Regions(2),
+        timeout_ms: 9000,
+        among: None,
+        has_id: false,
+    };
+    let ticket = cluster.hold(HOME, ack_requirement);
+    let discard = DiscardedRange { replica: ReplicaId(1), after: 0, upto: 1000 };
     let next = tables(3, "home(region-1)", &[]);
-    let voids = BTreeMap::from([("orders".to_owned(), vec![void])]);
-    let homes = Homes { voids, ..next.homes().clone() };
+    let discards = BTreeMap::from([("orders".to_owned(), vec![discard])]);
+    let homes = Homes { discards, ..next.homes().clone() };
     adopt(&mut cluster, next.decided_by(homes));
     let settled = cluster.members[HOME].take_settled();
     assert!(matches!(settled.as_slice(), [(held, Settled::Failed(Error::Unknown(_)))] if *held == ticket));

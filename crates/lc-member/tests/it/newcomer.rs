@@ -56,7 +56,7 @@ fn a_node_that_does_not_know_its_place_yet_answers_nobody() {
     cluster.pass(500);
     let member = &mut cluster.members[NEWCOMER];
     member.set_peers(Vec::new(), Vec::new());
-    member.await_place();
+    member.await_membership();
     member.wait_with_writes(Some("nobody was heard".to_owned()));
     cluster.pass(10_000);
     let why = refusal(&cluster, NEWCOMER).expect("it has no place");
@@ -65,7 +65,7 @@ fn a_node_that_does_not_know_its_place_yet_answers_nobody() {
     let member = &mut cluster.members[NEWCOMER];
     member.set_peers(vec![peer(ELSEWHERE, "region-0"), peer(NEIGHBOUR, "region-1")], Vec::new());
     member.wait_with_writes(None);
-    member.take_place();
+    member.confirm_membership();
     assert!(refusal(&cluster, NEWCOMER).is_some(), "its neighbour has records");
     cluster.link(NEWCOMER);
     cluster.pass(5000);
@@ -75,9 +75,9 @@ fn a_node_that_does_not_know_its_place_yet_answers_nobody() {
 #[test]
 fn a_node_that_is_the_first_of_its_region_answers_once_it_knows_so() {
     let mut cluster = two_in_one_region();
-    cluster.members[ELSEWHERE].await_place();
+    cluster.members[ELSEWHERE].await_membership();
     assert!(refusal(&cluster, ELSEWHERE).is_some());
-    cluster.members[ELSEWHERE].take_place();
+    cluster.members[ELSEWHERE].confirm_membership();
     assert_eq!(refusal(&cluster, ELSEWHERE), None);
 }
 

@@ -50,7 +50,7 @@ fn nobody_complains(cluster: &Cluster) {
     for member in &cluster.members {
         let health = member.health();
         assert_eq!(member.diverged().count(), 0);
-        assert_eq!((health.last_alarm(), health.rotten(), health.decides()), (None, None, Ok(())));
+        assert_eq!((health.last_alarm(), health.rotten(), health.executes_writes()), (None, None, Ok(())));
     }
 }
 

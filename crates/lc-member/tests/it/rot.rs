@@ -343,7 +343,7 @@ fn entries_that_come_for_what_is_lost_are_taken_and_are_in_effect_once_it_is_men
     }
     scene.start(1);
     scene.settle();
-    assert!(scene.member(1).health().decides().is_ok());
+    assert!(scene.member(1).health().executes_writes().is_ok());
     let counts = scene.member(1).snapshot().counters;
     assert!(counts.rebuilds >= 1 && counts.mends >= 1, "{counts:?}");
     assert_eq!(scene.rows(1), scene.rows(2));
@@ -421,7 +421,7 @@ fn a_crash_between_any_two_steps_leaves_nothing_wrong() {
         scene.start(1);
         scene.settle();
         assert_eq!((scene.rows(1), scene.refused(1)), (scene.rows(2), 0), "after {steps} steps");
-        assert!(scene.member(1).health().decides().is_ok());
+        assert!(scene.member(1).health().executes_writes().is_ok());
         scene.stop(1);
     }
 }
@@ -735,7 +735,7 @@ fn a_crash_between_any_two_steps_of_a_start_leaves_nothing_wrong() {
             scene.start(1);
             scene.settle();
             assert_eq!((scene.rows(1), scene.refused(1)), (scene.rows(2), 0), "{what} after {steps} steps");
-            assert!(scene.member(1).health().decides().is_ok());
+            assert!(scene.member(1).health().executes_writes().is_ok());
             scene.stop(1);
         }
     }

@@ -1,7 +1,7 @@
 //! A write with `ack=zones(2)` waits for a node in another zone of its own region, and for no other node.
 
 use lc_core::NodeId;
-use lc_db::{Error, Promise};
+use lc_db::{AckRequirement, Error};
 use lc_member::{Peer, Settled};
 use lc_policy::{Ack, Copies};
 
@@ -30,8 +30,8 @@ fn cluster() -> Cluster {
     cluster
 }
 
-fn promise(timeout_ms: u64) -> Promise {
-    Promise { ack: Ack::Zones(2), copies: Copies::Zones(2), timeout_ms, among: None, has_id: false }
+fn ack_requirement(timeout_ms: u64) -> AckRequirement {
+    AckRequirement { ack: Ack::Zones(2), copies: Copies::Zones(2), timeout_ms, among: None, has_id: false }
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn a_write_is_acknowledged_once_another_zone_has_it() {
     let mut cluster = cluster();
     cluster.cut_off = Some(OTHER_ZONE);
     cluster.set(DECIDER, "order", "7").unwrap();
-    let ticket = cluster.hold(DECIDER, promise(60_000));
+    let ticket = cluster.hold(DECIDER, ack_requirement(60_000));
     cluster.pass(1000);
     assert_eq!(cluster.get(SAME_ZONE, "order").as_deref(), Some("7"));
     assert_eq!(cluster.get(OTHER_REGION, "order").as_deref(), Some("7"));
@@ -57,7 +57,7 @@ fn a_write_that_no_other_zone_has_in_time_says_how_many_have_it() {
     let mut cluster = cluster();
     cluster.cut_off = Some(OTHER_ZONE);
     cluster.set(DECIDER, "order", "7").unwrap();
-    cluster.hold(DECIDER, promise(300));
+    cluster.hold(DECIDER, ack_requirement(300));
     cluster.pass(1000);
     let settled = cluster.members[DECIDER].take_settled();
     let [(_, Settled::NotHeld(error, delivered))] = settled.as_slice() else { panic!("one write is settled") };
@@ -72,7 +72,7 @@ fn a_neighbour_whose_zone_is_unknown_does_not_count() {
     let peer = |index: usize| Peer { node: NodeId(index as u16 + 1), region: "region-0".to_owned(), zone: None };
     cluster.members[DECIDER].set_peers([SAME_ZONE, OTHER_REGION, OTHER_ZONE].map(peer).to_vec(), Vec::new());
     cluster.set(DECIDER, "order", "7").unwrap();
-    cluster.hold(DECIDER, promise(300));
+    cluster.hold(DECIDER, ack_requirement(300));
     cluster.pass(1000);
     assert!(matches!(cluster.members[DECIDER].take_settled().as_slice(), [(_, Settled::NotHeld(..))]));
 }

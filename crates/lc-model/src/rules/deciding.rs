@@ -27,10 +27,10 @@ impl Rules {
     }
 
     /// R1 with the lease of R2.
-    pub fn may_decide<const N: usize>(&self, w: &World<N>, region: usize) -> Option<Claim> {
+    pub fn may_execute<const N: usize>(&self, w: &World<N>, region: usize) -> Option<Claim> {
         let claim = self.claim(w, region)?;
         let mine = &w.regions[region];
-        only_if(mine.sealed < claim.epoch || self.makes(Mistake::OwnSealIgnored))?;
+        only_if(mine.fenced < claim.epoch || self.makes(Mistake::OwnFenceIgnored))?;
         let takes = |epoch_min: u8| epoch_min <= claim.epoch || self.makes(Mistake::LeaseWithoutEpoch);
         let answers = mine.granted.iter().filter(|grant| grant.ticks > 0 && takes(grant.epoch_min)).count();
         only_if(self.manual || 1 + answers > N / 2)?;
@@ -39,7 +39,7 @@ impl Rules {
 
     /// The home decides a write whose id its chain does not hold, or the hand-over. An epoch's first entry opens it (R6).
     pub fn decide<const N: usize>(&self, w: &World<N>, home: usize, op: Op) -> Option<World<N>> {
-        let Claim { epoch, begin } = self.may_decide(w, home)?;
+        let Claim { epoch, begin } = self.may_execute(w, home)?;
         let (mine, known) = (&w.regions[home], w.known(home));
         if !mine.has(first_of(epoch)) {
             return Some(
@@ -65,18 +65,18 @@ impl Rules {
     fn is_marked<const N: usize>(&self, w: &World<N>, home: usize, op: Op) -> bool {
         let mine = &w.regions[home];
         let searched = if self.makes(Mistake::StrandedMarksCount) { mine.held() } else { mine.rows };
-        let knows = |number: u8| !self.makes(Mistake::MarksNotReplicated) || w.decider(number) == home as u8;
+        let knows = |number: u8| !self.makes(Mistake::MarksNotReplicated) || w.primary(number) == home as u8;
         numbers(searched).any(|number| w.entries[number as usize].op == op && knows(number))
     }
 
     fn create<const N: usize>(&self, next: &mut World<N>, home: usize, number: u8, entry: Entry) {
-        let decider = &mut next.deciders[epoch_of(number) as usize - 1];
+        let primary = &mut next.primaries[epoch_of(number) as usize - 1];
         let is_taken = next.entries[number as usize].op != Op::Nothing;
-        if is_taken || (*decider != NONE && *decider != home as u8) {
+        if is_taken || (*primary != NONE && *primary != home as u8) {
             next.flaw = Some("two regions decided in one epoch");
             return;
         }
-        *decider = home as u8;
+        *primary = home as u8;
         next.entries[number as usize] = entry;
         self.apply(next, home, number);
     }
@@ -86,10 +86,10 @@ impl Rules {
         let (mine, known) = (&w.regions[region], w.known(region));
         let has_gap = w.entries[number as usize].prev > mine.last();
         only_if(number > mine.last() && !has_gap && !self.is_witness::<N>(region))?;
-        // A sealed region takes nothing until the catalogue has ended that epoch, because the `last` that it reported must stay true.
-        let awaited = if self.makes(Mistake::SealedTakesOlder) { epoch_of(number) } else { mine.sealed };
-        let is_open = epoch_of(number) > mine.sealed || (awaited < known.epoch && known.counts(number));
-        only_if(is_open || self.makes(Mistake::SealedTakesMore))?;
+        // A fenced region takes nothing until the catalogue has ended that epoch, because the `last` that it reported must stay true.
+        let awaited = if self.makes(Mistake::FencedTakesOlder) { epoch_of(number) } else { mine.fenced };
+        let is_open = epoch_of(number) > mine.fenced || (awaited < known.epoch && known.counts(number));
+        only_if(is_open || self.makes(Mistake::FencedTakesMore))?;
         Some(w.with(|next| self.apply(next, region, number)))
     }
 

@@ -30,7 +30,7 @@ impl Rules {
         let ticks = if self.makes(Mistake::LeaseFromAnswer) { self.lease + 2 } else { self.lease };
         Some(w.with(|next| {
             next.regions[to].promised[from] = if self.makes(Mistake::NoMargin) { self.lease } else { self.promise };
-            next.regions[from].granted[to] = Grant { ticks, epoch_min: w.regions[to].sealed + 1 };
+            next.regions[from].granted[to] = Grant { ticks, epoch_min: w.regions[to].fenced + 1 };
         }))
     }
 
@@ -42,8 +42,8 @@ impl Rules {
         mine.granted = [Grant::default(); N];
         mine.promised = [if self.makes(Mistake::PromiseForgotten) { 0 } else { self.promise }; N];
         mine.promised[region] = 0;
-        if self.makes(Mistake::SealForgotten) {
-            mine.sealed = 0;
+        if self.makes(Mistake::FenceForgotten) {
+            mine.fenced = 0;
         }
         if self.makes(Mistake::RoundForgotten) {
             mine.round = 0;

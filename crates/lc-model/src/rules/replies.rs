@@ -13,14 +13,14 @@ impl Rules {
         let on_chain = self.makes(Mistake::RetryAnsweredAtOnce) && mine.has(number);
         let aside = self.makes(Mistake::StrandedMarksCount) && mine.stranded & bit(number) != 0;
         only_if((on_chain || aside) && w.writes() & !w.told & bit(number) != 0)?;
-        only_if(self.may_decide(w, home)?.epoch > epoch_of(number))?;
+        only_if(self.may_execute(w, home)?.epoch > epoch_of(number))?;
         Some(w.with(|next| next.told |= bit(number)))
     }
 
     /// The first half of a strong read: the home notes its epoch and reads the rows.
     pub fn read_rows<const N: usize>(&self, w: &World<N>, region: usize) -> Option<World<N>> {
         let epoch = self.claim(w, region)?.epoch;
-        only_if(!self.makes(Mistake::LeaseBeforeRows) || self.may_decide(w, region).is_some())?;
+        only_if(!self.makes(Mistake::LeaseBeforeRows) || self.may_execute(w, region).is_some())?;
         let mut next = w.spent(|left| &mut left.reads)?;
         next.read = Read { region: region as u8, epoch, rows: w.regions[region].rows, due: self.acknowledged(w) };
         Some(next)
@@ -33,7 +33,7 @@ impl Rules {
         let home = read.region as usize;
         let is_unchecked = self.makes(Mistake::ReadWithoutLease) || self.makes(Mistake::LeaseBeforeRows);
         let is_same = |epoch: u8| epoch == read.epoch || self.makes(Mistake::ReadAcrossEpochs);
-        only_if(is_unchecked || self.may_decide(w, home).is_some_and(|claim| is_same(claim.epoch)))?;
+        only_if(is_unchecked || self.may_execute(w, home).is_some_and(|claim| is_same(claim.epoch)))?;
         let rows = if self.makes(Mistake::LeaseBeforeRows) { w.regions[home].rows } else { read.rows };
         let shown = rows & w.writes();
         only_if(shown & !self.acknowledged(w) == 0 || self.makes(Mistake::ReadNotHeld))?;

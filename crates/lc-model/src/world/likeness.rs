@@ -17,10 +17,10 @@ impl<const N: usize> World<N> {
             history[from as usize..].iter().any(|version| [version.home, version.to].contains(&(region as u8)))
         };
         for (index, region) in self.regions.iter_mut().enumerate() {
-            if region.proposal.epoch < latest.epoch && region.sealed < latest.epoch {
+            if region.proposal.epoch < latest.epoch && region.fenced < latest.epoch {
                 region.proposal = Proposal::NONE;
             }
-            if region.sealed < history[0].epoch {
+            if region.fenced < history[0].epoch {
                 region.round = 0;
             }
             if !may_be_home(index, region.seen) {
@@ -59,9 +59,9 @@ impl<const N: usize> World<N> {
     fn seen_from(&self, region: usize) -> impl Hash + use<N> {
         let (mine, home, name) = (&self.regions[region], &self.regions[0], region as u8);
         let roles = self.history.map(|version| (version.home == name, version.to == name));
-        let disk = (mine.rows, mine.stranded, mine.sealed, mine.round, mine.proposal, mine.seen, self.seals[region]);
+        let disk = (mine.rows, mine.stranded, mine.fenced, mine.round, mine.proposal, mine.seen, self.fences[region]);
         let promises = (mine.promised[0], mine.granted[0], home.promised[region], home.granted[region]);
-        (disk, roles, self.deciders.map(|decider| decider == name), promises)
+        (disk, roles, self.primaries.map(|primary| primary == name), promises)
     }
 
     /// The same world with its regions renamed by their place in `order`.
@@ -72,11 +72,11 @@ impl<const N: usize> World<N> {
             granted: order.map(|index| region.granted[index]),
             ..region
         });
-        let deciders: [u8; EPOCHS as usize] = self.deciders.map(name);
+        let primaries: [u8; EPOCHS as usize] = self.primaries.map(name);
         let history =
             self.history.map(|version| Catalogue { home: name(version.home), to: name(version.to), ..version });
         let read = Read { region: name(self.read.region), ..self.read };
-        World { deciders, regions, history, seals: order.map(|index| self.seals[index]), read, ..self.clone() }
+        World { primaries, regions, history, fences: order.map(|index| self.fences[index]), read, ..self.clone() }
     }
 }
 

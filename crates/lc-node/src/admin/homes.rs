@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lc_catalogue::{Change, TakeOver};
+use lc_catalogue::{Change, Promotion};
 use lc_core::NodeId;
 use lc_policy::{Home, Table, Writers};
 use serde_json::{Value, json};
@@ -38,9 +38,9 @@ impl Node {
         self.propose(Change::Depose { of }).await?;
         let (began, last) = (self.now(), round(self));
         loop {
-            let take = TakeOver { of, round: last, table: Some(name.to_owned()), to: Some(to.clone()), accept_loss };
-            let refused = match self.preview(&Change::TakeOver(take.clone())) {
-                Ok(_) => match self.propose(Change::TakeOver(take)).await {
+            let take = Promotion { of, round: last, table: Some(name.to_owned()), to: Some(to.clone()), accept_loss };
+            let refused = match self.preview(&Change::Promotion(take.clone())) {
+                Ok(_) => match self.propose(Change::Promotion(take)).await {
                     Ok(_) => {
                         return Ok(
                             json!({ "table": name, "home": to, "instead_of": from, "accept_loss": accept_loss }),

@@ -58,7 +58,7 @@ impl Node {
             // The level proves it, even if a node is down now.
             Level::HANDOVER if self.tables().level() >= Level::HANDOVER => None,
             Level::HANDOVER => Some("failback and hash_tags can be chosen"),
-            Level::TAKEOVERS => Some("failover=auto and read=strong can be chosen"),
+            Level::FAILOVER => Some("failover=auto and read=strong can be chosen"),
             Level::HOMES => Some("tables can have a home"),
             Level::ZONES => Some("ack=zones(n) can be chosen"),
             _ => None,

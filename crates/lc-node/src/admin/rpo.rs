@@ -140,7 +140,7 @@ impl<'a> Sum<'a> {
 pub(crate) async fn ask_around(node: Arc<Node>) {
     while !node.stopping.load(Ordering::Relaxed) {
         tokio::time::sleep(EVERY).await;
-        if node.tables().level() >= Level::TAKEOVERS {
+        if node.tables().level() >= Level::FAILOVER {
             for peer in node.known().peers.clone() {
                 node.unheld_at(peer.node_id, 0).await;
             }

@@ -141,9 +141,9 @@ impl Node {
 
     /// The dials of a table that gets a home: unless the request says otherwise, another region takes its place when it is lost, if there are enough regions.
     fn with_failover(&self, policy: Policy, dials: &PolicyChange, topology: &Topology) -> Policy {
-        let is_able = self.tables().level() >= Level::TAKEOVERS;
+        let is_able = self.tables().level() >= Level::FAILOVER;
         let is_said = dials.failover.is_some();
-        if is_able && !is_said { policy.with_takeover(topology) } else { policy }
+        if is_able && !is_said { policy.with_auto_failover(topology) } else { policy }
     }
 
     /// Counts the values of a table's keys that its new merge rule would collapse; none if the change drains nothing.

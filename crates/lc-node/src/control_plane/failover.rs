@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lc_catalogue::{Change, Outcome, SealedAt, TakeOver};
+use lc_catalogue::{Change, FencedAt, Outcome, Promotion};
 use lc_core::NodeId;
 use lc_member::FailoverStep;
 
@@ -63,17 +63,17 @@ fn is_leader_lost(node: &Node) -> bool {
 async fn propose(node: &Node, step: FailoverStep) {
     let me = NodeId(node.config.node_id);
     let change = match step {
-        FailoverStep::Seal { of, round, replica, last, version } => {
+        FailoverStep::Fence { of, round, replica, last, version } => {
             tracing::warn!(
                 region = node.region_of(of.0),
                 node = of.0,
                 "a majority considers this primary failed; fencing it until the failover is complete"
             );
-            let has = SealedAt { last: (replica.0, last), version };
-            Change::Seal { node: me, of, round, has }
+            let has = FencedAt { last: (replica.0, last), version };
+            Change::Fence { node: me, of, round, has }
         }
-        FailoverStep::TakeOver { of, round } => {
-            Change::TakeOver(TakeOver { of, round, table: None, to: None, accept_loss: false })
+        FailoverStep::Promotion { of, round } => {
+            Change::Promotion(Promotion { of, round, table: None, to: None, accept_loss: false })
         }
         FailoverStep::Reopen { of, round } => Change::Reopen { of, round },
     };
@@ -81,7 +81,7 @@ async fn propose(node: &Node, step: FailoverStep) {
         Ok(answer) => {
             node.control_plane.wait_for(answer.version).await;
             match (step, answer.outcome) {
-                (FailoverStep::TakeOver { of, .. }, Outcome::TakenOver { tables }) if answer.changed => {
+                (FailoverStep::Promotion { of, .. }, Outcome::Promoted { tables }) if answer.changed => {
                     tracing::warn!(
                         lost = node.region_of(of.0),
                         tables = tables.join(", "),

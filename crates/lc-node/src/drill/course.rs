@@ -182,9 +182,9 @@ async fn be_away(
         tokio::time::sleep(LOOK.min(lasts.saturating_sub(away))).await;
         away = node.now().saturating_sub(gone);
         let tables = node.tables();
-        let is_sealed =
-            |lost: &u16| tables.homes().rounds.get(&NodeId(*lost)).is_some_and(|round| !round.sealed.is_empty());
-        let is_detected = nodes.iter().any(is_sealed) || nodes.iter().map(round_of).ne(rounds.iter().copied());
+        let is_fenced =
+            |lost: &u16| tables.homes().rounds.get(&NodeId(*lost)).is_some_and(|round| !round.fenced.is_empty());
+        let is_detected = nodes.iter().any(is_fenced) || nodes.iter().map(round_of).ne(rounds.iter().copied());
         node.note_drill(|drill| {
             drill.away_ms = Some(ms(away));
             if is_detected {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lc_core::Level;
-use lc_policy::{DEFAULT_TABLE, Home, Policy, Primary, REGIONS_TO_TAKE_OVER, Table, Tables, Topology, Writers};
+use lc_policy::{DEFAULT_TABLE, Home, Policy, Primary, REGIONS_FOR_FAILOVER, Table, Tables, Topology, Writers};
 use serde_json::Value;
 
 use super::report::{Drill, OfTable, State};
@@ -41,11 +41,11 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
         let why = format!("the drill would isolate {region}; send the request to a node in another region");
         return Err(Refusal::invalid(why));
     }
-    if names.len() < REGIONS_TO_TAKE_OVER {
+    if names.len() < REGIONS_FOR_FAILOVER {
         let why = format!("a drill needs three regions so that a majority remains; the cluster has {}", names.len());
         return Err(conflict(why));
     }
-    if tables.level() < Level::TAKEOVERS {
+    if tables.level() < Level::FAILOVER {
         return Err(conflict("some nodes run a release that does not support drills".to_owned()));
     }
     let away = catalogue.active_nodes().filter(|other| !node.is_linked(other.id));

@@ -53,6 +53,6 @@ impl Node {
         let tables = self.tables();
         let is_here = |name: &&String| tables.named(name).is_some_and(|table| table.is_held_in(&self.config.region));
         let count = |name: &String| Some((name.clone(), self.member.read().stranded_count(name).filter(|n| *n > 0)?));
-        tables.homes().voids.keys().filter(is_here).filter_map(count).collect()
+        tables.homes().discards.keys().filter(is_here).filter_map(count).collect()
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lc_core::VersionVector;
-use lc_db::{Demand, Promise};
+use lc_db::{AckRequirement, ReadRequirement};
 use lc_member::{Member, Settled};
 use lc_policy::Copies;
 
@@ -11,25 +11,25 @@ use super::Bug;
 use crate::cluster::client::Mistake;
 
 impl Mistake for Option<Bug> {
-    fn demand(&self, mut demand: Demand, member: &Member, now: Duration) -> Demand {
+    fn require(&self, mut requirement: ReadRequirement, member: &Member, now: Duration) -> ReadRequirement {
         match self {
-            Some(Bug::UnknownStalenessIsZero) if member.staleness(now).is_none() => demand.fresh_ms = None,
+            Some(Bug::UnknownStalenessIsZero) if member.staleness(now).is_none() => requirement.fresh_ms = None,
             Some(Bug::QuorumOneShort) => {
-                demand.quorum = demand.quorum.map(|regions| regions - 1).filter(|&regions| regions > 1);
+                requirement.quorum = requirement.quorum.map(|regions| regions - 1).filter(|&regions| regions > 1);
             }
             _ => {}
         }
-        demand
+        requirement
     }
 
-    fn promise(&self, mut promise: Promise) -> Promise {
-        promise.copies = match (promise.copies, self) {
+    fn ack_requirement(&self, mut ack_requirement: AckRequirement) -> AckRequirement {
+        ack_requirement.copies = match (ack_requirement.copies, self) {
             (Copies::Regions(count), Some(Bug::HoldReleasedEarly)) => Copies::Regions(count - 1),
             (Copies::Zones(count), Some(Bug::HoldReleasedEarly)) => Copies::Zones(count - 1),
             (Copies::Zones(count), Some(Bug::ZoneElsewhereCounts)) => Copies::Regions(count),
             (copies, _) => copies,
         };
-        promise
+        ack_requirement
     }
 
     fn settled(&self, settled: Settled) -> Settled {

@@ -12,7 +12,7 @@ pub(crate) fn check(regions: &[Region], _history: &History) -> Vec<Violation> {
         .filter_map(|region| region.machine.member.as_ref().map(|member| (region.node, member.snapshot())))
         .collect();
     for (node, snapshot) in &snapshots {
-        if let Err(why) = snapshot.health.decides() {
+        if let Err(why) = snapshot.health.executes_writes() {
             report(format!("{node}: {why}"));
         }
         // A divergence that has ended is a violation all the same.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_db::{
-    Again, Bounds, Demand, Engine, Error, Host, Promise, Reply, SessionKey, Token, Turn, Txn, View, WatchStamp,
+    AckRequirement, Again, Bounds, Engine, Error, Host, ReadRequirement, Reply, SessionKey, Token, Turn, Txn, View,
+    WatchStamp,
 };
 use lc_journal::Position;
 use lc_member::{Member, Outgoing, Request, Settings, Settled};
@@ -32,12 +33,12 @@ pub(crate) struct Client<'a> {
 
 /// Changes that a seeded bug makes to a client's questions to its member, and to the answers. By default none.
 pub(crate) trait Mistake {
-    fn demand(&self, demand: Demand, _member: &Member, _now: Duration) -> Demand {
-        demand
+    fn require(&self, requirement: ReadRequirement, _member: &Member, _now: Duration) -> ReadRequirement {
+        requirement
     }
 
-    fn promise(&self, promise: Promise) -> Promise {
-        promise
+    fn ack_requirement(&self, ack_requirement: AckRequirement) -> AckRequirement {
+        ack_requirement
     }
 
     /// The outcome that the member has settled for a command.
@@ -82,15 +83,15 @@ impl Engine for Client<'_> {
     fn read_latest(
         &mut self,
         keys: &[&[u8]],
-        promise: Option<Promise>,
+        ack_requirement: Option<AckRequirement>,
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
         let moment = (self.wall_ms, self.seed);
-        self.request.read_latest(self.member, self.now, moment, (keys, promise), run)
+        self.request.read_latest(self.member, self.now, moment, (keys, ack_requirement), run)
     }
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
-        self.member.check_place(self.now, keys)
+        self.member.check_is_primary(self.now, keys)
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
@@ -153,11 +154,11 @@ impl Engine for Client<'_> {
         self.member.key_state(self.wall_ms, key)
     }
 
-    fn demand(&mut self, demand: Demand) -> Result<Option<Reply>, Error> {
+    fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
         let (member, now, out, mistake) = (&mut *self.member, self.now, &mut *self.out, self.mistake);
-        self.request.demand(demand, |demand| {
-            let demand = mistake.demand(demand, member, now);
-            member.demand(now, demand, out)
+        self.request.require(requirement, |requirement| {
+            let requirement = mistake.require(requirement, member, now);
+            member.require(now, requirement, out)
         })
     }
 
@@ -165,23 +166,23 @@ impl Engine for Client<'_> {
         self.request.again()
     }
 
-    fn forward_ahead(&mut self, demand: Demand) -> bool {
-        let ticket = self.request.forward_ahead(self.member, self.now, demand, self.out);
+    fn forward_ahead(&mut self, requirement: ReadRequirement) -> bool {
+        let ticket = self.request.forward_ahead(self.member, self.now, requirement, self.out);
         self.waits.ahead.extend(ticket);
         ticket.is_some()
     }
 
     fn next_ahead(&mut self) -> Result<Option<Reply>, Error> {
-        self.request.demand(Demand::default(), |_| self.waits.ahead.pop_front())
+        self.request.require(ReadRequirement::default(), |_| self.waits.ahead.pop_front())
     }
 
     fn is_free(&mut self, keys: &[&[u8]]) -> bool {
         self.member.is_free(self.waits.line.as_ref().map(|line| line.ticket), keys)
     }
 
-    fn stand_in_line(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
+    fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
         let ticket = self.waits.line.as_ref().map(|line| line.ticket);
-        let (ticket, runs_again) = self.member.stand_in_line(self.now, ticket, keys, takes);
+        let (ticket, runs_again) = self.member.join_wait_queue(self.now, ticket, keys, takes);
         let until = left_ms.map(|left_ms| self.now + Duration::from_millis(left_ms));
         self.waits.line = Some(Line { ticket, is_blocked: !runs_again, until });
         Ok(if runs_again { Turn::Again } else { Turn::Later })
@@ -205,16 +206,16 @@ impl Engine for Client<'_> {
         self.request.refused();
     }
 
-    fn leave_line(&mut self) {
-        self.waits.leave_line(self.member);
+    fn leave_wait_queue(&mut self) {
+        self.waits.leave_wait_queue(self.member);
     }
 
     fn has_applied(&self, vector: &VersionVector) -> bool {
         self.member.has_applied(vector)
     }
 
-    fn promise(&mut self, promise: Promise) {
-        self.request.promise(self.mistake.promise(promise));
+    fn ack_requirement(&mut self, ack_requirement: AckRequirement) {
+        self.request.ack_requirement(self.mistake.ack_requirement(ack_requirement));
     }
 
     fn take_seen(&mut self) -> VersionVector {

@@ -37,7 +37,7 @@ pub(crate) trait Settling: Scenario {
 
     /// True if some node is receiving a state transfer.
     fn is_transferring(&self) -> bool {
-        remaining(self).any(|index| self.machine(index).member.as_ref().is_some_and(Member::is_filling))
+        remaining(self).any(|index| self.machine(index).member.as_ref().is_some_and(Member::is_transferring))
     }
 
     /// The state of each node, for the message of a violation.

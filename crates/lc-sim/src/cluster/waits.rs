@@ -50,15 +50,15 @@ impl Waits {
         ticket.and_then(|ticket| self.early.remove(&ticket)).map(|settled| request.settled(settled)).is_some()
     }
 
-    pub(crate) fn leave_line(&mut self, member: &mut Member) {
+    pub(crate) fn leave_wait_queue(&mut self, member: &mut Member) {
         if let Some(line) = self.line.take() {
-            member.leave_line(line.ticket);
+            member.leave_wait_queue(line.ticket);
         }
     }
 
     /// Releases everything, as a node does when a connection ends.
     pub(crate) fn close(&mut self, member: &mut Member) {
         self.ahead.drain(..).for_each(|ticket| member.forget_request(ticket));
-        self.leave_line(member);
+        self.leave_wait_queue(member);
     }
 }

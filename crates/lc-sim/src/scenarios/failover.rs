@@ -89,7 +89,7 @@ pub struct FailoverReport {
     /// Crashes, partitions, slow links and disk faults.
     pub faults: u64,
     /// Times that a node took no more entries of another one.
-    pub seals: u64,
+    pub fences: u64,
     /// Times that another region took the place of a home.
     pub take_overs: u64,
     /// Times that a sealed home was back before anybody had taken its place.
@@ -358,15 +358,15 @@ impl FailoverScenario {
     /// Tells all regions of the newest version, each in its own time.
     fn spread(&mut self, change: &Change) {
         match change {
-            Change::Seal { node, .. } => {
-                self.report.seals += 1;
+            Change::Fence { node, .. } => {
+                self.report.fences += 1;
                 // A node may have forgotten a seal that is not in its copy of the catalogue yet.
                 if self.sim.is_busy() && self.sim.rng.chance(8.0) {
                     self.sim
                         .after(self.sim.rng.between(ms(10), ms(500)), Event::Crash { region: usize::from(node.0) - 1 });
                 }
             }
-            Change::TakeOver(_) => self.report.take_overs += 1,
+            Change::Promotion(_) => self.report.take_overs += 1,
             Change::Primary(PrimaryStep::FinishHandover { .. }) => self.report.handovers += 1,
             Change::Reopen { .. } => self.report.reopened += 1,
             Change::Prepared { .. } => self.report.moves += 1,

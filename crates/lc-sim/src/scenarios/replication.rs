@@ -301,7 +301,7 @@ impl ReplicationScenario {
         let turn = self.sim.now.as_millis() as u64 / 10 + 7 * index as u64;
         let Some(member) = &self.regions[index].machine.member else { return };
         self.history.merged |= member.counters().merges > 0;
-        if !turn.is_multiple_of(if member.is_filling() { CLAIMS_EVERY_FILLING } else { CLAIMS_EVERY }) {
+        if !turn.is_multiple_of(if member.is_transferring() { CLAIMS_EVERY_FILLING } else { CLAIMS_EVERY }) {
             return;
         }
         let wrong = checkers::claims(&self.regions[index], &self.history.entries, self.history.merged);

@@ -58,12 +58,12 @@ fn a_primary_that_keeps_its_lease_without_a_disk_is_found() {
 
 #[test]
 fn discarded_writes_that_still_count_are_found() {
-    assert_found(FailoverBug::VoidsCount, "counted");
+    assert_found(FailoverBug::DiscardedWritesCount, "counted");
 }
 
 #[test]
 fn a_fence_that_a_restart_forgets_is_found() {
-    assert_found(FailoverBug::SealForgottenAtStart, "fences");
+    assert_found(FailoverBug::FenceForgottenAtStart, "fences");
 }
 
 /// Minutes: see tests/README.md.

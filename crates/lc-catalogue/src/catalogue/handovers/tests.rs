@@ -1,7 +1,7 @@
 use lc_core::{Level, NodeId, ReplicaId};
 use lc_policy::{Cause, Move, Primary, PrimaryStep, Report};
 
-use crate::catalogue::takeovers::tests::{cluster, decider, order, prepared, seal, taken};
+use crate::catalogue::failovers::tests::{cluster, fence, order, prepared, primary, taken};
 use crate::catalogue::testing::{alter, apply, claim, create};
 use crate::{Catalogue, Change, NodeClaim};
 
@@ -51,9 +51,9 @@ fn send_report(catalogue: &mut Catalogue, node: u16, excluded: &[u16]) {
 /// Whether the table fails over once these nodes have fenced node 2 at entry `last`.
 fn fails_over(catalogue: &Catalogue, fencing: &[u16], last: u64) -> Option<u16> {
     let mut catalogue = catalogue.clone();
-    fencing.iter().for_each(|node| assert!(seal(&mut catalogue, *node, 2, 0, last)));
+    fencing.iter().for_each(|node| assert!(fence(&mut catalogue, *node, 2, 0, last)));
     let tables = taken(&mut catalogue, order(2, 0)).expect("never refused");
-    (!tables.is_empty()).then(|| decider(&catalogue, "t:oslo:1").0)
+    (!tables.is_empty()).then(|| primary(&catalogue, "t:oslo:1").0)
 }
 
 fn temporary(catalogue: &Catalogue) -> Vec<(String, u16, bool)> {
@@ -151,12 +151,12 @@ fn a_handover_discards_nothing_and_a_stopped_node_gets_its_keys_back() {
             hand_over(&mut catalogue, 2, to, Cause::Stop);
             let tables = catalogue.tables();
             assert_eq!(tables.floor(b"t:1").expect("a floor").get(ReplicaId(2)), 77);
-            assert!(tables.homes().voids.is_empty() && !tables.homes().replaceable.contains(&NodeId(2)));
+            assert!(tables.homes().discards.is_empty() && !tables.homes().replaceable.contains(&NodeId(2)));
             assert_eq!(temporary(&catalogue), [("oslo".to_owned(), to, true)], "{writers}");
             hand_over(&mut catalogue, to, 2, Cause::Failback);
             assert_eq!(temporary(&catalogue), []);
             assert_eq!(catalogue.tables().named("t").expect("declared").policy.writers.to_string(), writers);
-            assert!(catalogue.deciders.stopped.is_empty() && catalogue.deciders.declared.is_empty());
+            assert!(catalogue.primaries.stopped.is_empty() && catalogue.primaries.declared.is_empty());
         }
     }
 }
@@ -191,23 +191,23 @@ fn a_handover_stops_writes_until_it_is_cancelled_or_a_failover_ends_it() {
     let finish = PrimaryStep::FinishHandover { from: 2, version, last: (2, 77) };
     let mut cancelled = catalogue.clone();
     assert!(step(&mut cancelled, PrimaryStep::CancelHandover { from: 2, version }));
-    assert!(!step(&mut cancelled, finish.clone()) && decider(&cancelled, "t:1").0 == 2);
-    assert!(seal(&mut catalogue, 1, 2, 0, 40) && seal(&mut catalogue, 3, 2, 0, 41));
+    assert!(!step(&mut cancelled, finish.clone()) && primary(&cancelled, "t:1").0 == 2);
+    assert!(fence(&mut catalogue, 1, 2, 0, 40) && fence(&mut catalogue, 3, 2, 0, 41));
     taken(&mut catalogue, order(2, 0)).expect("it has failed");
-    assert!(!step(&mut catalogue, finish) && decider(&catalogue, "t:1").0 == 3);
+    assert!(!step(&mut catalogue, finish) && primary(&catalogue, "t:1").0 == 3);
 }
 
 #[test]
 fn after_a_failover_a_table_returns_by_its_dial_or_stays_by_an_operators_word() {
     let mut catalogue = with_table(&THREE, "home(oslo)", "local");
-    assert!(seal(&mut catalogue, 1, 2, 0, 40) && seal(&mut catalogue, 3, 2, 0, 40));
+    assert!(fence(&mut catalogue, 1, 2, 0, 40) && fence(&mut catalogue, 3, 2, 0, 40));
     taken(&mut catalogue, order(2, 0)).expect("it has failed");
     assert_eq!(temporary(&catalogue), [("oslo".to_owned(), 1, false)]);
     apply(&mut catalogue, 70, alter("t", &[("failback", "auto")], None)).expect("valid");
     assert_eq!(temporary(&catalogue), [("oslo".to_owned(), 1, true)]);
     let mut removed = catalogue.clone();
     apply(&mut removed, 71, Change::RemoveRegion { region: "oslo".to_owned() }).expect("two are left");
-    assert!(removed.deciders.declared.is_empty());
+    assert!(removed.primaries.declared.is_empty());
     prepared(&mut catalogue, 71, &alter("t", &[("writers", "home(kyiv)")], None));
-    assert_eq!((temporary(&catalogue), decider(&catalogue, "t:1").0), (vec![], 1));
+    assert_eq!((temporary(&catalogue), primary(&catalogue, "t:1").0), (vec![], 1));
 }

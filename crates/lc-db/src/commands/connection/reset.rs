@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::consistency::Wish;
+use crate::consistency::ConsistencyOverride;
 use crate::{Arity, Command, Group, KeySpec, Reply, Run};
 
 pub(crate) static COMMAND: Command = Command {
@@ -22,7 +22,7 @@ pub(crate) static COMMAND: Command = Command {
         session.authenticated = false;
         session.silent = false;
         session.select(0);
-        session.wish = Wish::default();
+        session.overrides = ConsistencyOverride::default();
         session.receipts = false;
         session.forget_session();
         Ok(Reply::Word("RESET"))

@@ -37,8 +37,8 @@ fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result
             session.forget_session();
             Ok(Reply::OK)
         }
-        "ack" => set_or_show(&sub, &mut session.wish.ack, ack),
-        "read" => set_or_show(&sub, &mut session.wish.read, read),
+        "ack" => set_or_show(&sub, &mut session.overrides.ack, ack),
+        "read" => set_or_show(&sub, &mut session.overrides.read, read),
         "help" => sub.exactly::<0>().map(|_| help(HELP)),
         _ => Err(sub.unknown()),
     }
@@ -46,13 +46,13 @@ fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result
 
 fn set_or_show<Level: Display>(
     sub: &Subcommand<'_>,
-    wish: &mut Option<Level>,
+    overrides: &mut Option<Level>,
     parse: fn(&[u8]) -> Result<Level, Error>,
 ) -> Result<Reply, Error> {
     match *sub.args {
-        [] => Ok(wish.as_ref().map_or(Reply::bulk("table"), |level| Reply::bulk(level.to_string()))),
+        [] => Ok(overrides.as_ref().map_or(Reply::bulk("table"), |level| Reply::bulk(level.to_string()))),
         [level] => {
-            *wish = if is(level, "table") { None } else { Some(parse(level)?) };
+            *overrides = if is(level, "table") { None } else { Some(parse(level)?) };
             Ok(Reply::OK)
         }
         _ => Err(sub.wrong_count()),

@@ -2,7 +2,7 @@
 
 use super::session::{ack, read};
 use crate::arguments::{Args, is};
-use crate::consistency::Wish;
+use crate::consistency::ConsistencyOverride;
 use crate::{Arity, Command, Engine, Error, Group, KeySpec, Reply, Run, Session};
 
 pub(crate) static COMMAND: Command = Command {
@@ -20,13 +20,13 @@ pub(crate) static COMMAND: Command = Command {
 };
 
 fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result<Reply, Error> {
-    let Asked { wish, id, words } = parse(args)?;
+    let Asked { overrides, id, words } = parse(args)?;
     let name = words.first().ok_or(Error::Arity("with".into()))?;
     let about_records = |command: &Command| matches!(command.run, Run::Read(_) | Run::Write(_));
     if crate::commands::find(name).is_some_and(|command| !about_records(command)) {
         return Err(Error::caller("WITH must be followed by a command that reads or writes keys"));
     }
-    session.with(wish, id, words, engine)
+    session.with(overrides, id, words, engine)
 }
 
 /// The words of the command behind the options of `WITH`.
@@ -35,21 +35,21 @@ pub(crate) fn command_of(args: Args<'_>) -> Result<Args<'_>, Error> {
 }
 
 struct Asked<'a> {
-    wish: Wish,
+    overrides: ConsistencyOverride,
     id: Option<&'a [u8]>,
     words: Args<'a>,
 }
 
 fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
-    let mut asked = Asked { wish: Wish::default(), id: None, words };
+    let mut asked = Asked { overrides: ConsistencyOverride::default(), id: None, words };
     loop {
         match *asked.words {
             [word, level, ref rest @ ..] if is(word, "ack") => {
-                once(asked.wish.ack.replace(ack(level)?))?;
+                once(asked.overrides.ack.replace(ack(level)?))?;
                 asked.words = rest;
             }
             [word, level, ref rest @ ..] if is(word, "read") => {
-                once(asked.wish.read.replace(read(level)?))?;
+                once(asked.overrides.read.replace(read(level)?))?;
                 asked.words = rest;
             }
             [word, id, ref rest @ ..] if is(word, "id") => {

@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_cluster_with_a_node_of_an_earlier_release_takes_no_lists() {
-        let mut paris = Replica::new(1).at_level(Level::TAKEOVERS);
+        let mut paris = Replica::new(1).at_level(Level::FAILOVER);
         assert!(paris.run("RPUSH jobs a").starts_with("NOTYET lists and streams can be written"));
         assert_eq!((paris.run("LRANGE jobs 0 -1"), paris.rows.is_empty()), ("[]".into(), true));
     }

@@ -132,7 +132,7 @@ pub(crate) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
             let used = commands::keys_of(command, args);
             check_unnamed(&txn.view(), &used, &named)?;
             if let Some(tables) = txn.tables().filter(|tables| tables.has_primaries() && command.run.writes()) {
-                check_decider(tables, &used, &named)?;
+                check_is_primary(tables, &used, &named)?;
             }
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(txn.now_ms())),
@@ -257,7 +257,7 @@ fn check_unnamed(view: &View<'_>, keys: &[&[u8]], named: &[&[u8]]) -> Result<(),
 }
 
 /// Refuses a write of a key that has another home than the keys which the script has named: no node could ever decide that script.
-fn check_decider(tables: &Tables, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
+fn check_is_primary(tables: &Tables, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
     let Some(named) = named.first() else { return Ok(()) };
     let mut with_home = keys.iter().filter(|key| tables.primary(key) != Ok(Primary::Anybody));
     with_home.try_for_each(|key| primary_of(tables, &[named, key]).map(drop))

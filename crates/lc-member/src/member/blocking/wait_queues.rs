@@ -42,7 +42,13 @@ impl Member {
     /// Adds a client to the wait queues of these keys, or keeps its position if it has a `ticket`. Returns true if its
     /// command must run again at once. Otherwise the ticket settles on the client's turn, or on any change of a key if
     /// the command pops nothing.
-    pub fn stand_in_line(&mut self, now: Time, ticket: Option<Ticket>, keys: &[&[u8]], takes: bool) -> (Ticket, bool) {
+    pub fn join_wait_queue(
+        &mut self,
+        now: Time,
+        ticket: Option<Ticket>,
+        keys: &[&[u8]],
+        takes: bool,
+    ) -> (Ticket, bool) {
         self.records.listen(true);
         let ticket = ticket.unwrap_or_else(|| self.exchange.requests.ticket());
         let runs_again = self.exchange.waiters.enter(now, ticket, &hashes(keys), takes);
@@ -51,7 +57,7 @@ impl Member {
     }
 
     /// Removes a client from the wait queues.
-    pub fn leave_line(&mut self, ticket: Ticket) {
+    pub fn leave_wait_queue(&mut self, ticket: Ticket) {
         self.exchange.waiters.leave(ticket);
         self.call_waiters();
     }
@@ -71,7 +77,7 @@ impl Member {
     }
 
     /// Releases the held-back elements that are due.
-    pub(crate) fn look_at_lines(&mut self, now: Time) {
+    pub(crate) fn tick_wait_queues(&mut self, now: Time) {
         let waiters = &mut self.exchange.waiters;
         self.records.take_heard().into_iter().for_each(|key| waiters.changed(key));
         waiters.tick(now);

@@ -12,17 +12,17 @@ use crate::Error;
 
 /// The failover round of each fenced node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Seals {
+pub(crate) struct Fences {
     rounds: BTreeMap<NodeId, u64>,
     /// For each fenced node its round, and the entries that were applied here when the fence began. Not stored.
     applied: BTreeMap<NodeId, (u64, VersionVector)>,
 }
 
-impl Seals {
-    pub(crate) fn open(disk: &dyn Disk) -> Result<Seals, Error> {
+impl Fences {
+    pub(crate) fn open(disk: &dyn Disk) -> Result<Fences, Error> {
         let names = disk.list().map_err(|source| Error::Disk { doing: "list the data directory", source })?;
         if !names.iter().any(|name| name == FILE) {
-            return Ok(Seals::default());
+            return Ok(Fences::default());
         }
         let bytes = disk.read(FILE).map_err(|source| Error::Disk { doing: "read the fence file (seals)", source })?;
         let text = String::from_utf8_lossy(&bytes);
@@ -30,11 +30,11 @@ impl Seals {
         if found != VERSION.to_string() {
             return Err(Error::Format { file: FILE, found: found.to_owned(), known: VERSION });
         }
-        let seal = |line: &str| {
+        let fence = |line: &str| {
             let (node, round) = line.strip_prefix("sealed ")?.split_once(' ')?;
             Some((NodeId(node.parse().ok()?), round.parse().ok()?))
         };
-        Ok(Seals { rounds: text.lines().filter_map(seal).collect(), ..Seals::default() })
+        Ok(Fences { rounds: text.lines().filter_map(fence).collect(), ..Fences::default() })
     }
 
     /// The round in which a node was fenced.
@@ -42,7 +42,7 @@ impl Seals {
         self.rounds.get(&node).copied()
     }
 
-    pub(crate) fn seal(&mut self, disk: &dyn Disk, node: NodeId, round: u64) -> Result<(), Error> {
+    pub(crate) fn fence(&mut self, disk: &dyn Disk, node: NodeId, round: u64) -> Result<(), Error> {
         let mut next = self.clone();
         next.rounds.insert(node, round);
         disk.write_atomic(FILE, next.text().as_bytes())
@@ -85,31 +85,31 @@ mod tests {
     use lc_core::{NodeId, ReplicaId, VersionVector};
     use lc_env::{Disk, MemoryDisk};
 
-    use super::{FILE, Seals};
+    use super::{FILE, Fences};
 
     #[test]
     fn entries_that_arrive_after_a_fence_are_not_acknowledged_to_the_fenced_node() {
         let vector = |fenced, other| VersionVector::from_iter([(ReplicaId(2), fenced), (ReplicaId(3), other)]);
-        let (disk, mut seals) = (MemoryDisk::new(), Seals::default());
+        let (disk, mut fences) = (MemoryDisk::new(), Fences::default());
         for (round, last) in [(0, 5), (1, 20)] {
-            seals.seal(&disk, NodeId(2), round).expect("written");
-            seals.pin(NodeId(2), &vector(last, 1));
-            seals.pin(NodeId(2), &vector(last + 4, 7));
-            assert_eq!(seals.acknowledged_to(NodeId(2), &vector(last + 4, 7)), vector(last, 7));
+            fences.fence(&disk, NodeId(2), round).expect("written");
+            fences.pin(NodeId(2), &vector(last, 1));
+            fences.pin(NodeId(2), &vector(last + 4, 7));
+            assert_eq!(fences.acknowledged_to(NodeId(2), &vector(last + 4, 7)), vector(last, 7));
         }
     }
 
     #[test]
-    fn a_seal_survives_a_restart() {
+    fn a_fence_survives_a_restart() {
         let disk = MemoryDisk::new();
-        let mut seals = Seals::open(&disk).expect("none");
-        assert_eq!(seals, Seals::default());
-        seals.seal(&disk, NodeId(2), 5).expect("room for it");
-        seals.seal(&disk, NodeId(7), 0).expect("room for it");
+        let mut fences = Fences::open(&disk).expect("none");
+        assert_eq!(fences, Fences::default());
+        fences.fence(&disk, NodeId(2), 5).expect("room for it");
+        fences.fence(&disk, NodeId(7), 0).expect("room for it");
         assert_eq!(disk.read(FILE).expect("written"), b"lightcone 1\nsealed 2 5\nsealed 7 0\n");
-        let read = Seals::open(&disk).expect("its own format");
+        let read = Fences::open(&disk).expect("its own format");
         assert_eq!((read.round_of(NodeId(2)), read.round_of(NodeId(3))), (Some(5), None));
         disk.write_atomic(FILE, b"lightcone 2\n").expect("room for it");
-        assert!(Seals::open(&disk).is_err(), "a later release");
+        assert!(Fences::open(&disk).is_err(), "a later release");
     }
 }

@@ -47,7 +47,7 @@ impl Member {
         if self.tables.level() < Level::HANDOVER {
             return Vec::new();
         }
-        let (last, marks) = (self.write_path.last_seq, &mut self.places.handovers.marks);
+        let (last, marks) = (self.write_path.last_seq, &mut self.failover.handovers.marks);
         if now.saturating_sub(marks[1].0) >= CAUGHT_UP_WITHIN {
             *marks = [marks[1], (now, last)];
         }
@@ -64,14 +64,15 @@ impl Member {
         let can_move = |table: &Arc<Table>| self.successors(now, table, Cause::Stop).next().is_some();
         self.tables.level() >= Level::HANDOVER
             && !self.readiness().is_disk_down()
-            && self.places.leases.lock().hears_majority(now, |_| true)
+            && self.failover.leases.lock().hears_majority(now, |_| true)
             && (self.tables.homes().handovers.contains_key(&self.settings.node) || self.primary_tables().any(can_move))
     }
 
     /// True if this node has answered every forwarded write, and every reachable peer has all its entries.
     pub fn is_drained(&self, now: Time) -> bool {
         let has_all = |(node, view): (NodeId, PeerView)| {
-            let takes_entries = self.places.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
+            let takes_entries =
+                self.failover.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
             !view.up || !takes_entries || view.have.get(self.me) >= self.write_path.last_seq
         };
         !self.exchange.forwarding.waits_for_journal() && self.replicator.peers().all(has_all)
@@ -84,7 +85,7 @@ impl Member {
     }
 
     fn begin_handover(&mut self, now: Time) -> Option<PrimaryStep> {
-        self.places.handovers.running = None;
+        self.failover.handovers.running = None;
         let has_lasted = self.faulty_for(now).is_some_and(|lasted| lasted >= FAULT_LASTS);
         let mut moves = match self.readiness() {
             Readiness::Stopping if self.stopping_for(now) >= Some(STOP_ANNOUNCED_WITHIN) => {
@@ -103,10 +104,10 @@ impl Member {
     fn continue_handover(&mut self, now: Time, handover: &Handover) -> Option<PrimaryStep> {
         let (from, version) = (self.settings.node.0, handover.version);
         let targets = || handover.moves.iter().map(|step| NodeId(step.to));
-        let Running { since, last, .. } = match self.places.handovers.running {
+        let Running { since, last, .. } = match self.failover.handovers.running {
             Some(running) if running.version == version => running,
             _ => {
-                let handovers = &mut self.places.handovers;
+                let handovers = &mut self.failover.handovers;
                 let returned =
                     handover.moves.iter().filter(|step| step.cause == Cause::Failback).map(|step| NodeId(step.to));
                 let counted = returned.map(|node| (node, (handovers.attempts_to(now, node) + 1, now)));
@@ -121,7 +122,7 @@ impl Member {
             own.all(|(replica, seq)| view.have.get(replica) >= if replica == self.me { last } else { seq })
         };
         let can_begin = |node: NodeId| {
-            self.places.leases.lock().ready_for(now, node).is_some() && self.view_of(node).is_some_and(has_all)
+            self.failover.leases.lock().ready_for(now, node).is_some() && self.view_of(node).is_some_and(has_all)
         };
         // A node that has lost its data does not know its last entry.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();
@@ -166,7 +167,7 @@ impl Member {
                         && homes.may_become_primary(&table.name, &table.policy, &peer.region, peer.node)
                 }
             };
-            is_allowed && self.places.leases.lock().ready_for(now, peer.node).is_some()
+            is_allowed && self.failover.leases.lock().ready_for(now, peer.node).is_some()
         })
     }
 
@@ -179,15 +180,15 @@ impl Member {
         let is_free = temporary.home == temporary.region
             || homes.may_become_primary(&table.name, &table.policy, &temporary.home, temporary.home_node);
         let to = if is_free { temporary.home_node } else { homes.node_in(&table.name, &temporary.home)?.1 };
-        let attempts = self.places.handovers.attempts_to(now, to);
+        let attempts = self.failover.handovers.attempts_to(now, to);
         let wait = match temporary.after_stop {
             // Restarts are planned, so only a long series of them counts as flapping.
             true => STABLE_AFTER_STOP * 2u32.pow(attempts.saturating_sub(PLANNED_ATTEMPTS).min(DOUBLINGS_MAX)),
             false => STABLE_AFTER_FAILURE * 2u32.pow(attempts.min(DOUBLINGS_MAX)),
         };
-        let is_stable = self.places.leases.lock().ready_for(now, to).is_some_and(|ready| ready >= wait);
+        let is_stable = self.failover.leases.lock().ready_for(now, to).is_some_and(|ready| ready >= wait);
         let is_planned = self.tables.preparing().is_some_and(|preparing| preparing.table.name == table.name);
-        let is_due = is_stable && !is_planned && !self.is_sealed(to) && self.has_caught_up(&self.view_of(to)?, table);
+        let is_due = is_stable && !is_planned && !self.is_fenced(to) && self.has_caught_up(&self.view_of(to)?, table);
         is_due.then(|| Move { table: table.name.clone(), to: to.0, cause: Cause::Failback })
     }
 
@@ -198,7 +199,7 @@ impl Member {
         };
         view.up
             && view.placement >= self.tables.placement_version()
-            && view.have.get(self.me) >= self.places.handovers.marks[0].1
+            && view.have.get(self.me) >= self.failover.handovers.marks[0].1
             && self.tables.homes().floors.get(&table.name).is_none_or(|floor| floor.iter().all(has))
     }
 

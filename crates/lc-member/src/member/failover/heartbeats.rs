@@ -18,7 +18,7 @@ use lc_core::NodeId;
 use lc_repl::Time;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
-use super::leases::{LeasePulse, Leases};
+use super::leases::{LeaseHeartbeat, Leases};
 use crate::{Outgoing, wire};
 
 /// A member's leases, usable without the member. Clones share their state.
@@ -107,7 +107,7 @@ impl Heartbeats {
 
     /// Takes a peer's frame if it is a heartbeat. Returns false for every other frame, which must go to the member.
     pub fn receive(&self, now: Time, from: NodeId, frame: &Bytes) -> bool {
-        wire::decode_lease(frame).map(|pulse| self.heard(now, from, &pulse)).is_some()
+        wire::decode_lease(frame).map(|heartbeat| self.heard(now, from, &heartbeat)).is_some()
     }
 
     /// Sends the heartbeats of a member that is blocked but not stuck. `script_ran`: a script has taken steps since the last call. Returns the time
@@ -176,25 +176,25 @@ impl Heartbeats {
         fences
     }
 
-    pub(crate) fn heard(&self, now: Time, from: NodeId, pulse: &LeasePulse) {
+    pub(crate) fn heard(&self, now: Time, from: NodeId, heartbeat: &LeaseHeartbeat) {
         let mut state = self.0.state.lock();
         let State { leases, terms, peers, delays, .. } = &mut *state;
         if !terms.listens || !terms.rounds.contains_key(&from) {
             return;
         }
         let peer = peers.entry(from).or_default();
-        if peer.newest.0 == pulse.sent.0 && pulse.sent.1 < peer.newest.1 {
+        if peer.newest.0 == heartbeat.sent.0 && heartbeat.sent.1 < peer.newest.1 {
             // A later heartbeat has overtaken this one.
             return;
         }
-        if pulse.is_blocked {
+        if heartbeat.is_blocked {
             let since_last = leases.silent_for(now, from).unwrap_or_default();
             *delays.peers.entry(from).or_default() += since_last.min(DELAY_STEP_MAX);
             self.0.has_delays.store(true, Ordering::Relaxed);
             peer.blocked_at = Some(now);
         }
-        peer.newest = pulse.sent;
-        leases.heard(now, from, pulse, terms.round, terms.refused.contains(&from));
+        peer.newest = heartbeat.sent;
+        leases.heard(now, from, heartbeat, terms.round, terms.refused.contains(&from));
     }
 
     /// Takes the delays since the last call.
@@ -215,9 +215,9 @@ impl State {
             return;
         }
         let round_of = |node| terms.rounds.get(&node).copied().unwrap_or_default();
-        for (to, pulse) in leases.pulses(now, round_of, |node| terms.refused.contains(&node)) {
-            let pulse = LeasePulse { is_blocked: is_blocked && terms.reports_blocking, ..pulse };
-            out.push(Outgoing::metadata(to, wire::encode_lease(&pulse)));
+        for (to, heartbeat) in leases.heartbeats(now, round_of, |node| terms.refused.contains(&node)) {
+            let heartbeat = LeaseHeartbeat { is_blocked: is_blocked && terms.reports_blocking, ..heartbeat };
+            out.push(Outgoing::metadata(to, wire::encode_lease(&heartbeat)));
         }
     }
 }

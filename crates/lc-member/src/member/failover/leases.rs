@@ -20,7 +20,7 @@ use crate::Readiness;
 
 /// A lease heartbeat from one node to another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct LeasePulse {
+pub struct LeaseHeartbeat {
     /// The random number of the sending process, and the send time by its own clock in ns.
     pub sent: (u64, u64),
     /// `sent` of the last heartbeat that the sender accepted from the receiver. `None` if it promises the receiver nothing.
@@ -115,13 +115,13 @@ impl Leases {
         self.votes.is_majority(|node| node.0 == self.me || self.hears(now, node) && counts(node))
     }
 
-    /// The heartbeats that are due. `round_of` gives a node's failover round, and `is_sealed` whether this node has fenced it.
-    pub(crate) fn pulses(
+    /// The heartbeats that are due. `round_of` gives a node's failover round, and `is_fenced` whether this node has fenced it.
+    pub(crate) fn heartbeats(
         &mut self,
         now: Time,
         round_of: impl Fn(NodeId) -> u64,
-        is_sealed: impl Fn(NodeId) -> bool,
-    ) -> Vec<(NodeId, LeasePulse)> {
+        is_fenced: impl Fn(NodeId) -> bool,
+    ) -> Vec<(NodeId, LeaseHeartbeat)> {
         if self.last_sent.is_some_and(|last| now.saturating_sub(last) < EVERY) {
             return Vec::new();
         }
@@ -132,35 +132,43 @@ impl Leases {
         let (hears_most, readiness) = (self.is_lease_quorum(|peer| peer.is_heard(now)), self.readiness);
         let bit = |node: &NodeId| 1 << (node.0 & 63);
         let stands_by = self.peers.keys().filter(|node| self.stands_by(now, **node)).map(bit).sum();
-        let pulse = |(&node, peer): (&NodeId, &Peer)| {
-            let taken = peer.taken.filter(|_| !is_sealed(node)).map(|(sent, _)| sent);
+        let heartbeat = |(&node, peer): (&NodeId, &Peer)| {
+            let taken = peer.taken.filter(|_| !is_fenced(node)).map(|(sent, _)| sent);
             let sent = (self.process, now.as_nanos() as u64);
             (
                 node,
-                LeasePulse { sent, taken, round: round_of(node), stands_by, hears_most, readiness, is_blocked: false },
+                LeaseHeartbeat {
+                    sent,
+                    taken,
+                    round: round_of(node),
+                    stands_by,
+                    hears_most,
+                    readiness,
+                    is_blocked: false,
+                },
             )
         };
-        self.peers.iter().map(pulse).collect()
+        self.peers.iter().map(heartbeat).collect()
     }
 
-    /// Handles a heartbeat. `round` is this node's own failover round, and `is_sealed` is true if this node has fenced
+    /// Handles a heartbeat. `round` is this node's own failover round, and `is_fenced` is true if this node has fenced
     /// the sender.
-    pub(crate) fn heard(&mut self, now: Time, from: NodeId, pulse: &LeasePulse, round: u64, is_sealed: bool) {
+    pub(crate) fn heard(&mut self, now: Time, from: NodeId, heartbeat: &LeaseHeartbeat, round: u64, is_fenced: bool) {
         let process = self.process;
         let Some(peer) = self.peers.get_mut(&from) else { return };
         let is_unbroken = peer.heard.is_some_and(|at| now.saturating_sub(at) < LEASE);
-        let since = peer.ready_since.filter(|(process, _)| is_unbroken && *process == pulse.sent.0);
-        let is_ready = pulse.readiness == Readiness::Ready && pulse.hears_most;
-        peer.ready_since = is_ready.then(|| since.unwrap_or((pulse.sent.0, now)));
-        (peer.heard, peer.stands_by) = (Some(now), pulse.stands_by);
-        (peer.asks, peer.readiness) = (pulse.hears_most, pulse.readiness);
-        if pulse.hears_most && !is_sealed {
-            peer.taken = Some((pulse.sent, now));
+        let since = peer.ready_since.filter(|(process, _)| is_unbroken && *process == heartbeat.sent.0);
+        let is_ready = heartbeat.readiness == Readiness::Ready && heartbeat.hears_most;
+        peer.ready_since = is_ready.then(|| since.unwrap_or((heartbeat.sent.0, now)));
+        (peer.heard, peer.stands_by) = (Some(now), heartbeat.stands_by);
+        (peer.asks, peer.readiness) = (heartbeat.hears_most, heartbeat.readiness);
+        if heartbeat.hears_most && !is_fenced {
+            peer.taken = Some((heartbeat.sent, now));
         }
         // A sender that knows a later round may know that this node has been replaced.
-        if let Some((by, sent_ns)) = pulse.taken
+        if let Some((by, sent_ns)) = heartbeat.taken
             && by == process
-            && pulse.round <= round
+            && heartbeat.round <= round
         {
             peer.granted = peer.granted.max(Some(Time::from_nanos(sent_ns).min(now)));
         }
@@ -256,9 +264,11 @@ mod tests {
         for at in (from_ms..to_ms).step_by(100) {
             for index in 0..nodes.len() {
                 let me = index as u16 + 1;
-                for (to, pulse) in nodes[index].pulses(MS(at), |node| if node.0 == 1 { round } else { 0 }, |_| false) {
+                for (to, heartbeat) in
+                    nodes[index].heartbeats(MS(at), |node| if node.0 == 1 { round } else { 0 }, |_| false)
+                {
                     if !cut.contains(&me) && !cut.contains(&to.0) {
-                        nodes[usize::from(to.0) - 1].heard(MS(at + 40), NodeId(me), &pulse, 0, false);
+                        nodes[usize::from(to.0) - 1].heard(MS(at + 40), NodeId(me), &heartbeat, 0, false);
                     }
                 }
             }
@@ -307,7 +317,7 @@ mod tests {
         let mut nodes = three();
         run(&mut nodes, 0, 1000, &[], 0);
         let mut begun_anew = three().remove(1);
-        begun_anew.pulses(MS(1000), |_| 0, |_| false);
+        begun_anew.heartbeats(MS(1000), |_| 0, |_| false);
         assert!(begun_anew.stands_by(MS(2000), NodeId(1)) && !begun_anew.stands_by(MS(2013), NodeId(1)));
     }
 
@@ -336,9 +346,10 @@ mod tests {
         run(&mut nodes, 0, 1000, &[], 0);
         for at in (1000..3000).step_by(100) {
             for index in 0..3 {
-                for (to, pulse) in nodes[index].pulses(MS(at), |_| 0, |_| false).into_iter().filter(|(to, _)| to.0 != 1)
+                for (to, heartbeat) in
+                    nodes[index].heartbeats(MS(at), |_| 0, |_| false).into_iter().filter(|(to, _)| to.0 != 1)
                 {
-                    nodes[usize::from(to.0) - 1].heard(MS(at + 40), NodeId(index as u16 + 1), &pulse, 0, false);
+                    nodes[usize::from(to.0) - 1].heard(MS(at + 40), NodeId(index as u16 + 1), &heartbeat, 0, false);
                 }
             }
         }

@@ -13,20 +13,20 @@ use lc_core::{Level, NodeId, ReplicaId};
 use lc_policy::{Round, Votes};
 use lc_repl::{Message, Time};
 
-use super::fencing::Seals;
+use super::fencing::Fences;
 use super::handovers::Handovers;
 use super::heartbeats::{Heartbeats, Progress, Terms};
-use super::leases::{LeasePulse, Leases};
+use super::leases::{LeaseHeartbeat, Leases};
 use super::write_health::WriteHealth;
 use crate::Readiness;
 use crate::member::{Member, Outgoing};
 
 /// This node's failover state.
-pub(crate) struct Places {
+pub(crate) struct FailoverState {
     pub(crate) leases: Heartbeats,
     pub(crate) health: WriteHealth,
     pub(crate) handovers: Handovers,
-    seals: Seals,
+    fences: Fences,
     /// The latest time that was passed to the member.
     now: Time,
     /// When each round reached enough fences.
@@ -41,7 +41,7 @@ pub(crate) struct Places {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FailoverStep {
     /// This node accepts no more entries from another node.
-    Seal {
+    Fence {
         /// The other node.
         of: NodeId,
         /// The round.
@@ -54,7 +54,7 @@ pub enum FailoverStep {
         version: u64,
     },
     /// Enough nodes have fenced another node, so a successor is to be promoted.
-    TakeOver {
+    Promotion {
         /// The other node.
         of: NodeId,
         /// The round.
@@ -69,30 +69,39 @@ pub enum FailoverStep {
     },
 }
 
-impl Places {
-    pub(crate) fn new(random: u64, seals: Seals, progress: Progress) -> Places {
+impl FailoverState {
+    pub(crate) fn new(random: u64, fences: Fences, progress: Progress) -> FailoverState {
         let leases = Heartbeats::new(random.max(1), progress);
         let (enough_since, back_since) = (BTreeMap::new(), BTreeMap::new());
         let (health, handovers) = (WriteHealth::default(), Handovers::default());
-        Places { leases, health, handovers, seals, now: Time::ZERO, enough_since, back_since, refused: Vec::new() }
+        FailoverState {
+            leases,
+            health,
+            handovers,
+            fences,
+            now: Time::ZERO,
+            enough_since,
+            back_since,
+            refused: Vec::new(),
+        }
     }
 }
 
 impl Member {
     /// Sets the current time. Call this before executing a write, because a lease expires without any event.
     pub(crate) fn note_time(&mut self, now: Time) {
-        self.places.now = self.places.now.max(now);
+        self.failover.now = self.failover.now.max(now);
         self.exchange.answered.begins(now);
     }
 
     /// The latest time that was passed to the member.
     pub(crate) fn last_time(&self) -> Time {
-        self.places.now
+        self.failover.now
     }
 
     /// Whether this node holds its lease, so that no failover can have replaced it.
     pub(crate) fn holds_lease(&self) -> bool {
-        self.places.leases.holds(self.places.now)
+        self.failover.leases.holds(self.failover.now)
     }
 
     /// Whether this node holds its lease; `None`: no table needs one.
@@ -101,36 +110,36 @@ impl Member {
     }
 
     /// Whether this node has fenced a node, and so refuses its entries.
-    pub(crate) fn is_sealed(&self, node: NodeId) -> bool {
+    pub(crate) fn is_fenced(&self, node: NodeId) -> bool {
         // An older copy of the catalogue may not show yet that the round is over, and then the fence stays.
-        self.places.seals.round_of(node).is_some_and(|round| round >= self.tables.homes().round_of(node))
+        self.failover.fences.round_of(node).is_some_and(|round| round >= self.tables.homes().round_of(node))
     }
 
     /// Whether this node refuses to grant a node its lease: it has fenced the node, or an operator has requested a failover.
     fn refuses(&self, node: NodeId) -> bool {
-        self.is_sealed(node) || self.tables.homes().rounds.get(&node).is_some_and(|round| round.is_asked)
+        self.is_fenced(node) || self.tables.homes().rounds.get(&node).is_some_and(|round| round.is_asked)
     }
 
     /// Updates the leases with the nodes of the cluster, and the peers that this node has excluded.
-    pub(crate) fn tell_leases(&mut self) {
+    pub(crate) fn update_lease_peers(&mut self) {
         let (me, peers) = (self.settings.node, &self.settings.peers);
         let nodes = peers.iter().map(|peer| (peer.node, peer.region.as_str()));
         let votes = Votes::of(nodes.chain([(me, self.settings.region.as_str())]));
-        self.places.leases.lock().set_peers(me, peers.iter().map(|peer| peer.node), votes);
-        self.places.leases.lock().exclude(|peer| self.tables.homes().excludes(me, peer));
+        self.failover.leases.lock().set_peers(me, peers.iter().map(|peer| peer.node), votes);
+        self.failover.leases.lock().exclude(|peer| self.tables.homes().excludes(me, peer));
         self.publish_terms();
     }
 
     /// The leases of this member, for the thread that keeps them while the member is blocked.
     pub fn heartbeats(&self) -> Heartbeats {
-        self.places.leases.clone()
+        self.failover.leases.clone()
     }
 
     /// Tells the heartbeats the rounds and the fences. Call whenever these may have changed, before the member is unlocked.
     fn publish_terms(&self) {
         let (homes, peers) = (self.tables.homes(), || self.settings.peers.iter().map(|peer| peer.node));
         let announces = self.tables.level() >= Level::HANDOVER;
-        self.places.leases.publish(Terms {
+        self.failover.leases.publish(Terms {
             round: homes.round_of(self.settings.node),
             rounds: peers().map(|node| (node, homes.round_of(node))).collect(),
             refused: peers().filter(|node| self.refuses(*node)).collect(),
@@ -147,7 +156,7 @@ impl Member {
 
     /// Extends the timeouts of waiting requests by the time in which this node, or the peer that they wait for, was blocked.
     pub(crate) fn extend_timeouts(&mut self) {
-        let Some(delays) = self.places.leases.take_delays() else { return };
+        let Some(delays) = self.failover.leases.take_delays() else { return };
         self.exchange.ack_waiters.delay(delays.own);
         self.exchange.requests.delay(&delays);
         self.exchange.forwarding.delay(&delays);
@@ -155,15 +164,15 @@ impl Member {
 
     /// Covers the fences that an earlier process has written.
     fn pin_fences(&mut self) {
-        self.places.refused.iter().for_each(|node| self.places.seals.pin(*node, self.replicator.applied()));
+        self.failover.refused.iter().for_each(|node| self.failover.fences.pin(*node, self.replicator.applied()));
     }
 
     /// Keeps a message from acknowledging entries that came after its receiver was fenced.
     pub(crate) fn limit_acknowledgement(&self, to: NodeId, message: &mut Message) {
         if let Message::Hello { durable, .. } | Message::Have { durable, .. } = message
-            && self.is_sealed(to)
+            && self.is_fenced(to)
         {
-            *durable = self.places.seals.acknowledged_to(to, durable);
+            *durable = self.failover.fences.acknowledged_to(to, durable);
         }
     }
 
@@ -174,21 +183,21 @@ impl Member {
         let tables = self.tables.clone();
         let homes = tables.homes();
         if !self.uses_leases() {
-            return self.places.leases.tick(now, out);
+            return self.failover.leases.tick(now, out);
         }
         let refused: Vec<NodeId> =
             self.settings.peers.iter().map(|peer| peer.node).filter(|&node| self.refuses(node)).collect();
-        for node in std::mem::replace(&mut self.places.refused, refused.clone()) {
+        for node in std::mem::replace(&mut self.failover.refused, refused.clone()) {
             if !refused.contains(&node) {
-                self.places.leases.lock().takes_again(now, node);
+                self.failover.leases.lock().takes_again(now, node);
             }
         }
         self.pin_fences();
         let (readiness, resigns) = (self.readiness(), self.has_given_up_lease());
         let announces = tables.level() >= Level::HANDOVER;
-        self.places.leases.lock().announce(if announces { readiness } else { Readiness::Unknown }, resigns);
+        self.failover.leases.lock().announce(if announces { readiness } else { Readiness::Unknown }, resigns);
         self.publish_terms();
-        self.places.leases.tick(now, out);
+        self.failover.leases.tick(now, out);
         // A fence is written while the member is locked, so a stalled disk would stop the whole node.
         if matches!(readiness, Readiness::DiskStalled | Readiness::Stopping) {
             return;
@@ -199,48 +208,48 @@ impl Member {
             let is_lost = |leases: &Leases| {
                 homes.replaceable.contains(&node) && leases.is_lost(now, node, |peer| homes.excludes(node, peer))
             };
-            if !self.is_sealed(node) && self.places.leases.begin_fence(now, node, |leases| asked || is_lost(leases)) {
-                let sealed = self.places.seals.seal(self.disk.as_ref(), node, homes.round_of(node));
+            if !self.is_fenced(node) && self.failover.leases.begin_fence(now, node, |leases| asked || is_lost(leases)) {
+                let fenced = self.failover.fences.fence(self.disk.as_ref(), node, homes.round_of(node));
                 // Entries that wait for their dependencies must not be applied either, because the fence's report does
                 // not include them.
                 self.replicator.retain_waiting(|(entry, _)| entry.dot.replica.node() != node);
-                if let Err(error) = sealed {
+                if let Err(error) = fenced {
                     // Without a durable fence this node must not take part in the failover. The other nodes may be enough.
                     self.health.strand(Some("it cannot record on disk that it has fenced a failed node"));
                     let _ = error;
                 }
-                self.places.seals.pin(node, self.replicator.applied());
+                self.failover.fences.pin(node, self.replicator.applied());
             }
         }
     }
 
-    pub(crate) fn on_lease(&mut self, now: Time, from: NodeId, pulse: &LeasePulse) {
+    pub(crate) fn on_lease(&mut self, now: Time, from: NodeId, heartbeat: &LeaseHeartbeat) {
         self.note_time(now);
-        self.places.leases.heard(now, from, pulse);
+        self.failover.leases.heard(now, from, heartbeat);
     }
 
     /// Whether a node sent a lease heartbeat recently, or nodes exchange none. A node whose disk is down answers no
     /// write, and so counts as silent.
     pub(crate) fn is_heard(&self, now: Time, node: NodeId) -> bool {
         !self.tables.needs_leases()
-            || self.places.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
+            || self.failover.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
     }
 
     /// The state that a peer announces; `None` if lease heartbeats are off, or the peer has sent none recently.
     pub fn readiness_of(&self, now: Time, node: NodeId) -> Option<Readiness> {
-        self.places.leases.lock().readiness_of(now, node).filter(|_| self.tables.needs_leases())
+        self.failover.leases.lock().readiness_of(now, node).filter(|_| self.tables.needs_leases())
     }
 
     /// How long a node has sent no lease heartbeat; `None` if they are off, or it never sent one.
     pub fn silent_for(&self, now: Time, node: NodeId) -> Option<Time> {
-        self.places.leases.lock().silent_for(now, node).filter(|_| self.tables.needs_leases())
+        self.failover.leases.lock().silent_for(now, node).filter(|_| self.tables.needs_leases())
     }
 
     /// Whether a primary seems to have failed, so that it would not answer a request now.
     pub(crate) fn seems_lost(&self, now: Time, node: NodeId) -> bool {
         self.tables.homes().replaceable.contains(&node)
             && !self.is_heard(now, node)
-            && !self.places.leases.lock().asks(now, node)
+            && !self.failover.leases.lock().asks(now, node)
     }
 
     /// The steps that the catalogue should record now. A step is returned until the catalogue shows it.
@@ -250,20 +259,20 @@ impl Member {
         let peers: Vec<NodeId> = self.settings.peers.iter().map(|peer| peer.node).collect();
         for of in peers {
             let round = rounds.get(&of).cloned().unwrap_or_default();
-            if self.places.seals.round_of(of) != Some(round.number) {
-                self.places.back_since.remove(&of);
+            if self.failover.fences.round_of(of) != Some(round.number) {
+                self.failover.back_since.remove(&of);
                 continue;
             }
-            if !round.sealed.contains(&self.settings.node) {
-                steps.extend(self.seal_step(of, &round));
-            } else if round.is_enough && self.is_time_to_take(now, of, &round) {
-                steps.push(FailoverStep::TakeOver { of, round: round.number });
+            if !round.fenced.contains(&self.settings.node) {
+                steps.extend(self.fence_step(of, &round));
+            } else if round.is_enough && self.is_time_to_promote(now, of, &round) {
+                steps.push(FailoverStep::Promotion { of, round: round.number });
             }
             // An operator's request expires whether or not the node requests a lease.
-            let back = self.places.leases.lock().hears(now, of) && (round.is_asked || !self.has_resigned(now, of));
-            let since = *self.places.back_since.entry(of).or_insert(now);
+            let back = self.failover.leases.lock().hears(now, of) && (round.is_asked || !self.has_resigned(now, of));
+            let since = *self.failover.back_since.entry(of).or_insert(now);
             if !back {
-                self.places.back_since.remove(&of);
+                self.failover.back_since.remove(&of);
             } else if now.saturating_sub(since) >= if round.is_asked { ASKED_FOR } else { BACK_FOR } {
                 steps.push(FailoverStep::Reopen { of, round: round.number });
             }
@@ -273,14 +282,14 @@ impl Member {
 
     /// True if a peer has given up its lease because it cannot write.
     fn has_resigned(&self, now: Time, node: NodeId) -> bool {
-        let has_fault = self.places.leases.lock().readiness_of(now, node).is_some_and(|it| it.fault().is_some());
-        has_fault && !self.places.leases.lock().asks(now, node)
+        let has_fault = self.failover.leases.lock().readiness_of(now, node).is_some_and(|it| it.fault().is_some());
+        has_fault && !self.failover.leases.lock().asks(now, node)
     }
 
     /// The report of a fence, once all entries that it covers are durable. A node that lacks records fetches them
     /// first. Otherwise a new primary could write a record that no other region has, and if that primary failed too, no
     /// node would have the record without its discarded writes.
-    fn seal_step(&self, of: NodeId, round: &Round) -> Option<FailoverStep> {
+    fn fence_step(&self, of: NodeId, round: &Round) -> Option<FailoverStep> {
         if !self.records.missing.is_empty() && !round.is_asked {
             return None;
         }
@@ -298,7 +307,7 @@ impl Member {
         if last == 0 && self.replicator.lacks_any(|origin| origin.node() == of && origin != replica) {
             return None;
         }
-        (self.replicator.durable().get(replica) >= last).then_some(FailoverStep::Seal {
+        (self.replicator.durable().get(replica) >= last).then_some(FailoverStep::Fence {
             of,
             round: round.number,
             replica,
@@ -309,19 +318,19 @@ impl Member {
 
     /// Whether to propose the promotion: all live nodes have reported their fences, so none can have more entries, or
     /// enough have for a while. The nodes propose in turn.
-    fn is_time_to_take(&mut self, now: Time, of: NodeId, round: &Round) -> bool {
-        let since = *self.places.enough_since.entry((of, round.number)).or_insert(now);
-        self.places.enough_since.retain(|(node, number), _| *node != of || *number == round.number);
-        let rank = round.sealed.iter().position(|node| *node == self.settings.node).unwrap_or(0) as u32;
+    fn is_time_to_promote(&mut self, now: Time, of: NodeId, round: &Round) -> bool {
+        let since = *self.failover.enough_since.entry((of, round.number)).or_insert(now);
+        self.failover.enough_since.retain(|(node, number), _| *node != of || *number == round.number);
+        let rank = round.fenced.iter().position(|node| *node == self.settings.node).unwrap_or(0) as u32;
         let lives = |node: NodeId| node != of && self.is_heard(now, node);
-        let all = self.settings.peers.iter().all(|peer| !lives(peer.node) || round.sealed.contains(&peer.node));
-        let patience = if all { Time::ZERO } else { LATE_SEALS };
+        let all = self.settings.peers.iter().all(|peer| !lives(peer.node) || round.fenced.contains(&peer.node));
+        let patience = if all { Time::ZERO } else { LATE_FENCES };
         now.saturating_sub(since) >= patience + TURN * rank
     }
 }
 
 /// How long to wait for the fences of the remaining live nodes once there are enough.
-const LATE_SEALS: Time = Time::from_millis(300);
+const LATE_FENCES: Time = Time::from_millis(300);
 /// The next node proposes the promotion after this delay, if the previous node has not.
 const TURN: Time = Time::from_millis(150);
 /// A fenced node that is reachable again for this long stays the primary.

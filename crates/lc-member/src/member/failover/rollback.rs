@@ -12,7 +12,7 @@ use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Dot, NodeId, Span, VersionVector, limits};
 use lc_crdt::{Entry, Kind, Op, key_span};
 use lc_db::{Bounds, Reply};
-use lc_policy::{Void, is_mark, stranded_key};
+use lc_policy::{DiscardedRange, is_mark, stranded_key};
 use lc_repl::PeerView;
 
 use crate::log::begins_after;
@@ -25,7 +25,7 @@ type Name = (String, u16, u64);
 
 /// The progress of rolling back the discarded writes that this node had applied.
 #[derive(Default)]
-pub(crate) struct Voids {
+pub(crate) struct Rollback {
     /// Ranges whose effects are no longer in the rows.
     done: BTreeSet<Name>,
     /// Ranges that have been rolled back, and whose writes are being listed as stranded.
@@ -38,15 +38,15 @@ pub(crate) struct Voids {
     skip_error: Option<lc_db::Error>,
 }
 
-impl Voids {
+impl Rollback {
     /// Refuses a write that would get a discarded sequence number.
     pub(crate) fn check_skipped(&self) -> Result<(), lc_db::Error> {
         self.skip_error.clone().map_or(Ok(()), Err)
     }
 
-    pub(crate) fn decode(bytes: Option<Bytes>) -> Result<Voids, Malformed> {
-        let mut voids = Voids::default();
-        let Some(bytes) = bytes else { return Ok(voids) };
+    pub(crate) fn decode(bytes: Option<Bytes>) -> Result<Rollback, Malformed> {
+        let mut discards = Rollback::default();
+        let Some(bytes) = bytes else { return Ok(discards) };
         let mut reader = Reader::new(bytes);
         reader.version(VERSION, "version of discarded writes")?;
         for _ in 0..reader.varint("count of discarded writes")? {
@@ -54,10 +54,10 @@ impl Voids {
                 String::from_utf8_lossy(&reader.bytes(NAME_BYTES_MAX, "table of discarded writes")?).into_owned();
             let replica = u16::try_from(reader.varint("replica of discarded writes")?);
             let replica = replica.map_err(|_| Malformed::OutOfBounds("replica of discarded writes"))?;
-            voids.done.insert((table, replica, reader.varint("last discarded write")?));
+            discards.done.insert((table, replica, reader.varint("last discarded write")?));
         }
         reader.end("discarded writes")?;
-        Ok(voids)
+        Ok(discards)
     }
 
     fn encode(&self) -> Bytes {
@@ -75,71 +75,74 @@ impl Voids {
 impl Member {
     /// An entry without its discarded ops; `None` if no op is discarded.
     pub(crate) fn as_it_counts(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
-        let is_void = |op: &Op| op.key().is_some_and(|key| self.tables.is_void(key, entry.dot));
-        if self.tables.homes().voids.is_empty() || !entry.ops.iter().any(is_void) {
+        let is_discarded = |op: &Op| op.key().is_some_and(|key| self.tables.is_discarded(key, entry.dot));
+        if self.tables.homes().discards.is_empty() || !entry.ops.iter().any(is_discarded) {
             return None;
         }
-        let ops = entry.ops.iter().filter(|op| !is_void(op)).cloned().collect();
+        let ops = entry.ops.iter().filter(|op| !is_discarded(op)).cloned().collect();
         Some(encoded(Entry { ops, ..entry.clone() }))
     }
 
     /// Skips this node's discarded sequence numbers, so that every node can tell new writes from discarded ones, no
     /// matter when it learns of the failover.
-    pub(crate) fn begin_behind_void(&mut self) {
-        self.upkeep.voids.skip_error = None;
-        let own = self.tables.homes().voids.values().flatten().filter(|void| void.replica == self.me);
+    pub(crate) fn skip_discarded_seqs(&mut self) {
+        self.upkeep.rollback.skip_error = None;
+        let own = self.tables.homes().discards.values().flatten().filter(|discard| discard.replica == self.me);
         let (last, next) = (self.write_path.last_seq, self.write_path.next_seq);
-        let Some(upto) = own.map(|void| void.upto).max().filter(|upto| next <= *upto) else { return };
+        let Some(upto) = own.map(|discard| discard.upto).max().filter(|upto| next <= *upto) else { return };
         match self.identity.pass_over(self.disk.as_ref(), last, upto) {
             Ok(()) => self.write_path.next_seq = self.identity.first_seq,
             // A full disk may be the very reason for the failover, and the node must resume once there is free space.
             Err(crate::Error::Disk { source, .. }) if source.is_worth_waiting() => {
                 let kind = if source.is_full() { lc_db::Error::DiskFull } else { lc_db::Error::Unavailable };
                 let why = format!("this node cannot record a failover ({source}); the write was not applied, retry");
-                self.upkeep.voids.skip_error = Some(kind(why));
+                self.upkeep.rollback.skip_error = Some(kind(why));
             }
             Err(error) => self.health.fail(format!("skip the sequence numbers of discarded writes: {error}")),
         }
     }
 
     /// Rolls back the discarded writes that are applied here.
-    pub(crate) fn give_back_void(&mut self) {
-        if self.upkeep.voids.skip_error.is_some() {
-            self.begin_behind_void();
+    pub(crate) fn roll_back_discarded(&mut self) {
+        if self.upkeep.rollback.skip_error.is_some() {
+            self.skip_discarded_seqs();
         }
-        if self.upkeep.voids.looked_at == Some(self.tables.version) {
+        if self.upkeep.rollback.looked_at == Some(self.tables.version) {
             return;
         }
         let (tables, mut waits) = (self.tables.clone(), false);
-        for (table, void) in
-            tables.homes().voids.iter().flat_map(|(table, voids)| voids.iter().map(move |void| (table, void)))
+        for (table, discard) in tables
+            .homes()
+            .discards
+            .iter()
+            .flat_map(|(table, discards)| discards.iter().map(move |discard| (table, discard)))
         {
-            let name = (table.clone(), void.replica.0, void.upto);
-            if self.upkeep.voids.done.contains(&name) || self.upkeep.voids.noting.contains(&name) {
+            let name = (table.clone(), discard.replica.0, discard.upto);
+            if self.upkeep.rollback.done.contains(&name) || self.upkeep.rollback.noting.contains(&name) {
                 continue;
             }
-            match self.give_back(table, *void) {
-                Some(()) => drop(self.upkeep.voids.noting.insert(name)),
+            match self.roll_back(table, *discard) {
+                Some(()) => drop(self.upkeep.rollback.noting.insert(name)),
                 None => waits = true,
             }
         }
-        self.upkeep.voids.looked_at = Some(self.tables.version).filter(|_| !waits);
+        self.upkeep.rollback.looked_at = Some(self.tables.version).filter(|_| !waits);
     }
 
     /// Whether every discarded write that was applied here is out of the rows, or its keys are marked as missing.
     pub(crate) fn has_rolled_back(&self) -> bool {
-        self.tables.homes().voids.is_empty() || self.upkeep.voids.looked_at == Some(self.tables.version)
+        self.tables.homes().discards.is_empty() || self.upkeep.rollback.looked_at == Some(self.tables.version)
     }
 
     /// The given nodes that know which writes are discarded, and have passed all of those that are applied here. The
     /// records of any other node may still contain discarded writes, or may not show that they must be removed.
-    pub(crate) fn past_void(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
-        if self.tables.homes().voids.is_empty() {
+    pub(crate) fn past_discarded(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
+        if self.tables.homes().discards.is_empty() {
             return nodes;
         }
         let (applied, mut passed) = (self.replicator.applied(), VersionVector::new());
-        for void in self.tables.homes().voids.values().flatten() {
-            passed.raise(void.replica, applied.get(void.replica).min(void.upto));
+        for discard in self.tables.homes().discards.values().flatten() {
+            passed.raise(discard.replica, applied.get(discard.replica).min(discard.upto));
         }
         let is_past =
             |view: &PeerView| view.placement >= self.tables.placement_version() && view.have.covers_all(&passed);
@@ -149,32 +152,32 @@ impl Member {
     }
 
     /// Rolls back one range. `None` if some of its writes are not in the journal yet.
-    fn give_back(&mut self, table: &str, void: Void) -> Option<()> {
-        let last = self.replicator.applied().get(void.replica).min(void.upto);
-        if last <= void.after {
+    fn roll_back(&mut self, table: &str, discard: DiscardedRange) -> Option<()> {
+        let last = self.replicator.applied().get(discard.replica).min(discard.upto);
+        if last <= discard.after {
             return Some(());
         }
-        if self.replicator.durable().get(void.replica) < last {
+        if self.replicator.durable().get(discard.replica) < last {
             return None;
         }
         let journal = &self.write_path.journal;
-        if begins_after(journal, &self.state_transfer.adopted).get(void.replica) > void.after {
+        if begins_after(journal, &self.state_transfer.adopted).get(discard.replica) > discard.after {
             // The keys that these writes touched are unknown.
-            self.records.give_back([Span::all()]);
+            self.records.roll_back([Span::all()]);
             return Some(());
         }
         let (mut spans, mut notes) = (Vec::new(), Vec::new());
-        let mut from = journal.seek(void.replica.0, void.after + 1);
+        let mut from = journal.seek(discard.replica.0, discard.after + 1);
         while from < journal.durable() {
             let start = from;
-            let read = journal.read(from, STRETCH_BYTES, |record| {
-                let dot = Dot::new(void.replica, record.seq);
-                if record.replica == void.replica.0
-                    && void.has(dot)
+            let read = journal.read(from, CHUNK_BYTES, |record| {
+                let dot = Dot::new(discard.replica, record.seq);
+                if record.replica == discard.replica.0
+                    && discard.has(dot)
                     && let Ok(entry) = Entry::decode(record.payload)
                 {
                     let of_table = |op: &&Op| {
-                        op.key().is_some_and(|key| self.belongs(key, table) && self.tables.is_void(key, dot))
+                        op.key().is_some_and(|key| self.belongs(key, table) && self.tables.is_discarded(key, dot))
                     };
                     let ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
                     spans.extend(ops.iter().filter_map(|op| op.key()).map(|key| key_span(key)));
@@ -196,23 +199,23 @@ impl Member {
             }
         }
         self.counters.writes_stranded += notes.len() as u64;
-        self.upkeep.voids.notes.extend(notes);
+        self.upkeep.rollback.notes.extend(notes);
         if !spans.is_empty() {
-            self.records.give_back(spans);
+            self.records.roll_back(spans);
         }
         Some(())
     }
 
     /// Stores the stranded writes as records of their tables, which replicate to every region. Stores one batch per tick.
     pub(crate) fn note_stranded(&mut self, wall_ms: u64) {
-        if self.upkeep.voids.noting.is_empty() {
+        if self.upkeep.rollback.noting.is_empty() {
             return;
         }
-        while let Some((table, ..)) = self.upkeep.voids.notes.last().cloned() {
+        while let Some((table, ..)) = self.upkeep.rollback.notes.last().cloned() {
             let (mut batch, mut bytes) = (Vec::new(), 0);
             while let Some(note) = self
                 .upkeep
-                .voids
+                .rollback
                 .notes
                 .pop_if(|(other, _, entry)| *other == table && (bytes == 0 || bytes + entry.len() < BATCH_BYTES))
             {
@@ -230,19 +233,19 @@ impl Member {
             });
             if noted.is_err() {
                 // This node cannot execute writes now, so retry later.
-                self.upkeep.voids.notes.extend(batch);
+                self.upkeep.rollback.notes.extend(batch);
                 return;
             }
         }
-        let noted = std::mem::take(&mut self.upkeep.voids.noting);
-        self.upkeep.voids.done.extend(noted);
-        self.records.table.put(Bytes::from_static(VOIDS_ROW), Some(self.upkeep.voids.encode()));
+        let noted = std::mem::take(&mut self.upkeep.rollback.noting);
+        self.upkeep.rollback.done.extend(noted);
+        self.records.table.put(Bytes::from_static(ROLLBACK_ROW), Some(self.upkeep.rollback.encode()));
     }
 }
 
 /// The row that lists the ranges that were rolled back.
-pub(crate) const VOIDS_ROW: &[u8] = b"m\0voids";
+pub(crate) const ROLLBACK_ROW: &[u8] = b"m\0voids";
 const VERSION: u8 = 1;
 const NAME_BYTES_MAX: usize = 1024;
-const STRETCH_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 const BATCH_BYTES: usize = 1 << 20;

@@ -94,7 +94,7 @@ impl Member {
         let (mut from, mut looked) = (self.write_path.journal.seek(self.me.0, held + 1), 0);
         while from < self.write_path.journal.durable() {
             let start = from;
-            let read = self.write_path.journal.read(from, STRETCH_BYTES, |record| {
+            let read = self.write_path.journal.read(from, CHUNK_BYTES, |record| {
                 looked += record.payload.len();
                 if record.replica == self.me.0 && record.seq > held {
                     self.count_unheld(&record.payload, searches);
@@ -151,7 +151,7 @@ impl Member {
     }
 }
 
-const STRETCH_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 const LOOKED_BYTES_MAX: usize = 8 << 20;
 /// The most distinct keys that are counted in one table.
 const KEYS_COUNTED: usize = 10_000;

@@ -37,7 +37,7 @@ impl Member {
     }
 
     fn peers_to_exclude(&self, now: Time, recorded: &Witnesses) -> BTreeSet<u16> {
-        let leases = self.places.leases.lock();
+        let leases = self.failover.leases.lock();
         let works = |node: NodeId| leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
         // A partitioned primary must not exclude the majority. In a cluster of three, no failover can follow another failure.
         let may_add = self.settings.peers.len() >= PEERS_MIN && leases.hears_majority(now, works);

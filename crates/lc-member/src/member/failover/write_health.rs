@@ -33,49 +33,49 @@ impl Member {
     /// This node's ability to execute writes.
     pub fn readiness(&self) -> Readiness {
         let room = &self.upkeep.room;
-        let is_behind = || self.is_filling() || self.is_rebuilding() || !self.records.missing.is_empty();
+        let is_behind = || self.is_transferring() || self.is_rebuilding() || !self.records.missing.is_empty();
         match () {
             () if self.health.disk_failure().is_some() => Readiness::DiskFailed,
             () if room.stalled.is_some() => Readiness::DiskStalled,
             () if room.is_used_up() => Readiness::DiskFull,
             () if self.health.is_unconfirmed() => Readiness::Unconfirmed,
-            () if self.places.health.stopping_since.is_some() => Readiness::Stopping,
+            () if self.failover.health.stopping_since.is_some() => Readiness::Stopping,
             () if room.is_low() => Readiness::DiskLow,
             () if self.health.clock_apart().is_some() => Readiness::ClockApart,
-            () if self.health.decides().is_err() || is_behind() => Readiness::Busy,
+            () if self.health.executes_writes().is_err() || is_behind() => Readiness::Busy,
             () => Readiness::Ready,
         }
     }
 
     /// True if this node has given up its lease because it cannot write.
     pub fn has_given_up_lease(&self) -> bool {
-        self.places.health.resigns
+        self.failover.health.resigns
     }
 
     /// Begins an orderly stop: this node hands its tables over and accepts no new ones.
     pub fn begin_stop(&mut self) {
         let now = self.last_time();
-        self.places.health.stopping_since.get_or_insert(now);
+        self.failover.health.stopping_since.get_or_insert(now);
     }
 
     /// How long ago this node began to stop.
     pub(crate) fn stopping_for(&self, now: Time) -> Option<Time> {
-        self.places.health.stopping_since.map(|since| now.saturating_sub(since))
+        self.failover.health.stopping_since.map(|since| now.saturating_sub(since))
     }
 
     /// How long this node has had a fault that makes it refuse writes.
     pub(crate) fn faulty_for(&self, now: Time) -> Option<Time> {
-        self.places.health.fault_since.map(|since| now.saturating_sub(since))
+        self.failover.health.fault_since.map(|since| now.saturating_sub(since))
     }
 
     /// Detects a stalled disk, and decides whether to give up the lease. Call with each tick.
     pub(crate) fn look_at_write_health(&mut self, now: Time) {
         self.look_for_stall(now);
         let readiness = self.readiness();
-        let since = self.places.health.fault_since;
-        self.places.health.fault_since = readiness.fault().map(|_| since.unwrap_or(now));
+        let since = self.failover.health.fault_since;
+        self.failover.health.fault_since = readiness.fault().map(|_| since.unwrap_or(now));
         let is_overdue = self.faulty_for(now).is_some_and(|lasted| lasted >= RESIGN_AFTER);
-        self.places.health.resigns = (readiness.is_disk_down() || is_overdue) && self.has_healthy_successor(now);
+        self.failover.health.resigns = (readiness.is_disk_down() || is_overdue) && self.has_healthy_successor(now);
     }
 
     fn look_for_stall(&mut self, now: Time) {
@@ -83,7 +83,7 @@ impl Member {
         let sync = (is_trying && self.wants_sync()).then(|| self.durable());
         let holds_writers_back = self.dirty_bytes() > self.settings.dirty_bytes_max.saturating_mul(2);
         let flush = (is_trying && holds_writers_back && !self.is_rebuilding()).then_some(self.counters.flushes);
-        let health = &mut self.places.health;
+        let health = &mut self.failover.health;
         // A pause of the whole process says nothing about the disk.
         let step = now.saturating_sub(health.looked_at.replace(now).unwrap_or(now)).min(STEP_MAX);
         let (sync, flush) = (stalled_for(&mut health.journal, sync, step), stalled_for(&mut health.flush, flush, step));
@@ -97,7 +97,7 @@ impl Member {
     /// True if this node is the primary of a table with automatic failover that a reachable, healthy node holds as well.
     fn has_healthy_successor(&self, now: Time) -> bool {
         let is_healthy = |peer: &&crate::Peer| {
-            let readiness = self.places.leases.lock().readiness_of(now, peer.node);
+            let readiness = self.failover.leases.lock().readiness_of(now, peer.node);
             readiness.is_some_and(|readiness| readiness.fault().is_none() && readiness != Readiness::Stopping)
         };
         let healthy: Vec<&crate::Peer> = self.settings.peers.iter().filter(is_healthy).collect();

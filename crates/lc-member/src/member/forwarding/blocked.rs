@@ -70,7 +70,7 @@ impl Member {
         (request, again): (&WriteRequest, Option<Again>),
         wait: Time,
     ) {
-        let (ticket, _) = self.stand_in_line(now, None, &request.write.keys(), request.write.takes());
+        let (ticket, _) = self.join_wait_queue(now, None, &request.write.keys(), request.write.takes());
         // Run the command once more, because an element may have arrived before it was queued.
         let command =
             Command { origin, request: request.clone(), again, ticket, until: now + wait, state: State::Woken };
@@ -118,7 +118,7 @@ impl Member {
                 Ok(Some(executed)) => self.exchange.forwarding.primary.finish(command.origin, executed),
                 Err(why) => self.refuse(&command.origin, &command.request, &why.to_string(), out),
             }
-            self.leave_line(command.ticket);
+            self.leave_wait_queue(command.ticket);
         }
         self.send_outcomes(out);
     }
@@ -140,7 +140,7 @@ impl Member {
         if is_silent || matches!(command.state, State::Offered(_) | State::Cancelled) {
             return Ok(Some(nil));
         }
-        self.check_place(now, &keys)?;
+        self.check_is_primary(now, &keys)?;
         let is_confirmed = command.state == State::Confirmed;
         if self.is_free(Some(command.ticket), &keys) || !takes {
             if is_confirmed || !can_confirm {
@@ -156,7 +156,7 @@ impl Member {
         if now >= command.until {
             return Ok(Some(nil));
         }
-        let (_, has_news) = self.stand_in_line(now, Some(command.ticket), &keys, takes);
+        let (_, has_news) = self.join_wait_queue(now, Some(command.ticket), &keys, takes);
         command.state = if has_news { State::Woken } else { State::Asleep };
         Ok(None)
     }

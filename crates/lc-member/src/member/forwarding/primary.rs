@@ -15,11 +15,11 @@ use lc_repl::Time;
 
 use super::blocked::Blocked;
 use super::large_replies::LargeReplies;
-use super::primary_lookup::Place;
+use super::primary_lookup::Executor;
 use super::routes::Route;
 use crate::member::{Member, Settled, Ticket};
 use crate::unsynced::key_hash;
-use crate::wire::{self, Answer, Decided, Forwarding, Intent, Target, WriteRequest};
+use crate::wire::{self, Answer, ForwardOutcome, Forwarding, Intent, Target, WriteRequest};
 use crate::{Label, MAX_FRAME_BYTES, Outgoing};
 
 /// The writes that this node executes for other nodes.
@@ -120,8 +120,8 @@ impl Primary {
         sender
     }
 
-    fn frame(&self, id: u64, outcome: Decided) -> Bytes {
-        wire::encode_answer(id, &Answer::Decided { by: self.process, outcome })
+    fn frame(&self, id: u64, outcome: ForwardOutcome) -> Bytes {
+        wire::encode_answer(id, &Answer::ForwardOutcome { by: self.process, outcome })
     }
 }
 
@@ -134,7 +134,7 @@ impl Member {
         let primary = &mut self.exchange.forwarding.primary;
         for (to, _) in self.replicator.peers().filter(|(node, _)| self.replicator.is_up(*node)) {
             if primary.introduced.insert(to) {
-                let outcome = Decided::NotHere { why: String::new(), attempt: 0 };
+                let outcome = ForwardOutcome::NotHere { why: String::new(), attempt: 0 };
                 out.push(Outgoing::metadata(to, primary.frame(NO_REQUEST, outcome)));
             }
         }
@@ -219,11 +219,11 @@ impl Member {
             return self.refuse(&origin, request, "the connection's previous write has not been executed", out);
         }
         let mark = self.mark_of(&keys, request.asker, origin.id);
-        if !matches!(self.place_of(&keys), Ok(Place::Here)) || self.awaits_record(&mark) {
+        if !matches!(self.executor_of(&keys), Ok(Executor::Here)) || self.awaits_record(&mark) {
             return self.refuse(&origin, request, "this node is not ready to be the primary", out);
         }
         let Ok(again) = self.earlier_outcome((now, wall_ms), request, mark) else {
-            let frame = self.exchange.forwarding.primary.frame(origin.id, Decided::Unknown);
+            let frame = self.exchange.forwarding.primary.frame(origin.id, ForwardOutcome::Unknown);
             return self.send_along(origin.route, frame, Label::Metadata, out);
         };
         // A client that has been blocked for a while may be gone by now, so its command pops only after a confirmation.
@@ -261,7 +261,7 @@ impl Member {
         if !request.is_lost && request.repeated_to.is_some_and(|process| process != primary.process) {
             return;
         }
-        let frame = primary.frame(origin.id, Decided::NotHere { why: why.to_owned(), attempt });
+        let frame = primary.frame(origin.id, ForwardOutcome::NotHere { why: why.to_owned(), attempt });
         self.send_along(origin.route, frame, label, out);
     }
 
@@ -297,14 +297,14 @@ impl Member {
         again: Option<&Again>,
     ) -> Result<Executed, Error> {
         let (write, keys) = (&request.write, request.write.keys());
-        self.check_place(now, &keys)?;
+        self.check_is_primary(now, &keys)?;
         self.check_receiver(origin.route.node, &keys)?;
         self.health.answers_clients().map_err(Error::NoHome)?;
         let nodes = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]);
         let nodes: Vec<NodeId> = nodes.collect();
         let (regions, zones) = (self.region_count_of(&nodes), self.zone_count_of(&nodes));
-        let promise = match write.promise(&self.tables, regions, &self.settings.region, zones) {
-            Ok(promise) => promise,
+        let ack_requirement = match write.ack_requirement(&self.tables, regions, &self.settings.region, zones) {
+            Ok(ack_requirement) => ack_requirement,
             Err(error) => return Ok(Executed::without_write(Reply::Error(error))),
         };
         // A transaction that the previous primary executed has changed the watched keys itself.
@@ -322,11 +322,12 @@ impl Member {
         if dot == before {
             // Neither a read nor the reply to a repeated request may show data that a failover could discard.
             let shows_earlier = write.is_repeatable() || again.is_some();
-            let promise = promise.filter(|promise| shows_earlier && !self.has_copies(promise));
-            let ticket = promise.map(|promise| self.hold(now, dot, promise));
+            let ack_requirement =
+                ack_requirement.filter(|ack_requirement| shows_earlier && !self.has_copies(ack_requirement));
+            let ticket = ack_requirement.map(|ack_requirement| self.hold(now, dot, ack_requirement));
             return Ok(Executed { wait, ticket, ..Executed::without_write(reply) });
         }
-        let ticket = promise.map(|promise| self.hold(now, dot, promise));
+        let ticket = ack_requirement.map(|ack_requirement| self.hold(now, dot, ack_requirement));
         Ok(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 })
     }
 
@@ -418,10 +419,10 @@ impl Member {
         let ready: Vec<_> = self.exchange.forwarding.primary.unanswered.extract_if(.., is_ready).collect();
         for (origin, Executed { reply, entry, held_by, .. }) in ready {
             let primary = &mut self.exchange.forwarding.primary;
-            let frame = primary.frame(origin.id, Decided::Reply { reply, entry, held_by });
+            let frame = primary.frame(origin.id, ForwardOutcome::Reply { reply, entry, held_by });
             let request = (origin.route.node, origin.asker, origin.id);
             let is_small = frame.len() <= CACHED_BYTES_MAX + ENVELOPE_BYTES_MAX;
-            let cached = if is_small { frame.clone() } else { primary.frame(origin.id, Decided::Unknown) };
+            let cached = if is_small { frame.clone() } else { primary.frame(origin.id, ForwardOutcome::Unknown) };
             primary.set_state(&origin, State::Answered(cached));
             if is_small {
                 primary.large_replies.release(request);

@@ -9,7 +9,7 @@ use lc_repl::Time;
 use crate::member::Member;
 
 /// The node that executes a write.
-pub(crate) enum Place {
+pub(crate) enum Executor {
     Here,
     There(NodeId, String),
     /// No node can execute the write now: the primary is changing, or this node is the primary but is not ready or has no lease.
@@ -25,32 +25,32 @@ impl Member {
         if ops.iter().any(|op| matches!(op, Op::Clear { .. })) {
             return check_clears(&self.tables);
         }
-        match ops.iter().filter_map(Op::key).find(|key| !self.decides(key)) {
+        match ops.iter().filter_map(Op::key).find(|key| !self.executes_writes(key)) {
             None => Ok(()),
             Some(key) => Err(self.no_home(&[key])),
         }
     }
 
     /// Whether this node may execute writes of a key now.
-    pub(crate) fn decides(&self, key: &[u8]) -> bool {
-        matches!(self.place_of(&[key]), Ok(Place::Here))
+    pub(crate) fn executes_writes(&self, key: &[u8]) -> bool {
+        matches!(self.executor_of(&[key]), Ok(Executor::Here))
     }
 
-    pub(crate) fn place_of(&self, keys: &[&[u8]]) -> Result<Place, lc_db::Error> {
+    pub(crate) fn executor_of(&self, keys: &[&[u8]]) -> Result<Executor, lc_db::Error> {
         Ok(match primary_of(&self.tables, keys)? {
-            Primary::Anybody => Place::Here,
-            Primary::Node(node, region) if node != self.settings.node => Place::There(node, region.to_owned()),
-            Primary::Node(..) if keys.iter().all(|key| self.is_ready(key) && self.may_decide(key)) => Place::Here,
-            Primary::Node(..) | Primary::Changing => Place::Nobody,
+            Primary::Anybody => Executor::Here,
+            Primary::Node(node, region) if node != self.settings.node => Executor::There(node, region.to_owned()),
+            Primary::Node(..) if keys.iter().all(|key| self.is_ready(key) && self.may_execute(key)) => Executor::Here,
+            Primary::Node(..) | Primary::Changing => Executor::Nobody,
         })
     }
 
     /// Fails unless this node may execute writes of these keys, and no failover can have replaced it.
-    pub fn check_place(&mut self, now: Time, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
+    pub fn check_is_primary(&mut self, now: Time, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.note_time(now);
-        match self.place_of(keys)? {
-            Place::There(..) | Place::Nobody => Err(self.no_home(keys)),
-            Place::Here => Ok(()),
+        match self.executor_of(keys)? {
+            Executor::There(..) | Executor::Nobody => Err(self.no_home(keys)),
+            Executor::Here => Ok(()),
         }
     }
 
@@ -94,36 +94,36 @@ impl Member {
     }
 
     /// True if failover is manual or this node holds its lease.
-    fn may_decide(&self, key: &[u8]) -> bool {
+    fn may_execute(&self, key: &[u8]) -> bool {
         !self.tables.of_key(key).policy.failover.is_auto() || self.holds_lease()
     }
 
     /// Fails unless this node has every write of these keys that any client has seen.
     pub(crate) fn check_latest(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
-        match self.place_of(keys)? {
-            Place::Here if self.holds_lease() => Ok(()),
+        match self.executor_of(keys)? {
+            Executor::Here if self.holds_lease() => Ok(()),
             _ => Err(self.no_home(keys)),
         }
     }
 
     pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {
-        let decides =
+        let is_primary =
             || matches!(primary_of(&self.tables, keys), Ok(Primary::Node(node, _)) if node == self.settings.node);
-        lc_db::Error::NoHome(match self.place_of(keys) {
-            Ok(_) if decides() && !self.holds_lease() && self.tables.needs_leases() => {
+        lc_db::Error::NoHome(match self.executor_of(keys) {
+            Ok(_) if is_primary() && !self.holds_lease() && self.tables.needs_leases() => {
                 "this node is the primary, but cannot reach a majority to renew its lease, so a failover may have \
                     replaced it; the command was not executed, retry"
                     .to_owned()
             }
-            Ok(_) if decides() && keys.iter().any(|key| self.awaits_record(key)) => {
+            Ok(_) if is_primary() && keys.iter().any(|key| self.awaits_record(key)) => {
                 "this node is the primary, but is still fetching the record from other regions; the command was not \
                     executed, retry"
                     .to_owned()
             }
-            Ok(Place::There(_, region)) => {
+            Ok(Executor::There(_, region)) => {
                 format!("the primary in {region} is unreachable; the command was not executed, retry")
             }
-            Ok(Place::Here | Place::Nobody) => {
+            Ok(Executor::Here | Executor::Nobody) => {
                 "the primary is changing; the command was not executed, retry shortly".to_owned()
             }
             Err(error) => return error,

@@ -6,7 +6,7 @@ use std::collections::{HashMap, VecDeque};
 use lc_core::{Dot, VersionVector};
 
 #[derive(Default)]
-pub(crate) struct Recently {
+pub(crate) struct RecentWrites {
     /// The last write of each key, by the key's hash.
     last: HashMap<u64, Dot>,
     /// The same writes, the oldest first.
@@ -15,10 +15,10 @@ pub(crate) struct Recently {
     forgotten: VersionVector,
 }
 
-impl Recently {
+impl RecentWrites {
     /// Starts empty, and treats the writes in this vector as evicted.
-    pub(crate) fn after(forgotten: VersionVector) -> Recently {
-        Recently { forgotten, ..Recently::default() }
+    pub(crate) fn after(forgotten: VersionVector) -> RecentWrites {
+        RecentWrites { forgotten, ..RecentWrites::default() }
     }
 
     pub(crate) fn changed(&mut self, key: u64, dot: Dot) {
@@ -50,7 +50,7 @@ const REMEMBERED_MAX: usize = 100_000;
 mod tests {
     use lc_core::{Dot, ReplicaId, VersionVector};
 
-    use super::{REMEMBERED_MAX, Recently};
+    use super::{REMEMBERED_MAX, RecentWrites};
 
     fn seen(seq: u64) -> VersionVector {
         [(ReplicaId(1), seq)].into_iter().collect()
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn a_key_is_changed_for_readers_that_have_not_seen_its_last_write() {
-        let mut recently = Recently::after(seen(5));
+        let mut recently = RecentWrites::after(seen(5));
         recently.changed(7, Dot::new(ReplicaId(1), 8));
         assert!(recently.is_changed(7, &seen(7)) && !recently.is_changed(7, &seen(8)));
         assert!(!recently.is_changed(9, &seen(5)) && recently.is_changed(9, &seen(4)), "that was before");
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn evicted_writes_count_as_changes() {
-        let mut recently = Recently::default();
+        let mut recently = RecentWrites::default();
         (0..=REMEMBERED_MAX as u64).for_each(|seq| recently.changed(seq, Dot::new(ReplicaId(1), seq + 1)));
         assert!(recently.is_changed(0, &seen(0)) && !recently.is_changed(0, &seen(1)));
         assert_eq!((recently.last.len(), recently.order.len()), (REMEMBERED_MAX, REMEMBERED_MAX));

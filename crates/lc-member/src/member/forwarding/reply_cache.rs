@@ -16,7 +16,7 @@ use crate::member::Member;
 
 /// The latest replies, taken from the entries that carried them.
 #[derive(Default)]
-pub(crate) struct Answered {
+pub(crate) struct ReplyCache {
     /// The cache has every reply sent since this time. `None` until the process has started.
     since: Option<Time>,
     /// The replies by the keys under which they are stored.
@@ -28,7 +28,7 @@ pub(crate) struct Answered {
     own_from_ms: Option<u64>,
 }
 
-impl Answered {
+impl ReplyCache {
     /// Caches the reply in an entry that has been applied.
     pub(crate) fn applied(&mut self, now: Time, entry: &Entry) {
         // The reply is the last op of its write.
@@ -54,7 +54,7 @@ impl Answered {
         let Some(mut from) = begins.into_iter().find(is_short) else { return };
         let mut own_from_ms = None;
         while from < journal.appended() {
-            let read = journal.read(from, STRETCH_BYTES, |record| {
+            let read = journal.read(from, CHUNK_BYTES, |record| {
                 if record.replica == me.0
                     && let Ok(entry) = Entry::decode(record.payload)
                     && matches!(entry.ops.last(), Some(Op::Answered { .. }))
@@ -96,7 +96,7 @@ impl Answered {
 
     fn reply_at(&self, mark: &[u8], tables: &Tables) -> Option<Bytes> {
         let (dot, reply) = self.by_mark.get(mark)?;
-        (!tables.is_void(mark, *dot)).then(|| reply.clone())
+        (!tables.is_discarded(mark, *dot)).then(|| reply.clone())
     }
 }
 
@@ -146,7 +146,7 @@ impl Member {
 /// How many of its own entries this node reads at startup: the largest of these counts that does not delay the start.
 const OWN_ENTRIES: [u64; 4] = [20_000, 2000, 200, 20];
 const READ_BYTES_MAX: u64 = 16 << 20;
-const STRETCH_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// An entry's timestamp may be this far ahead of the clock of the node that executed it.
 const LATE_MS: u64 = 1000;
 /// A time at which no stored reply has expired.
@@ -164,7 +164,7 @@ mod tests {
     use lc_policy::Tables;
     use lc_repl::Time;
 
-    use super::{Answered, BYTES_MAX};
+    use super::{BYTES_MAX, ReplyCache};
 
     fn mark(number: u64) -> Bytes {
         lc_policy::mark_of_question(b"k", 7, number).into()
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn an_evicted_reply_is_not_mistaken_for_a_write_that_was_never_executed() {
-        let (mut answered, tables) = (Answered::default(), Tables::default());
+        let (mut answered, tables) = (ReplyCache::default(), Tables::default());
         assert!(!answered.knows_since(Time::from_secs(1)), "the process has not begun");
         answered.begins(Time::from_secs(1));
         for second in 2..=10 {

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
-use lc_db::{Demand, Error, ForwardedWrite, Reply, Work, primary_of};
+use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work, primary_of};
 use lc_repl::Time;
 
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
 use super::large_replies::{delivery_timeout, transfer_time};
 use super::primary::{CACHED_BYTES_MAX, PAYLOAD_BYTES_MAX};
-use super::primary_lookup::Place;
+use super::primary_lookup::Executor;
 use crate::member::failover::heartbeats::Delays;
 use crate::member::{Delivered, Member, Settled, Ticket};
-use crate::wire::{self, Ask, Decided, Forwarding as Message, Intent, WriteRequest};
+use crate::wire::{self, Ask, ForwardOutcome, Forwarding as Message, Intent, WriteRequest};
 use crate::{Label, Outgoing};
 
 /// The writes of this node's clients that wait for a primary.
@@ -178,15 +178,16 @@ impl Member {
     pub fn forward_after(
         &mut self,
         now: Time,
-        demand: Demand,
+        requirement: ReadRequirement,
         previous: Ticket,
         out: &mut Vec<Outgoing>,
     ) -> Option<Ticket> {
         self.note_time(now);
-        let Some(Work::Write(write)) = demand.work else { return None };
+        let Some(Work::Write(write)) = requirement.work else { return None };
         let before = &self.exchange.forwarding.sender.writes.get(&previous)?.write;
         let primary = |write: &ForwardedWrite| primary_of(&self.tables, &write.keys()).ok();
-        (primary(before)? == primary(&write)?).then(|| self.forward(now, (*write, demand.wait_ms), Some(previous), out))
+        (primary(before)? == primary(&write)?)
+            .then(|| self.forward(now, (*write, requirement.wait_ms), Some(previous), out))
     }
 
     /// The client of a blocking command has disconnected. The ticket settles with nil, or with an element that the primary had
@@ -244,10 +245,10 @@ impl Member {
         {
             return Step::Settle(Settled::Failed(error));
         }
-        let place = match self.place_of(&keys) {
+        let place = match self.executor_of(&keys) {
             Ok(place) => place,
             Err(error) if !write.is_in_doubt() => return Step::Settle(Settled::Failed(error)),
-            Err(_) => Place::Nobody,
+            Err(_) => Executor::Nobody,
         };
         if write.is_cancelled && !write.is_in_doubt() {
             return Step::Settle(Settled::Answered(Reply::NilArray, write.delivered(now)));
@@ -263,15 +264,15 @@ impl Member {
         let is_replaced = |sent: &Sent| self.is_replaced(now, sent);
         match (place, write.sent) {
             // With failover=manual this node executes writes without a lease, but it may not have the latest one.
-            (Place::Here, None) if write.write.is_read() && !self.holds_lease() => Step::Wait,
-            (Place::Here, None) if write.is_after_failover => self.execute_after_failover(now, ticket, write),
-            (Place::Here, Some(sent)) if is_replaced(&sent) => self.execute_after_failover(now, ticket, write),
-            (Place::Here, None) => Step::Settle(Settled::Here(write.delivered(now))),
+            (Executor::Here, None) if write.write.is_read() && !self.holds_lease() => Step::Wait,
+            (Executor::Here, None) if write.is_after_failover => self.execute_after_failover(now, ticket, write),
+            (Executor::Here, Some(sent)) if is_replaced(&sent) => self.execute_after_failover(now, ticket, write),
+            (Executor::Here, None) => Step::Settle(Settled::Here(write.delivered(now))),
             // The connection forwards it again when its turn comes.
             (_, None) if is_detached && !write.is_after_failover => Step::Settle(Settled::Here(write.delivered(now))),
-            (Place::There(..), None) if is_detached => Step::Settle(Settled::Failed(primary_failed())),
-            (Place::There(node, _), None) if now >= write.not_before && is_next_at(node) => Step::Send(node),
-            (Place::There(node, _), Some(sent)) if node != sent.to && is_replaced(&sent) => {
+            (Executor::There(..), None) if is_detached => Step::Settle(Settled::Failed(primary_failed())),
+            (Executor::There(node, _), None) if now >= write.not_before && is_next_at(node) => Step::Send(node),
+            (Executor::There(node, _), Some(sent)) if node != sent.to && is_replaced(&sent) => {
                 match write.write.is_repeatable() || self.tables.level() >= Level::ANSWERS {
                     true if is_next_at(node) => Step::Send(node),
                     true => Step::Wait,
@@ -384,7 +385,7 @@ impl Member {
         now: Time,
         (from, process): (NodeId, u64),
         ticket: Ticket,
-        (outcome, bytes): (Decided, usize),
+        (outcome, bytes): (ForwardOutcome, usize),
     ) {
         self.exchange.forwarding.routes.set_process(from, process);
         let confirms_receipt = bytes > CACHED_BYTES_MAX && self.addresses_requests();
@@ -394,7 +395,7 @@ impl Member {
             return;
         }
         write.wan_bytes += bytes as u64;
-        if let Decided::NotHere { attempt, .. } = outcome {
+        if let ForwardOutcome::NotHere { attempt, .. } = outcome {
             // While the refusal was on its way, a later attempt may have been executed.
             if attempt == write.attempts {
                 (write.sent, write.not_before) = (None, now + PAUSE_AFTER_REFUSAL);
@@ -402,7 +403,7 @@ impl Member {
             return;
         }
         let Some(write) = sender.writes.remove(&ticket) else { return };
-        let Decided::Reply { reply, entry, held_by } = outcome else {
+        let ForwardOutcome::Reply { reply, entry, held_by } = outcome else {
             let region = self.region_of(from);
             let why = format!("the primary in {region} no longer has the reply: the write may have been applied");
             return self.exchange.requests.settle(ticket, Settled::Failed(Error::Unknown(why)));

@@ -43,7 +43,7 @@ fn has_same_primaries(name: &str, before: &Tables, after: &Tables) -> bool {
         && old.seats.get(name) == new.seats.get(name)
         && old.heirs.get(name) == new.heirs.get(name)
         && old.floors.get(name) == new.floors.get(name)
-        && old.voids.get(name) == new.voids.get(name)
+        && old.discards.get(name) == new.discards.get(name)
         && table_writers(before, name) == table_writers(after, name)
 }
 

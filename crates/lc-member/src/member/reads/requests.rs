@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::{JoinedKeys, KeyRows};
-use lc_db::{Again, Beyond, Demand, Reply, Work, is_among};
+use lc_db::{Again, Beyond, ReadRequirement, Reply, Work, is_among};
 use lc_policy::Ack;
 use lc_repl::{Input, Time};
 
@@ -73,7 +73,7 @@ pub(crate) struct Requests {
 }
 
 struct Pending {
-    demand: Demand,
+    requirement: ReadRequirement,
     since: Time,
     /// When the wait for missing writes ends. The request as a whole ends at `give_up_at`.
     wait_until: Time,
@@ -135,19 +135,19 @@ impl Requests {
 
 impl Member {
     /// Waits for a command's read requirement; `None` if it is met already. The ticket settles in time, see [`Member::take_settled`].
-    pub fn demand(&mut self, now: Time, demand: Demand, out: &mut Vec<Outgoing>) -> Option<Ticket> {
+    pub fn require(&mut self, now: Time, requirement: ReadRequirement, out: &mut Vec<Outgoing>) -> Option<Ticket> {
         self.note_time(now);
-        if let Some(Work::Write(write)) = demand.work {
-            return Some(self.forward(now, (*write, demand.wait_ms), None, out));
+        if let Some(Work::Write(write)) = requirement.work {
+            return Some(self.forward(now, (*write, requirement.wait_ms), None, out));
         }
-        let here = demand.quorum.is_none() && self.holds_here(now, &demand);
+        let here = requirement.quorum.is_none() && self.holds_here(now, &requirement);
         if here {
             return None;
         }
         let ticket = self.exchange.requests.ticket();
-        let wait = Time::from_millis(demand.wait_ms);
+        let wait = Time::from_millis(requirement.wait_ms);
         let pending = Pending {
-            demand,
+            requirement,
             since: now,
             wait_until: now + wait,
             give_up_at: now + wait * 2,
@@ -211,17 +211,17 @@ impl Member {
     }
 
     fn next_step(&self, now: Time, pending: &Pending) -> Step {
-        if pending.demand.quorum.is_some() {
+        if pending.requirement.quorum.is_some() {
             return self.next_of_quorum(now, pending);
         }
-        if self.holds_here(now, &pending.demand) {
+        if self.holds_here(now, &pending.requirement) {
             return Step::Settle(Settled::Here(pending.delivered.clone()));
         }
-        let elsewhere = pending.demand.work.is_some();
+        let elsewhere = pending.requirement.work.is_some();
         // Waiting helps only for writes that the session saw, which are on their way here. Staleness grows meanwhile,
         // and a state transfer can take long.
-        let arriving = self.beyond(&pending.demand.keys) == Some(Beyond::Uneven);
-        let patient = self.is_fresh(now, &pending.demand) && !arriving;
+        let arriving = self.beyond(&pending.requirement.keys) == Some(Beyond::Uneven);
+        let patient = self.is_fresh(now, &pending.requirement) && !arriving;
         if patient && now < pending.wait_until {
             return Step::Wait;
         }
@@ -237,9 +237,9 @@ impl Member {
     }
 
     fn next_of_quorum(&self, now: Time, pending: &Pending) -> Step {
-        let regions = pending.demand.quorum.expect("asked by next_step");
+        let regions = pending.requirement.quorum.expect("asked by next_step");
         // While the records of these keys are still arriving here, the other regions must supply all of them.
-        let own = self.covered_of(&pending.demand.keys);
+        let own = self.covered_of(&pending.requirement.keys);
         let answered = self.regions_answered(pending, own.is_some());
         let enough = answered >= regions;
         if enough && self.sides_cover(pending, own.as_ref()) {
@@ -269,12 +269,17 @@ impl Member {
         let mut regions: Vec<&str> = if own_counts { vec![&self.settings.region] } else { Vec::new() };
         for &node in &nearest {
             let region = self.region_of(node);
-            if region != self.settings.region && is_among(&pending.demand.among, region) && !regions.contains(&region) {
+            if region != self.settings.region
+                && is_among(&pending.requirement.among, region)
+                && !regions.contains(&region)
+            {
                 regions.push(region);
             }
         }
         let answers = |node: NodeId| {
-            nearest.contains(&node) && self.may_be_asked(node, &pending.demand) && self.is_hopeful(now, pending, node)
+            nearest.contains(&node)
+                && self.may_be_asked(node, &pending.requirement)
+                && self.may_answer_in_time(now, pending, node)
         };
         let mut hopeful = 0;
         for region in regions {
@@ -295,26 +300,26 @@ impl Member {
 
     /// Whether a node has answered, or may still answer. A node that is silent for well over its round trip counts as
     /// failed, even while its link is up.
-    fn is_hopeful(&self, now: Time, pending: &Pending, node: NodeId) -> bool {
+    fn may_answer_in_time(&self, now: Time, pending: &Pending, node: NodeId) -> bool {
         let Some((_, at)) = pending.asked.iter().find(|(asked, _)| *asked == node) else { return true };
         let refused = pending.refused.iter().any(|(other, _)| *other == node);
-        let patience = self.replicator.rtt(node).unwrap_or_default() * 3 / 2 + PATIENCE_MIN;
+        let patience = self.replicator.rtt(node).unwrap_or_default() * 3 / 2 + TIMEOUT_MIN;
         pending.sides.contains_key(&node) || !refused && now.saturating_sub(*at) < patience
     }
 
     /// The nearest node that can run the command and was not asked yet, unless one is expected to answer.
     fn next_to_ask(&self, now: Time, pending: &Pending) -> Option<NodeId> {
-        if pending.asked.iter().any(|(node, _)| self.is_hopeful(now, pending, *node)) {
+        if pending.asked.iter().any(|(node, _)| self.may_answer_in_time(now, pending, *node)) {
             return None;
         }
-        let candidates = match pending.demand.covers.is_empty() {
+        let candidates = match pending.requirement.covers.is_empty() {
             true => self.replicator.nearest(),
-            false => self.replicator.nodes_with(&pending.demand.covers),
+            false => self.replicator.nodes_with(&pending.requirement.covers),
         };
         candidates.into_iter().find(|&node| {
             // A region that must not have the keys cannot answer.
-            is_among(&pending.demand.among, self.region_of(node))
-                && self.may_be_asked(node, &pending.demand)
+            is_among(&pending.requirement.among, self.region_of(node))
+                && self.may_be_asked(node, &pending.requirement)
                 && !pending.asked.iter().any(|(asked, _)| *asked == node)
         })
     }
@@ -325,7 +330,7 @@ impl Member {
     fn settle_doubt(&self, now: Time, pending: &Pending, joined: JoinedKeys) -> Step {
         let applied = self.replicator.applied();
         let mut delivered = pending.delivered.clone();
-        let even = self.beyond(&pending.demand.keys) != Some(Beyond::Uneven);
+        let even = self.beyond(&pending.requirement.keys) != Some(Beyond::Uneven);
         if even && pending.sides.values().all(|side| applied.covers_all(&side.applied)) {
             return Step::Settle(Settled::Here(delivered));
         }
@@ -355,15 +360,15 @@ impl Member {
     fn send_ask(&mut self, now: Time, ticket: Ticket, to: NodeId, out: &mut Vec<Outgoing>) {
         let Some(pending) = self.exchange.requests.pending.get_mut(&ticket) else { return };
         pending.asked.push((to, now));
-        let ask = match &pending.demand.work {
-            Some(work) if pending.demand.quorum.is_none() => {
+        let ask = match &pending.requirement.work {
+            Some(work) if pending.requirement.quorum.is_none() => {
                 // `covers` lists only what is missing here. The other region must also have what this one has applied.
-                let mut covers = pending.demand.covers.clone();
+                let mut covers = pending.requirement.covers.clone();
                 covers.merge(self.replicator.applied());
-                let (work, fresh_ms) = (work.clone(), pending.demand.fresh_ms);
+                let (work, fresh_ms) = (work.clone(), pending.requirement.fresh_ms);
                 Ask::Read { work, covers, fresh_ms, placement: self.tables.placement_version() }
             }
-            _ => Ask::Rows { keys: pending.demand.keys.clone() },
+            _ => Ask::Rows { keys: pending.requirement.keys.clone() },
         };
         let frame = wire::encode_ask(ticket.0, &ask);
         pending.delivered.wan_bytes += frame.len() as u64;
@@ -383,7 +388,9 @@ impl Member {
         let ticket = Ticket(id);
         let answer = match answer {
             Answer::Unheld { tables } => return self.on_unheld(from, ticket, tables),
-            Answer::Decided { by, outcome } => return self.on_outcome(now, (from, by), ticket, (outcome, bytes)),
+            Answer::ForwardOutcome { by, outcome } => {
+                return self.on_outcome(now, (from, by), ticket, (outcome, bytes));
+            }
             answer => answer,
         };
         let Some(pending) = self.exchange.requests.pending.get_mut(&ticket) else { return };
@@ -392,10 +399,10 @@ impl Member {
         }
         pending.delivered.wan_bytes += bytes as u64;
         match answer {
-            Answer::Unheld { .. } | Answer::Decided { .. } => {}
+            Answer::Unheld { .. } | Answer::ForwardOutcome { .. } => {}
             Answer::Refused { why } => pending.refused.push((from, why)),
             Answer::Rows { applied, rows } => {
-                let wanted = pending.demand.quorum.map_or(0, |_| pending.demand.keys.len());
+                let wanted = pending.requirement.quorum.map_or(0, |_| pending.requirement.keys.len());
                 if rows.len() == wanted && wanted > 0 {
                     pending.delivered.seen.merge(&applied);
                     pending.sides.insert(from, Side { applied, rows });
@@ -409,7 +416,7 @@ impl Member {
                 delivered.regions = vec![from];
                 delivered.seen = applied;
                 delivered.staleness = staleness_ms.map(Time::from_millis);
-                delivered.fallback = Some(match pending.demand.fresh_ms {
+                delivered.fallback = Some(match pending.requirement.fresh_ms {
                     Some(ms) => format!("local data is not known to be fresh within {ms} ms"),
                     None => "this node lacks some writes that the session has seen".to_owned(),
                 });
@@ -423,13 +430,13 @@ impl Member {
         self.advance(now, ticket, out);
     }
 
-    fn holds_here(&self, now: Time, demand: &Demand) -> bool {
-        self.has_had(&demand.keys, &demand.covers) && self.is_fresh(now, demand)
+    fn holds_here(&self, now: Time, requirement: &ReadRequirement) -> bool {
+        self.has_had(&requirement.keys, &requirement.covers) && self.is_fresh(now, requirement)
     }
 
-    fn is_fresh(&self, now: Time, demand: &Demand) -> bool {
-        let fresh = |ms| self.staleness_of_keys(now, &demand.keys).is_some_and(|age| age <= Time::from_millis(ms));
-        demand.fresh_ms.is_none_or(fresh)
+    fn is_fresh(&self, now: Time, requirement: &ReadRequirement) -> bool {
+        let fresh = |ms| self.staleness_of_keys(now, &requirement.keys).is_some_and(|age| age <= Time::from_millis(ms));
+        requirement.fresh_ms.is_none_or(fresh)
     }
 
     /// Whether the sides together have everything that the session saw. `covers` lists only what is missing here, so without this region's own rows the
@@ -437,14 +444,15 @@ impl Member {
     fn sides_cover(&self, pending: &Pending, own: Option<&VersionVector>) -> bool {
         let mut together = own.cloned().unwrap_or_default();
         pending.sides.values().for_each(|side| together.merge(&side.applied));
-        together.covers_all(&pending.demand.covers) && (own.is_some() || together.covers_all(self.replicator.applied()))
+        together.covers_all(&pending.requirement.covers)
+            && (own.is_some() || together.covers_all(self.replicator.applied()))
     }
 
     /// Joins the rows of all regions that answered, and this node's rows if they all have the vector `own`. Each region
     /// sent a snapshot of all keys, so no effect shows without its cause.
     fn join_sides(&self, pending: &Pending, own: Option<&VersionVector>) -> Result<JoinedKeys, lc_db::Error> {
         let mut joined = JoinedKeys::default();
-        for (at, key) in pending.demand.keys.iter().enumerate() {
+        for (at, key) in pending.requirement.keys.iter().enumerate() {
             let here = own.map(|covered| Ok::<_, lc_db::Error>((covered, self.key_rows(key)?))).transpose()?;
             let theirs = pending.sides.values().map(|side| (&side.applied, &side.rows[at]));
             let sides: Vec<_> = here.iter().map(|(covered, rows)| (*covered, rows)).chain(theirs).collect();
@@ -468,7 +476,7 @@ impl Member {
                 // worth sending twice.
                 let differs = |(at, key): (usize, &Bytes)| self.key_rows(key).is_ok_and(|own| own != side.rows[at]);
                 !side.applied.covers_all(self.replicator.durable())
-                    && pending.demand.keys.iter().enumerate().any(differs)
+                    && pending.requirement.keys.iter().enumerate().any(differs)
             })
             .map(|(&node, side)| (node, side.applied.clone()))
             .collect();
@@ -483,12 +491,14 @@ impl Member {
             .settings
             .peers
             .iter()
-            .filter(|peer| !pending.sides.contains_key(&peer.node) && is_among(&pending.demand.among, &peer.region))
+            .filter(|peer| {
+                !pending.sides.contains_key(&peer.node) && is_among(&pending.requirement.among, &peer.region)
+            })
             .map(|peer| peer.region.as_str())
             .collect();
         let refused = pending.refused.iter().map(|(node, why)| format!("; {}: {why}", self.region_of(*node)));
         lc_db::Error::NoQuorum {
-            have: self.regions_answered(pending, self.covered_of(&pending.demand.keys).is_some()) as u16,
+            have: self.regions_answered(pending, self.covered_of(&pending.requirement.keys).is_some()) as u16,
             need: need as u16,
             waited_ms: now.saturating_sub(pending.since).as_millis() as u32,
             silent: format!(
@@ -503,23 +513,24 @@ impl Member {
     /// An error that says which writes this region lacks, or how stale it is.
     fn why_not(&self, now: Time, pending: &Pending) -> lc_db::Error {
         let here = &self.settings.region;
-        if let Some(ms) = pending.demand.fresh_ms
-            && !self.is_fresh(now, &pending.demand)
+        if let Some(ms) = pending.requirement.fresh_ms
+            && !self.is_fresh(now, &pending.requirement)
         {
             return lc_db::Error::Stale(format!(
                 "bounded({ms}ms) cannot be met: the staleness in {here} is {}, and no region that answered is fresher",
-                self.stale_sources(now, &pending.demand.keys, Time::from_millis(ms))
+                self.stale_sources(now, &pending.requirement.keys, Time::from_millis(ms))
             ));
         }
-        if self.beyond(&pending.demand.keys) == Some(Beyond::Uneven) {
+        if self.beyond(&pending.requirement.keys) == Some(Beyond::Uneven) {
             return lc_db::Error::arriving();
         }
         let applied = self.replicator.applied();
-        let missing =
-            pending.demand.covers.iter().filter(|&(replica, seq)| applied.get(replica) < seq).map(|(replica, seq)| {
+        let missing = pending.requirement.covers.iter().filter(|&(replica, seq)| applied.get(replica) < seq).map(
+            |(replica, seq)| {
                 let (first, origin) = (applied.get(replica) + 1, self.region_of(replica.node()));
                 format!("writes {first} to {seq} of {origin}")
-            });
+            },
+        );
         let missing: Vec<String> = missing.collect();
         let waited_ms = now.saturating_sub(pending.since).as_millis();
         lc_db::Error::Behind(format!(
@@ -543,6 +554,6 @@ impl Settled {
 }
 
 /// The minimum time to wait for a silent region before querying the next one.
-const PATIENCE_MIN: Time = Time::from_millis(20);
+const TIMEOUT_MIN: Time = Time::from_millis(20);
 /// The most bytes of records that one region sends for a quorum read, over all keys and elements.
 pub(crate) const ROWS_BYTES_MAX: usize = 8 << 20;

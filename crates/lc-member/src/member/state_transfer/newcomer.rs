@@ -20,16 +20,16 @@ pub(crate) struct Newcomer {
 }
 
 impl Member {
-    /// Serves no client until [`Member::take_place`]. Has no effect on a node that was complete before.
-    pub fn await_place(&mut self) {
+    /// Serves no client until [`Member::confirm_membership`]. Has no effect on a node that was complete before.
+    pub fn await_membership(&mut self) {
         if self.is_empty() {
             self.await_as(Some(Newcomer::default()));
         }
     }
 
     /// The cluster has confirmed this node's membership, and all its peers are known. Ends the effect of
-    /// [`Member::await_place`], if any, and waits for the records instead.
-    pub fn take_place(&mut self) {
+    /// [`Member::await_membership`], if any, and waits for the records instead.
+    pub fn confirm_membership(&mut self) {
         if self.state_transfer.newcomer.as_ref().is_some_and(|newcomer| !newcomer.is_placed) {
             self.await_records();
         }
@@ -87,7 +87,7 @@ impl Member {
     fn is_complete(&self, newcomer: &mut Newcomer, now: Time) -> bool {
         if let Some(goal) = &newcomer.goal {
             // After a transfer all records of the sender are here, even if it also had entries that still wait for others there.
-            let transferred = self.counters.catch_ups > 0 && !self.is_filling();
+            let transferred = self.counters.catch_ups > 0 && !self.is_transferring();
             return transferred || self.replicator.applied().covers_all(goal);
         }
         if self.replicator.sources().is_empty() {

@@ -331,7 +331,7 @@ impl Ranges {
     }
 
     /// Ends a transfer that is not a catch-up, and leaves the records as they are.
-    pub(crate) fn give_up_filling(&mut self) {
+    pub(crate) fn abort_fill(&mut self) {
         if self.work.as_ref().is_some_and(|work| !work.is_catch_up()) {
             (self.work, self.own_look) = (None, None);
         }

@@ -163,10 +163,10 @@ impl Member {
             return Err(RepairRefused::UnderWay);
         }
         if !self.health.may_be_filled() {
-            return Err(RepairRefused::NotWell(self.health.decides().err().unwrap_or_default()));
+            return Err(RepairRefused::NotWell(self.health.executes_writes().err().unwrap_or_default()));
         }
         if self.state_transfer.is_comparing() {
-            self.state_transfer.ranges.give_up_filling();
+            self.state_transfer.ranges.abort_fill();
         }
         if !self.state_transfer.is_even() || self.state_transfer.ranges.progress().is_some() {
             return Err(RepairRefused::CatchingUp);
@@ -205,7 +205,7 @@ impl Member {
         self.state_transfer.repairs.diverged.remove(&peer);
         self.health.agreed(peer);
         if self.state_transfer.repairs.diverged.is_empty() {
-            self.health.forget_rot();
+            self.health.forget_corruption();
         }
     }
 
@@ -257,7 +257,7 @@ impl Member {
         if let Some(repair) = &mut self.state_transfer.repairs.repair {
             repair.state = RepairState::Counting;
         }
-        self.recount_after_repair();
+        self.scrub_after_repair();
     }
 
     pub(crate) fn end_repair(&mut self, outcome: Result<(), String>) {
@@ -296,19 +296,19 @@ impl Member {
         self.state_transfer.repairs.stands = Some((stands, since));
         if !replaces && stands.0 > COMPARED_BYTES_MAX {
             self.state_transfer.repairs.found.more = true;
-            self.state_transfer.ranges.give_up_filling();
+            self.state_transfer.ranges.abort_fill();
             return self.on_compared(from);
         }
         self.note_progress();
         let reached = from.is_some_and(|from| self.replicator.sources().contains(&from));
-        let (patience, why) = match reached {
-            true => (PATIENCE, "has not sent anything for 30 s"),
-            false => (PATIENCE_WITHOUT_LINK, "has become unreachable"),
+        let (timeout, why) = match reached {
+            true => (TIMEOUT, "has not sent anything for 30 s"),
+            false => (TIMEOUT_WITHOUT_LINK, "has become unreachable"),
         };
-        if now.saturating_sub(since) < patience {
+        if now.saturating_sub(since) < timeout {
             return;
         }
-        self.state_transfer.ranges.give_up_filling();
+        self.state_transfer.ranges.abort_fill();
         if replaces {
             let region = from.map_or("an unknown region", |from| self.region_of(from)).to_owned();
             self.end_repair(Err(format!("{region} {why}")));
@@ -332,5 +332,5 @@ const EXAMPLES_MAX: usize = 10;
 const COMPARED_BYTES_MAX: u64 = 32 << 20;
 /// A failed comparison is retried after this long.
 const AGAIN: Time = Time::from_secs(60);
-const PATIENCE: Time = Time::from_secs(30);
-const PATIENCE_WITHOUT_LINK: Time = Time::from_secs(5);
+const TIMEOUT: Time = Time::from_secs(30);
+const TIMEOUT_WITHOUT_LINK: Time = Time::from_secs(5);

@@ -134,14 +134,14 @@ impl Member {
     }
 
     /// Refuses a write before it is tried.
-    pub(crate) fn check_room(&mut self) -> Result<(), lc_db::Error> {
+    pub(crate) fn check_space(&mut self) -> Result<(), lc_db::Error> {
         let room = &self.upkeep.room;
-        if room.is_used_up() || room.stalled.is_some() { self.refuse_for_room() } else { Ok(()) }
+        if room.is_used_up() || room.stalled.is_some() { self.refuse_for_space() } else { Ok(()) }
     }
 
     /// Refuses an executed write if space is low, unless its ops only delete data.
-    pub(crate) fn check_room_for(&mut self, ops: &[Op]) -> Result<(), lc_db::Error> {
-        if self.upkeep.room.is_low() && !only_remove(ops) { self.refuse_for_room() } else { Ok(()) }
+    pub(crate) fn check_space_for(&mut self, ops: &[Op]) -> Result<(), lc_db::Error> {
+        if self.upkeep.room.is_low() && !only_remove(ops) { self.refuse_for_space() } else { Ok(()) }
     }
 
     /// Records whether the journal could be written, or why it waits.
@@ -154,7 +154,7 @@ impl Member {
         self.upkeep.room.flush_waits = self.upkeep.room.waits(error);
     }
 
-    fn refuse_for_room(&mut self) -> Result<(), lc_db::Error> {
+    fn refuse_for_space(&mut self) -> Result<(), lc_db::Error> {
         let Some(refusal) = self.upkeep.room.refusal() else { return Ok(()) };
         self.counters.writes_without_room += 1;
         Err(refusal)

@@ -40,7 +40,7 @@ pub(crate) struct DiskRepair {
     suspected: u64,
     /// Whether reads have failed since the store was last intact.
     has_failed: bool,
-    /// How many failed reads `rot_was_met` has reported.
+    /// How many failed reads `met_corruption` has reported.
     noted: u64,
     outcome: Arc<Mutex<Option<Outcome>>>,
     lost: Lost,
@@ -62,7 +62,7 @@ pub(crate) struct DiskRepair {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Stage {
     #[default]
-    Well,
+    Healthy,
     /// All rows are to be scanned.
     Look,
     Looking,
@@ -99,7 +99,7 @@ impl DiskRepair {
     }
 
     /// How many gaps among the rows were found when the store was opened.
-    pub(crate) fn stretches_at_opening(&self) -> u64 {
+    pub(crate) fn gaps_at_opening(&self) -> u64 {
         self.lost.gaps.len() as u64
     }
 
@@ -165,8 +165,10 @@ impl Member {
     pub fn mending(&self) -> Option<DiskRepairView> {
         let doing = match self.upkeep.disk_repair.stage {
             // Records that are missing after a rollback are not a disk fault.
-            Stage::Well | Stage::Dropping if self.records.missing.is_empty() || self.records.given_back => return None,
-            Stage::Well | Stage::Dropping => "fetching the lost records from another region",
+            Stage::Healthy | Stage::Dropping if self.records.missing.is_empty() || self.records.rolled_back => {
+                return None;
+            }
+            Stage::Healthy | Stage::Dropping => "fetching the lost records from another region",
             Stage::Look | Stage::Looking => "scanning for unreadable records",
             Stage::Flush | Stage::Flushing => "flushing records from memory",
             Stage::Rebuild | Stage::Rebuilding => "rebuilding the record store from its readable records",
@@ -182,7 +184,7 @@ impl Member {
     }
 
     /// Whether a read has failed because of corruption since the last call.
-    pub(crate) fn rot_was_met(&mut self) -> bool {
+    pub(crate) fn met_corruption(&mut self) -> bool {
         let failed = self.records.table.store().corrupt_reads();
         let met = failed > self.upkeep.disk_repair.noted;
         self.upkeep.disk_repair.noted = failed;
@@ -190,13 +192,13 @@ impl Member {
     }
 
     /// Starts a disk repair if any read has failed, including a client's.
-    pub(crate) fn look_for_rot(&mut self, now: Time) {
+    pub(crate) fn check_for_corruption(&mut self, now: Time) {
         self.upkeep.disk_repair.now = now;
         self.records.alone = self.settings.peers.is_empty();
         let store = self.records.table.store();
         let (failed, suspicions) = (store.corrupt_reads(), store.suspicions());
         let met = failed > self.upkeep.disk_repair.seen || suspicions > self.upkeep.disk_repair.suspected;
-        if self.upkeep.disk_repair.stage != Stage::Well
+        if self.upkeep.disk_repair.stage != Stage::Healthy
             || !met
             || now < self.upkeep.disk_repair.again_at
             || self.health.writable().is_err()
@@ -205,25 +207,25 @@ impl Member {
         }
         self.upkeep.disk_repair.stage = Stage::Look;
         self.counters.alarms += u64::from(failed > self.upkeep.disk_repair.seen);
-        self.tell_rot();
+        self.report_corruption();
     }
 
     /// Whether the store is about to be rebuilt, so that no state transfer may run.
     pub(crate) fn is_rebuilding(&self) -> bool {
         match self.upkeep.disk_repair.stage {
-            Stage::Well | Stage::Dropping => false,
+            Stage::Healthy | Stage::Dropping => false,
             // A state transfer may run until the next attempt, because the repair may be waiting for it to end.
             Stage::Look => self.upkeep.disk_repair.now >= self.upkeep.disk_repair.again_at,
             _ => true,
         }
     }
 
-    pub(crate) fn mending_wants_flush(&self) -> bool {
+    pub(crate) fn disk_repair_wants_flush(&self) -> bool {
         self.upkeep.disk_repair.stage == Stage::Flush
     }
 
     /// Records the start of a flush of all dirty rows.
-    pub(crate) fn mending_flush_begins(&mut self, standing: &Standing) {
+    pub(crate) fn on_repair_flush_begin(&mut self, standing: &Standing) {
         match self.upkeep.disk_repair.stage {
             Stage::Flush => self.upkeep.disk_repair.stage = Stage::Flushing,
             Stage::Flushing | Stage::Rebuild => {}
@@ -233,7 +235,7 @@ impl Member {
     }
 
     /// The next step of the repair that needs exclusive use of the store, as a job that runs like a flush.
-    pub(crate) fn begin_mending(&mut self) -> Option<FlushJob<dyn Store>> {
+    pub(crate) fn begin_disk_repair_job(&mut self) -> Option<FlushJob<dyn Store>> {
         if self.upkeep.disk_repair.now < self.upkeep.disk_repair.again_at {
             return None;
         }
@@ -264,7 +266,7 @@ impl Member {
                 self.upkeep.disk_repair.stage = Stage::Rebuilding;
                 Some(job)
             }
-            Stage::Well if !self.upkeep.disk_repair.aside.is_empty() && self.records.missing.is_empty() => {
+            Stage::Healthy if !self.upkeep.disk_repair.aside.is_empty() && self.records.missing.is_empty() => {
                 let work = move |store: &dyn Store| *outcome.lock() = Some(Outcome::Dropped(store.drop_aside()));
                 let job = self.records.table.begin_work(0, Box::new(work))?;
                 self.upkeep.disk_repair.stage = Stage::Dropping;
@@ -275,27 +277,29 @@ impl Member {
     }
 
     /// Advances to the next step after a successful job or flush.
-    pub(crate) fn mending_goes_on(&mut self) -> Result<(), crate::Error> {
+    pub(crate) fn advance_disk_repair(&mut self) -> Result<(), crate::Error> {
         let outcome = self.upkeep.disk_repair.outcome.lock().take();
         match (self.upkeep.disk_repair.stage, outcome) {
             (Stage::Looking, Some(Outcome::Looked(Ok(lost)))) => self.looked(lost),
-            (Stage::Looking, Some(Outcome::Looked(Err(error)))) => self.mend_again(Stage::Look, Some(&error)),
-            (Stage::Looking, _) => self.mend_again(Stage::Look, None),
+            (Stage::Looking, Some(Outcome::Looked(Err(error)))) => self.retry_disk_repair(Stage::Look, Some(&error)),
+            (Stage::Looking, _) => self.retry_disk_repair(Stage::Look, None),
             (Stage::Flushing, _) => self.upkeep.disk_repair.stage = Stage::Rebuild,
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Ok(sums)))) => return self.rebuilt(&sums),
             // More rows have become unreadable since the scan.
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error @ lc_store::Error::Corrupt { .. })))) => {
-                self.mend_again(Stage::Look, Some(&error));
+                self.retry_disk_repair(Stage::Look, Some(&error));
             }
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error @ lc_store::Error::Engine { .. })))) => {
                 // The store's rows are unknown until it is reopened.
                 self.health.fail(format!("record store: {error}"));
                 return Err(error.into());
             }
-            (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error)))) => self.mend_again(Stage::Rebuild, Some(&error)),
-            (Stage::Rebuilding, _) => self.mend_again(Stage::Rebuild, None),
+            (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error)))) => {
+                self.retry_disk_repair(Stage::Rebuild, Some(&error))
+            }
+            (Stage::Rebuilding, _) => self.retry_disk_repair(Stage::Rebuild, None),
             (Stage::Dropping, outcome) => {
-                self.upkeep.disk_repair.stage = Stage::Well;
+                self.upkeep.disk_repair.stage = Stage::Healthy;
                 match outcome {
                     Some(Outcome::Dropped(Ok(()))) => self.upkeep.disk_repair.aside.clear(),
                     _ => self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + LOOK_AGAIN_AFTER,
@@ -303,7 +307,7 @@ impl Member {
             }
             _ => {}
         }
-        self.tell_rot();
+        self.report_corruption();
         Ok(())
     }
 
@@ -313,7 +317,7 @@ impl Member {
     }
 
     /// Retries from this step after a delay. No error means that the disk had no space.
-    fn mend_again(&mut self, stage: Stage, error: Option<&lc_store::Error>) {
+    fn retry_disk_repair(&mut self, stage: Stage, error: Option<&lc_store::Error>) {
         self.upkeep.disk_repair.stage = stage;
         self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + AGAIN_AFTER;
         self.upkeep.disk_repair.trouble =
@@ -327,7 +331,7 @@ impl Member {
         self.upkeep.disk_repair.trouble = None;
         if lost.gaps.is_empty() && !self.upkeep.disk_repair.has_failed {
             // Something other than unreadable rows had stopped the engine.
-            self.upkeep.disk_repair.stage = Stage::Well;
+            self.upkeep.disk_repair.stage = Stage::Healthy;
             self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + SUSPICION_AFTER;
             return;
         }
@@ -372,9 +376,9 @@ impl Member {
         self.upkeep.disk_repair.has_failed = false;
         self.upkeep.disk_repair.lost = Lost::default();
         self.upkeep.disk_repair.known.clear();
-        self.upkeep.disk_repair.stage = Stage::Well;
+        self.upkeep.disk_repair.stage = Stage::Healthy;
         self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + AGAIN_AFTER;
-        self.tell_rot();
+        self.report_corruption();
         Ok(())
     }
 
@@ -389,7 +393,7 @@ impl Member {
             self.upkeep.disk_repair.misses = self.records.misses;
             self.begin_filling(now, Purpose::Mend(self.records.missing.spans().to_vec()), sources);
         }
-        self.tell_rot();
+        self.report_corruption();
         true
     }
 
@@ -406,7 +410,7 @@ impl Member {
                 peers.into_iter().filter(has).collect()
             }
         };
-        self.past_void(sources)
+        self.past_discarded(sources)
     }
 
     fn why_nobody(&self) -> String {
@@ -419,13 +423,13 @@ impl Member {
         self.counters.mended_bytes += bytes;
         let more = self.records.misses != self.upkeep.disk_repair.misses;
         let whole = !more && self.records.missing.spans().iter().all(|span| spans.contains(span));
-        if !whole || self.upkeep.disk_repair.stage != Stage::Well {
+        if !whole || self.upkeep.disk_repair.stage != Stage::Healthy {
             return;
         }
         self.records.miss_nothing();
         self.counters.mends += 1;
         self.counters.mended_keys += std::mem::take(&mut self.upkeep.disk_repair.keys_missing);
-        self.health.forget_rot();
+        self.health.forget_corruption();
     }
 
     /// Parts of the journal were unreadable at startup. The rows include the entries of these parts, so nothing is
@@ -448,13 +452,13 @@ impl Member {
             return;
         }
         more.into_iter().for_each(|(replica, seq)| self.state_transfer.adopted.raise(replica, seq));
-        self.tell_journal(now);
+        self.report_journal(now);
     }
 
     /// Reports unreadable records, and the progress of their repair, to operators.
-    fn tell_rot(&mut self) {
+    fn report_corruption(&mut self) {
         let Some(view) = self.mending() else {
-            self.health.forget_rot();
+            self.health.forget_corruption();
             return;
         };
         let lost = match view.keys {

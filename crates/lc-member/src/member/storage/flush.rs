@@ -17,7 +17,7 @@ pub(crate) struct Flushes {
     /// When the last flush began that freed rows of a bulk removal.
     freed_at: Option<Time>,
     /// The flush that a backup needs before it begins.
-    pub(crate) wish: FlushWish,
+    pub(crate) overrides: FlushWish,
 }
 
 impl Member {
@@ -30,13 +30,13 @@ impl Member {
             || self.rows_want_flush()
             || self.upkeep.retention.wants_flush(self.write_path.journal.appended())
             || self.state_transfer.wants_flush()
-            || self.mending_wants_flush()
-            || self.upkeep.flushes.wish == FlushWish::Asked;
+            || self.disk_repair_wants_flush()
+            || self.upkeep.flushes.overrides == FlushWish::Asked;
         // Rows that hold half of an entry must not become what the next start begins with; the journal has all of it.
         if self.upkeep.flushes.under_way || self.health.writable().is_err() {
             return None;
         }
-        if let Some(job) = self.begin_mending() {
+        if let Some(job) = self.begin_disk_repair_job() {
             self.upkeep.flushes.under_way = true;
             return Some((job, self.upkeep.retention.flushing()));
         }
@@ -46,14 +46,14 @@ impl Member {
         let standing = self.standing();
         let job = self.records.table.begin_flush(standing.clone())?;
         if !again {
-            self.upkeep.flushes.wish.begins(self.counters.flushes);
+            self.upkeep.flushes.overrides.begins(self.counters.flushes);
             self.upkeep.retention.flush_begins(standing.position);
             self.state_transfer.flush_begins();
             if self.records.is_digest_pending() {
                 self.upkeep.flushes.freed_at = Some(self.last_time());
             } else {
                 // Disk repair needs the exact digest of the stored rows, so it waits for the next flush otherwise.
-                self.mending_flush_begins(&standing);
+                self.on_repair_flush_begin(&standing);
             }
         }
         self.upkeep.flushes.under_way = true;
@@ -66,7 +66,7 @@ impl Member {
         self.upkeep.flushes.under_way = false;
         match self.records.table.finish_flush(done) {
             Ok(flushed) if self.has_worked() => {
-                self.mending_goes_on()?;
+                self.advance_disk_repair()?;
                 Ok(flushed)
             }
             Ok(flushed) => {
@@ -75,7 +75,7 @@ impl Member {
                 self.upkeep.retention.flush_succeeded();
                 self.state_transfer.flush_succeeded();
                 self.flush_waits(None);
-                self.mending_goes_on()?;
+                self.advance_disk_repair()?;
                 Ok(flushed)
             }
             Err(error) => {

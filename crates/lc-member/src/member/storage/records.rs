@@ -94,7 +94,7 @@ pub(crate) struct Records {
     /// How often keys were found missing.
     pub misses: u64,
     /// Whether keys are missing only because another node had decided them.
-    pub given_back: bool,
+    pub rolled_back: bool,
     /// Whether there is no other region.
     pub alone: bool,
     /// Whether rows are being replaced by another region's. Missing keys then read as absent, and the received rows are not cached, because no client here
@@ -175,7 +175,7 @@ impl Records {
             table,
             missing,
             misses: 0,
-            given_back: false,
+            rolled_back: false,
             alone: false,
             filling: false,
             digest: standing.digest,
@@ -217,10 +217,10 @@ impl Records {
     }
 
     /// Notes that these keys are missing, because writes here turned out not to count.
-    pub(crate) fn give_back(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
-        let given_back = self.given_back || self.missing.is_empty();
+    pub(crate) fn roll_back(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
+        let rolled_back = self.rolled_back || self.missing.is_empty();
         self.miss(missing);
-        self.given_back = given_back;
+        self.rolled_back = rolled_back;
     }
 
     /// Notes that these keys are missing from here on, in memory and beside the rows.
@@ -228,14 +228,14 @@ impl Records {
         self.missing.add(missing);
         self.misses += 1;
         self.range_counts = RangeCounts::default();
-        self.given_back = false;
+        self.rolled_back = false;
         self.table.put(Bytes::from_static(MISSING_ROW), Some(self.missing.encode()));
     }
 
     /// Notes that the missing records have come, to be written with them in the next flush.
     pub(crate) fn miss_nothing(&mut self) {
         self.missing = Missing::default();
-        self.given_back = false;
+        self.rolled_back = false;
         self.table.put(Bytes::from_static(MISSING_ROW), None);
     }
 
@@ -252,7 +252,7 @@ impl Records {
     }
 
     fn why_missing(&self) -> &'static str {
-        match (self.given_back, self.alone) {
+        match (self.rolled_back, self.alone) {
             (true, _) => GIVEN_BACK,
             (false, true) => MISSING_ALONE,
             (false, false) => MISSING,
@@ -288,7 +288,7 @@ impl Records {
     }
 
     /// Takes over the digest and the number of keys that a scrub found.
-    pub(crate) fn recounted(&mut self, region: &str, (digest, keys): (Digest, u64)) {
+    pub(crate) fn scrubbed(&mut self, region: &str, (digest, keys): (Digest, u64)) {
         (self.digest, self.keys) = (digest, keys);
         self.range_counts = RangeCounts::default();
         self.ended.begin_anew();

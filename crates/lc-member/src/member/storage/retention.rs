@@ -124,11 +124,11 @@ impl Member {
     /// Handles the outcome of a truncation. After an error the journal is unchanged, and the truncation is retried.
     pub fn finish_truncate(&mut self, done: TruncateDone) -> Result<(), crate::Error> {
         self.upkeep.retention.truncating = false;
-        self.tell_placement();
+        self.report_placement();
         let first = self.write_path.journal.finish_truncate(done)?;
         self.counters.truncations += 1;
         self.upkeep.retention.begun_ms.retain(|position, _| *position >= first);
-        self.tell_journal(Time::ZERO);
+        self.report_journal(Time::ZERO);
         Ok(())
     }
 
@@ -202,7 +202,7 @@ impl Member {
     /// Reports to peers which catalogue version this node uses. A change in preparation does not count while a
     /// truncation chosen before it is running. Nothing is reported until the entries from before a change of tables or
     /// nodes are durable.
-    pub(crate) fn tell_placement(&mut self) {
+    pub(crate) fn report_placement(&mut self) {
         if !self.knows_what_it_has() {
             return;
         }

@@ -104,7 +104,7 @@ fn finish_opening(store: FjallStore, alone: bool) -> Result<Arc<dyn Store>, crat
 /// Whether a node can go on from its notes alone. It cannot after an unfinished state transfer: received records are lost, and which others were still to
 /// come is not known.
 fn are_enough(notes: &[Row]) -> bool {
-    standing_in(notes).is_some() && !notes.iter().any(|(row, _)| FILLING_ROWS.iter().any(|of| row.starts_with(of)))
+    standing_in(notes).is_some() && !notes.iter().any(|(row, _)| TRANSFER_ROWS.iter().any(|of| row.starts_with(of)))
 }
 
 fn standing_in(notes: &[Row]) -> Option<Standing> {
@@ -202,4 +202,4 @@ const OWN_END: &[u8] = b"n";
 /// The notes alone.
 const NOTES: &[u8] = b"m\0";
 /// Notes of a node whose state transfer is unfinished.
-const FILLING_ROWS: [&[u8]; 3] = [b"m\0catch-up", b"m\0context", b"m\0doubt"];
+const TRANSFER_ROWS: [&[u8]; 3] = [b"m\0catch-up", b"m\0context", b"m\0doubt"];

@@ -28,7 +28,7 @@ enum Why {
 
 impl Member {
     /// Hashes some rows, if it is time.
-    pub(crate) fn recount(&mut self, now: Time) {
+    pub(crate) fn tick_scrub(&mut self, now: Time) {
         let per_second = self.settings.disk.recount_rows_per_second;
         let routine = self.upkeep.scrub.why == Why::Routine;
         let waits = routine && (per_second == 0 || now.saturating_sub(self.upkeep.scrub.stepped) < STEP_EVERY);
@@ -45,24 +45,24 @@ impl Member {
             self.records.scrub_pass = Some(ScrubPass::begin());
         }
         let rows = if routine { (per_second / STEPS_PER_SECOND).max(1) } else { ROWS_AT_ONCE };
-        if let Some(sums) = self.recount_some(rows) {
-            self.recounted(now, sums);
+        if let Some(sums) = self.scrub_some(rows) {
+            self.scrubbed(now, sums);
         }
     }
 
     /// Whether the rows are being counted for somebody who waits for the outcome.
-    pub(crate) fn recounts_at_once(&self) -> bool {
+    pub(crate) fn scrubs_at_once(&self) -> bool {
         self.upkeep.scrub.why != Why::Routine
     }
 
     /// Makes a recount begin at once and go on as fast as it may; the repair that asks for it ends with it.
-    pub(crate) fn recount_after_repair(&mut self) {
+    pub(crate) fn scrub_after_repair(&mut self) {
         self.records.scrub_pass = None;
         self.upkeep.scrub.why = Why::Repair;
     }
 
     /// Hashes some more rows; returns the sums once all rows are hashed.
-    fn recount_some(&mut self, rows: u64) -> Option<(Digest, u64)> {
+    fn scrub_some(&mut self, rows: u64) -> Option<(Digest, u64)> {
         let mut recount = self.records.scrub_pass.take()?;
         let (from, mut left) = (recount.place().to_vec(), rows);
         let scanned = self.records.scan(&from, LAST_ROW, &mut |row, value| {
@@ -84,7 +84,7 @@ impl Member {
         Some(recount.sums())
     }
 
-    fn recounted(&mut self, now: Time, sums: (Digest, u64)) {
+    fn scrubbed(&mut self, now: Time, sums: (Digest, u64)) {
         let same = sums == (self.records.digest, self.records.keys);
         self.counters.recounts += 1;
         let why = std::mem::take(&mut self.upkeep.scrub.why);
@@ -96,16 +96,16 @@ impl Member {
                 self.upkeep.scrub.why = Why::Again;
             }
             (Why::Again, false) => {
-                self.take_over(sums);
+                self.adopt_sums(sums);
                 self.counters.recounts_differed += 1;
-                self.counters.alarms += u64::from(self.health.rot(ROTTEN.to_owned()));
+                self.counters.alarms += u64::from(self.health.rot(CORRUPT.to_owned()));
             }
             (Why::Repair, _) => {
                 if !same {
                     self.counters.recounts_differed += 1;
-                    self.take_over(sums);
+                    self.adopt_sums(sums);
                 }
-                self.health.forget_rot();
+                self.health.forget_corruption();
                 self.end_repair(Ok(()));
             }
             (Why::Routine | Why::Again, true) => {}
@@ -113,13 +113,13 @@ impl Member {
     }
 
     /// Takes over the digest of the rows as they are, so that peers notice the rotten ones.
-    fn take_over(&mut self, sums: (Digest, u64)) {
+    fn adopt_sums(&mut self, sums: (Digest, u64)) {
         let region = self.settings.region.clone();
-        self.records.recounted(&region, sums);
+        self.records.scrubbed(&region, sums);
     }
 }
 
-const ROTTEN: &str = "some records on this node's disk are corrupt; `diverged` lists the differences from other \
+const CORRUPT: &str = "some records on this node's disk are corrupt; `diverged` lists the differences from other \
     regions, and `lightcone repair` replaces the records with another region's copy";
 /// The next recount begins so long after the end of the last one.
 const EVERY: Time = Time::from_secs(3600);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
-use lc_db::{End, Reply, Wish, pushed_at};
+use lc_db::{ConsistencyOverride, End, Reply, pushed_at};
 use lc_policy::{Ack, Read, stranded_key};
 use serde_json::{Value, json};
 
@@ -109,7 +109,10 @@ impl Node {
             self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
         let words: Vec<Bytes> = words.iter().cloned().map(Bytes::from).collect();
         // Every region may write these notes, whatever the table's dials ask of its records.
-        let asked = Asked { wish: Wish { read: Some(Read::Session), ack: Some(Ack::Local) }, ..Asked::default() };
+        let asked = Asked {
+            overrides: ConsistencyOverride { read: Some(Read::Session), ack: Some(Ack::Local) },
+            ..Asked::default()
+        };
         match connection.call(&words, asked).await.map(|answered| answered.reply).unwrap_or_else(Reply::Error) {
             Reply::Error(error) => Err(Refusal::unavailable(format!("{}: {error}", error.code()))),
             reply => Ok(reply),

@@ -87,7 +87,7 @@ impl FailoverScenario {
 
     /// The writes of one connection that count were executed in the order in which they were sent.
     pub(super) fn check_order(&mut self, all: &[Decided]) {
-        let counting = all.iter().filter(|one| !one.is_void);
+        let counting = all.iter().filter(|one| !one.is_discarded);
         let entries: BTreeMap<&str, &Entry> =
             counting.filter_map(|one| Some((one.name.as_deref()?, &self.decided[&one.dot]))).collect();
         let first_swap = |pipeline: &Range<usize>| {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_db::Error;
 use lc_member::wire::{self, Ask, WriteRequest};
-use lc_member::{Frame, LeasePulse, Member, Readiness, Settled};
+use lc_member::{Frame, LeaseHeartbeat, Member, Readiness, Settled};
 use lc_policy::{Homes, Tables};
 
 use crate::cluster::client::Mistake;
@@ -15,9 +15,9 @@ use crate::cluster::client::Mistake;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FailoverBug {
     /// A node that starts has forgotten whose entries it does not take any more.
-    SealForgottenAtStart,
+    FenceForgottenAtStart,
     /// One region counts the writes that a home decided after it had lost its place.
-    VoidsCount,
+    DiscardedWritesCount,
     /// Most regions are enough for a take-over, although a write may have been acknowledged by others.
     MajorityIsEnough,
     /// A primary that got its table back executes requests that were sent before it lost the table.
@@ -37,8 +37,8 @@ pub enum FailoverBug {
 impl FailoverBug {
     /// All of them.
     pub const ALL: [FailoverBug; 9] = [
-        FailoverBug::SealForgottenAtStart,
-        FailoverBug::VoidsCount,
+        FailoverBug::FenceForgottenAtStart,
+        FailoverBug::DiscardedWritesCount,
         FailoverBug::MajorityIsEnough,
         FailoverBug::TermIgnored,
         FailoverBug::MissingRecordsSkipped,
@@ -61,7 +61,7 @@ impl FailoverBug {
                 Some(wire::encode_ask(id, &Ask::Write(request)))
             }
             Frame::Lease(pulse) if self == FailoverBug::BrokenDiskKeepsLease && pulse.readiness.fault().is_some() => {
-                Some(wire::encode_lease(&LeasePulse { hears_most: true, readiness: Readiness::Ready, ..pulse }))
+                Some(wire::encode_lease(&LeaseHeartbeat { hears_most: true, readiness: Readiness::Ready, ..pulse }))
             }
             _ => None,
         }
@@ -85,10 +85,10 @@ impl FailoverBug {
 
     /// The tables as a region goes by them.
     pub(super) fn misread(self, region: usize, tables: &Arc<Tables>) -> Arc<Tables> {
-        if self != FailoverBug::VoidsCount || region != 1 {
+        if self != FailoverBug::DiscardedWritesCount || region != 1 {
             return tables.clone();
         }
-        let homes = Homes { voids: BTreeMap::new(), ..tables.homes().clone() };
+        let homes = Homes { discards: BTreeMap::new(), ..tables.homes().clone() };
         Arc::new(tables.as_ref().clone().decided_by(homes))
     }
 }

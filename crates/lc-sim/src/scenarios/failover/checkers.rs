@@ -22,14 +22,14 @@ pub(super) struct Decided {
     /// The name of the client's write; `None`: a pop, or an element that was put back.
     pub name: Option<String>,
     is_increment: bool,
-    pub is_void: bool,
+    pub is_discarded: bool,
 }
 
 impl FailoverScenario {
     pub(super) fn check_rest(&mut self) {
         let standing = self.standing();
         let all: Vec<Decided> = standing.iter().filter_map(|dot| self.read_decided(&self.decided[dot])).collect();
-        self.report.stranded = all.iter().filter(|one| one.is_void).count() as u64;
+        self.report.stranded = all.iter().filter(|one| one.is_discarded).count() as u64;
         self.check_acknowledged(&all);
         self.check_twice(&all);
         self.check_refused(&all);
@@ -59,7 +59,7 @@ impl FailoverScenario {
             key: text(key),
             name: id.or(member).map(text),
             is_increment: matches!(op, Op::Add { .. }),
-            is_void: self.control.last().is_void(key, entry.dot),
+            is_discarded: self.control.last().is_discarded(key, entry.dot),
         })
     }
 
@@ -67,18 +67,18 @@ impl FailoverScenario {
     fn check_acknowledged(&mut self, all: &[Decided]) {
         let mut fates: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
         for one in all {
-            fates.entry(one.name.as_deref().unwrap_or_default()).or_default().insert(one.is_void);
+            fates.entry(one.name.as_deref().unwrap_or_default()).or_default().insert(one.is_discarded);
         }
         let mut found = Vec::new();
         for write in self.writes.iter().filter(|write| write.acknowledged.is_some()) {
             let fate = fates.get(write.name.as_str());
-            let (counts, is_void) =
+            let (counts, is_discarded) =
                 (fate.is_some_and(|fate| fate.contains(&false)), fate.is_some_and(|fate| fate.contains(&true)));
-            self.report.stranded_acknowledged += u64::from(!counts && is_void);
+            self.report.stranded_acknowledged += u64::from(!counts && is_discarded);
             // A member that was there already makes no entry.
             let was_there = matches!(write.kind, writes::Kind::Add { .. }) && write.acknowledged == Some(0);
-            if !counts && !was_there && (write.is_held() || !is_void) {
-                let fate = if is_void { "is void" } else { "is in no journal" };
+            if !counts && !was_there && (write.is_held() || !is_discarded) {
+                let fate = if is_discarded { "is void" } else { "is in no journal" };
                 found.push(format!("{} on {} was acknowledged and {fate}", write.name, write.key));
             }
         }
@@ -89,7 +89,7 @@ impl FailoverScenario {
     fn check_twice(&mut self, all: &[Decided]) {
         let mut counted: BTreeMap<&str, Dot> = BTreeMap::new();
         let mut found = Vec::new();
-        for one in all.iter().filter(|one| !one.is_void) {
+        for one in all.iter().filter(|one| !one.is_discarded) {
             if let Some(name) = &one.name
                 && let Some(other) = counted.insert(name, one.dot)
             {
@@ -103,7 +103,7 @@ impl FailoverScenario {
     fn check_refused(&mut self, all: &[Decided]) {
         let refused: BTreeSet<&String> =
             self.writes.iter().filter(|write| write.is_refused).map(|write| &write.name).collect();
-        let applied = all.iter().filter(|one| !one.is_void).filter_map(|one| {
+        let applied = all.iter().filter(|one| !one.is_discarded).filter_map(|one| {
             let name = one.name.as_ref().filter(|name| refused.contains(name))?;
             Some(format!("{name} on {} was refused and counts as {}", one.key, one.dot))
         });
@@ -113,7 +113,7 @@ impl FailoverScenario {
     /// Every counter is the number of increments that count.
     fn check_numbers(&mut self, all: &[Decided]) {
         for key in [NEAR, FAR].iter().flat_map(|table| [0, 1].map(|number| key(table, "n", number))) {
-            let counts = |one: &&Decided| one.key == key && one.is_increment && !one.is_void;
+            let counts = |one: &&Decided| one.key == key && one.is_increment && !one.is_discarded;
             let counted = all.iter().filter(counts).count() as i64;
             for index in 0..self.places.len() {
                 let line = words(&format!("WITH READ eventual GET {key}"));
@@ -137,7 +137,7 @@ impl FailoverScenario {
     /// Every void write is listed as stranded, in every region, and nothing else is.
     fn check_stranded(&mut self, all: &[Decided]) {
         let mut expected: BTreeSet<Vec<u8>> = BTreeSet::new();
-        for one in all.iter().filter(|one| one.is_void) {
+        for one in all.iter().filter(|one| one.is_discarded) {
             let table = one.key.split(':').next().unwrap_or_default();
             let name = format!("{}-{}", one.dot.replica.0, one.dot.seq);
             expected.insert(element_row(&stranded_key(table), Kind::Hash, name.as_bytes()));

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_catalogue::{Alteration, Catalogue, Change, ClusterId, Command, NodeClaim, Refused, SealedAt, Secret, TakeOver};
+use lc_catalogue::{
+    Alteration, Catalogue, Change, ClusterId, Command, FencedAt, NodeClaim, Promotion, Refused, Secret,
+};
 use lc_core::{Level, NodeId};
 use lc_member::{FailoverStep, Member};
 use lc_policy::{Policy, PolicyChange, Tables};
@@ -92,7 +94,7 @@ impl Control {
 
     /// Whether no place is about to be taken or changed.
     pub(super) fn is_settled(&self) -> bool {
-        let is_open = |round: &lc_policy::Round| !round.sealed.is_empty();
+        let is_open = |round: &lc_policy::Round| !round.fenced.is_empty();
         let homes = self.last().homes();
         self.last().preparing().is_none() && homes.handovers.is_empty() && !homes.rounds.values().any(is_open)
     }
@@ -100,33 +102,34 @@ impl Control {
     /// A seeded bug: the order to take a place as soon as most regions have sealed its node.
     pub(super) fn hasty_order(&self, bug: Option<FailoverBug>) -> Option<Change> {
         let (tables, regions) = (self.last(), self.catalogue.regions().len());
-        let ready = |round: &lc_policy::Round| round.sealed.len() > regions / 2 && !round.is_enough;
+        let ready = |round: &lc_policy::Round| round.fenced.len() > regions / 2 && !round.is_enough;
         let (of, round) = tables.homes().rounds.iter().find(|(_, round)| ready(round))?;
         let decides = tables.primary(key(FAR, "n", 0).as_bytes()).ok()?
             == lc_policy::Primary::Node(*of, &self.catalogue.node(*of)?.region);
-        let order = TakeOver { of: *of, round: round.number, table: Some(FAR.to_owned()), to: None, accept_loss: true };
-        (bug == Some(FailoverBug::MajorityIsEnough) && decides).then_some(Change::TakeOver(order))
+        let order =
+            Promotion { of: *of, round: round.number, table: Some(FAR.to_owned()), to: None, accept_loss: true };
+        (bug == Some(FailoverBug::MajorityIsEnough) && decides).then_some(Change::Promotion(order))
     }
 
     /// The homes and the rounds, for the trace.
     pub(super) fn shown(&self) -> String {
         let tables = self.last();
         let homes = tables.homes();
-        let decider =
+        let primary =
             |table: &str, number| tables.primary(key(table, "n", number).as_bytes()).map(|it| format!("{it:?}"));
-        format!("near {:?} and {:?}, far {:?}, {:?}", decider(NEAR, 0), decider(NEAR, 1), decider(FAR, 0), homes.rounds)
+        format!("near {:?} and {:?}, far {:?}, {:?}", primary(NEAR, 0), primary(NEAR, 1), primary(FAR, 0), homes.rounds)
     }
 }
 
 /// The change that records a step of a member, as a node proposes it.
 pub(super) fn change_of(me: NodeId, step: FailoverStep) -> Change {
     match step {
-        FailoverStep::Seal { of, round, replica, last, version } => {
-            let has = SealedAt { last: (replica.0, last), version };
-            Change::Seal { node: me, of, round, has }
+        FailoverStep::Fence { of, round, replica, last, version } => {
+            let has = FencedAt { last: (replica.0, last), version };
+            Change::Fence { node: me, of, round, has }
         }
-        FailoverStep::TakeOver { of, round } => {
-            Change::TakeOver(TakeOver { of, round, table: None, to: None, accept_loss: false })
+        FailoverStep::Promotion { of, round } => {
+            Change::Promotion(Promotion { of, round, table: None, to: None, accept_loss: false })
         }
         FailoverStep::Reopen { of, round } => Change::Reopen { of, round },
     }

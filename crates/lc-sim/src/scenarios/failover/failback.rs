@@ -107,7 +107,7 @@ impl FailoverScenario {
         let [.., before, after] = self.control.versions.as_slice() else { return };
         for table in [NEAR, FAR] {
             let (old, new) = (primary_in(before, table), primary_in(after, table));
-            if let Some(old) = old.filter(|_| old != new && matches!(change, Change::TakeOver(_))) {
+            if let Some(old) = old.filter(|_| old != new && matches!(change, Change::Promotion(_))) {
                 self.replaced.insert((table, old));
             }
             self.report.failbacks += u64::from(new.is_some_and(|new| self.replaced.remove(&(table, new))));

@@ -109,7 +109,7 @@ impl Place {
         self.is_closed = false;
         self.mend_disk();
         self.disk = self.disk.reopen();
-        if bug == Some(FailoverBug::SealForgottenAtStart) {
+        if bug == Some(FailoverBug::FenceForgottenAtStart) {
             // There may be none.
             let _ = self.disk.remove("seals");
         }

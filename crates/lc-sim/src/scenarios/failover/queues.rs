@@ -132,7 +132,7 @@ impl FailoverScenario {
         });
         let pushed: BTreeMap<(&Bytes, &Bytes), &Bytes> = pushed.collect();
         let (mut served, mut found) = (BTreeMap::new(), Vec::new());
-        for Decided { dot, .. } in all.iter().filter(|one| !one.is_void) {
+        for Decided { dot, .. } in all.iter().filter(|one| !one.is_discarded) {
             let Some(&worker) = self.queues.pops.get(dot) else { continue };
             if let Some(other) = served.insert(worker, dot) {
                 found.push(("twice", format!("the pop of worker {worker} counts as {other} and as {dot}")));

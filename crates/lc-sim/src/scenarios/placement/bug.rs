@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use lc_core::VersionVector;
 use lc_crdt::{Entry, Op};
-use lc_db::Promise;
+use lc_db::AckRequirement;
 use lc_member::Frame;
 use lc_member::wire;
 use lc_policy::Tables;
@@ -147,11 +147,11 @@ impl PlacementBug {
 }
 
 impl Mistake for Option<PlacementBug> {
-    fn promise(&self, mut promise: Promise) -> Promise {
+    fn ack_requirement(&self, mut ack_requirement: AckRequirement) -> AckRequirement {
         if *self == Some(PlacementBug::HoldsCountEverybody) {
-            promise.among = None;
+            ack_requirement.among = None;
         }
-        promise
+        ack_requirement
     }
 }
 

@@ -127,8 +127,8 @@ impl PlacementScenario {
             // A region that is taken off a table's list has decided writes before it heard of that. Its journal may have dropped them, because the lost
             // region had them.
             for entry in entries.iter() {
-                let decider = &self.places[usize::from(entry.dot.replica.node().0) - 1];
-                let elsewhere = |key: &&Bytes| !self.plan.last().may_hold(&decider.name, key);
+                let primary = &self.places[usize::from(entry.dot.replica.node().0) - 1];
+                let elsewhere = |key: &&Bytes| !self.plan.last().may_hold(&primary.name, key);
                 remains.keys.extend(entry.ops.iter().filter_map(Op::key).filter(elsewhere).cloned());
             }
         }

@@ -1,7 +1,7 @@
 //! Clients that go from region to region, and the conclusions from their answers.
 
 use bytes::Bytes;
-use lc_db::{Error, Reply, Session, Wish};
+use lc_db::{ConsistencyOverride, Error, Reply, Session};
 use lc_member::Request;
 use lc_policy::{Copies, Read};
 
@@ -32,7 +32,7 @@ impl ReplicationScenario {
         steps.extend(request.again.as_ref().map(Again::words));
         steps.push(clients::words("SESSION TOKEN"));
         let purpose = Purpose::Roam { roamer: index, doing: request.doing, again: request.again };
-        self.begin(region, purpose, steps, connection, request.wish);
+        self.begin(region, purpose, steps, connection, request.overrides);
     }
 
     /// A connection for a roamer: the one it has, or a new one, with the commands that must come first on it.
@@ -91,16 +91,16 @@ impl ReplicationScenario {
             self.violate_session(format!("session {roamer} was refused at region {index}: {resumed:?}"));
         }
         self.sim.note(format_args!("{index} tells {roamer} {reply:?} {refused:?}, {again:?}"));
-        let wish = call.about.wish;
+        let overrides = call.about.overrides;
         match doing {
             Doing::Write { table, key, number, removes } => {
                 self.note_refusal(index, None, &call, &reply, refused.as_ref());
                 self.note_told(roamer, (*table, key, *number, *removes), &call, &reply, refused.is_some())
             }
-            Doing::Read { keys } => self.note_shown(index, roamer, (keys, &wish), &call, &reply),
+            Doing::Read { keys } => self.note_shown(index, roamer, (keys, &overrides), &call, &reply),
         }
         if let Some((again, Some(reply))) = again {
-            self.note_shown(index, roamer, (&again.keys, &again.wish), &call, &reply);
+            self.note_shown(index, roamer, (&again.keys, &again.overrides), &call, &reply);
         }
         let life = self.regions[index].machine.life;
         let roamer = &mut self.roamers[roamer];
@@ -148,19 +148,19 @@ impl ReplicationScenario {
         &mut self,
         index: usize,
         roamer: usize,
-        (keys, wish): (&[String], &Wish),
+        (keys, overrides): (&[String], &ConsistencyOverride),
         call: &Call<About>,
         reply: &Reply,
     ) {
-        self.note_refusal(index, Some((keys, wish)), call, reply, None);
+        self.note_refusal(index, Some((keys, overrides)), call, reply, None);
         let session = self.session_of(roamer);
         let shown: Vec<&Reply> = match reply {
             Reply::Error(_) => return,
             Reply::Array(shown) => shown.iter().collect(),
             one => vec![one],
         };
-        let before = dials::read_levels(&call.tables, keys, wish);
-        let now = dials::read_levels(&self.regions[index].machine.tables, keys, wish);
+        let before = dials::read_levels(&call.tables, keys, overrides);
+        let now = dials::read_levels(&self.regions[index].machine.tables, keys, overrides);
         let glimpsed = before.iter().chain(&now).any(|level| matches!(level, Read::Quorum(_)));
         for (((key, shown), before), now) in keys.iter().zip(shown).zip(before).zip(now) {
             let level = dials::weaker(before, now);
@@ -177,7 +177,7 @@ impl ReplicationScenario {
     fn note_refusal(
         &mut self,
         index: usize,
-        read: Option<(&[String], &Wish)>,
+        read: Option<(&[String], &ConsistencyOverride)>,
         call: &Call<About>,
         reply: &Reply,
         refused: Option<&Error>,
@@ -191,13 +191,13 @@ impl ReplicationScenario {
         if self.sim.phase != Phase::Calm || call.asked_at < self.calm_since {
             return;
         }
-        let too_short = read.is_some_and(|(keys, wish)| {
-            let mut levels = dials::read_levels(&call.tables, keys, wish).into_iter();
+        let too_short = read.is_some_and(|(keys, overrides)| {
+            let mut levels = dials::read_levels(&call.tables, keys, overrides).into_iter();
             levels.any(|level| matches!(level, Read::Bounded(ms) if ms < self.sim.network.news_take_ms()))
         });
         // No other node can make up for a region's second zone.
         let no_such_zone = read.is_none() && {
-            let need = dials::ack_needed(&call.tables, call.keys(), &call.about.wish, self.sim.layout.regions);
+            let need = dials::ack_needed(&call.tables, call.keys(), &call.about.overrides, self.sim.layout.regions);
             let nodes = self.sim.layout.nodes_beside(index).filter(|&node| !self.regions[node].machine.lost);
             let there = self.sim.layout.places_of(index, nodes, need);
             matches!(need, Copies::Zones(zones) if there < zones)

@@ -1,7 +1,7 @@
 //! Requests: executed as far as they go, held up by other regions or by the disk, answered.
 
 use lc_core::Dot;
-use lc_db::{Error, Reply, Session, Wish};
+use lc_db::{ConsistencyOverride, Error, Reply, Session};
 use lc_journal::Position;
 use lc_member::Request;
 use lc_policy::{Copies, table_of};
@@ -18,7 +18,7 @@ use crate::{Bug, dials};
 /// The scenario's notes on a call.
 pub(crate) struct About {
     pub purpose: Purpose,
-    pub wish: Wish,
+    pub overrides: ConsistencyOverride,
     /// The write that the call decided, if it did.
     pub decided: Option<Decided>,
 }
@@ -62,13 +62,13 @@ impl Workload for ReplicationScenario {
                 (Purpose::Crowd, as_transaction(request))
             }
         };
-        self.begin(index, purpose, steps, connection(), Wish::default());
+        self.begin(index, purpose, steps, connection(), ConsistencyOverride::default());
     }
 
     fn note_commits(&mut self, index: usize, call: &mut Call<About>, before: Commits) {
         if let Some(dot) = self.note_decided(index, before.count) {
             let tables = &self.regions[index].machine.tables;
-            let need = dials::ack_needed(tables, call.keys(), &call.about.wish, self.history.regions);
+            let need = dials::ack_needed(tables, call.keys(), &call.about.overrides, self.history.regions);
             call.about.decided = Some(Decided { dot, need });
             self.note_numbered(call);
         }
@@ -128,9 +128,9 @@ impl ReplicationScenario {
         purpose: Purpose,
         steps: Vec<Words>,
         (session, request): (Session, Request),
-        wish: Wish,
+        overrides: ConsistencyOverride,
     ) {
-        let about = About { purpose, wish, decided: None };
+        let about = About { purpose, overrides, decided: None };
         let call = Call::new(about, steps, self.sim.now, self.regions[index].machine.tables.clone());
         self.submit(index, Call { session, request, ..call });
     }

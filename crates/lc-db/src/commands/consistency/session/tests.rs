@@ -1,7 +1,7 @@
 use lc_policy::{Ack, Copies};
 
 use crate::testing::{Replica, settle};
-use crate::{Promise, Reply};
+use crate::{AckRequirement, Reply};
 
 #[test]
 fn a_token_carries_what_was_written_to_another_region() {
@@ -110,7 +110,13 @@ fn with_asks_for_one_command_only() {
     assert_eq!(paris.run("WITH ACK all READ quorum(2) SET a 1 PX 50"), "OK");
     assert_eq!(
         paris.promised.take(),
-        Some(Promise { ack: Ack::All, copies: Copies::Regions(3), timeout_ms: 2000, among: None, has_id: false })
+        Some(AckRequirement {
+            ack: Ack::All,
+            copies: Copies::Regions(3),
+            timeout_ms: 2000,
+            among: None,
+            has_id: false
+        })
     );
     assert!(paris.run("WITH READ bounded(500ms) GET a").starts_with("STALE nobody is known to be fresh within 500 ms"));
     assert_eq!((paris.run("WITH GET a"), paris.run("SET a 2"), paris.promised.take()), ("1".into(), "OK".into(), None));

@@ -10,11 +10,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_policy::{Ack, Home, Policy, Round, Void, Writers};
+use lc_policy::{Ack, DiscardedRange, Home, Policy, Round, Writers};
 use serde::{Deserialize, Serialize};
 
 use super::{Catalogue, Done};
-use crate::{Command, Node, Outcome, Refused, SealedAt, TakeOver, names};
+use crate::{Command, FencedAt, Node, Outcome, Promotion, Refused, names};
 
 /// An attempt to replace a node that decides.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -25,60 +25,61 @@ pub(super) struct Attempt {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     asked: bool,
     /// For each node that has sealed: what it had.
-    seals: BTreeMap<u16, SealedAt>,
+    #[serde(rename = "seals")]
+    fences: BTreeMap<u16, FencedAt>,
 }
 
 impl Attempt {
     pub(super) fn forget(&mut self, node: u16) {
-        self.seals.remove(&node);
+        self.fences.remove(&node);
     }
 }
 
 /// Writes that do not count: the replica that decided them, its last write that counts, and the last one that does not.
-pub(super) type Voided = (u16, u64, u64);
+pub(super) type StoredRange = (u16, u64, u64);
 
 /// How many sequence numbers are void after the last one that counts: more than a node uses, many crashes included, before it hears that it has lost its place. Its
 /// next writes come behind them, so a node that has not heard who decides now still knows that they count.
-const VOID_SEQS: u64 = 1 << 40;
+const DISCARDED_SEQS: u64 = 1 << 40;
 
 impl Catalogue {
     /// An operator wants a node replaced: the others seal it, even if it can be reached.
     pub(super) fn depose(&mut self, of: NodeId) -> Result<Done, Refused> {
         self.active(of)?;
-        let attempt = self.deciders.attempts.entry(of.0).or_default();
+        let attempt = self.primaries.attempts.entry(of.0).or_default();
         let changed = !std::mem::replace(&mut attempt.asked, true);
         Ok(Done { changed, outcome: Outcome::Round { round: attempt.round } })
     }
 
     /// A node takes no more entries of another one. Has no effect in another round, or if the other one has begun anew.
-    pub(super) fn seal(&mut self, node: NodeId, of: NodeId, round: u64, has: SealedAt) -> Done {
+    pub(super) fn fence(&mut self, node: NodeId, of: NodeId, round: u64, has: FencedAt) -> Done {
         let is_of = self.active(of).is_ok_and(|of| ReplicaId::new(of.id, of.incarnation).0 == has.last.0);
         // An older copy of the catalogue may not show that the node has lost its own place.
-        let knows = has.version >= self.deciders.taken_at;
+        let knows = has.version >= self.primaries.taken_at;
         let is_valid = node != of && is_of && knows && self.active(node).is_ok();
-        let attempt = self.deciders.attempts.get(&of.0).cloned().unwrap_or_default();
+        let attempt = self.primaries.attempts.get(&of.0).cloned().unwrap_or_default();
         let outcome = Outcome::Round { round: attempt.round };
-        if !is_valid || attempt.round != round || attempt.seals.contains_key(&node.0) {
+        if !is_valid || attempt.round != round || attempt.fences.contains_key(&node.0) {
             return Done { changed: false, outcome };
         }
-        self.deciders.attempts.entry(of.0).or_default().seals.insert(node.0, has);
+        self.primaries.attempts.entry(of.0).or_default().fences.insert(node.0, has);
         Done { changed: true, outcome }
     }
 
     /// The node that was sealed is there again, and keeps its place.
     pub(super) fn reopen(&mut self, of: NodeId, round: u64) -> Done {
-        let attempt = self.deciders.attempts.get_mut(&of.0).filter(|attempt| attempt.round == round);
+        let attempt = self.primaries.attempts.get_mut(&of.0).filter(|attempt| attempt.round == round);
         let changed = attempt.is_some_and(|attempt| {
             *attempt = Attempt { round: round + 1, ..Attempt::default() };
             true
         });
-        Done { changed, outcome: Outcome::Round { round: self.deciders.attempts.get(&of.0).map_or(0, |it| it.round) } }
+        Done { changed, outcome: Outcome::Round { round: self.primaries.attempts.get(&of.0).map_or(0, |it| it.round) } }
     }
 
     /// Lets other nodes decide in place of a sealed one: for every table that allows it, or for the one that an operator names.
-    pub(super) fn take_over(&mut self, command: &Command, take: &TakeOver) -> Result<Done, Refused> {
-        let attempt = self.deciders.attempts.get(&take.of.0).filter(|attempt| attempt.round == take.round).cloned();
-        let unchanged = Done::unchanged(Outcome::TakenOver { tables: Vec::new() });
+    pub(super) fn promote(&mut self, command: &Command, take: &Promotion) -> Result<Done, Refused> {
+        let attempt = self.primaries.attempts.get(&take.of.0).filter(|attempt| attempt.round == take.round).cloned();
+        let unchanged = Done::unchanged(Outcome::Promoted { tables: Vec::new() });
         let Some(attempt) = attempt else { return Ok(unchanged) };
         let lost = self.active(take.of)?.clone();
         let mut tables = Vec::new();
@@ -124,12 +125,12 @@ impl Catalogue {
                 _ => Ok(unchanged),
             };
         }
-        after.deciders.attempts.insert(lost.id.0, Attempt { round: attempt.round + 1, ..Attempt::default() });
-        after.deciders.taken_at = after.version + 1;
-        after.deciders.handovers.remove(&lost.id.0);
+        after.primaries.attempts.insert(lost.id.0, Attempt { round: attempt.round + 1, ..Attempt::default() });
+        after.primaries.taken_at = after.version + 1;
+        after.primaries.handovers.remove(&lost.id.0);
         after.forget_returned();
         *self = after;
-        Ok(Done::changed(Outcome::TakenOver { tables: taken }))
+        Ok(Done::changed(Outcome::Promoted { tables: taken }))
     }
 
     /// Gives the place of the lost node to one of those that have sealed it, the best one first. Returns whether there is one.
@@ -142,15 +143,15 @@ impl Catalogue {
         to: Option<&str>,
     ) -> Result<bool, Refused> {
         let (_, placed) = self.declared_table(table)?;
-        let holders: Vec<(&Node, SealedAt)> = attempt
-            .seals
+        let holders: Vec<(&Node, FencedAt)> = attempt
+            .fences
             .iter()
             .filter_map(|(id, has)| Some((self.active(NodeId(*id)).ok()?, *has)))
             .filter(|(node, _)| placed.policy.placement.holds(&node.region))
             .collect();
         let homes = self.homes();
-        let decides = |node: &Node| homes.node_in(table, &node.region).is_some_and(|(_, decider)| decider == node.id);
-        let rank = |(node, has): &(&Node, SealedAt)| {
+        let decides = |node: &Node| homes.node_in(table, &node.region).is_some_and(|(_, primary)| primary == node.id);
+        let rank = |(node, has): &(&Node, FencedAt)| {
             let successors = placed.policy.failover.successors();
             let named = successors.iter().position(|name| *name == node.region).unwrap_or(successors.len());
             // A neighbour of the lost node keeps the decision in its region.
@@ -176,32 +177,32 @@ impl Catalogue {
         let note = format!("{} was made the primary after {} failed", heir.region, lost.region);
         self.reassign(command, table, (lost, &heir), false, &note)?;
         let replica = ReplicaId::new(lost.id, lost.incarnation).0;
-        let floor = self.deciders.floors.entry(table.to_owned()).or_default();
+        let floor = self.primaries.floors.entry(table.to_owned()).or_default();
         floor.retain(|(other, _)| *other != replica);
         floor.push((replica, last));
         // The node may have passed over void numbers before, for any table.
-        let of_lost = self.deciders.voids.values().flatten().filter(|(other, ..)| *other == replica);
+        let of_lost = self.primaries.discards.values().flatten().filter(|(other, ..)| *other == replica);
         let passed = of_lost.map(|(.., upto)| *upto).max().unwrap_or(0);
-        let voids = self.deciders.voids.entry(table.to_owned()).or_default();
-        voids.push((replica, last, last.max(passed) + VOID_SEQS));
+        let discards = self.primaries.discards.entry(table.to_owned()).or_default();
+        discards.push((replica, last, last.max(passed) + DISCARDED_SEQS));
         Ok(true)
     }
 
     /// Why the nodes that have sealed are too few to prove that the lost one's lease has ended; `None`: they are enough.
     fn why_no_quorum(&self, lost: &Node, attempt: &Attempt, table: &str) -> Option<String> {
-        let sealed = |node: NodeId| attempt.seals.contains_key(&node.0);
+        let fenced = |node: NodeId| attempt.fences.contains_key(&node.0);
         if self.level() >= Level::HANDOVER {
             let fences = |node: NodeId| {
-                (sealed(node) || self.excluded_after(lost.id, node).is_some()) && self.is_known_to(lost.id, table, node)
+                (fenced(node) || self.excluded_after(lost.id, node).is_some()) && self.is_known_to(lost.id, table, node)
             };
-            let (agreed, nodes, id) = (attempt.seals.len(), self.active_nodes().count(), lost.id.0);
+            let (agreed, nodes, id) = (attempt.fences.len(), self.active_nodes().count(), lost.id.0);
             let why = || {
                 format!("only {agreed} of {nodes} nodes have agreed that node {id} has failed, which is not a majority")
             };
             return (!self.votes().is_majority(fences)).then(why);
         }
         // A primary of an earlier release holds its lease with any one node in each of most regions.
-        let all_of = |region: &&String| self.active_nodes().all(|node| node.region != **region || sealed(node.id));
+        let all_of = |region: &&String| self.active_nodes().all(|node| node.region != **region || fenced(node.id));
         let (whole, regions, id) = (self.regions.keys().filter(all_of).count(), self.regions.len(), lost.id.0);
         (whole <= regions / 2).then(|| {
             format!(
@@ -220,16 +221,16 @@ impl Catalogue {
     ) -> Option<String> {
         let is_held = |(replica, seq): (u16, u64)| {
             let holds = |id: &u16| self.node(NodeId(*id)).is_some_and(|node| policy.placement.holds(&node.region));
-            seq == 0 || attempt.seals.iter().any(|(id, has)| holds(id) && has.last >= (replica, seq))
+            seq == 0 || attempt.fences.iter().any(|(id, has)| holds(id) && has.last >= (replica, seq))
         };
         // An excluded node has acknowledged nothing that counts beyond the entry at which it was excluded.
-        let sealed = |node: &Node| {
-            attempt.seals.contains_key(&node.id.0) || self.excluded_after(lost.id, node.id).is_some_and(is_held)
+        let fenced = |node: &Node| {
+            attempt.fences.contains_key(&node.id.0) || self.excluded_after(lost.id, node.id).is_some_and(is_held)
         };
-        let all_of = |region: &str| self.active_nodes().filter(|node| node.region == region).all(sealed);
+        let all_of = |region: &str| self.active_nodes().filter(|node| node.region == region).all(fenced);
         let whole: BTreeSet<&String> = self.regions.keys().filter(|region| all_of(region)).collect();
         let missing = || {
-            let nodes = self.active_nodes().filter(|node| !sealed(node) && node.id != lost.id);
+            let nodes = self.active_nodes().filter(|node| !fenced(node) && node.id != lost.id);
             nodes.map(|node| format!("node {} in {}", node.id.0, node.region)).collect::<Vec<_>>().join(", ")
         };
         if let Some(why) = self.why_no_quorum(lost, attempt, table) {
@@ -251,7 +252,7 @@ impl Catalogue {
                 missing()
             ));
         }
-        self.lacks_zones(lost, attempt, &sealed, policy.ack).then(|| {
+        self.lacks_zones(lost, attempt, &fenced, policy.ack).then(|| {
             format!(
                 "with ack={} an acknowledged write may be in another zone of {}; missing: {}",
                 policy.ack,
@@ -263,14 +264,14 @@ impl Catalogue {
 
     /// Whether a write that some zones of the lost node's region have acknowledged may be in none of those that have sealed. If none of them has, the whole
     /// region is lost.
-    fn lacks_zones(&self, lost: &Node, attempt: &Attempt, sealed: &dyn Fn(&Node) -> bool, ack: Ack) -> bool {
+    fn lacks_zones(&self, lost: &Node, attempt: &Attempt, fenced: &dyn Fn(&Node) -> bool, ack: Ack) -> bool {
         let mut zones: BTreeMap<Option<String>, bool> = BTreeMap::new();
         for node in self.active_nodes().filter(|node| node.region == lost.region) {
-            *zones.entry(node.zone_name()).or_insert(true) &= sealed(node);
+            *zones.entry(node.zone_name()).or_insert(true) &= fenced(node);
         }
         let has = zones.values().filter(|whole| **whole).count();
         let is_neighbour = |id: &u16| self.node(NodeId(*id)).is_some_and(|node| node.region == lost.region);
-        let survives = if self.level() >= Level::HANDOVER { attempt.seals.keys().any(is_neighbour) } else { has > 0 };
+        let survives = if self.level() >= Level::HANDOVER { attempt.fences.keys().any(is_neighbour) } else { has > 0 };
         survives && ack.zones() > 1 && has < (zones.len() + 1).saturating_sub(usize::from(ack.zones()))
     }
 
@@ -286,7 +287,7 @@ impl Catalogue {
             };
             let deciding = |name: &String| {
                 let region = heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name);
-                homes.node_in(table, region).is_some_and(|(_, decider)| decider == node.id)
+                homes.node_in(table, region).is_some_and(|(_, primary)| primary == node.id)
             };
             names.into_iter().any(deciding)
         };
@@ -313,18 +314,19 @@ impl Catalogue {
             let is_ready = |table: (&str, &Policy)| {
                 table.1.failover.is_auto() && self.why_not_enough(lost, attempt, table, false).is_none()
             };
-            let is_enough = !attempt.seals.is_empty() && self.decided_by(lost).any(is_ready);
-            let sealed = attempt.seals.keys().map(|id| NodeId(*id)).collect();
-            Some((lost.id, Round { number: attempt.round, is_asked: attempt.asked, sealed, is_enough }))
+            let is_enough = !attempt.fences.is_empty() && self.decided_by(lost).any(is_ready);
+            let fenced = attempt.fences.keys().map(|id| NodeId(*id)).collect();
+            Some((lost.id, Round { number: attempt.round, is_asked: attempt.asked, fenced, is_enough }))
         };
-        self.deciders.attempts.iter().filter_map(shown).collect()
+        self.primaries.attempts.iter().filter_map(shown).collect()
     }
 
     /// The void writes in the form that the data path uses.
-    pub(super) fn voids(&self) -> BTreeMap<String, Vec<Void>> {
-        let void = |&(replica, after, upto): &Voided| Void { replica: ReplicaId(replica), after, upto };
-        let voids = self.deciders.voids.iter();
-        voids.map(|(table, voids)| (table.clone(), voids.iter().map(void).collect())).collect()
+    pub(super) fn discards(&self) -> BTreeMap<String, Vec<DiscardedRange>> {
+        let discard =
+            |&(replica, after, upto): &StoredRange| DiscardedRange { replica: ReplicaId(replica), after, upto };
+        let discards = self.primaries.discards.iter();
+        discards.map(|(table, discards)| (table.clone(), discards.iter().map(discard).collect())).collect()
     }
 
     pub(super) fn active(&self, id: NodeId) -> Result<&Node, Refused> {

@@ -1,9 +1,9 @@
 use lc_core::{Dot, Level, NodeId, ReplicaId};
 use lc_policy::Primary;
 
-use super::VOID_SEQS;
+use super::DISCARDED_SEQS;
 use crate::catalogue::testing::{alter, apply, claim, create, genesis};
-use crate::{Catalogue, Change, NodeClaim, Outcome, Refused, SealedAt, TakeOver};
+use crate::{Catalogue, Change, FencedAt, NodeClaim, Outcome, Promotion, Refused};
 
 /// Nodes 1, 2 and 3 in kyiv, oslo and rome, and 4 beside the second one; all of them know take-overs.
 pub(in crate::catalogue) fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
@@ -11,7 +11,7 @@ pub(in crate::catalogue) fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
     let claims: Vec<NodeClaim> = nodes.iter().map(|(id, region)| claim(*id, region)).collect();
     apply(&mut catalogue, 10, genesis(claims)).expect("a beginning");
     let nodes = nodes.iter().map(|(id, _)| NodeId(*id)).collect();
-    apply(&mut catalogue, 11, Change::Level { level: Level::TAKEOVERS.0, nodes }).expect("never refused");
+    apply(&mut catalogue, 11, Change::Level { level: Level::FAILOVER.0, nodes }).expect("never refused");
     catalogue
 }
 
@@ -31,24 +31,24 @@ pub(in crate::catalogue) fn prepared(catalogue: &mut Catalogue, at_ms: u64, chan
     apply(catalogue, at_ms, Change::Prepared { version, change }).expect("everybody is ready");
 }
 
-pub(in crate::catalogue) fn seal(catalogue: &mut Catalogue, node: u16, of: u16, round: u64, last: u64) -> bool {
-    let has = SealedAt { last: (of, last), version: catalogue.version() };
+pub(in crate::catalogue) fn fence(catalogue: &mut Catalogue, node: u16, of: u16, round: u64, last: u64) -> bool {
+    let has = FencedAt { last: (of, last), version: catalogue.version() };
     let (node, of) = (NodeId(node), NodeId(of));
-    apply(catalogue, 50, Change::Seal { node, of, round, has }).expect("never refused").changed
+    apply(catalogue, 50, Change::Fence { node, of, round, has }).expect("never refused").changed
 }
 
-pub(in crate::catalogue) fn order(of: u16, round: u64) -> TakeOver {
-    TakeOver { of: NodeId(of), round, table: None, to: None, accept_loss: false }
+pub(in crate::catalogue) fn order(of: u16, round: u64) -> Promotion {
+    Promotion { of: NodeId(of), round, table: None, to: None, accept_loss: false }
 }
 
-pub(in crate::catalogue) fn taken(catalogue: &mut Catalogue, order: TakeOver) -> Result<Vec<String>, Refused> {
-    match apply(catalogue, 60, Change::TakeOver(order))?.outcome {
-        Outcome::TakenOver { tables } => Ok(tables),
+pub(in crate::catalogue) fn taken(catalogue: &mut Catalogue, order: Promotion) -> Result<Vec<String>, Refused> {
+    match apply(catalogue, 60, Change::Promotion(order))?.outcome {
+        Outcome::Promoted { tables } => Ok(tables),
         other => panic!("{other:?}"),
     }
 }
 
-pub(in crate::catalogue) fn decider(catalogue: &Catalogue, key: &str) -> (u16, String) {
+pub(in crate::catalogue) fn primary(catalogue: &Catalogue, key: &str) -> (u16, String) {
     match catalogue.tables().primary(key.as_bytes()).expect("a home") {
         Primary::Node(node, region) => (node.0, region.to_owned()),
         other => panic!("{other:?}"),
@@ -61,33 +61,38 @@ fn the_region_with_the_most_takes_the_place_of_a_lost_home() {
     prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)"), ("failover", "auto")]));
     prepared(&mut catalogue, 21, &create("users", &[("writers", "home(segment(2))"), ("failover", "auto")]));
     prepared(&mut catalogue, 22, &create("stays", &[("writers", "home(oslo)")]));
-    assert!(seal(&mut catalogue, 1, 2, 0, 40));
+    assert!(fence(&mut catalogue, 1, 2, 0, 40));
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec![]), "one of three regions has agreed");
-    assert!(!seal(&mut catalogue, 1, 2, 0, 41), "a seal is final");
-    assert!(!seal(&mut catalogue, 3, 2, 1, 44), "of another round");
-    assert!(seal(&mut catalogue, 3, 2, 0, 44));
+    assert!(!fence(&mut catalogue, 1, 2, 0, 41), "a seal is final");
+    assert!(!fence(&mut catalogue, 3, 2, 1, 44), "of another round");
+    assert!(fence(&mut catalogue, 3, 2, 0, 44));
     assert!(catalogue.tables().homes().rounds[&NodeId(2)].is_enough);
     let before = catalogue.tables().placement_version();
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec!["orders".to_owned(), "users".to_owned()]));
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec![]), "a lost answer");
     for key in ["orders:1", "users:oslo:1"] {
-        assert_eq!(decider(&catalogue, key), (3, "rome".to_owned()), "{key}");
+        assert_eq!(primary(&catalogue, key), (3, "rome".to_owned()), "{key}");
     }
-    assert_eq!(decider(&catalogue, "stays:1"), (2, "oslo".to_owned()), "it waits for an operator");
+    assert_eq!(primary(&catalogue, "stays:1"), (2, "oslo".to_owned()), "it waits for an operator");
     let tables = catalogue.tables();
     assert!(tables.placement_version() > before, "records of those who know of it and of others are not compared");
     assert_eq!(tables.floor(b"orders:1").expect("one").get(ReplicaId(2)), 44, "lower than what oslo had reported");
-    let void = |tables: &lc_policy::Tables, seq| tables.is_void(b"orders:1", Dot::new(ReplicaId(2), seq));
-    assert!(!void(&tables, 44) && void(&tables, 45) && !tables.is_void(b"stays:1", Dot::new(ReplicaId(2), 45)));
+    let discard = |tables: &lc_policy::Tables, seq| tables.is_discarded(b"orders:1", Dot::new(ReplicaId(2), seq));
+    assert!(
+        !discard(&tables, 44) && discard(&tables, 45) && !tables.is_discarded(b"stays:1", Dot::new(ReplicaId(2), 45))
+    );
     assert_eq!(
         (tables.homes().round_of(NodeId(2)), Catalogue::restore(&catalogue.snapshot())),
         (1, Ok(catalogue.clone()))
     );
     // Given back, oslo's next writes count.
     prepared(&mut catalogue, 70, &alter("orders", &[("writers", "home(oslo)")], None));
-    assert_eq!(decider(&catalogue, "orders:1"), (2, "oslo".to_owned()));
+    assert_eq!(primary(&catalogue, "orders:1"), (2, "oslo".to_owned()));
     let tables = catalogue.tables();
-    assert!(!void(&tables, 44) && void(&tables, 45) && !void(&tables, 45 + VOID_SEQS), "oslo goes on behind them");
+    assert!(
+        !discard(&tables, 44) && discard(&tables, 45) && !discard(&tables, 45 + DISCARDED_SEQS),
+        "oslo goes on behind them"
+    );
 }
 
 #[test]
@@ -95,21 +100,24 @@ fn the_writes_of_a_node_that_gets_its_place_back_count_again() {
     let mut catalogue = cluster(&THREE);
     prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)"), ("failover", "auto(rome, oslo)")]));
     let early = catalogue.version();
-    [1, 3].into_iter().for_each(|node| assert!(seal(&mut catalogue, node, 2, 0, 40)));
+    [1, 3].into_iter().for_each(|node| assert!(fence(&mut catalogue, node, 2, 0, 40)));
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec!["orders".to_owned()]));
     // Oslo is back when rome is lost. With an old copy of the catalogue it might still write what is void.
-    let has = SealedAt { last: (3, 9), version: early };
-    let unaware = Change::Seal { node: NodeId(2), of: NodeId(3), round: 0, has };
+    let has = FencedAt { last: (3, 9), version: early };
+    let unaware = Change::Fence { node: NodeId(2), of: NodeId(3), round: 0, has };
     assert!(!apply(&mut catalogue, 61, unaware).expect("never refused").changed);
     let version = catalogue.version();
-    let aware = Change::Seal { node: NodeId(2), of: NodeId(3), round: 0, has: SealedAt { version, ..has } };
-    assert!(apply(&mut catalogue, 62, aware).expect("never refused").changed && seal(&mut catalogue, 1, 3, 0, 9));
+    let aware = Change::Fence { node: NodeId(2), of: NodeId(3), round: 0, has: FencedAt { version, ..has } };
+    assert!(apply(&mut catalogue, 62, aware).expect("never refused").changed && fence(&mut catalogue, 1, 3, 0, 9));
     assert_eq!(taken(&mut catalogue, order(3, 0)), Ok(vec!["orders".to_owned()]));
-    assert_eq!(decider(&catalogue, "orders:1"), (2, "oslo".to_owned()));
+    assert_eq!(primary(&catalogue, "orders:1"), (2, "oslo".to_owned()));
     let tables = catalogue.tables();
-    let void = |replica, seq| tables.is_void(b"orders:1", Dot::new(ReplicaId(replica), seq));
-    assert_eq!([40, 41, 40 + VOID_SEQS, 41 + VOID_SEQS].map(|seq| void(2, seq)), [false, true, true, false]);
-    assert!(!void(3, 9) && void(3, 10));
+    let discard = |replica, seq| tables.is_discarded(b"orders:1", Dot::new(ReplicaId(replica), seq));
+    assert_eq!(
+        [40, 41, 40 + DISCARDED_SEQS, 41 + DISCARDED_SEQS].map(|seq| discard(2, seq)),
+        [false, true, true, false]
+    );
+    assert!(!discard(3, 9) && discard(3, 10));
 }
 
 /// Oslo numbers its writes from behind the void ones when it decides again.
@@ -117,15 +125,15 @@ fn the_writes_of_a_node_that_gets_its_place_back_count_again() {
 fn a_second_loss_voids_what_comes_behind_the_first() {
     let mut catalogue = cluster(&THREE);
     prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)"), ("failover", "auto(rome, oslo)")]));
-    [1, 3].into_iter().for_each(|node| assert!(seal(&mut catalogue, node, 2, 0, 40)));
+    [1, 3].into_iter().for_each(|node| assert!(fence(&mut catalogue, node, 2, 0, 40)));
     taken(&mut catalogue, order(2, 0)).expect("it is lost");
-    [1, 2].into_iter().for_each(|node| assert!(seal(&mut catalogue, node, 3, 0, 9)));
+    [1, 2].into_iter().for_each(|node| assert!(fence(&mut catalogue, node, 3, 0, 9)));
     taken(&mut catalogue, order(3, 0)).expect("rome is, too");
     // Nobody has heard of a write that oslo has decided since.
-    [1, 3].into_iter().for_each(|node| assert!(seal(&mut catalogue, node, 2, 1, 40)));
+    [1, 3].into_iter().for_each(|node| assert!(fence(&mut catalogue, node, 2, 1, 40)));
     taken(&mut catalogue, order(2, 1)).expect("it is lost again");
-    let unheard = Dot::new(ReplicaId(2), 41 + VOID_SEQS);
-    assert!(catalogue.tables().is_void(b"orders:1", unheard));
+    let unheard = Dot::new(ReplicaId(2), 41 + DISCARDED_SEQS);
+    assert!(catalogue.tables().is_discarded(b"orders:1", unheard));
 }
 
 #[test]
@@ -136,16 +144,16 @@ fn a_neighbour_keeps_the_decision_in_the_region() {
     [2, 4].into_iter().for_each(|id| drop(apply(&mut catalogue, 12, node(id)).expect("its zone")));
     prepared(&mut catalogue, 20, &create("orders", &dials));
     for node in [1, 3, 4] {
-        assert!(seal(&mut catalogue, node, 2, 0, 40));
+        assert!(fence(&mut catalogue, node, 2, 0, 40));
     }
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec!["orders".to_owned()]));
-    assert_eq!(decider(&catalogue, "orders:1"), (4, "oslo".to_owned()));
+    assert_eq!(primary(&catalogue, "orders:1"), (4, "oslo".to_owned()));
     // With the whole region gone its successor decides, once somebody has given up the zones.
     for node in [1, 3] {
-        assert!(seal(&mut catalogue, node, 4, 0, 9));
+        assert!(fence(&mut catalogue, node, 4, 0, 9));
     }
     assert_eq!(taken(&mut catalogue, order(4, 0)), Ok(vec!["orders".to_owned()]));
-    assert_eq!(decider(&catalogue, "orders:1"), (1, "kyiv".to_owned()));
+    assert_eq!(primary(&catalogue, "orders:1"), (1, "kyiv".to_owned()));
 }
 
 #[test]
@@ -155,28 +163,28 @@ fn nothing_is_lost_that_other_regions_had_acknowledged() {
     let dials = [("writers", "home(oslo)"), ("failover", "auto"), ("ack", "regions(2)")];
     prepared(&mut catalogue, 20, &create("orders", &dials));
     for node in [1, 3, 4] {
-        assert!(seal(&mut catalogue, node, 2, 0, 40));
+        assert!(fence(&mut catalogue, node, 2, 0, 40));
     }
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec![]), "the second copy may be in bonn");
-    let asked = |accept_loss| TakeOver { table: Some("orders".to_owned()), accept_loss, ..order(2, 0) };
+    let asked = |accept_loss| Promotion { table: Some("orders".to_owned()), accept_loss, ..order(2, 0) };
     let refused = taken(&mut catalogue, asked(false)).expect_err("too few").to_string();
     assert!(refused.contains("ack=regions(2)") && refused.contains("missing: node 5 in bonn"), "{refused}");
-    let to = |to: &str| TakeOver { to: Some(to.to_owned()), ..asked(true) };
+    let to = |to: &str| Promotion { to: Some(to.to_owned()), ..asked(true) };
     let refused = taken(&mut catalogue, to("bonn")).expect_err("it has not sealed").to_string();
     assert!(refused.contains("bonn cannot become the home"), "{refused}");
     assert_eq!(taken(&mut catalogue, to("lima")), Ok(vec!["orders".to_owned()]));
-    assert_eq!(decider(&catalogue, "orders:1"), (4, "lima".to_owned()));
+    assert_eq!(primary(&catalogue, "orders:1"), (4, "lima".to_owned()));
 }
 
 #[test]
 fn a_round_that_ends_voids_its_seals() {
     let mut catalogue = cluster(&THREE);
     prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)"), ("failover", "auto")]));
-    assert!(seal(&mut catalogue, 1, 2, 0, 40));
+    assert!(fence(&mut catalogue, 1, 2, 0, 40));
     assert!(apply(&mut catalogue, 51, Change::Reopen { of: NodeId(2), round: 0 }).expect("never refused").changed);
     assert!(!apply(&mut catalogue, 52, Change::Reopen { of: NodeId(2), round: 0 }).expect("never refused").changed);
-    assert!(!seal(&mut catalogue, 3, 2, 0, 44), "it comes too late");
-    assert!(seal(&mut catalogue, 3, 2, 1, 44));
+    assert!(!fence(&mut catalogue, 3, 2, 0, 44), "it comes too late");
+    assert!(fence(&mut catalogue, 3, 2, 1, 44));
     assert_eq!(taken(&mut catalogue, order(2, 1)), Ok(vec![]), "the first seal counts no more");
     apply(&mut catalogue, 53, Change::Depose { of: NodeId(2) }).expect("it is there");
     assert!(catalogue.tables().homes().rounds[&NodeId(2)].is_asked);
@@ -202,10 +210,10 @@ fn a_planned_move_that_a_take_over_meets_begins_anew() {
     let change = Box::new(alter("orders", &[("writers", "home(kyiv)")], None));
     apply(&mut catalogue, 30, Change::Prepare { change: change.clone() }).expect("it can be kept");
     let version = catalogue.version();
-    assert!(seal(&mut catalogue, 1, 2, 0, 25) && seal(&mut catalogue, 3, 2, 0, 20));
+    assert!(fence(&mut catalogue, 1, 2, 0, 25) && fence(&mut catalogue, 3, 2, 0, 20));
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec!["orders".to_owned()]));
-    assert_eq!(decider(&catalogue, "orders:1"), (1, "kyiv".to_owned()), "nothing holds it up");
+    assert_eq!(primary(&catalogue, "orders:1"), (1, "kyiv".to_owned()), "nothing holds it up");
     // The operator's node may have heard of everybody's readiness, and not of the take-over.
     apply(&mut catalogue, 61, Change::Prepared { version, change }).expect("it is there already");
-    assert_eq!(decider(&catalogue, "orders:1"), (1, "kyiv".to_owned()));
+    assert_eq!(primary(&catalogue, "orders:1"), (1, "kyiv".to_owned()));
 }

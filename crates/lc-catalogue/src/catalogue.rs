@@ -234,7 +234,7 @@ impl Catalogue {
             ..homes
         };
         tables
-            // Nodes that know of a take-over leave out writes that others still count, so their records are not comparable.
+            // Nodes that know of a failover discard writes that other nodes still have, so their records are not comparable.
             .placed_since(placed.unwrap_or(0).max(self.primaries.taken_at))
             .while_preparing(preparing)
             .at_level(self.level())

@@ -100,7 +100,7 @@ pub enum Change {
         node: NodeId,
         /// The catalogue's version at which the preparation was requested.
         version: u64,
-        /// If the table gets another decider: the node's replica, and its last write that may be one on this table.
+        /// If the table's primary changes, the node's replica and its last write that may have changed the table.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         decided: Option<(u16, u64)>,
     },
@@ -202,12 +202,12 @@ pub enum Change {
         #[serde(flatten)]
         has: FencedAt,
     },
-    /// Others decide in place of a node that enough of them have sealed.
+    /// Promotes successors of a node that enough other nodes have fenced.
     #[serde(rename = "TakeOver")]
     Promotion(Promotion),
-    /// A sealed node can be reached again and keeps its place: ends the round.
+    /// A fenced node is reachable again and stays the primary. Ends the round.
     Reopen {
-        /// The sealed node.
+        /// The fenced node.
         #[serde(with = "crate::node_id")]
         of: NodeId,
         /// The round that ends.
@@ -282,7 +282,7 @@ pub struct Promotion {
     /// The node to be replaced.
     #[serde(with = "crate::node_id")]
     pub of: NodeId,
-    /// The round in which the others have sealed it.
+    /// The round in which the other nodes have fenced it.
     pub round: u64,
     /// The table that an operator names; `None`: every table that allows it without one.
     #[serde(default)]

@@ -100,11 +100,11 @@ fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8], known: u8, bytes_max: u
     }
 }
 
-/// 2: revoked invitations. 3: arriving regions. 4: preparations, and lost regions. 5: format levels. 6: zones, and the node of an arrival. 7: homes.
-/// 8: take-overs. 12: handovers, reports of primaries, and the `failback` dial.
+/// 2: revoked invitations. 3: arriving regions. 4: preparations, and lost regions. 5: format levels. 6: zones, and the
+/// node of an arrival. 7: homes. 8: failover. 12: handovers, reports of primaries, and the `failback` dial.
 const COMMAND_VERSION: u8 = 12;
-/// 2: results for revoked invitations and arrivals, and addresses in use. 3: results of preparations. 4: the format level. 5: zones. 6: take-overs.
-/// 7: steps of primaries.
+/// 2: results for revoked invitations and arrivals, and addresses in use. 3: results of preparations. 4: the format
+/// level. 5: zones. 6: failover. 7: steps of primaries.
 const ANSWER_VERSION: u8 = 7;
 /// 2: tables' versions have the version of their last placement change, and invitations the time of their revocation. A snapshot of format 1 means 0 and
 /// never: no table excluded a region then. 3: tables have target placements. 4: a preparation is running. 5: the cluster has another level than

@@ -137,7 +137,7 @@ pub enum Error {
     /// The node that decides the key's writes cannot be asked now, or is another one by now. Nothing was done.
     #[error("{0}")]
     NoHome(String),
-    /// The write was passed on, and no answer says whether it was done.
+    /// The write was forwarded, and no answer says whether it was applied.
     #[error("{0}")]
     Unknown(String),
     /// One write to keys that different regions decide.

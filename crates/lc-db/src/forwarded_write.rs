@@ -128,7 +128,7 @@ impl ForwardedWrite {
     }
 }
 
-/// A write that was passed on to a node which is lost, and comes again.
+/// The retry of a write that was forwarded to a primary which has failed.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Again {
     /// The key of the note that it was carried out by whoever took the place of the lost node.

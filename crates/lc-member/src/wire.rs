@@ -68,7 +68,7 @@ pub enum Frame {
         /// The kind of the question.
         kind: u32,
     },
-    /// A pulse between nodes, by which they grant each other leases. Only nodes from [`lc_core::Level::FAILOVER`] on know it.
+    /// A lease heartbeat, by which nodes grant each other leases. Supported from [`lc_core::Level::FAILOVER`] on.
     Lease(LeaseHeartbeat),
     /// A message of write forwarding.
     Forwarding(Forwarding),
@@ -164,7 +164,7 @@ pub enum Intent {
     Cancel,
 }
 
-/// The outcome of a write that was passed on.
+/// The outcome of a forwarded write.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ForwardOutcome {
     /// It was decided, or refused by its command.
@@ -321,7 +321,7 @@ pub fn encode_answer(id: u64, answer: &Answer) -> Bytes {
     Control { answer: Some(answer), ..Control::default() }.frame()
 }
 
-/// The bytes of a pulse between nodes.
+/// The bytes of a lease heartbeat.
 pub fn encode_lease(pulse: &LeaseHeartbeat) -> Bytes {
     Control { lease: Some(lease_wire::of(pulse)), ..Control::default() }.frame()
 }

@@ -34,7 +34,7 @@ pub struct Connection {
     /// Set while the current command is a write for which the journal has no room yet.
     slot: Option<Box<Slot>>,
     hold: Option<Hold>,
-    /// Writes that were passed on before their turn, in order.
+    /// Writes that were forwarded before their turn, in order.
     ahead: VecDeque<Awaited>,
     /// The client's place among those that wait for elements.
     line: Option<Line>,
@@ -498,5 +498,5 @@ impl Engine for Connection {
     }
 }
 
-/// How many writes of one pipeline are passed on before the first one is answered.
+/// How many writes of one pipeline are forwarded before the first one is answered.
 const AHEAD_MAX: usize = 1024;

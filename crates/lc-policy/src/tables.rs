@@ -94,7 +94,7 @@ pub enum Primary<'a> {
     Anybody,
     /// This one.
     Node(NodeId, &'a str),
-    /// Nobody for a moment, because the table is getting another decider.
+    /// No node for a moment, because the table's primary is changing.
     Changing,
 }
 
@@ -118,7 +118,7 @@ pub struct Preparing {
     pub table: Table,
     /// Whether its placement changes.
     pub placement_changes: bool,
-    /// Whether the table gets another decider. Nobody decides its writes until the change.
+    /// Whether the table's primary changes. No node executes its writes until the change is complete.
     pub primary_changes: bool,
 }
 
@@ -155,7 +155,7 @@ impl Tables {
         Tables { version, default, plain, restricted, declared, placed, preparing, level, homes }
     }
 
-    /// The same tables, while regions prepare for a change of placement or of the decider.
+    /// The same tables, while regions prepare for a change of placement or primary.
     pub fn while_preparing(self, preparing: Option<Preparing>) -> Tables {
         let plain = self.plain && !preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
         Tables { preparing, plain, ..self }
@@ -193,7 +193,7 @@ impl Tables {
         }
     }
 
-    /// Whether the table of this key is getting another decider. The table may not be declared yet.
+    /// Whether the primary of this key's table is changing. The table may not be declared yet.
     fn is_changing(&self, key: &[u8], table: &str) -> bool {
         let changing = self.preparing.as_ref().filter(|preparing| preparing.primary_changes);
         changing.is_some_and(|preparing| {
@@ -233,7 +233,7 @@ impl Tables {
             .is_some_and(|discards| discards.iter().skip(exempt).any(|discard| discard.has(dot)))
     }
 
-    /// Whether homes need to know that no other node has taken their place: for a take-over without an operator, or for strong reads, which any request may ask for.
+    /// Whether primaries need leases: for automatic failover, or for strong reads, which any request may ask for.
     pub fn needs_leases(&self) -> bool {
         let needs = |table: &&Arc<Table>| matches!(table.policy.writers, Writers::Home(_));
         !self.plain
@@ -372,7 +372,8 @@ pub fn mark_of(key: &[u8], id: &[u8]) -> Vec<u8> {
     [key, MARK, id].concat()
 }
 
-/// The key of the note that a write was carried out which one node had passed on to another: the asking process, a random number, and the number of the question there.
+/// The key under which the reply to a forwarded write is stored. It contains the random number of the sending process,
+/// and the number of its request.
 pub fn mark_of_question(key: &[u8], asker: u64, number: u64) -> Vec<u8> {
     [key, MARK, OF_NODE, &asker.to_be_bytes(), &number.to_be_bytes()].concat()
 }

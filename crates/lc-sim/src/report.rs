@@ -23,7 +23,7 @@ pub struct Report {
     pub simulated: Duration,
     /// Commands that clients sent.
     pub commands: u64,
-    /// Increments of the home table that were answered, most of them passed on.
+    /// Increments of the home table that were answered, most of them forwarded.
     pub passed_on: u64,
     /// Writes that were acknowledged.
     pub acknowledged: u64,

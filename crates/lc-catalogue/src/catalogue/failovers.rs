@@ -1,10 +1,12 @@
 //! Taking the place of a node that decides writes and cannot be reached.
 //!
-//! Each of the other nodes *seals* the lost one: it takes none of its entries from then on, and reports the last that it has. Once enough nodes have sealed,
-//! one of them decides in place of the lost one, over everything that any of them has. Whatever the lost node decided beyond that is void: no region counts it,
-//! and the lost node lists it as stranded when it returns.
+//! Each of the other nodes *fences* the failed primary: it accepts none of its entries from then on, and reports the
+//! last one that it has. Once enough nodes have done so, one of them is promoted, and continues from the latest entry
+//! that any of them has. The failed node's later writes are discarded in every region, and that node lists them as
+//! stranded when it returns.
 //!
-//! Seals belong to a round. A round ends with a take-over, or when the node is heard again before one, and with it all its seals.
+//! Fences belong to a round. A round ends with a promotion, or when the node is reachable again before one, and its
+//! fences end with it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +26,7 @@ pub(super) struct Attempt {
     /// Whether an operator has asked for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     asked: bool,
-    /// For each node that has sealed: what it had.
+    /// For each node that has fenced the primary, the entries that it had.
     #[serde(rename = "seals")]
     fences: BTreeMap<u16, FencedAt>,
 }
@@ -38,12 +40,13 @@ impl Attempt {
 /// Writes that do not count: the replica that decided them, its last write that counts, and the last one that does not.
 pub(super) type StoredRange = (u16, u64, u64);
 
-/// How many sequence numbers are void after the last one that counts: more than a node uses, many crashes included, before it hears that it has lost its place. Its
-/// next writes come behind them, so a node that has not heard who decides now still knows that they count.
+/// How many sequence numbers are discarded after the last valid one: more than a node can use, even with many crashes,
+/// before it learns of the failover. Its next writes come after them, so a node that does not know the current primary
+/// can still tell that they are valid.
 const DISCARDED_SEQS: u64 = 1 << 40;
 
 impl Catalogue {
-    /// An operator wants a node replaced: the others seal it, even if it can be reached.
+    /// An operator requests a failover: the other nodes fence this node, even if it is reachable.
     pub(super) fn depose(&mut self, of: NodeId) -> Result<Done, Refused> {
         self.active(of)?;
         let attempt = self.primaries.attempts.entry(of.0).or_default();
@@ -66,7 +69,7 @@ impl Catalogue {
         Done { changed: true, outcome }
     }
 
-    /// The node that was sealed is there again, and keeps its place.
+    /// The fenced node is reachable again, and stays the primary.
     pub(super) fn reopen(&mut self, of: NodeId, round: u64) -> Done {
         let attempt = self.primaries.attempts.get_mut(&of.0).filter(|attempt| attempt.round == round);
         let changed = attempt.is_some_and(|attempt| {
@@ -76,7 +79,7 @@ impl Catalogue {
         Done { changed, outcome: Outcome::Round { round: self.primaries.attempts.get(&of.0).map_or(0, |it| it.round) } }
     }
 
-    /// Lets other nodes decide in place of a sealed one: for every table that allows it, or for the one that an operator names.
+    /// Promotes successors of a fenced node, for every table that allows it or for the one that an operator names.
     pub(super) fn promote(&mut self, command: &Command, take: &Promotion) -> Result<Done, Refused> {
         let attempt = self.primaries.attempts.get(&take.of.0).filter(|attempt| attempt.round == take.round).cloned();
         let unchanged = Done::unchanged(Outcome::Promoted { tables: Vec::new() });
@@ -133,7 +136,7 @@ impl Catalogue {
         Ok(Done::changed(Outcome::Promoted { tables: taken }))
     }
 
-    /// Gives the place of the lost node to one of those that have sealed it, the best one first. Returns whether there is one.
+    /// Promotes the best of the nodes that have fenced the failed primary. Returns whether there is one.
     fn give_place(
         &mut self,
         command: &Command,
@@ -180,7 +183,7 @@ impl Catalogue {
         let floor = self.primaries.floors.entry(table.to_owned()).or_default();
         floor.retain(|(other, _)| *other != replica);
         floor.push((replica, last));
-        // The node may have passed over void numbers before, for any table.
+        // The node may have skipped discarded sequence numbers before, for any table.
         let of_lost = self.primaries.discards.values().flatten().filter(|(other, ..)| *other == replica);
         let passed = of_lost.map(|(.., upto)| *upto).max().unwrap_or(0);
         let discards = self.primaries.discards.entry(table.to_owned()).or_default();
@@ -188,7 +191,7 @@ impl Catalogue {
         Ok(true)
     }
 
-    /// Why the nodes that have sealed are too few to prove that the lost one's lease has ended; `None`: they are enough.
+    /// Why the fences are too few to prove that the failed primary's lease has expired; `None` if they are enough.
     fn why_no_quorum(&self, lost: &Node, attempt: &Attempt, table: &str) -> Option<String> {
         let fenced = |node: NodeId| attempt.fences.contains_key(&node.0);
         if self.level() >= Level::HANDOVER {
@@ -211,7 +214,7 @@ impl Catalogue {
         })
     }
 
-    /// Why the nodes that have sealed are too few to replace the lost one for a table; `None`: they are enough.
+    /// Why the fences are too few for a failover of a table; `None` if they are enough.
     fn why_not_enough(
         &self,
         lost: &Node,
@@ -240,7 +243,7 @@ impl Catalogue {
             return None;
         }
         let holders: Vec<&String> = self.regions.keys().filter(|region| policy.placement.holds(region)).collect();
-        // Every set of regions that may have acknowledged a write has one among those that have sealed.
+        // Every set of regions that may have acknowledged a write includes one that has fenced the primary.
         let acks = policy.ack.needed(holders.len());
         let needed = (holders.len() + 1).saturating_sub(acks);
         let has = holders.iter().filter(|region| whole.contains(*region)).count();
@@ -262,8 +265,8 @@ impl Catalogue {
         })
     }
 
-    /// Whether a write that some zones of the lost node's region have acknowledged may be in none of those that have sealed. If none of them has, the whole
-    /// region is lost.
+    /// Whether a write acknowledged by zones of the failed node's region may be in none of the zones that have fenced
+    /// it. If no zone has, the whole region has failed.
     fn lacks_zones(&self, lost: &Node, attempt: &Attempt, fenced: &dyn Fn(&Node) -> bool, ack: Ack) -> bool {
         let mut zones: BTreeMap<Option<String>, bool> = BTreeMap::new();
         for node in self.active_nodes().filter(|node| node.region == lost.region) {
@@ -321,7 +324,7 @@ impl Catalogue {
         self.primaries.attempts.iter().filter_map(shown).collect()
     }
 
-    /// The void writes in the form that the data path uses.
+    /// The discarded writes in the form that the data path uses.
     pub(super) fn discards(&self) -> BTreeMap<String, Vec<DiscardedRange>> {
         let discard =
             |&(replica, after, upto): &StoredRange| DiscardedRange { replica: ReplicaId(replica), after, upto };

@@ -1,8 +1,8 @@
 //! Tables whose writes one region decides: by which node, and from which entry on.
 //!
-//! A table gets another decider only by a preparation. While it runs nobody decides the table's writes, and every node reports its last entry that may
-//! have changed the table. These entries are the table's floor: the next decider begins once it has applied them, so it decides over everything that
-//! was acknowledged before.
+//! A planned change of a table's primary needs a preparation. While it runs no node executes the table's writes, and
+//! every node reports its last entry that may have changed the table. These entries are the table's floor: the next
+//! primary starts once it has applied them, so it has every write that was acknowledged before.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -133,7 +133,7 @@ impl Catalogue {
         policy
     }
 
-    /// The table's next deciders, if the change gives it others.
+    /// The table's next `writers` dial, if the change gives it other primaries.
     pub(super) fn new_writers(&self, change: &Change) -> Option<Writers> {
         let (name, placed) = self.placed_by(change)?;
         let before = self.history(&name).and_then(|table| table.policy());
@@ -176,8 +176,8 @@ impl Catalogue {
         Err(Refused::Policy { table: table.to_owned(), why, not_yet: true })
     }
 
-    /// A table has other deciders from now on, and they must have applied these entries. Where every region decides, there is no such bound: late writes
-    /// are merged.
+    /// A table has other primaries from now on, and they must have applied these entries. A table without a home has no
+    /// such floor: late writes are merged.
     pub(super) fn decides_from(&mut self, table: &str, entries: Vec<(u16, u64)>) {
         self.primaries.seats.remove(table);
         self.primaries.declared.remove(table);

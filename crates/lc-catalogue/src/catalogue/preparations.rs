@@ -1,9 +1,10 @@
-//! A table's placement, or its decider, changes only once every node is ready for the change.
+//! A table's placement or primary changes only once every node is ready for the change.
 //!
-//! Journals may drop entries that an absent node lacks, if another region can give the node records instead. Which regions can do so follows from the
-//! tables' placements. So before a placement changes, every node promises to keep the entries that some node may lack under the old or the new
-//! placement, and reports that it lacks no entries that journals have dropped. Then no node can be left behind, and no region removes the last copy
-//! of a record. For a change of the decider, see `homes.rs`.
+//! Journals may drop entries that an absent node lacks, if another region can give the node records instead. Which
+//! regions can do so follows from the tables' placements. So before a placement changes, every node promises to keep
+//! the entries that some node may lack under the old or the new placement, and reports that it lacks no entries that
+//! journals have dropped. Then no node can be left behind, and no region removes the last copy of a record. For a
+//! change of the primary, see `homes.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +28,7 @@ pub(super) struct Preparation {
     placement: Placement,
     /// The table's new target.
     target: Option<Placement>,
-    /// The table's next deciders; `None`: they stay.
+    /// The table's next `writers` dial; `None` if its primaries stay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     writers: Option<Writers>,
     /// Whether the table has hash tags after the change.
@@ -35,7 +36,7 @@ pub(super) struct Preparation {
     hash_tags: bool,
     /// Nodes that are ready.
     ready: BTreeSet<u16>,
-    /// If the deciders change: the last entry of each ready node, by its replica.
+    /// If the primaries change, the last entry of each ready node, by its replica.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     decided: BTreeMap<u16, u64>,
     /// When the preparation was requested, Unix ms.
@@ -90,8 +91,8 @@ impl Catalogue {
         }
     }
 
-    /// Whether nodes have to get ready before this change: some region would lose a source of records that it has now, or the table gets another decider. A
-    /// change that would be refused needs no preparation.
+    /// Whether nodes must prepare for this change: some region would lose a source of records that it has now, or the
+    /// table's primary changes. A change that would be refused needs no preparation.
     pub fn is_to_prepare(&self, command: &Command) -> bool {
         let mut after = self.clone();
         let regions: Vec<&str> = self.regions.keys().map(String::as_str).collect();
@@ -102,7 +103,7 @@ impl Catalogue {
                 || !self.tables().keeps_refills(&after.tables(), &regions))
     }
 
-    /// Whether a table would get another decider by this change, which has to be prepared then.
+    /// Whether this change gives a table another primary, and so must be prepared.
     pub(super) fn changes_primary(&self, change: &Change) -> bool {
         let declares = matches!(change, Change::CreateTable { .. } | Change::AlterTable { .. });
         declares && self.cluster.is_some() && self.new_writers(change).is_some()
@@ -139,7 +140,7 @@ impl Catalogue {
         let is_active = self.node(node).is_some_and(crate::Node::is_active);
         let preparation = self.preparation.as_mut().filter(|preparation| is_active && preparation.version == version);
         let news = preparation.is_some_and(|preparation| {
-            // Without its last entry a node is not ready for another decider.
+            // A node is not ready for a change of primary until it has reported its last entry.
             let is_whole = preparation.writers.is_none() || decided.is_some();
             preparation.decided.extend(decided);
             is_whole && preparation.ready.insert(node.0)
@@ -165,7 +166,8 @@ impl Catalogue {
         let done = after.carry_out(&command)?;
         let gives_back = self.gives_back(change);
         if !done.changed && !gives_back {
-            // A repeated request after a lost answer; or the table got this decider otherwise, and nobody would decide it until the preparation is forsaken.
+            // A retry after a lost answer; or the table got this primary in another way, and would accept no writes
+            // until the preparation is abandoned.
             let is_over =
                 |preparation: &mut Preparation| preparation.version == version && preparation.writers.is_some();
             let changed = self.preparation.take_if(is_over).is_some();
@@ -213,7 +215,7 @@ impl Preparation {
     }
 }
 
-/// The refusal of a change that gives a table another decider at once.
+/// The refusal of a change that gives a table another primary without a preparation.
 pub(super) fn not_prepared_for(change: &Change) -> Refused {
     match change {
         Change::CreateTable { name, .. } | Change::AlterTable { name, .. } => not_prepared(name),

@@ -170,13 +170,13 @@ pub trait Engine {
     /// must be executed again later, and then this returns `Ok`, with the reply if another region ran the command.
     fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error>;
 
-    /// The last write that was passed on, with all that is known of it, if the node that was asked is lost and this one decides in its place.
+    /// The last forwarded write with its earlier outcome, if its primary has failed and this node has been promoted.
     fn again(&self) -> Option<Again>;
 
     /// Passes a write on although an earlier command of the connection still waits; false: it has to wait for its turn.
     fn forward_ahead(&mut self, requirement: ReadRequirement) -> bool;
 
-    /// The reply to the first write that was passed on ahead and has no reply yet, as [`Engine::require`] gives it.
+    /// The reply to the first write that was forwarded ahead of its turn and has no reply yet, as [`Engine::require`] gives it.
     fn next_ahead(&mut self) -> Result<Option<Reply>, Error>;
 
     /// Whether a command that takes an element of these keys may run now: nobody who has waited for longer is about to.

@@ -70,15 +70,15 @@ impl Session {
         self.routing.can_forward_ahead() && self.waiting.is_none()
     }
 
-    /// Passes the next command of a pipeline on, too, if another node decides it as well. Its reply comes when it is executed. False: it was not passed on,
-    /// and no command behind it may be.
+    /// Forwards the next command of a pipeline too, if its primary is another node. Its reply comes when it is
+    /// executed. If this returns false, neither this command nor a later one may be forwarded yet.
     pub fn forward_ahead(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> bool {
         let Some((name, args)) = words.split_first() else { return false };
         let command = find(name).filter(|command| command.arity.allows(args.len()));
         let Some(command) = command.filter(|command| command.run.writes() && self.queue.is_none()) else {
             return false;
         };
-        // A command that waits is passed on again and again, and the commands behind it have to wait for its end.
+        // A blocking command is forwarded repeatedly, and the commands after it must wait for it to end.
         if command.group == Group::Blocking || command.reads_streams() {
             return false;
         }
@@ -123,7 +123,7 @@ impl Session {
     /// The queued transaction, if another node decides it. Commands about the connection stay here. `keys` are those of the queued commands.
     ///
     /// # Errors
-    /// A watched key has another decider than the transaction, so nobody could tell whether it has changed.
+    /// A watched key has another primary than the transaction, so no node could tell whether it has changed.
     pub(super) fn transaction_elsewhere(
         &self,
         engine: &mut dyn Engine,
@@ -230,8 +230,8 @@ fn script_of(command: &Command, args: Args<'_>) -> Option<(&'static str, Bytes)>
     }
 }
 
-/// Whether a write names a script that this node has never seen. If it were passed on all the same, its client would take the script for known here, and
-/// name it in transactions, which cannot ask for the text.
+/// Whether a write names a script that this node has never seen. If it were forwarded anyway, its client would assume
+/// that the script is cached here, and use it in transactions, which cannot ask for the text.
 fn lacks_script(write: &ForwardedWrite) -> bool {
     let names_one = |words: &Vec<Bytes>| words.first().is_some_and(|name| name.starts_with(b"evalsha"));
     !write.is_transaction && write.commands.iter().any(names_one)

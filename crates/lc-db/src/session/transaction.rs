@@ -257,7 +257,7 @@ impl Session {
         Ok(Prepared::Here(ack_requirement))
     }
 
-    /// Runs a transaction that was passed on to a lost node, in its place.
+    /// Runs a transaction that was forwarded to a failed primary, after this node has been promoted.
     fn exec_again(
         &self,
         engine: &mut dyn Engine,

@@ -3,7 +3,8 @@
 //! A command that finds nothing gets a place in the line for its keys. Whenever one of them changes, the first client in its line is told, and its command is
 //! executed again. Nobody can take an element from a client whose turn it is: others that come meanwhile stand behind it.
 //!
-//! Where another node decides the keys, the line is there. The command is passed on with a timeout of at most [`WAIT_ELSEWHERE_MS`], again and again.
+//! If the keys' primary is another node, the wait queue is there. The command is forwarded repeatedly, with a timeout
+//! of at most [`WAIT_ELSEWHERE_MS`].
 
 use bytes::Bytes;
 use lc_crdt::Kind;

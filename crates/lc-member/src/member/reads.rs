@@ -1,4 +1,4 @@
-//! Reads that need more than this node has: session, bounded and quorum reads, on the asking and the answering side.
+//! Reads that need more than this node has: session, bounded and quorum reads, on the requesting and the answering side.
 
 pub(crate) mod answers;
 pub(crate) mod long_reads;

@@ -77,7 +77,7 @@ impl Member {
             return Digests::default();
         }
         if self.tables.restricted().is_empty() {
-            // A node that has not heard of a take-over still counts writes that are void here.
+            // A node that does not know of a failover still has writes that are discarded here.
             let placement = if self.tables.homes().discards.is_empty() { 0 } else { self.tables.placement_version() };
             return Digests { placement, ..Digests::of_all(all.0) };
         }

@@ -126,7 +126,7 @@ impl Health {
         self.caught_up()
     }
 
-    /// Why no write is decided here, if so. A node that came back decides writes that others pass on, because no other node could.
+    /// Why this node executes no writes, if so. A restarted node executes forwarded writes, because no other node could.
     pub(super) fn may_execute(&self) -> Result<(), String> {
         // Comes first, because peers also turn away a directory that is too old, and that refusal tells less.
         let stale = self.stale_data.as_ref().map_or(Ok(()), |why| Err(format!("this node refuses writes: {why}")));

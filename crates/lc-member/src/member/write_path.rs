@@ -27,7 +27,7 @@ pub(super) struct WritePath {
     pub(super) part: Option<Part>,
     /// Every own entry since it was last asked for, where a checker listens.
     pub(super) heard: Option<Vec<(Dot, Bytes)>>,
-    /// The version at which a table began to get another decider, and the last own entry that may have changed it.
+    /// The version at which a table's primary began to change, and the last own entry that may have changed the table.
     pub(super) fence: Option<(u64, u64)>,
     pub(super) traffic: super::traffic::ByTable,
     /// Set where some writes are followed through all regions.
@@ -73,7 +73,7 @@ impl Member {
         watched.iter().all(|(key, since)| self.records.watches.unchanged(key, *since, now_ms))
     }
 
-    /// Notes the last own entry before a table gets another decider: from now on the member decides no write of that table.
+    /// Records the last own entry before a table's primary changes. From now on the member executes no write of that table.
     pub(super) fn fence(&mut self, next: &Tables) {
         let changing =
             next.preparing().filter(|preparing| preparing.primary_changes).map(|preparing| preparing.version);
@@ -82,7 +82,7 @@ impl Member {
         }
     }
 
-    /// The last own entry that may have changed the table which is getting another decider, once that entry is durable.
+    /// The last own entry that may have changed the table whose primary is changing, once that entry is durable.
     pub fn decided_before(&self, version: u64) -> Option<Dot> {
         let (_, seq) = self.write_path.fence.filter(|(fenced, _)| *fenced == version)?;
         (self.replicator.durable().get(self.me) >= seq).then_some(Dot::new(self.me, seq))

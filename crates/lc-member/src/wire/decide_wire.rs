@@ -1,4 +1,4 @@
-//! The bytes of writes that are passed on to the node that decides them, and of the outcomes.
+//! The bytes of forwarded writes and their outcomes.
 
 use bytes::Bytes;
 use lc_core::limits;

@@ -1,4 +1,4 @@
-//! The bytes of the pulses by which nodes grant each other leases.
+//! The bytes of the heartbeats by which nodes grant each other leases.
 
 use crate::{LeaseHeartbeat, Readiness};
 
@@ -34,7 +34,7 @@ pub(super) struct LeaseMessage {
     process: u64,
     #[prost(uint64, tag = "2")]
     sent_ns: u64,
-    /// The receiver's process and time of the last pulse that the sender has taken.
+    /// The process and send time of the last heartbeat that the sender accepted from the receiver.
     #[prost(fixed64, optional, tag = "3")]
     taken_of: Option<u64>,
     #[prost(uint64, tag = "4")]

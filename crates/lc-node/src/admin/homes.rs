@@ -68,7 +68,7 @@ impl Node {
     }
 
     pub(crate) fn is_linked(&self, node: NodeId) -> bool {
-        // A lost node's link ends seconds after its pulses.
+        // A failed node's link times out seconds after its lease heartbeats stop.
         if self.member.read().silent_for(self.now(), node).is_some_and(|silence| silence > LOST_AFTER) {
             return false;
         }

@@ -40,7 +40,7 @@ fn word(node: &Node, catalogue: &Catalogue, version: u64) -> Option<Change> {
         return None;
     }
     let primary_changes = catalogue.tables().preparing().is_some_and(|preparing| preparing.primary_changes);
-    // The next decider must know the last entry that this node has decided.
+    // The next primary must know the last entry that this node has executed.
     let decided = primary_changes.then(|| member.decided_before(version));
     match decided {
         Some(None) => None,

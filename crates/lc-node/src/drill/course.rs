@@ -303,7 +303,7 @@ fn ms(time: Duration) -> u64 {
 
 const LEAD_TOLD_FOR: Duration = Duration::from_secs(3);
 const USUAL_MS: u64 = 60_000;
-/// A take-over needs some seconds.
+/// A failover takes a few seconds.
 const SHORTEST_MS: u64 = 5_000;
 const LONGEST_MS: u64 = 1_800_000;
 const LOOK: Duration = Duration::from_millis(100);

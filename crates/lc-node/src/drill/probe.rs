@@ -108,5 +108,5 @@ fn number(reply: &Result<Reply, Error>) -> Option<i64> {
     }
 }
 
-/// Short beside the time that a take-over needs, and little load.
+/// Short compared with a failover, and little load.
 const PAUSE: Duration = Duration::from_millis(25);

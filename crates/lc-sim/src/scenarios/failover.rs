@@ -92,7 +92,7 @@ pub struct FailoverReport {
     pub fences: u64,
     /// Times that another region took the place of a home.
     pub take_overs: u64,
-    /// Times that a sealed home was back before anybody had taken its place.
+    /// Times that a fenced primary was back before a successor was promoted.
     pub reopened: u64,
     /// Times that a primary handed tables over by itself.
     pub handovers: u64,
@@ -360,7 +360,7 @@ impl FailoverScenario {
         match change {
             Change::Fence { node, .. } => {
                 self.report.fences += 1;
-                // A node may have forgotten a seal that is not in its copy of the catalogue yet.
+                // A node may have forgotten a fence that is not in its copy of the catalogue yet.
                 if self.sim.is_busy() && self.sim.rng.chance(8.0) {
                     self.sim
                         .after(self.sim.rng.between(ms(10), ms(500)), Event::Crash { region: usize::from(node.0) - 1 });

@@ -5,7 +5,7 @@ use super::DISCARDED_SEQS;
 use crate::catalogue::testing::{alter, apply, claim, create, genesis};
 use crate::{Catalogue, Change, FencedAt, NodeClaim, Outcome, Promotion, Refused};
 
-/// Nodes 1, 2 and 3 in kyiv, oslo and rome, and 4 beside the second one; all of them know take-overs.
+/// Nodes 1, 2 and 3 in kyiv, oslo and rome, and 4 beside the second one; all of them support failover.
 pub(in crate::catalogue) fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
     let mut catalogue = Catalogue::default();
     let claims: Vec<NodeClaim> = nodes.iter().map(|(id, region)| claim(*id, region)).collect();
@@ -17,7 +17,7 @@ pub(in crate::catalogue) fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
 
 const THREE: [(u16, &str); 3] = [(1, "kyiv"), (2, "oslo"), (3, "rome")];
 
-/// Carries out a change of decider; each node's last entry is ten times its id.
+/// Performs a change of primary; each node's last entry is ten times its id.
 pub(in crate::catalogue) fn prepared(catalogue: &mut Catalogue, at_ms: u64, change: &Change) {
     let change = Box::new(change.clone());
     let prepare = Change::Prepare { change: change.clone() };
@@ -102,7 +102,7 @@ fn the_writes_of_a_node_that_gets_its_place_back_count_again() {
     let early = catalogue.version();
     [1, 3].into_iter().for_each(|node| assert!(fence(&mut catalogue, node, 2, 0, 40)));
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec!["orders".to_owned()]));
-    // Oslo is back when rome is lost. With an old copy of the catalogue it might still write what is void.
+    // Oslo is back when rome fails. With an old copy of the catalogue it might still use discarded sequence numbers.
     let has = FencedAt { last: (3, 9), version: early };
     let unaware = Change::Fence { node: NodeId(2), of: NodeId(3), round: 0, has };
     assert!(!apply(&mut catalogue, 61, unaware).expect("never refused").changed);
@@ -120,7 +120,7 @@ fn the_writes_of_a_node_that_gets_its_place_back_count_again() {
     assert!(!discard(3, 9) && discard(3, 10));
 }
 
-/// Oslo numbers its writes from behind the void ones when it decides again.
+/// When oslo is the primary again, its sequence numbers continue after the discarded ones.
 #[test]
 fn a_second_loss_voids_what_comes_behind_the_first() {
     let mut catalogue = cluster(&THREE);
@@ -213,7 +213,7 @@ fn a_planned_move_that_a_take_over_meets_begins_anew() {
     assert!(fence(&mut catalogue, 1, 2, 0, 25) && fence(&mut catalogue, 3, 2, 0, 20));
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec!["orders".to_owned()]));
     assert_eq!(primary(&catalogue, "orders:1"), (1, "kyiv".to_owned()), "nothing holds it up");
-    // The operator's node may have heard of everybody's readiness, and not of the take-over.
+    // The operator's node may know that all nodes are ready, but not know of the failover.
     apply(&mut catalogue, 61, Change::Prepared { version, change }).expect("it is there already");
     assert_eq!(primary(&catalogue, "orders:1"), (1, "kyiv".to_owned()));
 }

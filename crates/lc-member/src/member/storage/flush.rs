@@ -10,7 +10,7 @@ use crate::Error;
 use crate::member::Member;
 use crate::member::backup::FlushWish;
 
-/// The flush under way, and the one that is asked for.
+/// The current flush, and the requested one.
 #[derive(Default)]
 pub(crate) struct Flushes {
     under_way: bool,
@@ -21,8 +21,8 @@ pub(crate) struct Flushes {
 }
 
 impl Member {
-    /// Changed rows to be written to the store without holding the member, and the position up to which the journal must be durable
-    /// first: the store must never know of a write that the journal may lose.
+    /// Returns dirty rows to write to the store without holding the member, and the position up to which the journal
+    /// must be durable first. The store must never contain a write that the journal may lose.
     pub fn begin_flush(&mut self, even_if_small: bool) -> Option<(FlushJob<dyn Store>, Position)> {
         let again = self.records.table.flushes_again();
         let enough = if even_if_small { 1 } else { self.settings.dirty_bytes_max };
@@ -32,7 +32,7 @@ impl Member {
             || self.state_transfer.wants_flush()
             || self.disk_repair_wants_flush()
             || self.upkeep.flushes.overrides == FlushWish::Asked;
-        // Rows that hold half of an entry must not become what the next start begins with; the journal has all of it.
+        // A restart must not begin from rows with half of an entry applied. The journal has the whole entry.
         if self.upkeep.flushes.under_way || self.health.writable().is_err() {
             return None;
         }
@@ -60,8 +60,9 @@ impl Member {
         Some((job, self.upkeep.retention.flushing()))
     }
 
-    /// Takes the outcome of a flush job. When the disk is full (`Fault::Unavailable`) the rows stay in memory, and [`Member::begin_flush`] gives them
-    /// again; any other error is final. The returned value takes a while to drop, so drop it without holding the member.
+    /// Handles the outcome of a flush job. If the disk is full (`Fault::Unavailable`), the rows stay in memory and
+    /// [`Member::begin_flush`] returns them again; any other error is final. The returned value takes a while to drop,
+    /// so drop it without holding the member.
     pub fn finish_flush(&mut self, done: FlushDone) -> Result<Flushed, Error> {
         self.upkeep.flushes.under_way = false;
         match self.records.table.finish_flush(done) {

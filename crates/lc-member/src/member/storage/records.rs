@@ -1,4 +1,4 @@
-//! The rows of a member: the store's table, with digest, key count, undo, and notes for watchers.
+//! The rows of a member: the store's table, with its digest, key count, undo log, and changes for watchers.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ use ended::{Ended, general_head, has_parts, life};
 pub(crate) use ends::Ends;
 use plain_collections::PlainCollections;
 
-/// Where the rows stand: written with them in the same batch, so that a restart knows where to go on.
+/// The checkpoint of the rows. It is written in the same batch, so that a restart knows where to resume.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Standing {
     /// The applied vector.
@@ -43,7 +43,7 @@ pub(crate) struct Standing {
     pub digest: Digest,
     /// Keys that exist.
     pub keys: u64,
-    /// The highest stamp seen.
+    /// The highest timestamp seen.
     pub hlc: lc_core::Hlc,
 }
 
@@ -77,45 +77,46 @@ pub(crate) struct Records {
     pub keys: u64,
     bulk: BulkRemoval,
     plain_collections: PlainCollections,
-    /// Keys that have ended and are not removed yet.
+    /// Keys that have expired and are not removed yet.
     pub ended: Ended,
-    /// The keys that have an end at all.
+    /// Statistics of the keys that have an expiry.
     pub ends: Ends,
     pub watches: Watches,
     range_counts: RangeCounts,
     /// Set at every use of a row, so that a long command keeps the node's lease.
     pub progress: Progress,
-    /// Rules of the tables, to tell which of several values lost.
+    /// The tables, whose merge rules determine which of several values lost.
     pub tables: Arc<Tables>,
     /// Digests of tables that not every region has.
     pub shares: Shares,
-    /// Keys whose rows the medium did not give back.
+    /// Keys whose rows are unreadable or were rolled back.
     pub missing: Missing,
     /// How often keys were found missing.
     pub misses: u64,
-    /// Whether keys are missing only because another node had decided them.
+    /// Whether keys are missing only because of a rollback.
     pub rolled_back: bool,
     /// Whether there is no other region.
     pub alone: bool,
     /// Whether rows are being replaced by another region's. Missing keys then read as absent, and the received rows are not cached, because no client here
     /// has asked for them.
     pub filling: bool,
-    /// The pass over all rows that a scrub is in.
+    /// The current scrub's pass over all rows.
     pub scrub_pass: Option<ScrubPass>,
     /// Losses that have just happened and are not in the ledger yet.
     pub lost: Vec<Lost>,
-    /// The lists of elements that the entry which is being applied removes, and that were gone already; `None` between entries of other nodes.
+    /// The lists from which the current entry removes elements that were already gone; `None` except while another
+    /// node's entry is applied.
     pub popped_twice: Option<Vec<Bytes>>,
-    /// Meaningful while changes can be undone; kept beyond that, so that the next write need not allocate it anew.
+    /// Valid only while changes can be undone. It is kept afterwards, so that the next write can reuse its memory.
     undo: Undo,
     undoable: bool,
-    /// Whether keys that others change are noted in `heard`.
+    /// Whether keys that other nodes change are recorded in `heard`.
     listens: bool,
     /// Hashes of keys that writes of other regions have changed.
     heard: Vec<u64>,
 }
 
-/// A value that lost to one whose write did not know of it.
+/// A value that lost to a concurrent write.
 pub(crate) struct Lost {
     pub table: String,
     pub at: Address,
@@ -124,7 +125,7 @@ pub(crate) struct Lost {
     pub rule: &'static str,
 }
 
-/// The old state that a failed write has to put back.
+/// The old state that a failed write must restore.
 #[derive(Default)]
 struct Undo {
     rows: Vec<(Vec<u8>, Option<Bytes>)>,
@@ -134,11 +135,11 @@ struct Undo {
     shares: Vec<Digest>,
     scrub_pass: Option<(Digest, u64)>,
     keys: u64,
-    /// Keys that have ended, and ended keys that were replaced.
+    /// The counts of expired keys, and of expired keys that were overwritten.
     ended: (u64, u64),
     ends: (u64, u128),
     touched: Vec<Option<u64>>,
-    /// Changes that watchers are told of once the write is kept.
+    /// Changes to report to watchers once the write is kept.
     watched: Vec<(Bytes, Change)>,
 }
 
@@ -155,7 +156,7 @@ impl Undo {
 }
 
 impl Records {
-    /// The rows of a store, and where they stand.
+    /// Opens the rows of a store, and reads their checkpoint.
     pub(crate) fn open(
         table: RowTable<dyn Store>,
         region: &str,
@@ -200,7 +201,7 @@ impl Records {
         Ok((records, standing))
     }
 
-    /// Where the rows stood when they were frozen.
+    /// The checkpoint of frozen rows.
     pub(crate) fn standing_of(frozen: &dyn lc_store::Frozen) -> Result<Standing, crate::Error> {
         let malformed = |source| crate::Error::Malformed { what: "store checkpoint", source };
         frozen
@@ -208,7 +209,7 @@ impl Records {
             .map_or_else(|| Ok(Standing::default()), |bytes| Standing::decode(bytes).map_err(malformed))
     }
 
-    /// Goes by these tables from here on.
+    /// Uses these tables from now on.
     pub(crate) fn set_tables(&mut self, region: &str, tables: Arc<Tables>) {
         if !self.shares.are_of(&tables) {
             self.shares = Shares::new(region, &tables);
@@ -216,14 +217,14 @@ impl Records {
         self.tables = tables;
     }
 
-    /// Notes that these keys are missing, because writes here turned out not to count.
+    /// Marks these keys as missing, because a failover discarded writes to them.
     pub(crate) fn roll_back(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         let rolled_back = self.rolled_back || self.missing.is_empty();
         self.miss(missing);
         self.rolled_back = rolled_back;
     }
 
-    /// Notes that these keys are missing from here on, in memory and beside the rows.
+    /// Marks these keys as missing, in memory and in the store.
     pub(crate) fn miss(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         self.missing.add(missing);
         self.misses += 1;
@@ -232,14 +233,14 @@ impl Records {
         self.table.put(Bytes::from_static(MISSING_ROW), Some(self.missing.encode()));
     }
 
-    /// Notes that the missing records have come, to be written with them in the next flush.
+    /// Clears the list of missing keys, in the same flush as the records that have arrived.
     pub(crate) fn miss_nothing(&mut self) {
         self.missing = Missing::default();
         self.rolled_back = false;
         self.table.put(Bytes::from_static(MISSING_ROW), None);
     }
 
-    /// The store was rebuilt with other rows. `was` and `is`: digest and number of keys of all its rows before and after.
+    /// The store was rebuilt. `was` and `is` are the digest and key count of all its rows before and after.
     pub(crate) fn rebuilt(&mut self, region: &str, was: (Digest, u64), is: (Digest, u64)) {
         self.table.forget_clean();
         self.range_counts = RangeCounts::default();
@@ -287,7 +288,7 @@ impl Records {
         Err(RowError(self.why_missing().to_owned()))
     }
 
-    /// Takes over the digest and the number of keys that a scrub found.
+    /// Adopts the digest and the key count that a scrub found.
     pub(crate) fn scrubbed(&mut self, region: &str, (digest, keys): (Digest, u64)) {
         (self.digest, self.keys) = (digest, keys);
         self.range_counts = RangeCounts::default();
@@ -296,12 +297,12 @@ impl Records {
         self.shares = Shares::new(region, &self.tables);
     }
 
-    /// Whether the keys that writes of other regions change are to be noted.
+    /// Sets whether to record the keys that writes of other regions change.
     pub(crate) fn listen(&mut self, listens: bool) {
         self.listens = listens;
     }
 
-    /// Takes the hashes of the keys that were noted.
+    /// Takes the hashes of the recorded keys.
     pub(crate) fn take_heard(&mut self) -> Vec<u64> {
         std::mem::take(&mut self.heard)
     }
@@ -351,9 +352,9 @@ impl Records {
         self.lost.clear();
     }
 
-    /// Notes as lost those of `siblings` that the table's rule does not keep, or not in full.
+    /// Records as lost the `siblings` that the table's rule does not keep in full.
     fn lose(&mut self, at: &Address, siblings: &[Sibling], rule: Option<&'static str>) {
-        // Regions note the progress of a stream's groups at the same time as a matter of course, and no client has written these values.
+        // Regions routinely record the progress of a stream's groups concurrently, and no client has written these values.
         if at.kind == Kind::Group {
             return;
         }
@@ -384,7 +385,8 @@ impl Records {
         self.lost.extend(lost);
     }
 
-    /// Notes as lost all values but the kept one. The replica that collapsed them went by a rule that may not have arrived here yet.
+    /// Records as lost all values but the kept one. The replica that collapsed them used a rule that may not have
+    /// arrived here yet.
     fn collapsed(&mut self, at: &Address, gone: &[Sibling], kept: &[u8]) {
         let latest = |kept_only: bool| {
             let able = gone.iter().filter(|sibling| !kept_only || sibling.value.as_ref() == kept);
@@ -403,14 +405,14 @@ impl Records {
         self.lost.extend(lost);
     }
 
-    /// Keys that exist; those that ended less than a moment ago may be among them.
+    /// The number of keys, possibly including some that have just expired.
     pub(crate) fn living_keys(&self) -> u64 {
         self.keys.saturating_sub(self.ended.keys)
     }
 
     /// Starts watching a key for a client.
     pub(crate) fn watch(&mut self, key: &[u8], now_ms: u64) -> WatchStamp {
-        // Rows that cannot be read now have no end, and whatever comes in their place is a change.
+        // Unreadable rows count as having no expiry, and their replacement counts as a change.
         let head = self.get(&head_row(key)).unwrap_or_default();
         self.watches.watch(key, head.as_ref(), now_ms)
     }
@@ -535,7 +537,7 @@ impl Rows for Records {
     fn met(&mut self, at: &Address, meeting: Meeting<'_>) {
         match meeting {
             Meeting::Standing(siblings) => self.lose(at, siblings, None),
-            // These siblings were noted when they met, unless another rule held then.
+            // These siblings were recorded when they first conflicted, unless the table had another rule then.
             Meeting::Replaced { gone, named: false } => self.lose(at, gone, Some("collapse")),
             Meeting::Replaced { named: true, .. } => {}
             Meeting::Collapsed { gone, kept } => self.collapsed(at, gone, kept),
@@ -543,7 +545,7 @@ impl Rows for Records {
     }
 }
 
-/// The error that a client gets for rows that the disk does not give back.
+/// The error that a client gets for unreadable rows.
 fn unread(error: lc_store::Error, why_missing: &str) -> RowError {
     match error {
         lc_store::Error::Corrupt { .. } => RowError(format!("{why_missing} ({error})")),
@@ -551,19 +553,19 @@ fn unread(error: lc_store::Error, why_missing: &str) -> RowError {
     }
 }
 
-/// The replica that is to remove a key that is due: the one whose choice of expiry stands.
+/// The replica that must remove an expired key: the one that set the winning expiry.
 pub(crate) fn expiry_owner(head: &Head) -> Option<ReplicaId> {
     choices_of_end(head).max_by_key(|&(at_ms, dot)| (at_ms.unwrap_or(u64::MAX), dot)).map(|(_, dot)| dot.replica)
 }
 
-/// The ends that were chosen for a key and not replaced by a later choice, each with its write; `None`: the key never ends.
+/// The concurrent expiry times of a key, each with the dot of its write; `None` means no expiry.
 pub(crate) fn choices_of_end(head: &Head) -> impl Iterator<Item = (Option<u64>, Dot)> + '_ {
     let of_values = head.string.siblings.iter().filter(|sibling| !sibling.expiry_replaced);
     let of_values = of_values.map(|sibling| (sibling.expires_ms, sibling.dot));
     of_values.chain(head.expiry.iter().map(|choice| (choice.at_ms, choice.dot)))
 }
 
-/// Rows of the index by end begin with this.
+/// The prefix of the rows of the expiry index.
 const ENDS: &[u8] = b"x";
 /// Far more than a usual write changes.
 const UNDO_ROWS_KEPT: usize = 1024;

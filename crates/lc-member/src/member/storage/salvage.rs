@@ -1,5 +1,5 @@
-//! Disk repair's work on the store, done without holding the member: opening a store of which some rows cannot be read, finding out which records are
-//! lost, and writing the others anew.
+//! The store operations of a disk repair, which run without holding the member: opening a store with unreadable rows,
+//! finding the lost records, and rewriting the others.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -19,22 +19,22 @@ pub(crate) struct Lost {
     pub gaps: Vec<Gap>,
     /// Keys that had rows in the gaps.
     pub missing: Missing,
-    /// Whether rows that the node keeps for itself may have been in the gaps.
+    /// Whether the node's local metadata may have been in the gaps.
     pub own: bool,
 }
 
 /// How a store is to be rebuilt.
 pub(crate) struct Plan {
     pub lost: Lost,
-    /// Keys of which nothing is written.
+    /// Keys whose rows are not copied.
     pub missing: Missing,
-    /// Where the store's rows stand; digest and number of keys are computed anew.
+    /// The store's checkpoint; the digest and key count are recomputed.
     pub standing: Standing,
-    /// The rows that the node keeps for itself, if those in the store cannot be read.
+    /// The node's local metadata, if the copy in the store is unreadable.
     pub notes: Option<Notes>,
 }
 
-/// The rows that a node keeps for itself in the store, as long as no state transfer is under way.
+/// The node's local metadata in the store, while no state transfer is in progress.
 pub(crate) struct Notes {
     pub adopted: Option<Bytes>,
     pub missing: Missing,
@@ -47,12 +47,13 @@ pub(crate) struct Sums {
     pub keys: u64,
 }
 
-/// Opens the record store in `dir`, whatever part of it has rotted, as long as every loss is known. Table files that cannot be opened are written anew
-/// from the rows in them that can be read. If that is not enough, and there are other regions, the whole store is put aside: the rows that the node
-/// keeps for itself come from a copy, and all records are missing until other regions have sent them. `alone`: there are no other regions.
+/// Opens the record store in `dir` despite corruption, as long as every loss can be identified. Table files that cannot
+/// be opened are rewritten from their readable rows. If that is not enough, and there are other regions, the whole
+/// store is set aside: the node's local metadata comes from a copy, and all records are missing until other regions
+/// have sent them. `alone` is true if there are no other regions.
 ///
 /// # Errors
-/// Says what cannot be read and is in no copy, and what to do; or why the store cannot be opened otherwise.
+/// The error names the unreadable data that has no copy, and the remedy, or another reason why the store cannot be opened.
 pub fn open_records(dir: &Path, options: &FjallOptions, alone: bool) -> Result<Arc<dyn Store>, crate::Error> {
     let why = match open_tables(dir, options) {
         Ok(store) => return finish_opening(store, alone),
@@ -77,7 +78,8 @@ fn open_tables(dir: &Path, options: &FjallOptions) -> Result<FjallStore, Error> 
     Ok(store)
 }
 
-/// Writes the notes of a lost store into the empty one that takes its place, in one commit. Until then the next start does the same.
+/// Writes the metadata of a lost store into its empty replacement, in one commit. After a crash before that, the next
+/// start tries again.
 fn finish_opening(store: FjallStore, alone: bool) -> Result<Arc<dyn Store>, crate::Error> {
     if let Some(notes) = store.aside().lost {
         let rotten = |why: &str| Error::Corrupt { doing: "open the record store", why: why.to_owned() };
@@ -101,8 +103,8 @@ fn finish_opening(store: FjallStore, alone: bool) -> Result<Arc<dyn Store>, crat
     Ok(Arc::new(store))
 }
 
-/// Whether a node can go on from its notes alone. It cannot after an unfinished state transfer: received records are lost, and which others were still to
-/// come is not known.
+/// Whether a node can resume from its metadata alone. It cannot after an unfinished state transfer, because the
+/// received records are lost and the remaining ones are unknown.
 fn are_enough(notes: &[Row]) -> bool {
     standing_in(notes).is_some() && !notes.iter().any(|(row, _)| TRANSFER_ROWS.iter().any(|of| row.starts_with(of)))
 }
@@ -112,29 +114,29 @@ fn standing_in(notes: &[Row]) -> Option<Standing> {
     Standing::decode(bytes.clone()).ok()
 }
 
-/// How many keys the store had that was put aside, as far as the copied notes tell.
+/// The key count of the store that was set aside, according to the copied metadata.
 pub(crate) fn keys_of_lost(store: &dyn Store) -> u64 {
     store.aside().lost.and_then(|notes| standing_in(&notes)).map_or(0, |standing| standing.keys)
 }
 
-/// Records that may be lacking because table files were written anew; `None`: no file was.
+/// Records that may be missing because table files were rewritten; `None` if no file was.
 pub(crate) fn lost_at_opening(store: &dyn Store) -> Result<Option<Lost>, Error> {
     let gaps = store.aside().gaps;
     if gaps.is_empty() {
         return Ok(None);
     }
     let missing = match Missing::of(store, &gaps) {
-        // More than these table files has rotted.
+        // The corruption extends beyond these table files.
         Err(Error::Corrupt { .. }) => return look(store, &gaps).map(Some),
         outcome => outcome?,
     };
-    // The notes are whole, or the store would not have been opened; the ledger may not be.
+    // The metadata is intact, or the store would not have opened. The ledger may not be.
     let own = gaps.iter().any(|gap| gap.touches(OWN, Some(OWN_END)));
     Ok(Some(Lost { gaps, missing, own }))
 }
 
-/// Scans all rows; that takes a second or less for a million rows of 200 bytes.
-/// `known`: gaps in which rows can be read that are not to be believed.
+/// Scans all rows, which takes at most a second for a million rows of 200 bytes. `known` lists gaps whose readable rows
+/// cannot be trusted.
 pub(crate) fn look(store: &dyn Store, known: &[Gap]) -> Result<Lost, Error> {
     let mut gaps = survey(store)?;
     gaps.extend_from_slice(known);
@@ -144,7 +146,7 @@ pub(crate) fn look(store: &dyn Store, known: &[Gap]) -> Result<Lost, Error> {
     Ok(Lost { gaps, missing, own })
 }
 
-/// Writes all rows that can be read, but for missing keys; that takes twice as long as a scan.
+/// Rewrites all readable rows except those of missing keys, which takes twice as long as a scan.
 pub(crate) fn rebuild(store: &dyn Store, plan: &Plan) -> Result<Sums, Error> {
     let sums = RefCell::new(Sums::default());
     let gaps = &plan.lost.gaps;
@@ -163,14 +165,14 @@ pub(crate) fn rebuild(store: &dyn Store, plan: &Plan) -> Result<Sums, Error> {
         let Sums { digest, keys } = *sums.borrow();
         Standing { digest, keys, ..plan.standing.clone() }.encode()
     };
-    // Heads and elements are written before the notes, so that their digest is known by then.
+    // Heads and elements are written before the metadata, so that their digest is known by then.
     let own = std::iter::once_with(|| own_rows(store, plan, standing())).flatten();
     let rows = of_keys(b"", Some(OWN)).chain(own).chain(of_keys(OWN_END, None));
     store.rebuild(Box::new(rows))?;
     Ok(sums.into_inner())
 }
 
-/// The rows that the node keeps for itself: its notes are few, and its ledger is kept within bounds.
+/// The node's local rows. They fit in memory: the metadata is small, and the ledger has a size limit.
 fn own_rows(store: &dyn Store, plan: &Plan, standing: Bytes) -> Vec<Result<Row, Error>> {
     let Some(notes) = &plan.notes else {
         let with_standing = |row: Result<Row, Error>| {
@@ -196,10 +198,10 @@ impl Sums {
     }
 }
 
-/// The ledger's rows and the notes lie between these.
+/// The ledger's rows and the metadata lie between these.
 const OWN: &[u8] = b"l";
 const OWN_END: &[u8] = b"n";
-/// The notes alone.
+/// The prefix of the metadata rows.
 const NOTES: &[u8] = b"m\0";
-/// Notes of a node whose state transfer is unfinished.
+/// The metadata rows of an unfinished state transfer.
 const TRANSFER_ROWS: [&[u8]; 3] = [b"m\0catch-up", b"m\0context", b"m\0doubt"];

@@ -1,4 +1,4 @@
-//! Scrubbing: when all rows are hashed anew, how fast, and what follows from it.
+//! Scrubbing: when all rows are hashed again, how fast, and what happens with the result.
 
 use lc_crdt::{Digest, Rows};
 use lc_repl::Time;
@@ -14,15 +14,15 @@ pub(crate) struct Scrub {
     why: Why,
 }
 
-/// Why all rows are hashed anew.
+/// The reason for a scrub.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 enum Why {
-    /// The usual one: now and then, in small steps.
+    /// The periodic scrub, in small steps.
     #[default]
     Routine,
-    /// The last recount found other sums. Rows that were changed meanwhile may have replaced the rotten ones.
+    /// The last scrub found a different digest. Writes may have replaced the corrupt rows meanwhile.
     Again,
-    /// Records were replaced by a peer's. The old ones may not have been those that the digest was made of.
+    /// A repair replaced records. The old records may have differed from those that the digest was computed from.
     Repair,
 }
 
@@ -50,18 +50,18 @@ impl Member {
         }
     }
 
-    /// Whether the rows are being counted for somebody who waits for the outcome.
+    /// Whether a repair is waiting for the current scrub.
     pub(crate) fn scrubs_at_once(&self) -> bool {
         self.upkeep.scrub.why != Why::Routine
     }
 
-    /// Makes a recount begin at once and go on as fast as it may; the repair that asks for it ends with it.
+    /// Starts a scrub at once and at full speed. The repair that requests it ends with it.
     pub(crate) fn scrub_after_repair(&mut self) {
         self.records.scrub_pass = None;
         self.upkeep.scrub.why = Why::Repair;
     }
 
-    /// Hashes some more rows; returns the sums once all rows are hashed.
+    /// Hashes some more rows; returns the digest and key count once all rows are hashed.
     fn scrub_some(&mut self, rows: u64) -> Option<(Digest, u64)> {
         let mut recount = self.records.scrub_pass.take()?;
         let (from, mut left) = (recount.place().to_vec(), rows);
@@ -71,7 +71,7 @@ impl Member {
             left > 0
         });
         if scanned.is_err() {
-            // The store reports rows that cannot be read. They are scanned again another time.
+            // The store reports unreadable rows. A later scrub scans them again.
             if std::mem::take(&mut self.upkeep.scrub.why) == Why::Repair {
                 self.end_repair(Err("some rows of this node cannot be read".to_owned()));
             }
@@ -91,7 +91,7 @@ impl Member {
         self.upkeep.scrub.begun = Some(now);
         match (why, same) {
             (Why::Routine, false) => {
-                // Clean rows in memory may be those that were written, while the disk gives back something else.
+                // Cached rows may be intact while their copy on disk is corrupt.
                 self.records.table.forget_clean();
                 self.upkeep.scrub.why = Why::Again;
             }
@@ -112,7 +112,7 @@ impl Member {
         }
     }
 
-    /// Takes over the digest of the rows as they are, so that peers notice the rotten ones.
+    /// Adopts the digest of the actual rows, so that peers notice the corrupt ones.
     fn adopt_sums(&mut self, sums: (Digest, u64)) {
         let region = self.settings.region.clone();
         self.records.scrubbed(&region, sums);
@@ -121,9 +121,9 @@ impl Member {
 
 const CORRUPT: &str = "some records on this node's disk are corrupt; `diverged` lists the differences from other \
     regions, and `lightcone repair` replaces the records with another region's copy";
-/// The next recount begins so long after the end of the last one.
+/// The pause between two scrubs.
 const EVERY: Time = Time::from_secs(3600);
 const STEP_EVERY: Time = Time::from_millis(100);
 const STEPS_PER_SECOND: u64 = 10;
-/// Rows that one step of a recount after a repair hashes: a few milliseconds.
+/// Rows that one step of a scrub after a repair hashes: a few milliseconds.
 const ROWS_AT_ONCE: u64 = 1500;

@@ -1,11 +1,11 @@
-//! All rows hashed anew for scrubbing, a part at a time, while they change: the digest that is kept up to date row by row does not
-//! notice bytes that rot on the disk, this one does.
+//! A scrub's pass over all rows, a part at a time, while they change. It detects corruption on disk, which the
+//! incrementally updated digest cannot.
 
 use bytes::Bytes;
 use lc_crdt::{Digest, Head, RowKind, RowRange};
 use lc_store::RangeId;
 
-/// The digest of the rows before a place, and how many of them are keys that exist.
+/// The digest of the rows before a cursor, and how many of them are existing keys.
 pub(crate) struct ScrubPass {
     place: Vec<u8>,
     sums: (Digest, u64),
@@ -19,12 +19,12 @@ impl ScrubPass {
         ScrubPass { place: FIRST_ROW.to_vec(), sums: (Digest::default(), 0), pending: Vec::new() }
     }
 
-    /// The place from which the recount goes on.
+    /// The cursor from which the scrub continues.
     pub(crate) fn place(&self) -> &[u8] {
         &self.place
     }
 
-    /// Takes in the next row.
+    /// Adds the next row.
     pub(crate) fn add(&mut self, row: &[u8], value: &Bytes) {
         self.account(row, None, Some(value));
         self.place.clear();
@@ -32,7 +32,7 @@ impl ScrubPass {
         self.place.push(0);
     }
 
-    /// Accounts for a row that changes. A row that is still to come is taken as it is then.
+    /// Accounts for a changed row. A row after the cursor is read when the cursor reaches it.
     pub(crate) fn replace(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         if row < self.place.as_slice() {
             self.account(row, old, new);
@@ -71,13 +71,13 @@ impl ScrubPass {
         self.sums
     }
 
-    /// Puts back what [`ScrubPass::sums`] gave; no row may have been added since.
+    /// Restores the result of [`ScrubPass::sums`]. No row may have been added since.
     pub(crate) fn put_back(&mut self, sums: (Digest, u64)) {
         self.sums = sums;
     }
 }
 
-/// The first element. Elements stand before heads, and no other rows count.
+/// The first element. Elements sort before heads, and no other rows count.
 const FIRST_ROW: &[u8] = b"e";
-/// Behind the last head.
+/// After the last head.
 pub(crate) const LAST_ROW: &[u8] = b"i";

@@ -18,7 +18,7 @@ pub enum FailoverBug {
     FenceForgottenAtStart,
     /// One region counts the writes that a home decided after it had lost its place.
     DiscardedWritesCount,
-    /// Most regions are enough for a take-over, although a write may have been acknowledged by others.
+    /// A majority of regions is enough for a failover, although a write may have been acknowledged by others.
     MajorityIsEnough,
     /// A primary that got its table back executes requests that were sent before it lost the table.
     TermIgnored,

@@ -134,7 +134,7 @@ impl FailoverScenario {
         }
     }
 
-    /// Every void write is listed as stranded, in every region, and nothing else is.
+    /// Every discarded write is listed as stranded, in every region, and nothing else is.
     fn check_stranded(&mut self, all: &[Decided]) {
         let mut expected: BTreeSet<Vec<u8>> = BTreeSet::new();
         for one in all.iter().filter(|one| one.is_discarded) {

@@ -99,7 +99,7 @@ impl Control {
         self.last().preparing().is_none() && homes.handovers.is_empty() && !homes.rounds.values().any(is_open)
     }
 
-    /// A seeded bug: the order to take a place as soon as most regions have sealed its node.
+    /// A seeded bug: a promotion as soon as a majority of regions have fenced the primary.
     pub(super) fn hasty_order(&self, bug: Option<FailoverBug>) -> Option<Change> {
         let (tables, regions) = (self.last(), self.catalogue.regions().len());
         let ready = |round: &lc_policy::Round| round.fenced.len() > regions / 2 && !round.is_enough;

@@ -66,7 +66,8 @@ impl FailoverScenario {
     }
 }
 
-/// How long clients may wait for homes after the last fault: a lost home's promises run out, seals and a take-over are recorded and heard of late.
+/// How long clients may wait for primaries after the last fault: a failed primary's lease expires, and the fences and
+/// the promotion are recorded and arrive late.
 pub(super) const RECOVER_MAX: Duration = Duration::from_secs(25);
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 const QUIET_LOOKS: u32 = 3;

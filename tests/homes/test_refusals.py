@@ -65,9 +65,9 @@ def test_a_transaction_across_homes_is_refused(cluster: Cluster) -> None:
     ("error", "command"),
     [
         ("no region mars", "table create lost --home mars"),
-        ("does not say which region", "table create lost --writers home"),
+        ("does not specify the home region", "table create lost --writers home"),
         ("cannot be used with", f"table create lost --home {HOME} --writers any"),
-        ("strong needs one decider", "table create lost --writers any --read strong"),
+        ("strong needs a primary", "table create lost --writers any --read strong"),
         ("only a table with a home", "table create lost --writers any --failover auto"),
         ("no region mars", f"table create lost --home {HOME} --successors mars"),
         ("cannot be used with", f"table create lost --home {HOME} --failover manual --successors {WEST}"),

@@ -60,6 +60,8 @@ impl Unsynced {
             self.entries.pop_front();
         }
         self.keys.retain(|_, end| *end > durable);
+        // `retain` costs as much as the map's capacity, which one large write would otherwise raise for good.
+        self.keys.shrink_to(KEYS_KEPT.max(2 * self.keys.len()));
         self.newest = self.newest.filter(|end| *end > durable);
         self.everything = self.everything.filter(|end| *end > durable);
         vector
@@ -69,6 +71,9 @@ impl Unsynced {
         self.entries.len()
     }
 }
+
+/// More keys than usually wait for one sync.
+const KEYS_KEPT: usize = 4096;
 
 /// A key's hash. A collision only makes a reader wait for a write to another key.
 pub(crate) fn key_hash(key: &[u8]) -> u64 {

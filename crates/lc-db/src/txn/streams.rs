@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_crdt::{Cell, Kind, LAST_ID, Op};
+use lc_crdt::{count_rows, element_prefix, Cell, Kind, LAST_ID, Op};
 
 use super::Txn;
 use crate::Error;
@@ -82,30 +82,26 @@ impl<'a> Txn<'a> {
     /// Removes entries from the beginning; returns how many.
     pub(crate) fn trim(&mut self, key: &[u8], kept: Kept) -> Result<u64, Error> {
         let length = self.view().length(key, Kind::Stream)?;
-        let (mut removed, mut first_kept) = (0, None);
-        self.view().each_entry(key, (Id::default(), Id::MAX), false, &mut |id, _| {
-            let stays = match kept {
-                Kept::Last(count) => length - removed <= count,
-                Kept::From(from) => id >= from,
-            };
-            if stays {
-                first_kept = Some(id)
-            } else {
-                removed += 1
+        let removed = match kept {
+            Kept::Last(count) => length.saturating_sub(count),
+            Kept::From(from) => {
+                let prefix = element_prefix(key, Kind::Stream);
+                let before = prefix.clone()..[prefix.as_slice(), &from.bytes()].concat();
+                count_rows(self.rows, &prefix, &before, length)?.min(length)
             }
-            !stays
-        })?;
+        };
         if removed == 0 {
             return Ok(0);
         }
+        let first_kept = self.view().listed_of(key, Kind::Stream, removed)?.map(|(id, _)| id);
         if first_kept.is_none() {
             self.keep_last_id(key, Id::MAX)?;
         }
         self.count_removed(key, removed, Id::default())?;
-        let to = first_kept.map_or_else(|| vec![0xff; 17], |id| id.bytes().to_vec());
+        let to = first_kept.unwrap_or_else(|| vec![0xff; 17].into());
         self.prepare(key)?;
         let (key, from) = (Bytes::copy_from_slice(key), Bytes::new());
-        self.emit(Op::RemoveSpan { key, kind: Kind::Stream, from, to: to.into() })?;
+        self.emit(Op::RemoveSpan { key, kind: Kind::Stream, from, to })?;
         Ok(removed)
     }
 

@@ -21,12 +21,17 @@ impl View<'_> {
 
     /// The place and the value of one element, by its position from the left. The list is walked from the nearer end.
     pub(crate) fn listed(&self, key: &[u8], position: u64) -> Result<Option<(Bytes, Bytes)>, Error> {
-        let length = self.length(key, Kind::List)?;
-        let Some(from_right) = length.checked_sub(position + 1) else { return Ok(None) };
-        let (end, skip) = if position <= from_right { (End::Left, position) } else { (End::Right, from_right) };
+        self.listed_of(key, Kind::List, position)
+    }
+
+    /// The same for any ordered kind.
+    pub(crate) fn listed_of(&self, key: &[u8], kind: Kind, position: u64) -> Result<Option<(Bytes, Bytes)>, Error> {
+        let Some(from_right) = self.length(key, kind)?.checked_sub(position + 1) else { return Ok(None) };
+        let start = if position <= from_right { (false, position) } else { (true, from_right) };
         let mut found = None;
-        self.each_listed(key, end, skip, &mut |place, value| {
-            found = Some((Bytes::copy_from_slice(place), value));
+        // No name is above these bytes: a stream's ids have 16.
+        self.each_named_behind(key, kind, (b"", &[0xff; 17]), start, &mut |name, cell| {
+            found = Some((Bytes::copy_from_slice(name), cell.visible().map(text_of).unwrap_or_default()));
             false
         })?;
         Ok(found)

@@ -56,6 +56,16 @@ class Cluster:
         wait_until(is_ready, "the cluster starts", timeout_s=90)
         wait_until(lambda: all(map(is_at_newest_level, self.nodes)), "the cluster reaches the newest format level")
 
+    def wait_converged(self) -> None:
+        """Waits until all nodes have applied the same writes and have equal digests."""
+
+        def is_converged() -> bool:
+            states = [self.http("GET", "/status", node=node)[1] for node in self.nodes]
+            same = all(state[name] == states[0][name] for state in states for name in ("applied", "digest"))
+            return same and not any(state["digest_pending"] for state in states)
+
+        wait_until(is_converged, "all nodes have the same records", timeout_s=120)
+
     def stop(self) -> None:
         self.process.terminate()
         try:
@@ -79,6 +89,11 @@ class Cluster:
         """A client that never retries, so that a test sees every error."""
         defaults = {"decode_responses": True, "socket_timeout": 30, "retry": None}
         return redis.Redis(host="127.0.0.1", port=self.resp_port(node), **{**defaults, **options})
+
+    def redis_cli(self, node: str, *words: object) -> None:
+        """Runs a command that must succeed in another process, so that a large reply does not slow this one down."""
+        command = ["redis-cli", "-e", "-p", str(self.resp_port(node)), *map(str, words)]
+        subprocess.run(command, stdout=subprocess.DEVNULL, timeout=120, check=True)
 
     def http(
         self,

@@ -13,7 +13,6 @@ use lc_db::{
 };
 use lc_member::{LongRead, Member, Request};
 use lc_policy::Tables;
-use tokio::runtime::{Handle, RuntimeFlavor::MultiThread};
 use tokio::sync::watch;
 
 use crate::clients::{Client, NOT_UNBLOCKED, WITH_ERROR};
@@ -253,14 +252,12 @@ fn briefly<'a>(run: &'a mut Read<'_>, is_long: &'a mut bool) -> impl FnMut(&View
     }
 }
 
-/// Runs a long read on its snapshot. The runtime moves this thread's other connections elsewhere meanwhile.
+/// Runs a long read on its snapshot.
 #[cold]
 fn finish_long_read(again: ControlFlow<Result<Reply, Error>, LongRead>, run: &mut Read<'_>) -> Result<Reply, Error> {
-    let has_other_threads = Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == MultiThread);
     match again {
         ControlFlow::Break(outcome) => outcome,
-        ControlFlow::Continue(read) if has_other_threads => tokio::task::block_in_place(|| read.run(run)),
-        ControlFlow::Continue(read) => read.run(run),
+        ControlFlow::Continue(read) => crate::run_blocking(|| read.run(run)),
     }
 }
 

@@ -9,6 +9,7 @@
 mod activity;
 pub mod admin;
 mod audience;
+mod blocking;
 mod call;
 mod clients;
 mod config;
@@ -43,6 +44,7 @@ mod traces;
 mod waiting;
 mod write_queue;
 
+pub use blocking::run_blocking;
 pub use call::{Answered, Asked};
 pub use clients::{ClientExcess, ClientInfo};
 pub use config::{Config, LinkConfig, Peer, Queues};

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use lc_core::NodeId;
 use lc_net::{Address, Identity, LinkEvent, LinkShape, Links, WanEmulation};
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
 
 use crate::divergence_log::DivergenceLog;
@@ -231,12 +230,9 @@ fn on_event(node: &Node, event: LinkEvent) {
     }
 }
 
-/// Runs work that may hold the member for milliseconds. The worker thread takes no datagrams meanwhile, and datagrams that overflow the socket's buffer are
-/// lost, so the runtime hands the worker's other tasks to another thread.
+/// Runs work that may hold the member for milliseconds if it is `long`.
 fn aside<T>(long: bool, run: impl FnOnce() -> T) -> T {
-    // A single-threaded runtime, as in tests, has no other thread.
-    let able = long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
-    if able { tokio::task::block_in_place(run) } else { run() }
+    if long { crate::run_blocking(run) } else { run() }
 }
 
 async fn tick(node: Arc<Node>) {

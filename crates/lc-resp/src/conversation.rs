@@ -58,6 +58,11 @@ pub trait Client: Send + 'static {
     /// Called when the session's details for `CLIENT LIST` have changed.
     fn describe(&mut self, session: &Session);
 
+    /// Runs work that takes milliseconds, without delaying other connections.
+    fn run_blocking(run: impl FnOnce()) {
+        run();
+    }
+
     /// Called with the number of commands in a batch.
     fn count_commands(&mut self, commands: u64);
 
@@ -580,6 +585,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         if std::mem::take(&mut self.session.changed) {
             self.describe();
         }
+        if bytes > LARGE_REPLY_BYTES {
+            return C::run_blocking(|| self.push(reply, hears_unknown));
+        }
         self.push(reply, hears_unknown);
     }
 
@@ -766,6 +774,8 @@ const DRAIN_MAX: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Bytes that a client must send or take within the time-out. A slower client would occupy memory for nothing.
 const PROGRESS_BYTES: usize = 1024 * 1024;
+/// Encoding and freeing a larger reply takes milliseconds.
+const LARGE_REPLY_BYTES: usize = 1024 * 1024;
 /// Smallest buffer for a read: enough for a pipeline of sixteen small writes.
 const READ_BYTES_MIN: usize = 8 * 1024;
 /// Largest buffer that is added for one read.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_crdt::{count_rows, element_prefix, Cell, Kind, LAST_ID, Op};
+use lc_crdt::{Cell, Kind, LAST_ID, Op, count_rows, element_prefix};
 
 use super::Txn;
 use crate::Error;

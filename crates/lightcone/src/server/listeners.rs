@@ -94,6 +94,10 @@ impl Client for NodeClient {
         self.connection.describe(session);
     }
 
+    fn run_blocking(run: impl FnOnce()) {
+        lc_node::run_blocking(run);
+    }
+
     fn count_commands(&mut self, commands: u64) {
         self.connection.count_commands(commands);
     }

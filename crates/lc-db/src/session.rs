@@ -330,8 +330,7 @@ impl Session {
         }
         let writes = command.run.writes();
         let ack_requirement = if writes { dials.ack_requirement(engine.region(), engine.zone_count())? } else { None };
-        let ack_requirement = ack_requirement
-            .map(|ack_requirement| AckRequirement { has_id: self.request_id.is_some(), ..ack_requirement });
+        let ack_requirement = ack_requirement.map(|ack| AckRequirement { has_id: self.request_id.is_some(), ..ack });
         let requirement = dials.require(&self.seen(writes), &keys, writes)?;
         if !requirement.is_empty() {
             let requirement = if writes { requirement } else { requirement.into_read(command, args, &keys) };
@@ -346,8 +345,6 @@ impl Session {
                     check_clears(&engine.tables())?;
                 }
                 let (id, mut beside) = (self.request_id.clone(), Beside::default());
-                let ack_requirement =
-                    ack_requirement.map(|ack_requirement| AckRequirement { has_id: id.is_some(), ..ack_requirement });
                 let write = &mut |txn: &mut Txn<'_>| {
                     txn.bound(bounds);
                     txn.run_alone();

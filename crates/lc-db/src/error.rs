@@ -83,7 +83,7 @@ pub enum Error {
     Later,
     /// Too few regions or zones acknowledged a write in time.
     #[error(
-        "{have} of the {need} {places} that {ack} requires have this write after {waited_ms} ms; it is not undone and \
+        "{have} of the {need} {places} that ack={ack} requires have this write after {waited_ms} ms; it is not undone and \
             replication continues, but if its table has a home, a failover can discard it",
         places = if ack.starts_with("zones") { "zones" } else { "regions" }
     )]

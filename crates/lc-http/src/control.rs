@@ -33,7 +33,11 @@ pub fn control_router<C: Control>(control: Arc<C>) -> Router {
     let routes = Router::new()
         .route("/world", get(view::<C>))
         .route("/orders", post(obey::<C>))
-        .fallback(|| async { Problem::not_found("paths: /world, /orders") })
+        .fallback(|| async {
+            Problem::not_found(
+                "this is a dev cluster's control port, which serves /world and /orders; use a node's HTTP port",
+            )
+        })
         .with_state(control);
     guard(routes, None)
 }

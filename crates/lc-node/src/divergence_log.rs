@@ -42,7 +42,8 @@ impl DivergenceLog {
     fn tell_of_filling(&mut self, filling: Option<&FillingStatus>) {
         let now = filling.map(|filling| {
             let table = filling.table.as_ref().map_or(String::new(), |table| format!(" of {table}"));
-            format!("{}{table}", filling.kind)
+            // `/status` calls a disk repair `mend`.
+            format!("{}{table}", if filling.kind == "mend" { "disk repair" } else { &filling.kind })
         });
         if now == self.filling {
             return;

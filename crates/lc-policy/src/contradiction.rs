@@ -133,7 +133,7 @@ fn a_home_holds_the_table(policy: &Policy, topology: &Topology) -> Option<Proble
         (Some(near), _) => homed(policy, Home::Region(near.to_owned())),
     };
     let reason = format!(
-        "no region {} stores the table{}regions that do: {}",
+        "{} is not a region that stores the table{}regions that do: {}",
         clipped(stranger),
         after(&suggestion(stranger, holders.iter().copied())),
         clipped(&holders.join(", "))
@@ -275,7 +275,7 @@ fn a_failover_needs_a_majority(policy: &Policy, topology: &Topology) -> Option<P
         return None;
     }
     if !matches!(policy.writers, Writers::Home(_)) {
-        let reason = "only a table with a home can fail over, see writers";
+        let reason = "only a table with a home can fail over: set one with --home";
         return contradiction(Dial::Failover, reason.to_owned(), instead());
     }
     let count = topology.regions.len();
@@ -292,7 +292,7 @@ fn failback_needs_a_home(policy: &Policy, _: &Topology) -> Option<Problem> {
     if policy.failback == Failback::Manual || matches!(policy.writers, Writers::Home(_)) {
         return None;
     }
-    let reason = "only a table with a home can fail back, see writers".to_owned();
+    let reason = "only a table with a home can fail back: set one with --home".to_owned();
     contradiction(Dial::Failback, reason, Policy { failback: Failback::Manual, ..policy.clone() })
 }
 
@@ -302,7 +302,7 @@ fn successors_hold_the_table(policy: &Policy, topology: &Topology) -> Option<Pro
     let stranger = successors.iter().find(|name| !holders.contains(&name.as_str()))?;
     let left = successors.iter().filter(|name| holders.contains(&name.as_str())).cloned().collect();
     let reason = format!(
-        "no region {} stores the table{}regions that do: {}",
+        "{} is not a region that stores the table{}regions that do: {}",
         clipped(stranger),
         after(&suggestion(stranger, holders.iter().copied())),
         clipped(&holders.join(", "))

@@ -205,16 +205,16 @@ const REFUSALS: &[(&str, &str)] = &[
     ),
     (
         "writers=any failover=auto",
-        "failover=auto: only a table with a home can fail over, see writers; the nearest valid setting is failover=manual",
+        "failover=auto: only a table with a home can fail over: set one with --home; the nearest valid setting is failover=manual",
     ),
     (
         "writers=home(eu-west) failover=auto(us-east,eu-wset)",
-        "failover=auto(us-east, eu-wset): no region eu-wset stores the table; did you mean 'eu-west'? regions that do: \
+        "failover=auto(us-east, eu-wset): eu-wset is not a region that stores the table; did you mean 'eu-west'? regions that do: \
             us-east, eu-west, ap-northeast; the nearest valid setting is failover=auto(us-east)",
     ),
     (
         "writers=home(eu-wset)",
-        "writers=home(eu-wset): no region eu-wset stores the table; did you mean 'eu-west'? regions that do: us-east, \
+        "writers=home(eu-wset): eu-wset is not a region that stores the table; did you mean 'eu-west'? regions that do: us-east, \
             eu-west, ap-northeast; the nearest valid setting is writers=home(eu-west)",
     ),
     (

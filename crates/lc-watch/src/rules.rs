@@ -134,7 +134,7 @@ fn clock(reading: &Reading) -> Option<Finding> {
 }
 
 fn disk(reading: &Reading) -> Option<Finding> {
-    let action = "free up disk space: docs/reference/limits.md";
+    let action = "free up disk space: docs/operate/disk.md";
     if let Some(why) = &reading.disk_refuses {
         return Some(Finding::new(Kind::Disk, Severity::Critical, "", why.clone(), action));
     }

@@ -108,9 +108,9 @@ fn request_errors() -> Vec<RespError> {
         ),
         row(
             Error::CrossHome(String::new()),
-            "The keys of a write or transaction have different primaries.",
+            "The keys of a write or transaction have different primaries, or `FLUSHALL` was sent while a table has a home.",
             "no",
-            "Send one write for each primary.",
+            "Send one write for each primary; delete keys by name.",
         ),
         row(
             Error::Conflict(String::new()),

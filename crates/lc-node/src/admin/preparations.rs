@@ -107,8 +107,8 @@ impl Node {
         Refusal::new(
             RefusalKind::Conflict,
             format!(
-                "{who} unreachable or still catching up. A table's placement changes only when every region is \
-                 ready, so that no unreplicated write is lost. Wait until all regions are ready (lightcone \
+                "{who} unreachable or still catching up. A table's home or placement changes only when every \
+                 region is ready, so that no unreplicated write is lost. Wait until all regions are ready (lightcone \
                  status), or remove a failed region first (lightcone region remove {one})"
             ),
         )

@@ -42,7 +42,7 @@ impl Node {
     /// One table: its dials, their meaning here, and measurements.
     pub fn show_table(&self, name: &str) -> Result<Value, Refusal> {
         let tables = self.tables();
-        let table = tables.named(name).ok_or_else(|| no_such_table(name))?;
+        let table = tables.named(name).ok_or_else(|| no_such_table(name, &self.tables()))?;
         let mut shown = self.shown(name, table.version, &table.policy, &Standing::of(table));
         shown["temporary_primaries"] = json!(temporary_primaries(&tables, Some(name)));
         Ok(shown)
@@ -82,7 +82,7 @@ impl Node {
             })),
             // No dial of the default table was ever changed.
             None if name == DEFAULT_TABLE => Ok(json!({ "name": name, "forgotten": 0, "history": [] })),
-            None => Err(no_such_table(name)),
+            None => Err(no_such_table(name, &self.tables())),
         }
     }
 
@@ -181,7 +181,7 @@ impl Node {
             // The region that is asked is meant.
             dials.writers = Some(Writers::Home(Home::Region(self.config.region.clone())));
         }
-        let table = self.tables().named(name).cloned().ok_or_else(|| no_such_table(name))?;
+        let table = self.tables().named(name).cloned().ok_or_else(|| no_such_table(name, &self.tables()))?;
         let (current, from) = (&table.policy, Standing::of(&table));
         let base = preset.map(|preset| self.preset_of_table(&preset, &dials, from.wanted())).transpose()?;
         let base = base.map(|base| Policy { hash_tags: current.hash_tags, ..base });
@@ -463,8 +463,10 @@ fn version_of(answer: &Answer) -> u64 {
     }
 }
 
-fn no_such_table(name: &str) -> Refusal {
-    Refusal::new(RefusalKind::NoSuchTable, format!("there is no table {name:?}; create it first"))
+fn no_such_table(name: &str, tables: &lc_policy::Tables) -> Refusal {
+    let similar = lc_policy::suggestion(name, tables.iter().map(|table| table.name.as_str()));
+    let advice = if similar.is_empty() { "; create it first" } else { &similar };
+    Refusal::new(RefusalKind::NoSuchTable, format!("there is no table {name:?}{advice}"))
 }
 
 /// Keys scanned before other requests have their turn.

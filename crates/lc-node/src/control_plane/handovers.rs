@@ -56,7 +56,7 @@ async fn propose(node: &Node, step: PrimaryStep) -> bool {
             tracing::warn!("the handover is cancelled: the next primary did not catch up in time");
         }
         PrimaryStep::Report(report) => {
-            tracing::info!(excluded = ?report.excluded, can_write = report.can_write, "reported to the catalogue");
+            tracing::info!(excluded = ?report.excluded, can_write = report.can_write, "reported to the catalogue whether this node can be a primary");
         }
     }
     answer.changed

@@ -279,7 +279,7 @@ fn told_text(dir: &Path, manifest: &Manifest, why_full: Option<&str>, measured: 
         ),
     };
     format!(
-        "{why}{} is a complete backup ({kind}) of {region}: {} keys at {}\n\
+        "{why}{} is a complete backup ({kind}) of {region}: {} keys at version vector {}\n\
          {rows} rows, {entries} entries, {measured}\n\
          {without}",
         dir.display(),

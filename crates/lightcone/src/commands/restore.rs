@@ -150,7 +150,7 @@ fn refuse_lacking(lacking: &[Lacking], made_in: &str, region: &str, options: &Re
 
 fn text(told: &Value, restored: &Restored, options: &RestoreOptions) -> String {
     let mut text = format!(
-        "restored {}: {} keys at {}, digest {}\nnode {} of {} starts with incarnation {}\n",
+        "restored {}: {} keys at version vector {}, digest {}\nnode {} of {} starts with incarnation {}\n",
         told["data_dir"].as_str().unwrap_or_default(),
         restored.keys,
         told["vector"],
@@ -200,7 +200,7 @@ pub async fn declare_tables(options: RestoreTablesOptions) -> Result<(), Error> 
     match refused.is_empty() {
         true => Ok(()),
         false => Err(Error::Asked(format!(
-            "{}\ncreate these tables manually: their placements may name regions that this cluster does not have",
+            "{}\ncreate these tables manually: their dials may need regions or nodes that this cluster does not have",
             refused.join("\n")
         ))),
     }

@@ -198,7 +198,7 @@ const ALTER_NEXT_STEPS: NextSteps<'static> = &[
     (
         "conflict",
         "nothing was changed; `lightcone table show` shows the current dials, and `lightcone table history` \
-         shows the concurrent change",
+         shows recent changes",
     ),
     ("not_offered", "nothing was changed; select a node of that region with --at"),
 ];

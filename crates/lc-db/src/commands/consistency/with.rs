@@ -13,8 +13,8 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec::NONE,
     syntax: "[ACK level] [READ level] [ID id] command [argument ...]",
     summary: "Runs one read or write command with the given levels, which override those of its tables and its \
-        connection. If a write with the same ID was executed within the last hour, the write is not executed again and \
-        returns the same reply.",
+        connection. If a write with the same ID and the same first key was executed within the last hour, nothing is \
+        executed and the first reply is returned.",
     concurrent: "",
     run: Run::Transaction(run),
 };

@@ -517,7 +517,7 @@ impl Member {
             && !self.is_fresh(now, &pending.requirement)
         {
             return lc_db::Error::Stale(format!(
-                "bounded({ms}ms) cannot be met: the staleness in {here} is {}, and no region that answered is fresher",
+                "bounded({ms}ms) cannot be met: {here} is {}, and no region that answered is fresher",
                 self.stale_sources(now, &pending.requirement.keys, Time::from_millis(ms))
             ));
         }

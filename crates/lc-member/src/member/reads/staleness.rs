@@ -49,8 +49,8 @@ impl Member {
         }
         let mut texts: Vec<String> = Vec::new();
         for (source, age) in sources.into_iter().filter(|(_, age)| is_stale(*age)) {
-            let age = age.map_or("unknown".to_owned(), |age| format!("{} ms", age.as_millis()));
-            let text = format!("of {source} {age}");
+            let age = age.map_or("an unknown time".to_owned(), |age| format!("{} ms", age.as_millis()));
+            let text = format!("{age} behind {source}");
             if !texts.contains(&text) {
                 texts.push(text);
             }

@@ -181,7 +181,7 @@ async fn a_change_of_nothing_or_of_another_version_is_refused() {
     assert_eq!(
         error,
         "table carts is at version 1, not 7\n\
-         nothing was changed; `lightcone table show` shows the current dials, and `lightcone table history` shows the concurrent change"
+         nothing was changed; `lightcone table show` shows the current dials, and `lightcone table history` shows recent changes"
     );
 }
 

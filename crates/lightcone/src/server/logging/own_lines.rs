@@ -13,7 +13,7 @@ pub fn tell_of_start(node: &Arc<Node>, resp: SocketAddr, http: SocketAddr) {
     let takes = match (status.takes_writes, node.serves_reads()) {
         (true, _) => "accepts reads and writes",
         (false, Ok(())) => "accepts reads, but no writes yet",
-        (false, Err(_)) => "accepts no clients yet",
+        (false, Err(_)) => "listening, but does not serve reads or writes yet",
     };
     tracing::info!(target: OWN, cluster, region, node_id, "ready: {takes}");
     tracing::info!(target: OWN, redis = %resp, http = %http, links_udp = %config.link.listen, "listening");

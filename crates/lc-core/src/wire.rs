@@ -32,6 +32,7 @@ pub enum Malformed {
 }
 
 /// Appends `value` in 1 to 10 bytes.
+#[inline]
 pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
@@ -56,6 +57,7 @@ pub fn put_signed_wide(out: &mut Vec<u8>, value: i128) {
 }
 
 /// Appends a length and the bytes.
+#[inline]
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -69,6 +71,7 @@ pub struct Reader {
 
 impl Reader {
     /// Reads `bytes` from the start.
+    #[inline]
     pub fn new(bytes: Bytes) -> Reader {
         Reader { left: bytes }
     }
@@ -79,6 +82,7 @@ impl Reader {
     }
 
     /// One byte.
+    #[inline]
     pub fn byte(&mut self, what: &'static str) -> Result<u8, Malformed> {
         let first = *self.left.first().ok_or(Malformed::Truncated(what))?;
         self.left.advance(1);
@@ -92,6 +96,7 @@ impl Reader {
     }
 
     /// An unsigned number of up to 64 bits.
+    #[inline]
     pub fn varint(&mut self, what: &'static str) -> Result<u64, Malformed> {
         let (value, used) = varint_of(&self.left, what)?;
         self.left.advance(used);
@@ -99,6 +104,7 @@ impl Reader {
     }
 
     /// A number no larger than `max`.
+    #[inline]
     pub fn bounded(&mut self, max: u64, what: &'static str) -> Result<u64, Malformed> {
         let value = self.varint(what)?;
         if value > max { Err(Malformed::OutOfBounds(what)) } else { Ok(value) }
@@ -127,6 +133,7 @@ impl Reader {
     }
 
     /// Exactly `count` bytes.
+    #[inline]
     pub fn take(&mut self, count: usize, what: &'static str) -> Result<Bytes, Malformed> {
         if count > self.left.len() {
             return Err(Malformed::Truncated(what));
@@ -135,6 +142,7 @@ impl Reader {
     }
 
     /// Eight bytes, little-endian.
+    #[inline]
     pub fn fixed_u64(&mut self, what: &'static str) -> Result<u64, Malformed> {
         let bytes = self.left.first_chunk::<8>().ok_or(Malformed::Truncated(what))?;
         let value = u64::from_le_bytes(*bytes);
@@ -143,24 +151,35 @@ impl Reader {
     }
 
     /// A length and that many bytes, at most `max`.
+    #[inline]
     pub fn bytes(&mut self, max: usize, what: &'static str) -> Result<Bytes, Malformed> {
         let length = self.bounded(max as u64, what)?;
         self.take(length as usize, what)
     }
 
     /// All remaining bytes.
+    #[inline]
     pub fn rest(self) -> Bytes {
         self.left
     }
 
     /// Fails if bytes are left over.
+    #[inline]
     pub fn end(&self, what: &'static str) -> Result<(), Malformed> {
         if self.left.is_empty() { Ok(()) } else { Err(Malformed::LeftOver(what)) }
     }
 }
 
 /// Decodes a number at the start of `bytes`. Returns the number and its length in bytes.
+#[inline]
 pub fn varint_of(bytes: &[u8], what: &'static str) -> Result<(u64, usize), Malformed> {
+    match bytes.first() {
+        Some(&byte) if byte < 0x80 => Ok((u64::from(byte), 1)),
+        _ => long_varint_of(bytes, what),
+    }
+}
+
+fn long_varint_of(bytes: &[u8], what: &'static str) -> Result<(u64, usize), Malformed> {
     let mut value = 0u64;
     for (index, &byte) in bytes.iter().take(10).enumerate() {
         if index == 9 && byte > 1 {

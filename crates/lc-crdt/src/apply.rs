@@ -282,8 +282,8 @@ fn move_score(rows: &mut dyn Rows, at: &Address, before: Option<f64>, after: Opt
 }
 
 fn encoded(encode: impl FnOnce(&mut Vec<u8>), old: Option<&Bytes>) -> Bytes {
-    // The old row's size is a good guess for the new one's.
-    let mut out = Vec::with_capacity(old.map_or(64, |bytes| bytes.len() + 16));
+    // The old row's size is a good guess for the new one's. The row table copies the row, so spare capacity is free.
+    let mut out = Vec::with_capacity(old.map_or(256, |bytes| bytes.len() + 16));
     encode(&mut out);
     Bytes::from(out)
 }

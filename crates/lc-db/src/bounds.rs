@@ -120,6 +120,11 @@ impl Reply {
         }
     }
 
+    /// The number of elements in the reply, including those of nested arrays.
+    pub fn elements(&self) -> usize {
+        Size::of(self).elements
+    }
+
     fn bytes_of_all(&self) -> usize {
         let Size { elements, bytes } = Size::of(self);
         bytes.saturating_add(elements.saturating_mul(FRAMING_BYTES))

@@ -585,7 +585,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         if std::mem::take(&mut self.session.changed) {
             self.describe();
         }
-        if bytes > LARGE_REPLY_BYTES {
+        if bytes > OWN_BYTES && reply.elements() > MANY_ELEMENTS {
             return C::run_blocking(|| self.push(reply, hears_unknown));
         }
         self.push(reply, hears_unknown);
@@ -774,8 +774,8 @@ const DRAIN_MAX: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Bytes that a client must send or take within the time-out. A slower client would occupy memory for nothing.
 const PROGRESS_BYTES: usize = 1024 * 1024;
-/// Encoding and freeing a larger reply takes milliseconds.
-const LARGE_REPLY_BYTES: usize = 1024 * 1024;
+/// Encoding and freeing a reply with more elements takes milliseconds. A few large values are quick.
+const MANY_ELEMENTS: usize = 50_000;
 /// Smallest buffer for a read: enough for a pipeline of sixteen small writes.
 const READ_BYTES_MIN: usize = 8 * 1024;
 /// Largest buffer that is added for one read.

@@ -23,6 +23,8 @@ def limited(node: Node, open_files: int) -> None:
 def more_clients_than_files(scene: Any) -> None:
     """More idle clients come than the process may have sockets: some are told so, and everything else goes on."""
     node: Node = scene.small
+    # Earlier scenarios leave a varying amount of data behind, and this one must not run out of disk space.
+    scene.disk.grow(256)
     node.stop()
     usual = node.binary
     limited(node, FEW)

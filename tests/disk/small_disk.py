@@ -71,5 +71,8 @@ class SmallDisk:
         """Gives the room back."""
         self.filler.unlink(missing_ok=True)
 
+    def grow(self, mib: int) -> None:
+        subprocess.run(["mount", "-o", f"remount,size={mib}m", str(self.at)], check=True)
+
     def unmount(self) -> None:
         subprocess.run(["umount", "-l", str(self.at)], check=False)

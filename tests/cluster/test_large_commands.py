@@ -47,7 +47,7 @@ def test_a_large_deletion_keeps_concurrent_writes_and_survives_a_crash(start_clu
 
 
 def test_a_long_read_shows_one_moment(start_cluster: Callable[..., Cluster]) -> None:
-    cluster = start_cluster(regions=REGIONS[:1])
+    cluster = start_cluster(regions=REGIONS)
     fill(cluster, "list", 60_000)
     done = threading.Event()
 

@@ -117,5 +117,5 @@ impl Member {
 
 /// Bulk removals cause at most one flush in this time.
 const FREE_EVERY: Time = Time::from_secs(1);
-/// A restart repeats the row changes since the last flush. This many take about two seconds.
+/// A restart repeats the row changes since the last flush. This many take a few seconds.
 const DIRTY_CHANGES_MAX: u64 = 1_500_000;

@@ -64,15 +64,15 @@ def test_a_transaction_across_homes_is_refused(cluster: Cluster) -> None:
 @pytest.mark.parametrize(
     ("error", "command"),
     [
-        ("no region mars", "table create lost --home mars"),
+        ("mars is not a region", "table create lost --home mars"),
         ("does not specify the home region", "table create lost --writers home"),
         ("cannot be used with", f"table create lost --home {HOME} --writers any"),
         ("strong needs a primary", "table create lost --writers any --read strong"),
         ("only a table with a home", "table create lost --writers any --failover auto"),
-        ("no region mars", f"table create lost --home {HOME} --successors mars"),
+        ("mars is not a region", f"table create lost --home {HOME} --successors mars"),
         ("cannot be used with", f"table create lost --home {HOME} --failover manual --successors {WEST}"),
         ("unknown setting", f"table create lost --home {HOME} --failover soon"),
-        ("no region mars", "home move users --to mars"),
+        ("mars is not a region", "home move users --to mars"),
         ("no table", f"home move lost --to {HOME}"),
         ("is reachable", f"home take users --from {HOME} --to {WEST}"),
         ("no table", f"home take lost --to {WEST}"),

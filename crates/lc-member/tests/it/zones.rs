@@ -63,7 +63,7 @@ fn a_write_that_no_other_zone_has_in_time_says_how_many_have_it() {
     let [(_, Settled::NotHeld(error, delivered))] = settled.as_slice() else { panic!("one write is settled") };
     assert!(matches!(error, Error::NoAck { have: 1, need: 2, .. }), "{error}");
     assert_eq!((&delivered.regions, delivered.copies), (&vec![NodeId(1)], 1));
-    assert!(error.to_string().starts_with("1 of the 2 zones that zones(2) requires"), "{error}");
+    assert!(error.to_string().starts_with("1 of the 2 zones that ack=zones(2) requires"), "{error}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! TLS for the doors: encrypts clients' connections when a node listens beyond loopback.
 //!
-//! Listeners accept only TLS 1.3, as links do. It is implemented here so that no door depends on the TLS library.
+//! Listeners accept only TLS 1.3, as links do. It is implemented here so that no listener depends on the TLS library.
 
 use std::io;
 use std::path::Path;

@@ -53,12 +53,12 @@ impl FlushWish {
 impl Member {
     /// Makes the next flush begin soon, however few rows it has. Rows that change without an entry are then no older in the store than in memory.
     pub fn ask_flush(&mut self) {
-        self.upkeep.flushes.overrides = FlushWish::Asked;
+        self.upkeep.flushes.wish = FlushWish::Asked;
     }
 
     /// Whether the flush that was asked for has succeeded.
     pub fn is_flushed_as_asked(&self) -> bool {
-        match self.upkeep.flushes.overrides {
+        match self.upkeep.flushes.wish {
             FlushWish::No => true,
             FlushWish::Asked => false,
             FlushWish::Begun(succeeded) => self.counters.flushes > succeeded,

@@ -17,7 +17,7 @@ pub(crate) struct Flushes {
     /// When the last flush began that freed rows of a bulk removal.
     freed_at: Option<Time>,
     /// The flush that a backup needs before it begins.
-    pub(crate) overrides: FlushWish,
+    pub(crate) wish: FlushWish,
 }
 
 impl Member {
@@ -31,7 +31,7 @@ impl Member {
             || self.upkeep.retention.wants_flush(self.write_path.journal.appended())
             || self.state_transfer.wants_flush()
             || self.disk_repair_wants_flush()
-            || self.upkeep.flushes.overrides == FlushWish::Asked;
+            || self.upkeep.flushes.wish == FlushWish::Asked;
         // A restart must not begin from rows with half of an entry applied. The journal has the whole entry.
         if self.upkeep.flushes.under_way || self.health.writable().is_err() {
             return None;
@@ -46,7 +46,7 @@ impl Member {
         let standing = self.standing();
         let job = self.records.table.begin_flush(standing.clone())?;
         if !again {
-            self.upkeep.flushes.overrides.begins(self.counters.flushes);
+            self.upkeep.flushes.wish.begins(self.counters.flushes);
             self.upkeep.retention.flush_begins(standing.position);
             self.state_transfer.flush_begins();
             if self.records.is_digest_pending() {

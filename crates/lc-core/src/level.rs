@@ -28,6 +28,8 @@ impl Level {
     /// A primary can hand over its tables and take them back, forwarded writes are ordered and can be relayed, and a table can
     /// claim keys that begin with its name in braces.
     pub const HANDOVER: Level = Level(12);
+    /// Tables can have `writers=consensus` and read leases, and a transaction can lock keys at several primaries.
+    pub const CONSENSUS: Level = Level(13);
     /// The highest level that this release reads, and the newest link version that it speaks.
-    pub const NEWEST: Level = Level::HANDOVER;
+    pub const NEWEST: Level = Level::CONSENSUS;
 }

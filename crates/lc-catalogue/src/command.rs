@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Ack, Failback, Failover, Policy, PolicyChange, PrimaryStep, Writers};
+use lc_policy::{Ack, Failback, Failover, Home, Policy, PolicyChange, PrimaryStep, Writers};
 use serde::{Deserialize, Serialize};
 
 use crate::{ClusterId, Coordinates, Secret, TokenHash};
@@ -236,6 +236,12 @@ impl Change {
             _ => zoned(matches!(ack, Some(Ack::Zones(_)))),
         };
         match self {
+            Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
+                if policy.consensus =>
+            {
+                Level::CONSENSUS
+            }
+            Change::AlterTable { alteration: Alteration::Change(change), .. } if change.consensus => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
                 if policy.failback != Failback::Manual || policy.hash_tags =>
@@ -349,10 +355,10 @@ pub enum Alteration {
 }
 
 impl Alteration {
-    /// Whether it says who decides, be it as before.
+    /// Whether it sets the table's home or removes it, even if that changes nothing.
     pub(crate) fn names_writers(&self) -> bool {
         match self {
-            Alteration::Change(change) => change.writers.is_some(),
+            Alteration::Change(change) => change.writers.as_ref().is_some_and(|to| *to != Writers::Home(Home::Unsaid)),
             Alteration::Replace(_) => true,
         }
     }

@@ -123,6 +123,8 @@ pub(crate) struct Dials {
     pub ack: Ack,
     wait_ms: u64,
     pub ack_timeout_ms: u64,
+    /// The fewest regions that a consensus table among the tables accepts for a write; 0 if there is none.
+    commit_regions: usize,
     /// The largest number of regions that any of the tables has.
     regions: usize,
     /// The regions that have all the keys.
@@ -156,6 +158,7 @@ impl Dials {
             ack: policy.ack,
             wait_ms: policy.wait_ms,
             ack_timeout_ms: policy.ack_timeout_ms,
+            commit_regions: if policy.consensus { Ack::Majority.needed(regions) } else { 0 },
             regions,
             has_neighbours: false,
         }
@@ -168,6 +171,7 @@ impl Dials {
         if strictness(other.read) > strictness(self.read) {
             (self.read, self.wait_ms) = (other.read, other.wait_ms);
         }
+        self.commit_regions = self.commit_regions.max(other.commit_regions);
         self.regions = self.regions.max(other.regions);
         self.among = match (self.among.take(), &other.among) {
             (Some(these), Some(those)) => Some(these.iter().filter(|name| those.contains(name)).cloned().collect()),
@@ -195,6 +199,13 @@ impl Dials {
             return Err(Error::caller(format!(
                 "ack={} needs {needed} regions, but there are only {}; use all, majority, or regions(n) with n up to {}",
                 self.ack, self.regions, self.regions
+            )));
+        }
+        if needed < self.commit_regions {
+            return Err(Error::caller(format!(
+                "ack={} is too weak for a table with writers=consensus, which commits each write in {} regions; the \
+                    write was not applied, use ack=majority or ack=all",
+                self.ack, self.commit_regions
             )));
         }
         if needed > self.common().max(1) {

@@ -92,12 +92,12 @@ fn kept(plan: &Plan, table: &Table, distances: &Distances) -> (Choice, Vec<NotYe
         let better = table.exact && plan.regions.len() > 2 && table.preset.is_none();
         return (wanted.clone(), if better { refused("external", wanted.preset, topology) } else { Vec::new() });
     };
-    let nearest = nearest(wanted.preset, topology);
+    let nearest = nearest(wanted.preset, &topology.clone().within(wanted.dials.placement.as_ref()));
     let not_yet =
         NotYet { preset: wanted.preset.name, reason: refusal.reason, why: refusal.why, nearest: nearest.name };
     let instead = Table { preset: Some(nearest), ..table.clone() };
     let mut choice = choice(plan, &instead, distances);
-    choice.why[0] = format!("the closest match to {}, which this release does not support", wanted.preset.name);
+    choice.why[0] = format!("the closest match to {}, which these regions cannot support", wanted.preset.name);
     (choice, vec![not_yet])
 }
 
@@ -194,11 +194,13 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_preset_is_not_yet_and_the_nearest_one_is_declared() {
+    fn a_consensus_table_gets_a_home_and_needs_three_regions() {
         let (advice, _) = of("preset = \"External\"");
-        let not_yet = &advice.not_yet[0];
-        assert_eq!((not_yet.preset, not_yet.why, not_yet.nearest), ("external", Why::NotYet, "synchronous"));
-        assert_eq!(advice.create, "lightcone table create orders --preset synchronous --home us-east");
+        assert_eq!(advice.create, "lightcone table create orders --preset external --home us-east");
+        assert!(advice.policy.consensus && advice.not_yet.is_empty());
+        let (advice, _) = of("preset = \"external\"\nstays_in = [\"eu-west\", \"us-east\"]");
+        assert_eq!((advice.not_yet[0].preset, advice.not_yet[0].why), ("external", Why::Contradiction));
+        assert!(!advice.policy.consensus);
     }
 
     #[test]

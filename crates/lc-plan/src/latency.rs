@@ -138,7 +138,7 @@ fn at_home(policy: &Policy) -> Policy {
             let read = if read == Read::Strong { Read::Session } else { read };
             Policy { writers: Writers::Any, read, ..policy.clone() }
         }
-        (Writers::Home(Home::Region(_)) | Writers::Any | Writers::Consensus, _) => policy.clone(),
+        (Writers::Home(Home::Region(_)) | Writers::Any, _) => policy.clone(),
     }
 }
 

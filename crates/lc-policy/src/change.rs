@@ -9,13 +9,17 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Spanned;
 
 use crate::given::Given;
-use crate::{Ack, Dial, Drain, Error, Failback, Failover, Placement, Policy, Read, Writers, hash_tags, merge_text};
+use crate::{
+    Ack, Dial, Drain, Error, Failback, Failover, Home, Placement, Policy, Read, Writers, hash_tags, merge_text,
+};
 
 /// The dials to turn; `None` leaves one as it is. As JSON or TOML: an object of the dials that it names.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PolicyChange {
     /// Where a write may be decided.
     pub writers: Option<Writers>,
+    /// Whether `writers` was given as `consensus`.
+    pub consensus: bool,
     /// The regions that hold a write before the client hears OK.
     pub ack: Option<Ack>,
     /// The rule that merges concurrent writes.
@@ -81,8 +85,17 @@ impl PolicyChange {
     }
 
     /// The policy with these dials turned.
+    ///
+    /// `writers=home(REGION)` only moves a consensus table. `writers=home` and `writers=consensus` without a region
+    /// switch between the two kinds of table, and keep the home.
     pub fn apply(&self, to: &Policy) -> Policy {
-        let writers = self.writers.clone().unwrap_or_else(|| to.writers.clone());
+        let (writers, consensus) = match &self.writers {
+            None => (to.writers.clone(), to.consensus),
+            Some(Writers::Any) => (Writers::Any, false),
+            Some(_) if self.keeps_home_of(to) => (to.writers.clone(), self.consensus),
+            Some(home) => (home.clone(), self.consensus || to.consensus),
+        };
+        let to = &if consensus && !to.consensus { to.with_consensus_defaults() } else { to.clone() };
         // Without a home there is none to be lost.
         let has_home = matches!(writers, Writers::Home(_));
         let kept = || if has_home { to.failover.clone() } else { Failover::Manual };
@@ -91,6 +104,7 @@ impl PolicyChange {
             failback: self.failback.unwrap_or(if has_home { to.failback } else { Failback::Manual }),
             hash_tags: self.hash_tags.unwrap_or(to.hash_tags),
             writers,
+            consensus,
             ack: self.ack.unwrap_or(to.ack),
             merge: self.merge.clone().unwrap_or_else(|| to.merge.clone()),
             placement: self.placement.clone().unwrap_or_else(|| to.placement.clone()),
@@ -100,6 +114,13 @@ impl PolicyChange {
             ack_timeout_ms: self.ack_timeout_ms.unwrap_or(to.ack_timeout_ms),
             wait_ms: self.wait_ms.unwrap_or(to.wait_ms),
         }
+    }
+
+    /// Whether the change only switches between `home` and `consensus`, so that the table keeps its home.
+    pub fn keeps_home_of(&self, policy: &Policy) -> bool {
+        self.writers == Some(Writers::Home(Home::Unsaid))
+            && policy.writers != Writers::Any
+            && (self.consensus || policy.consensus)
     }
 
     /// Whether the change names no dial.
@@ -147,7 +168,10 @@ impl PolicyChange {
             given.number(dial, least, most)
         };
         match dial {
-            Dial::Writers => self.writers = Some(given.text(dial)?.parse()?),
+            Dial::Writers => {
+                let (writers, consensus) = Writers::parse(given.text(dial)?)?;
+                (self.writers, self.consensus) = (Some(writers), consensus);
+            }
             Dial::Ack => self.ack = Some(given.text(dial)?.parse()?),
             Dial::Merge => self.merge = Some(merge_text::parse(given.text(dial)?)?),
             Dial::Placement => self.placement = Some(given.placement()?),

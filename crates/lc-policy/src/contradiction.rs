@@ -7,7 +7,7 @@ use crate::explanation::latencies::{light_to_all, read_floor_ms, write_floor_ms}
 use crate::read::BOUND_MS_MAX;
 use crate::suggestion::{nearest_name, suggestion};
 use crate::text::clipped;
-use crate::{Ack, Dial, Failback, Failover, Home, Placement, Policy, Read, Topology, Why, Writers, change};
+use crate::{Ack, Dial, Failback, Failover, Home, Placement, Policy, Read, Topology, Why, Writers, change, consensus};
 
 /// A rule that a policy breaks.
 pub(crate) struct Problem {
@@ -21,7 +21,7 @@ pub(crate) struct Problem {
 type Rule = fn(&Policy, &Topology) -> Option<Problem>;
 
 /// The first rule that the policy breaks. Placement rules stand first, because the number of regions decides the next
-/// ones. A policy that only lacks a feature not built yet is reported after one that can never work.
+/// ones.
 pub(crate) fn first_problem(policy: &Policy, topology: &Topology) -> Option<Problem> {
     RULES.iter().find_map(|rule| rule(policy, topology))
 }
@@ -30,13 +30,15 @@ const RULES: &[Rule] = &[
     placement_names_a_region,
     placement_names_each_once,
     placement_names_what_exists,
+    consensus::has_three_regions,
     a_home_is_said,
     a_home_holds_the_table,
     a_bound_is_in_range,
+    consensus::commits_by_majority,
+    consensus::fails_over,
     ack_counts_the_primary,
     ack_finds_enough_regions,
     ack_finds_enough_zones,
-    ack_of_consensus_is_a_majority,
     read_counts_the_asked,
     read_finds_enough_regions,
     a_read_is_no_fresher_than_news,
@@ -46,15 +48,10 @@ const RULES: &[Rule] = &[
     failback_needs_a_home,
     a_write_waits_long_enough,
     a_read_waits_long_enough,
-    one_primary_exists,
 ];
 
-fn contradiction(dial: Dial, reason: String, instead: Policy) -> Option<Problem> {
+pub(crate) fn contradiction(dial: Dial, reason: String, instead: Policy) -> Option<Problem> {
     Some(Problem { dial, reason, why: Why::Contradiction, instead })
-}
-
-fn not_yet(dial: Dial, reason: String, instead: Policy) -> Option<Problem> {
-    Some(Problem { dial, reason, why: Why::NotYet, instead })
 }
 
 fn named(policy: &Policy) -> Option<&Vec<String>> {
@@ -117,7 +114,7 @@ fn a_home_is_said(policy: &Policy, topology: &Topology) -> Option<Problem> {
         region named in each key, or home(hash) to spread keys over all regions";
     let instead = match policy.regions(topology).first() {
         Some(first) => homed(policy, Home::Region(first.name.clone())),
-        None => Policy { writers: Writers::Any, ..policy.clone() },
+        None => Policy { writers: Writers::Any, consensus: false, ..policy.clone() },
     };
     contradiction(Dial::Writers, reason.to_owned(), instead)
 }
@@ -128,7 +125,7 @@ fn a_home_holds_the_table(policy: &Policy, topology: &Topology) -> Option<Proble
     let stranger = home.named().iter().find(|name| !holders.contains(&name.as_str()))?;
     let near = nearest_name(stranger, holders.iter().copied()).or(holders.first().copied());
     let instead = match (near, home) {
-        (None, _) => Policy { writers: Writers::Any, ..policy.clone() },
+        (None, _) => Policy { writers: Writers::Any, consensus: false, ..policy.clone() },
         (Some(_), Home::Hash(_)) => homed(policy, Home::Hash(holders.iter().map(|&name| name.to_owned()).collect())),
         (Some(near), _) => homed(policy, Home::Region(near.to_owned())),
     };
@@ -203,19 +200,6 @@ fn ack_finds_enough_zones(policy: &Policy, topology: &Topology) -> Option<Proble
         (most, _) => Ack::Zones(narrow(most)),
     };
     contradiction(Dial::Ack, reason, Policy { ack, ..policy.clone() })
-}
-
-fn ack_of_consensus_is_a_majority(policy: &Policy, topology: &Topology) -> Option<Problem> {
-    let count = policy.region_count(topology);
-    let fewer = policy.writers == Writers::Consensus && policy.ack.needed(count) < Ack::Majority.needed(count);
-    let reason = || {
-        format!(
-            "writers=consensus commits a write once {} of {count} regions have it, so it cannot be acknowledged earlier",
-            Ack::Majority.needed(count)
-        )
-    };
-    let instead = || Policy { ack: Ack::Majority, ..policy.clone() };
-    fewer.then(|| contradiction(Dial::Ack, reason(), instead()))?
 }
 
 fn read_counts_the_asked(policy: &Policy, _: &Topology) -> Option<Problem> {
@@ -340,15 +324,6 @@ fn a_read_waits_long_enough(policy: &Policy, topology: &Topology) -> Option<Prob
     };
     let instead = || Policy { wait_ms: practical(least, change::bounds(Dial::WaitMs).1), ..policy.clone() };
     (policy.wait_ms < least).then(|| contradiction(Dial::WaitMs, reason(), instead()))?
-}
-
-fn one_primary_exists(policy: &Policy, _: &Topology) -> Option<Problem> {
-    if policy.writers != Writers::Consensus {
-        return None;
-    }
-    let instead = Policy { writers: Writers::Any, ..policy.clone() };
-    let reason = "not yet: consensus for tables is not implemented";
-    not_yet(Dial::Writers, reason.to_owned(), instead)
 }
 
 /// The region for which a floor is highest, and the floor in whole ms.

@@ -190,6 +190,10 @@ fn decides(policy: &Policy, topology: &Topology) -> String {
                 );
             }
             let lost = match &policy.failover {
+                _ if policy.consensus => {
+                    "a majority of regions commits each write; if the primary fails, another region takes over \
+                    within seconds, and no write is stranded"
+                }
                 Failover::Manual => "if it fails, writes are unavailable until an operator fails over",
                 Failover::Auto(_) if topology.regions.len() < REGIONS_FOR_FAILOVER && topology.allows_failover() => {
                     "if its primary fails, another node takes over within seconds, provided that most nodes are up"
@@ -198,7 +202,6 @@ fn decides(policy: &Policy, topology: &Topology) -> String {
             };
             format!("{who}; the other regions forward writes to it; {lost}")
         }
-        Writers::Consensus => "a majority of the table's regions".to_owned(),
     }
 }
 
@@ -212,7 +215,6 @@ fn failures_write(policy: &Policy, counts: &Counts) -> usize {
             let acknowledged = counts.regions.saturating_sub(counts.acks);
             (counts.cluster.saturating_sub(1) / 2).min(without_loss).min(acknowledged)
         }
-        Writers::Consensus => counts.regions.saturating_sub(counts.acks.max(counts.regions / 2 + 1)),
     }
 }
 
@@ -243,7 +245,6 @@ fn write_waits(policy: &Policy, counts: &Counts) -> String {
     match policy.writers {
         Writers::Any => acks,
         Writers::Home(_) => format!("1 round trip to the home region (none from within it), and from there {acks}"),
-        Writers::Consensus => format!("1 round trip to the leader, and from there {acks}"),
     }
 }
 

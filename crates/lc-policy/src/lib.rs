@@ -8,6 +8,7 @@
 
 mod ack;
 mod change;
+mod consensus;
 mod contradiction;
 mod dial;
 mod drain;

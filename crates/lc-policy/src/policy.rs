@@ -16,6 +16,8 @@ use crate::{
 pub struct Policy {
     /// Where a write may be decided.
     pub writers: Writers,
+    /// True for `writers=consensus`: a table with a home whose every write is committed by a majority of regions.
+    pub consensus: bool,
     /// The regions that hold a write before the client hears OK.
     pub ack: Ack,
     /// The rule that merges concurrent writes.
@@ -44,6 +46,7 @@ impl Default for Policy {
     fn default() -> Policy {
         Policy {
             writers: Writers::default(),
+            consensus: false,
             ack: Ack::default(),
             merge: Merge::default(),
             placement: Placement::default(),
@@ -88,7 +91,7 @@ impl Policy {
     /// One dial's setting in words, as [`PolicyChange::set`] takes it.
     pub fn setting(&self, dial: Dial) -> String {
         match dial {
-            Dial::Writers => self.writers.to_string(),
+            Dial::Writers => self.writers.print(self.consensus),
             Dial::Ack => self.ack.to_string(),
             Dial::Merge => merge_text::print(&self.merge),
             Dial::Placement => self.placement.to_string(),
@@ -106,7 +109,7 @@ impl Policy {
     /// Whether the dial stands in documents and JSON. Earlier releases do not know `failover`, `failback` and `hash_tags`, so their defaults are left out.
     fn says(&self, dial: Dial) -> bool {
         match dial {
-            Dial::Failover => self.failover != Failover::Manual,
+            Dial::Failover => self.failover != Failover::Manual || self.consensus,
             Dial::Failback => self.failback != Failback::Manual,
             Dial::HashTags => self.hash_tags,
             _ => true,

@@ -235,26 +235,13 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_consensus_is_not_offered_yet() {
+    fn only_consensus_needs_three_regions() {
         // Without regions there is no home.
         for topology in clusters().skip(1) {
-            let offered = Preset::ALL.iter().filter(|preset| preset.is_available(&topology));
-            let offered: Vec<&str> = offered.map(|preset| preset.name).collect();
-            assert_eq!(
-                offered,
-                [
-                    "full-geode",
-                    "crdt",
-                    "siblings",
-                    "leaderless",
-                    "active-passive",
-                    "home-region",
-                    "partitioned",
-                    "synchronous"
-                ],
-                "{} regions",
-                topology.regions.len()
-            );
+            for preset in Preset::ALL {
+                let (count, needs_three) = (topology.regions.len(), preset.writers.starts_with("consensus"));
+                assert_eq!(preset.is_available(&topology), count >= 3 || !needs_three, "{} in {count}", preset.name);
+            }
         }
     }
 
@@ -279,13 +266,13 @@ mod tests {
 
     #[test]
     fn an_offer_says_why_not() {
-        let topology = clusters().nth(3).expect("made");
+        let topology = clusters().nth(2).expect("made");
         let offer = Preset::named("external").expect("known").offer(&topology);
-        assert_eq!((offer.available, offer.why), (false, Some(Why::NotYet)));
+        assert_eq!((offer.available, offer.why), (false, Some(Why::Contradiction)));
         assert_eq!(
-            offer.refusal.expect("not yet"),
-            "writers=consensus: not yet: consensus for tables is not implemented; the nearest valid setting is \
-                writers=any, read=quorum(2)"
+            offer.refusal.expect("two regions"),
+            "writers=consensus(region-0): needs 3 regions, so that a majority remains when one fails, but the table has \
+                2; the nearest valid setting is writers=home(region-0), failover=manual"
         );
         let error = Preset::named("leaderles").expect_err("a slip").to_string();
         assert!(

@@ -1,4 +1,4 @@
-//! Where a write may be decided.
+//! Where a write may be executed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +8,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::text::{self, Words};
 use crate::{Dial, Error, Home};
 
-/// The `writers` dial. As text: `any`, `home(eu-west)`, `consensus`.
+/// The `writers` dial. As text: `any`, `home(eu-west)`.
+///
+/// `consensus(eu-west)` is a home as well, together with [`crate::Policy::consensus`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Writers {
     /// In every region.
@@ -16,8 +18,29 @@ pub enum Writers {
     Any,
     /// In the record's home region.
     Home(Home),
-    /// By a majority of regions.
-    Consensus,
+}
+
+impl Writers {
+    /// Parses the dial. The flag is true for `consensus` and `consensus(HOME)`.
+    pub(crate) fn parse(text: &str) -> Result<(Writers, bool), Error> {
+        let words = Words::of(Dial::Writers, text)?;
+        let home = || words.argument.map_or(Ok(Home::Unsaid), |home| Home::parse(&words, home)).map(Writers::Home);
+        match (words.word.as_str(), words.argument) {
+            ("any", None) => Ok((Writers::Any, false)),
+            ("home", _) => Ok((home()?, false)),
+            ("consensus", _) => Ok((home()?, true)),
+            _ => Err(words.unknown(&["any", "home(eu-west)", "consensus"])),
+        }
+    }
+
+    /// The text that [`Writers::parse`] reads as these values.
+    pub(crate) fn print(&self, consensus: bool) -> String {
+        match self {
+            Writers::Home(Home::Unsaid) if consensus => "consensus".to_owned(),
+            Writers::Home(home) if consensus => format!("consensus({home})"),
+            _ => self.to_string(),
+        }
+    }
 }
 
 impl fmt::Display for Writers {
@@ -26,7 +49,6 @@ impl fmt::Display for Writers {
             Writers::Any => f.write_str("any"),
             Writers::Home(Home::Unsaid) => f.write_str("home"),
             Writers::Home(home) => write!(f, "home({home})"),
-            Writers::Consensus => f.write_str("consensus"),
         }
     }
 }
@@ -35,14 +57,7 @@ impl FromStr for Writers {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Writers, Error> {
-        let words = Words::of(Dial::Writers, text)?;
-        match (words.word.as_str(), words.argument) {
-            ("any", None) => Ok(Writers::Any),
-            ("home", None) => Ok(Writers::Home(Home::Unsaid)),
-            ("home", Some(home)) => Home::parse(&words, home).map(Writers::Home),
-            ("consensus", None) => Ok(Writers::Consensus),
-            _ => Err(words.unknown(&["any", "home(eu-west)", "consensus"])),
-        }
+        Writers::parse(text).map(|(writers, _)| writers)
     }
 }
 
@@ -73,7 +88,9 @@ mod tests {
             Home::Hash(Vec::new()),
             Home::Hash(names()),
         ];
-        for writers in homes.map(Writers::Home).into_iter().chain([Writers::Any, Writers::Consensus]) {
+        for writers in homes.map(Writers::Home).into_iter().chain([Writers::Any]) {
+            let consensus = writers != Writers::Any;
+            assert_eq!(Writers::parse(&writers.print(consensus)), Ok((writers.clone(), consensus)));
             assert_eq!(writers.to_string().parse(), Ok(writers));
         }
     }

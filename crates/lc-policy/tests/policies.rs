@@ -45,7 +45,7 @@ fn golden(name: &str, text: &str) {
 }
 
 const SETTINGS: [(Dial, &[&str]); 5] = [
-    (Dial::Writers, &["any", "home(eu-west)", "consensus"]),
+    (Dial::Writers, &["any", "home(eu-west)", "consensus(eu-west)"]),
     (Dial::Ack, &["local", "regions(1)", "regions(2)", "regions(3)", "regions(4)", "majority", "all"]),
     (Dial::Merge, &["typed", "lww", "siblings", "max", "min", "union", "json(qty:max)"]),
     (
@@ -81,7 +81,7 @@ fn verdict(words: &[(&str, &str)], topology: &Topology) -> String {
 #[test]
 fn every_pair_of_dials_is_kept_or_refused_as_listed() {
     let topology = three_regions();
-    let mut text = "Pairs of dials in a cluster of three regions, the other dials at their defaults; consensus with ack=majority.\n".to_owned();
+    let mut text = "Pairs of dials in a cluster of three regions, the other dials at their defaults.\n".to_owned();
     for (at, (down, rows)) in SETTINGS.iter().enumerate() {
         for (across, columns) in &SETTINGS[at + 1..] {
             let width = columns.iter().map(|column| column.len()).max().unwrap_or(0).max(17);
@@ -94,10 +94,7 @@ fn every_pair_of_dials_is_kept_or_refused_as_listed() {
             for row in *rows {
                 write!(text, "\n{row:<30}").expect("to a string");
                 for column in *columns {
-                    let mut words = vec![(down.name(), *row), (across.name(), *column)];
-                    if *row == "consensus" && *across != Dial::Ack {
-                        words.push(("ack", "majority"));
-                    }
+                    let words = [(down.name(), *row), (across.name(), *column)];
                     let verdict = verdict(&words, &topology);
                     write!(text, "  {verdict:<width$}").expect("to a string");
                 }
@@ -218,14 +215,19 @@ const REFUSALS: &[(&str, &str)] = &[
             eu-west, ap-northeast; the nearest valid setting is writers=home(eu-west)",
     ),
     (
-        "writers=consensus",
-        "ack=local: writers=consensus commits a write once 2 of 3 regions have it, so it cannot be acknowledged \
-            earlier; the nearest valid setting is writers=any, ack=majority",
+        "writers=consensus(eu-west) ack=regions(2)",
+        "ack=regions(2): writers=consensus commits a write once a majority of the table's regions has it, however many \
+            regions join later; for another ack, also set writers=home; the nearest valid setting is ack=majority",
     ),
     (
-        "writers=consensus ack=majority read=strong",
-        "writers=consensus: not yet: consensus for tables is not implemented; the nearest valid setting is \
-            writers=any, read=quorum(2)",
+        "writers=consensus(eu-west) failover=manual",
+        "failover=manual: writers=consensus replaces a failed primary automatically; for manual failover, also set \
+            writers=home; the nearest valid setting is failover=auto",
+    ),
+    (
+        "writers=consensus(eu-west) placement=eu-west,us-east",
+        "writers=consensus(eu-west): needs 3 regions, so that a majority remains when one fails, but the table has 2; \
+            the nearest valid setting is writers=home(eu-west)",
     ),
     (
         "read=bounded(50ms)",
@@ -312,7 +314,7 @@ const EXPLAINED: &[&str] = &[
     "placement=eu-west",
     "read=quorum(3) merge=union",
     "writers=home(eu-west) ack=majority read=bounded(5s)",
-    "writers=consensus ack=majority read=strong",
+    "writers=consensus(eu-west)",
 ];
 
 #[test]
@@ -455,7 +457,8 @@ fn every_preset_that_is_offered_is_explained_without_a_warning() {
             format!("{} {}", preset.name, explanation.pacelc)
         })
         .collect();
-    let others = ["active-passive PC/EL", "home-region PC/EL", "partitioned PA/EC", "synchronous PC/EC"];
+    let others =
+        ["active-passive PC/EL", "home-region PC/EL", "partitioned PA/EC", "external PC/EC", "synchronous PC/EC"];
     assert_eq!(
         classes,
         [["full-geode PA/EL", "crdt PA/EL", "siblings PA/EL", "leaderless PC/EC"].as_slice(), &others].concat()

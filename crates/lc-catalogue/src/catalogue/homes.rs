@@ -157,6 +157,7 @@ impl Catalogue {
     pub(super) fn check_homes(&self, table: &str, policy: &Policy) -> Result<(), Refused> {
         let needs_lease = policy.failover.is_auto() || policy.read == Read::Strong;
         let (level, dial) = match &policy.writers {
+            _ if policy.consensus => (Level::CONSENSUS, "writers=consensus".to_owned()),
             _ if policy.hash_tags => (Level::HANDOVER, "hash_tags=on".to_owned()),
             _ if policy.failback != Failback::Manual => (Level::HANDOVER, format!("failback={}", policy.failback)),
             Writers::Home(_) if needs_lease && policy.read == Read::Strong => {
@@ -284,6 +285,28 @@ mod tests {
         assert!(matches!(apply(&mut catalogue, 23, dropped), Err(Refused::Policy { .. })));
         prepared(&mut catalogue, 24, &alter("orders", &[("writers", "any")], None)).expect("right");
         assert_eq!((primary(&catalogue, "orders:1"), catalogue.tables().floor(b"orders:1")), (None, None));
+    }
+
+    #[test]
+    fn a_consensus_table_needs_its_level_and_three_regions() {
+        let accounts = create("accounts", &[("writers", "consensus(oslo)")]);
+        let mut catalogue = cluster();
+        let early = prepared(&mut catalogue, 20, &accounts);
+        assert!(matches!(early, Err(Refused::Policy { not_yet: true, .. })), "{early:?}");
+        let nodes = [1, 2, 3].map(NodeId).to_vec();
+        apply(&mut catalogue, 21, Change::Level { level: Level::CONSENSUS.0, nodes }).expect("never refused");
+        prepared(&mut catalogue, 22, &accounts).expect("valid");
+        prepared(&mut catalogue, 23, &alter("accounts", &[("writers", "home(kyiv)")], None)).expect("a move");
+        assert!(catalogue.tables().named("accounts").expect("declared").policy.consensus);
+        assert_eq!((accounts.level(), catalogue.snapshot()[0]), (Level::CONSENSUS, 13));
+        assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue.clone()));
+        let removal = Change::RemoveRegion { region: "oslo".to_owned() };
+        let refused = apply(&mut catalogue, 24, removal.clone());
+        assert!(matches!(refused, Err(Refused::TableInTheWay { .. })), "{refused:?}");
+        // This needs no preparation, so it works while the region is down.
+        apply(&mut catalogue, 25, alter("accounts", &[("writers", "home")], None)).expect("the same primary");
+        apply(&mut catalogue, 26, removal).expect("a home table can have two regions");
+        assert_eq!(primary(&catalogue, "accounts:1"), Some((3, "kyiv".to_owned())));
     }
 
     #[test]

@@ -143,7 +143,7 @@ impl Catalogue {
         let (region, wanted) = (&self.node(id)?.region, usize::from(policy.ack.zones()));
         let decides = match &policy.writers {
             Writers::Home(home) => home.named().is_empty() || home.named().contains(region),
-            Writers::Any | Writers::Consensus => true,
+            Writers::Any => true,
         };
         if self.level() < Level::FAILOVER || !decides || !policy.placement.holds(region) {
             return None;

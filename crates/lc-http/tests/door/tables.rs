@@ -58,8 +58,8 @@ async fn a_table_that_is_widened_names_who_is_arriving_in_a_dry_run_too() {
 async fn a_promise_that_cannot_be_kept_is_refused_with_its_code() {
     let client = Client::of(Node::operated().await).await;
     let create = async |body| client.json("POST", "/v1/tables", &body).await;
-    let not_yet = create(json!({ "name": "a", "writers": "consensus" })).await;
-    assert_eq!((not_yet.status, not_yet.code().as_str()), (501, "not_yet"));
+    let too_few = create(json!({ "name": "a", "writers": "consensus" })).await;
+    assert_eq!((too_few.status, too_few.code().as_str()), (422, "refused"));
     let refused = create(json!({ "name": "a", "ack": "regions(9)" })).await;
     assert_eq!((refused.status, refused.code().as_str()), (422, "refused"));
     assert_eq!(create(json!({ "ack": "all" })).await.code(), "invalid_request");

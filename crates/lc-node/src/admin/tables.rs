@@ -111,6 +111,7 @@ impl Node {
         let topology = self.topology();
         let policy =
             if restored { dials.apply(&base) } else { self.with_failover(dials.apply(&base), &dials, &topology) };
+        let policy = policy.with_chosen_home(&topology, &self.config.region);
         policy.check(&topology)?;
         let change = Change::CreateTable { name: name.clone(), policy: policy.clone(), note };
         let foreseen = self.preview(&change)?;
@@ -177,21 +178,13 @@ impl Node {
         let note = body.text("note")?.unwrap_or_default();
         let preset = body.text("preset")?;
         let mut dials = body.change()?;
-        if dials.writers == Some(Writers::Home(Home::Unsaid)) {
-            // The region that is asked is meant.
-            dials.writers = Some(Writers::Home(Home::Region(self.config.region.clone())));
-        }
         let table = self.tables().named(name).cloned().ok_or_else(|| no_such_table(name, &self.tables()))?;
         let (current, from) = (&table.policy, Standing::of(&table));
         let base = preset.map(|preset| self.preset_of_table(&preset, &dials, from.wanted())).transpose()?;
-        let base = base.map(|base| Policy { hash_tags: current.hash_tags, ..base });
+        let base = base.map(|base| with_kept_dials(base, current));
         let wanted = Policy { placement: from.wanted().clone(), ..current.clone() };
         let topology = self.topology();
-        let mut policy = dials.apply(base.as_ref().unwrap_or(&wanted));
-        if !matches!(current.writers, Writers::Home(_)) {
-            policy = self.with_failover(policy, &dials, &topology);
-            dials.failover = Some(policy.failover.clone()).filter(|failover| failover.is_auto());
-        }
+        let policy = self.completed(&mut dials, base.as_ref().unwrap_or(&wanted), current, &topology);
         policy.check(&topology)?;
         let to = from.towards(&policy.placement, &topology);
         // Turning `hash_tags` on moves keys out of the default table.
@@ -207,7 +200,7 @@ impl Node {
             counts.collections = 0;
         }
         // Naming the home ends the table's temporary primaries, even if no dial changes.
-        let names_home = base.is_some() || dials.writers.is_some();
+        let names_home = base.is_some() || (dials.writers.is_some() && !dials.keeps_home_of(current));
         let temporary = if names_home { temporary_primaries(&self.tables(), Some(name)) } else { Vec::new() };
         let alteration = match base {
             Some(_) => Alteration::Replace(policy.clone()),
@@ -235,6 +228,23 @@ impl Node {
         shown["collapsed_keys"] = json!(collapsed);
         shown["removes_copies_in"] = moved.removed_json(&topology);
         Ok(shown)
+    }
+
+    /// Applies `dials` to `base`, and adds the home and the failover mode to `dials` where the request leaves them open.
+    fn completed(&self, dials: &mut PolicyChange, base: &Policy, current: &Policy, topology: &Topology) -> Policy {
+        if dials.writers == Some(Writers::Home(Home::Unsaid)) && !dials.consensus && !base.consensus {
+            // The region that is asked is meant.
+            dials.writers = Some(Writers::Home(Home::Region(self.config.region.clone())));
+        }
+        let mut policy = dials.apply(base).with_chosen_home(topology, &self.config.region);
+        if current.writers == Writers::Any {
+            policy = self.with_failover(policy, dials, topology);
+            dials.failover = Some(policy.failover.clone()).filter(|failover| failover.is_auto());
+            if policy.consensus {
+                dials.writers = Some(policy.writers.clone());
+            }
+        }
+        policy
     }
 
     /// Collapsed values are written by this node and not forwarded, so only the home region can collapse a home table.
@@ -411,6 +421,14 @@ impl Body {
     fn change(self) -> Result<PolicyChange, Refusal> {
         serde_json::from_value(Value::Object(self.0)).map_err(|error| Refusal::invalid(error.to_string()))
     }
+}
+
+/// A preset's dials for an existing table: it keeps its `hash_tags`, and its home if a consensus preset names none.
+fn with_kept_dials(preset: Policy, current: &Policy) -> Policy {
+    let keeps_home =
+        preset.consensus && preset.writers == Writers::Home(Home::Unsaid) && current.writers != Writers::Any;
+    let writers = if keeps_home { current.writers.clone() } else { preset.writers.clone() };
+    Policy { writers, hash_tags: current.hash_tags, ..preset }
 }
 
 fn version(version: &Version) -> Value {

@@ -59,7 +59,7 @@ fn wishes(policy: &Policy, regions: usize) -> String {
     let home = match &policy.writers {
         Writers::Home(Home::Region(home)) => format!("written_from = \"one-region\"\nhome = \"{home}\"\n"),
         Writers::Home(_) => "written_from = \"own-region\"\n".to_owned(),
-        Writers::Any | Writers::Consensus => String::new(),
+        Writers::Any => String::new(),
     };
     text += &home;
     if let Placement::Regions(names) = &policy.placement {

@@ -19,7 +19,7 @@ pub struct Exclusion {
 /// One exclusion for each of the five dials.
 pub(super) fn exclusions(policy: &Policy, not_held_in: &[String], arriving: &[String]) -> Vec<Exclusion> {
     let each = [
-        (Dial::Writers, by_writers(&policy.writers).to_owned()),
+        (Dial::Writers, by_writers(policy).to_owned()),
         (Dial::Ack, by_ack(policy.ack)),
         (Dial::Merge, by_merge(&policy.merge).to_owned()),
         (Dial::Placement, by_placement(&policy.placement, not_held_in, arriving)),
@@ -28,16 +28,16 @@ pub(super) fn exclusions(policy: &Policy, not_held_in: &[String], arriving: &[St
     each.into_iter().map(|(dial, excludes)| Exclusion { dial, setting: policy.setting(dial), excludes }).collect()
 }
 
-fn by_writers(writers: &Writers) -> &'static str {
-    match writers {
+fn by_writers(policy: &Policy) -> &'static str {
+    match policy.writers {
         Writers::Any => {
             "a single order of all writes: uniqueness and limits such as a non-negative stock cannot be \
             enforced across regions"
         }
-        Writers::Home(_) => "writes while the key's home region is unreachable",
-        Writers::Consensus => {
+        Writers::Home(_) if policy.consensus => {
             "writes without a majority of regions, and writes faster than a round trip to that majority"
         }
+        Writers::Home(_) => "writes while the key's home region is unreachable",
     }
 }
 

@@ -40,8 +40,8 @@ fn when_cut_off(policy: &Policy, counts: &Counts) -> String {
             format!("acknowledges writes only while it reaches {}", others(counts.acks - 1))
         }
         Writers::Any => "continues to write".to_owned(),
+        Writers::Home(_) if policy.consensus => "writes only while it reaches a majority of regions".to_owned(),
         Writers::Home(_) => "writes only keys whose home it is".to_owned(),
-        Writers::Consensus => "writes only while it reaches a majority of regions".to_owned(),
     };
     let reads = match policy.read {
         Read::Quorum(_) if counts.answers > 1 => format!("reads only while it reaches {}", others(counts.answers - 1)),

@@ -113,7 +113,6 @@ fn dials_that_these_regions_cannot_keep_are_refused_whatever_the_proposer_though
         (&[("read", "quorum(4)")], false),
         (&[("placement", "paris,rome")], false),
         (&[("placement", "paris,oslo"), ("ack", "regions(3)")], false),
-        (&[("writers", "consensus"), ("ack", "majority")], true),
         (&[("writers", "home")], true),
     ] {
         for change in [create("users", words), alter("carts", words, None), alter("default", words, None)] {

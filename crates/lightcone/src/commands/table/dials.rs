@@ -41,11 +41,16 @@ impl Policy {
             }
         }
         if let Some(home) = &options.home {
-            if let Some(writers) = options.writers.as_deref().filter(|writers| !writers.eq_ignore_ascii_case("home")) {
-                let why = format!("--home {home} cannot be used with --writers {writers}: it needs --writers home");
+            let kind = options.writers.as_deref().unwrap_or("home").to_ascii_lowercase();
+            if kind != "home" && kind != "consensus" {
+                let why =
+                    format!("--home {home} cannot be used with --writers {kind}: it needs --writers home or consensus");
                 return Err(Error::Usage(why));
             }
-            policy.insert("writers".to_owned(), json!(format!("home({home})")));
+            // A policy file may ask for consensus, too.
+            let given = policy.get("writers").and_then(Value::as_str);
+            let kind = if given.is_some_and(|given| given.starts_with("consensus")) { "consensus" } else { &kind };
+            policy.insert("writers".to_owned(), json!(format!("{kind}({home})")));
         }
         if let Some(names) = &options.successors {
             policy.insert("failover".to_owned(), json!(format!("auto({names})")));

@@ -132,7 +132,7 @@ fn job(told: &Value, dials: &Value) -> Option<String> {
 }
 
 fn has_home(dials: &Value) -> bool {
-    dials["writers"].as_str().is_some_and(|writers| writers.starts_with("home("))
+    dials["writers"].as_str().is_some_and(|writers| writers != "any")
 }
 
 fn concurrent(dials: &Value) -> Option<String> {

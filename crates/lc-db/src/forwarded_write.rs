@@ -252,7 +252,8 @@ fn queued(words: &[Bytes]) -> Result<Queued, Error> {
     }
 }
 
-/// The node that decides a write of these keys.
+/// The primary of these keys. It counts as changing while keys of one home have different primaries, because their
+/// tables return from a failover or a drill one by one.
 ///
 /// # Errors
 /// The keys have no home, or several.
@@ -261,6 +262,7 @@ pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>,
         return Ok(Primary::Anybody);
     }
     let mut first: Option<(&[u8], Primary<'a>)> = None;
+    let mut is_split = false;
     for key in keys {
         let primary = tables.primary(key).map_err(|why| no_home(key, &why))?;
         match &first {
@@ -270,6 +272,7 @@ pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>,
             Some((_, other)) if *other == Primary::Changing || primary == Primary::Changing => {
                 first = Some((key, Primary::Changing));
             }
+            Some((other, _)) if shared_home(tables, other, key).is_some() => is_split = true,
             Some((other, another)) => {
                 let [one, two] = [(*other, another), (*key, &primary)]
                     .map(|(key, primary)| format!("{} {}", shown(key), by(primary)));
@@ -279,7 +282,31 @@ pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>,
             }
         }
     }
-    Ok(first.map_or(Primary::Anybody, |(_, primary)| primary))
+    Ok(if is_split { Primary::Changing } else { first.map_or(Primary::Anybody, |(_, primary)| primary) })
+}
+
+fn shared_home(tables: &Tables, one: &[u8], other: &[u8]) -> Option<Vec<u8>> {
+    tables.declared_home(one).filter(|home| tables.declared_home(other).as_ref() == Some(home))
+}
+
+/// The error for keys of one home that still have different primaries when their write times out.
+pub fn split_home(tables: &Tables, keys: &[&[u8]]) -> Option<Error> {
+    let (first, rest) = keys.split_first()?;
+    let region_of = |key: &[u8]| match tables.primary(key) {
+        Ok(Primary::Node(node, region)) => Some((node, region)),
+        _ => None,
+    };
+    let one = region_of(first)?;
+    let (key, other) = rest.iter().find_map(|key| Some((key, region_of(key).filter(|other| *other != one)?)))?;
+    let home = String::from_utf8_lossy(&shared_home(tables, first, key)?).into_owned();
+    Some(Error::NoHome(format!(
+        "tables {} and {} share the home {home}, but since a failover their primaries are in {} and {}; the command \
+         was not executed, return both tables to their home with `lightcone home move`",
+        tables.of_key(first).name,
+        tables.of_key(key).name,
+        one.1,
+        other.1
+    )))
 }
 
 /// Whether writes of these keys go to another node than `me`, or wait until it is clear which one decides.
@@ -332,3 +359,53 @@ fn shown(key: &[u8]) -> String {
 }
 
 const SHOWN_CHARS: usize = 60;
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use lc_core::NodeId;
+    use lc_policy::{Homes, Policy, Primary, Table, Tables};
+
+    use super::{primary_of, split_home};
+    use crate::Error;
+
+    /// Oslo is back after a failover. It has `stock` again, while Rome still has `orders` and Oslo's users.
+    fn during_failback() -> Tables {
+        let table = |(name, home): (&str, &str)| {
+            let policy = Policy::from_words([("writers", format!("home({home})").as_str())]).expect("valid");
+            Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None }
+        };
+        let tables = [("stock", "oslo"), ("orders", "rome"), ("users", "segment(2)"), ("sales", "rome")].map(table);
+        let homes = Homes {
+            nodes: BTreeMap::from([("oslo".into(), NodeId(1)), ("rome".into(), NodeId(2))]),
+            declared: BTreeMap::from([("orders".into(), vec!["oslo".into()])]),
+            heirs: BTreeMap::from([("users".into(), BTreeMap::from([("oslo".into(), "rome".into())]))]),
+            ..Homes::default()
+        };
+        Tables::new(1, tables.into()).decided_by(homes)
+    }
+
+    fn keys(text: &str) -> Vec<&[u8]> {
+        text.split(' ').map(str::as_bytes).collect()
+    }
+
+    #[test]
+    fn keys_of_one_home_wait_while_their_primaries_differ() {
+        let tables = during_failback();
+        for text in ["stock:1 orders:1", "orders:1 stock:1 orders:2", "stock:1 users:oslo:1"] {
+            assert_eq!(primary_of(&tables, &keys(text)), Ok(Primary::Changing), "{text}");
+            let error = split_home(&tables, &keys(text)).expect(text).to_string();
+            assert!(error.contains("share the home oslo"), "{error}");
+        }
+        assert_eq!(primary_of(&tables, &keys("orders:1 users:oslo:1")), Ok(Primary::Node(NodeId(2), "rome")));
+    }
+
+    #[test]
+    fn keys_of_different_homes_are_refused_at_once() {
+        let tables = during_failback();
+        for text in ["stock:1 sales:1", "stock:1 users:rome:1", "stock:1 orders:1 sales:1", "stock:1 any:1"] {
+            assert!(matches!(primary_of(&tables, &keys(text)), Err(Error::CrossHome(_))), "{text}");
+        }
+    }
+}

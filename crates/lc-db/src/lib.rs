@@ -46,7 +46,7 @@ pub use consistency::{AckRequirement, Among, ConsistencyOverride, ReadRequiremen
 pub use context::Context;
 pub use credential::Credential;
 pub use error::Error;
-pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of};
+pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of, split_home};
 pub use lists::{End, pushed_at};
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use notices::{Keys, Notices};

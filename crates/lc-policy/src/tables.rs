@@ -8,7 +8,7 @@ use lc_core::{Dot, Level, NodeId, VersionVector};
 use lc_crdt::Merge;
 
 use crate::hash_tags::{tagged_name, tagged_table_of};
-use crate::{Ack, Homes, Placement, Policy, Read, Writers};
+use crate::{Ack, Home, Homes, Placement, Policy, Read, Writers};
 
 /// The name of the table for keys that belong to no declared table.
 pub const DEFAULT_TABLE: &str = "default";
@@ -191,6 +191,15 @@ impl Tables {
                 Err(NoHome { table: table.name.clone(), named, right })
             }
         }
+    }
+
+    /// The region that a key's table names as its home, even while a temporary primary in another region has the key.
+    pub fn declared_home(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let (table, key) = (self.of_key(key), without_mark(key));
+        let Writers::Home(home) = &table.policy.writers else { return None };
+        // A hash over one region is that region.
+        let declared = self.homes.declared.get(&table.name).map(|names| Home::Hash(names.clone()));
+        declared.as_ref().unwrap_or(home).of_key(key).filter(|_| !is_stranded(key)).map(<[u8]>::to_vec)
     }
 
     /// Whether the primary of this key's table is changing. The table may not be declared yet.

@@ -137,9 +137,10 @@ impl Session {
         }
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
         let decided: Vec<&[u8]> = watched.filter(|key| tables.primary(key) != Ok(Primary::Anybody)).collect();
-        primary_of(&tables, &[keys, &decided].concat())?;
+        let is_changing = primary_of(&tables, &[keys, &decided].concat())? == Primary::Changing;
         // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
-        let waits = self.routing.may_have_run() || matches!(engine.check_primary(keys), Err(Error::NoHome(_)));
+        let waits =
+            is_changing || self.routing.may_have_run() || matches!(engine.check_primary(keys), Err(Error::NoHome(_)));
         if !goes_elsewhere(&tables, engine.node(), keys)? && !waits {
             return Ok(None);
         }

@@ -258,9 +258,13 @@ fn check_unnamed(view: &View<'_>, keys: &[&[u8]], named: &[&[u8]]) -> Result<(),
 
 /// Refuses a write of a key that has another home than the keys which the script has named: no node could ever decide that script.
 fn check_is_primary(tables: &Tables, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
-    let Some(named) = named.first() else { return Ok(()) };
+    let Some(first) = named.first() else { return Ok(()) };
     let mut with_home = keys.iter().filter(|key| tables.primary(key) != Ok(Primary::Anybody));
-    with_home.try_for_each(|key| primary_of(tables, &[named, key]).map(drop))
+    with_home.try_for_each(|key| match primary_of(tables, &[first, key])? {
+        // Waiting helps only if the key has the home of every declared key.
+        Primary::Changing => named.iter().try_for_each(|named| primary_of(tables, &[named, key]).map(drop)),
+        _ => Ok(()),
+    })
 }
 
 fn not_from_script(name: &str) -> Error {

@@ -107,6 +107,9 @@ impl Member {
     }
 
     pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {
+        if let Some(error) = lc_db::split_home(&self.tables, keys) {
+            return error;
+        }
         let is_primary =
             || matches!(primary_of(&self.tables, keys), Ok(Primary::Node(node, _)) if node == self.settings.node);
         lc_db::Error::NoHome(match self.executor_of(keys) {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::explorer::{Bounds, Seen, explore};
 use crate::mistake::Mistake;
 use crate::numbering::EPOCHS;
-use crate::rules::Rules;
+use crate::protocol::Weakening;
+use crate::rules::{Failover, Rules};
 use crate::world::{Budget, World};
 
 /// All that a command line may set. `HELP` describes them.
@@ -33,7 +34,7 @@ pub struct Dials {
 
 /// For `--help`.
 pub const HELP: &str = "\
-DIALS, as name=value, with what they are unless told:
+PARAMETERS of the failover model, as name=value, with their defaults:
   regions=3      3 or 5; region 0 begins as home
   ack=2          copies that a write needs, the home's included; 1 is `local`
   epochs=2       the epoch beyond which no take-over leads, up to 4
@@ -120,8 +121,8 @@ impl Dials {
     pub fn explore(&self, mistake: Option<Mistake>) -> Seen {
         let bounds = Bounds { worlds: self.states as usize, time: Duration::from_secs(self.seconds), heal: self.heal };
         match self.regions {
-            5 => explore(&self.rules(mistake), &World::<5>::new(self.budget()), bounds),
-            _ => explore(&self.rules(mistake), &World::<3>::new(self.budget()), bounds),
+            5 => explore(&Failover(self.rules(mistake)), &World::<5>::new(self.budget()), bounds),
+            _ => explore(&Failover(self.rules(mistake)), &World::<3>::new(self.budget()), bounds),
         }
     }
 
@@ -151,12 +152,27 @@ impl Dials {
     }
 }
 
+impl Weakening for Mistake {
+    fn parameters(self) -> &'static str {
+        self.world()
+    }
+
+    fn is_harmless(self) -> bool {
+        Mistake::is_harmless(self)
+    }
+
+    fn explore(words: &[&str], mistake: Option<Mistake>) -> Result<Seen, String> {
+        Ok(Dials::default().turned(words.iter().copied())?.explore(mistake))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use clap::ValueEnum;
 
     use super::{Dials, HELP};
     use crate::mistake::Mistake;
+    use crate::protocol::Weakening;
 
     fn turned(words: &str) -> Result<Dials, String> {
         Dials::default().turned(words.split_whitespace())

@@ -8,10 +8,28 @@ use std::time::Duration;
 use foldhash::fast::FixedState;
 use lc_env::{Clock, RealClock};
 
-use crate::healing::stuck;
-use crate::promises::broken;
-use crate::rules::{Rules, Step};
-use crate::world::World;
+/// A protocol as states, steps and invariants.
+pub trait Model {
+    type State: Clone;
+
+    /// Calls `found` with every state that can follow this one.
+    fn steps(&self, state: &Self::State, found: &mut impl FnMut(Step, Self::State));
+    /// A hash that is equal for states that behave alike.
+    fn print(&self, state: &Self::State) -> u64;
+    /// The invariant that the state violates, if any.
+    fn violation(&self, state: &Self::State) -> Option<&'static str>;
+    /// Why the protocol cannot make progress from this state, if it cannot.
+    fn stuck(&self, state: &Self::State) -> Option<String>;
+}
+
+/// One event, for the reader of a counterexample.
+#[derive(Clone, Copy, Debug)]
+pub struct Step {
+    pub event: &'static str,
+    pub region: usize,
+    /// The other region, the entry, the request or the catalogue version that took part.
+    pub with: Option<u8>,
+}
 
 /// When to stop, and how often to try progress.
 #[derive(Clone, Copy, Debug)]
@@ -43,10 +61,10 @@ pub struct Flaw {
 }
 
 /// Visits the worlds that can follow `start`, until one breaks a promise or a bound is reached.
-pub fn explore<const N: usize>(rules: &Rules, start: &World<N>, bounds: Bounds) -> Seen {
+pub fn explore<M: Model>(rules: &M, start: &M::State, bounds: Bounds) -> Seen {
     let clock = RealClock::new();
     let mut search = Search::new(rules, start, bounds.heal);
-    let mut layer = vec![(start.print(rules.witness), start.clone())];
+    let mut layer = vec![(rules.print(start), start.clone())];
     let mut depth = 0;
     while !layer.is_empty() {
         let mut next_layer = Vec::new();
@@ -62,26 +80,26 @@ pub fn explore<const N: usize>(rules: &Rules, start: &World<N>, bounds: Bounds) 
     search.seen(depth, true, None)
 }
 
-struct Search<'a, const N: usize> {
-    rules: &'a Rules,
-    start: &'a World<N>,
+struct Search<'a, M: Model> {
+    rules: &'a M,
+    start: &'a M::State,
     heal: u64,
     healed: usize,
     /// For the print of each world that of the world before it. The start is its own parent.
     parents: HashMap<u64, u64, FixedState>,
 }
 
-impl<'a, const N: usize> Search<'a, N> {
-    fn new(rules: &'a Rules, start: &'a World<N>, heal: u64) -> Self {
-        let first = start.print(rules.witness);
+impl<'a, M: Model> Search<'a, M> {
+    fn new(rules: &'a M, start: &'a M::State, heal: u64) -> Self {
+        let first = rules.print(start);
         Self { rules, start, heal, healed: 0, parents: HashMap::from_iter([(first, first)]) }
     }
 
     /// Adds the worlds after this one that are new. Stops at the first that breaks a promise.
-    fn visit_next(&mut self, from: u64, world: &World<N>, layer: &mut Vec<(u64, World<N>)>) -> Option<Flaw> {
+    fn visit_next(&mut self, from: u64, world: &M::State, layer: &mut Vec<(u64, M::State)>) -> Option<Flaw> {
         let (rules, mut found) = (self.rules, None);
         rules.steps(world, &mut |_, next| {
-            let print = next.print(rules.witness);
+            let print = rules.print(&next);
             if found.is_some() || self.parents.contains_key(&print) {
                 return;
             }
@@ -92,14 +110,13 @@ impl<'a, const N: usize> Search<'a, N> {
         found.map(|(says, print)| Flaw { says, steps: self.way_to(print) })
     }
 
-    fn judge(&mut self, print: u64, world: &World<N>) -> Option<String> {
+    fn judge(&mut self, print: u64, world: &M::State) -> Option<String> {
         let is_tried = self.heal > 0 && print.is_multiple_of(self.heal);
         self.healed += usize::from(is_tried);
-        if let Some(says) = broken(self.rules, world) {
+        if let Some(says) = self.rules.violation(world) {
             return Some(says.to_owned());
         }
-        let lost = if is_tried { stuck(self.rules, world) } else { None };
-        lost.map(|lost| format!("no region decides again, lost for ever: {lost:?}"))
+        if is_tried { self.rules.stuck(world) } else { None }
     }
 
     fn way_to(&self, last: u64) -> Vec<Step> {
@@ -109,7 +126,7 @@ impl<'a, const N: usize> Search<'a, N> {
         for print in prints.into_iter().rev().skip(1) {
             let mut taken = None;
             self.rules.steps(&world, &mut |step, next| {
-                if taken.is_none() && next.print(self.rules.witness) == print {
+                if taken.is_none() && self.rules.print(&next) == print {
                     taken = Some((step, next));
                 }
             });

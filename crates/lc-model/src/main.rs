@@ -1,4 +1,5 @@
-//! Checks the rules for home tables (R1 to R9) in all worlds of a few regions, one line and a few writes. README.md has the rules.
+//! Checks the rules for failover, locks and read leases in every order of events in small clusters. README.md has the
+//! rules.
 //!
 //! In:    `check` the rules, or `break` some of them, with the size of the world: `regions=3 ack=2 writes=1 restarts=1 ...`
 //! Out:   how many worlds were seen, and the shortest way to the first that breaks a promise.
@@ -9,22 +10,40 @@
 mod dials;
 mod explorer;
 mod healing;
+mod locks;
 mod mistake;
 mod numbering;
 mod promises;
+mod protocol;
+mod read_leases;
 mod rules;
 mod world;
 
 use std::process::ExitCode;
 
-use clap::{Parser, ValueEnum};
-use dials::Dials;
+use clap::{Parser, Subcommand, ValueEnum};
 use explorer::Seen;
-use mistake::Mistake;
+use protocol::Weakening;
 
 /// Looks at every order of events in small worlds of home tables.
 #[derive(Parser)]
-#[command(name = "lc-model", after_help = dials::HELP)]
+#[command(name = "lc-model", after_help = [dials::HELP, locks::HELP, read_leases::HELP].join("\n\n"))]
+struct Options {
+    /// The protocol to check.
+    #[arg(long, global = true, value_enum, default_value = "failover")]
+    model: Protocol,
+    #[command(subcommand)]
+    task: Task,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Protocol {
+    Failover,
+    Locks,
+    ReadLeases,
+}
+
+#[derive(Subcommand)]
 enum Task {
     /// Look for a world in which the rules break a promise.
     Check {
@@ -40,9 +59,11 @@ enum Task {
 }
 
 fn main() -> ExitCode {
-    let done = match Task::parse() {
-        Task::Check { dials } => check(&dials),
-        Task::Break { words } => break_rules(&words),
+    let Options { model, task } = Options::parse();
+    let done = match model {
+        Protocol::Failover => run::<mistake::Mistake>(&task),
+        Protocol::Locks => run::<locks::Mistake>(&task),
+        Protocol::ReadLeases => run::<read_leases::Mistake>(&task),
     };
     match done {
         Ok(true) => ExitCode::SUCCESS,
@@ -54,28 +75,34 @@ fn main() -> ExitCode {
     }
 }
 
+fn run<M: Weakening>(task: &Task) -> Result<bool, String> {
+    match task {
+        Task::Check { dials } => check::<M>(dials),
+        Task::Break { words } => break_rules::<M>(words),
+    }
+}
+
 /// Returns whether the rules kept all promises.
-fn check(words: &[String]) -> Result<bool, String> {
-    let dials = Dials::default().turned(words.iter().map(String::as_str))?;
+fn check<M: Weakening>(words: &[String]) -> Result<bool, String> {
     println!("the rules, {}", words.join(" "));
-    let seen = dials.explore(None);
+    let seen = M::explore(&words.iter().map(String::as_str).collect::<Vec<_>>(), None)?;
     print_seen(&seen, true);
     Ok(total(&[seen.flaw.is_none()]))
 }
 
 /// Returns whether each mistake was noticed, and each harmless one was not.
-fn break_rules(words: &[String]) -> Result<bool, String> {
+fn break_rules<M: Weakening>(words: &[String]) -> Result<bool, String> {
     let (dials, names): (Vec<&str>, Vec<&str>) = words.iter().map(String::as_str).partition(|word| word.contains('='));
     let mistakes = match names[..] {
-        ["all"] => Mistake::value_variants().to_vec(),
+        ["all"] => M::value_variants().to_vec(),
         [] => return Err("name a mistake, or `all`".to_owned()),
         _ => names.iter().map(|name| named(name)).collect::<Result<_, _>>()?,
     };
     let mut verdicts = Vec::new();
     for mistake in &mistakes {
-        let world = Dials::default().turned(mistake.world().split_whitespace())?.turned(dials.iter().copied())?;
-        println!("{mistake:?} ({}): {}", mistake.world(), mistake.says());
-        let seen = world.explore(Some(*mistake));
+        let parameters: Vec<&str> = mistake.parameters().split_whitespace().chain(dials.iter().copied()).collect();
+        println!("{mistake:?} ({}): {}", mistake.parameters(), mistake.says());
+        let seen = M::explore(&parameters, Some(*mistake))?;
         print_seen(&seen, mistakes.len() == 1);
         let objection = objection(*mistake, &seen);
         if let Some(objection) = objection {
@@ -86,15 +113,15 @@ fn break_rules(words: &[String]) -> Result<bool, String> {
     Ok(total(&verdicts))
 }
 
-fn named(name: &str) -> Result<Mistake, String> {
-    Mistake::from_str(name, false).map_err(|_| {
-        let all: Vec<String> = Mistake::value_variants().iter().map(|mistake| format!("{mistake:?}")).collect();
+fn named<M: Weakening>(name: &str) -> Result<M, String> {
+    M::from_str(name, false).map_err(|_| {
+        let all: Vec<String> = M::value_variants().iter().map(|mistake| format!("{mistake:?}")).collect();
         format!("there is no mistake {name}; there are: {}", all.join(", "))
     })
 }
 
 /// The reason why a search does not end as it should, if there is one.
-fn objection(mistake: Mistake, seen: &Seen) -> Option<&'static str> {
+fn objection(mistake: impl Weakening, seen: &Seen) -> Option<&'static str> {
     match (mistake.is_harmless(), &seen.flaw) {
         (false, None) => Some("the model does not notice it"),
         (true, Some(_)) => Some("it is marked as harmless, and breaks a promise"),

@@ -115,10 +115,4 @@ impl Mistake {
             Self::DeafAnswered | Self::NoUnfence => "heal=1",
         }
     }
-
-    /// The description of the mistake.
-    pub fn says(self) -> String {
-        let value = self.to_possible_value().expect("no mistake is hidden from the command line");
-        value.get_help().map(ToString::to_string).unwrap_or_default()
-    }
 }

@@ -8,8 +8,11 @@ mod leases;
 mod replies;
 mod switch_over;
 
+use crate::explorer::{Model, Step};
+use crate::healing::stuck;
 use crate::mistake::Mistake;
 use crate::numbering::numbers;
+use crate::promises::broken;
 use crate::world::{Op, World};
 
 /// The dials of a table, and of time. The ticks of a lease and of a promise stand for 1000 and 1012 ms.
@@ -30,13 +33,27 @@ pub struct Rules {
     pub mistake: Option<Mistake>,
 }
 
-/// One event, for the reader of a counterexample.
-#[derive(Clone, Copy, Debug)]
-pub struct Step {
-    pub event: &'static str,
-    pub region: usize,
-    /// The other region, the entry, the request id or the catalogue version that took part.
-    pub with: Option<u8>,
+/// The rules in a cluster of `N` regions.
+pub struct Failover<const N: usize>(pub Rules);
+
+impl<const N: usize> Model for Failover<N> {
+    type State = World<N>;
+
+    fn steps(&self, world: &World<N>, found: &mut impl FnMut(Step, World<N>)) {
+        self.0.steps(world, found);
+    }
+
+    fn print(&self, world: &World<N>) -> u64 {
+        world.print(self.0.witness)
+    }
+
+    fn violation(&self, world: &World<N>) -> Option<&'static str> {
+        broken(&self.0, world)
+    }
+
+    fn stuck(&self, world: &World<N>) -> Option<String> {
+        stuck(&self.0, world).map(|lost| format!("no region commits again; permanently down: {lost:?}"))
+    }
 }
 
 impl Rules {

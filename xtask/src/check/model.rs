@@ -1,11 +1,12 @@
-//! The step `model`: the rules for home tables in every order of events (`crates/lc-model`), and whether the model would notice if they were wrong.
+//! The step `model`: the rules for failover, locks and read leases in every order of events (`crates/lc-model`), and
+//! whether the models would notice if the rules were wrong.
 
 use crate::failure::Failure;
 use crate::form::Form;
 use crate::tally::{Tally, counted};
 use crate::{process, workspace};
 
-/// The program's arguments, one run each. The first look at the rules, also at whether some region decides again; the last leaves out one rule of each kind.
+/// The program's arguments, one run each. `check` tests the rules, and `break` leaves rules out.
 const SHORT: &[&[&str]] = &[
     &["check", "heal=1"],
     &["check", "epochs=3"],
@@ -24,6 +25,14 @@ const SHORT: &[&[&str]] = &[
         "ReadWithoutLease",
         "NoUnfence",
     ],
+    &["--model=locks", "check", "requests=XY,YX"],
+    &["--model=locks", "check", "requests=XY,x,y", "timeouts=1", "duplicates=1"],
+    &["--model=locks", "check", "requests=XY,y", "failovers=2"],
+    &["--model=locks", "check", "requests=XY,Y", "moves=1"],
+    &["--model=locks", "break", "all"],
+    &["--model=read-leases", "check"],
+    &["--model=read-leases", "check", "failovers=0", "moves=1"],
+    &["--model=read-leases", "break", "all"],
 ];
 
 /// The time is a bound for a machine that hangs: a harmless mistake is only known to be so once all worlds were seen.
@@ -32,6 +41,16 @@ const LONG: &[&[&str]] = &[
     &["check", "epochs=3", "unfences=1", "seconds=1200"],
     &["check", "epochs=3", "reads=1", "seconds=1200"],
     &["break", "all", "seconds=1200"],
+    &["--model=locks", "check", "requests=Xy,Yx", "timeouts=1", "duplicates=1", "seconds=1200"],
+    &["--model=locks", "check", "requests=XY,yx", "failovers=0", "attempts=2", "timeouts=1", "duplicates=1"],
+    &["--model=locks", "check", "requests=XY,YX", "failovers=2", "seconds=1200"],
+    &["--model=locks", "check", "requests=XY,Y", "moves=1", "timeouts=1", "seconds=1200"],
+    &["--model=locks", "check", "requests=XY,X,Y,xy", "failovers=0", "seconds=1200"],
+    &["--model=locks", "break", "all"],
+    &["--model=read-leases", "check", "restarts=1", "slow=1", "seconds=1200"],
+    &["--model=read-leases", "check", "moves=1", "seconds=1200"],
+    &["--model=read-leases", "check", "alters=1", "seconds=1200"],
+    &["--model=read-leases", "break", "all"],
 ];
 
 /// Builds the model and runs it; each search counts.

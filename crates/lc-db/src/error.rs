@@ -84,7 +84,8 @@ pub enum Error {
     /// Too few regions or zones acknowledged a write in time.
     #[error(
         "{have} of the {need} {places} that ack={ack} requires have this write after {waited_ms} ms; it is not undone and \
-            replication continues, but if its table has a home, a failover can discard it",
+            replication continues, but if its table has a home, a failover can discard it (in a consensus table it \
+            then has no effect, and there is nothing to replay)",
         places = if ack.starts_with("zones") { "zones" } else { "regions" }
     )]
     NoAck {

@@ -3,8 +3,10 @@
 //! A consensus table is a table with a home, `ack=majority` and `failover=auto` whose dials cannot be weakened, not even
 //! by one request. So a failover never discards an acknowledged write.
 
+use lc_core::Dot;
+
 use crate::contradiction::{Problem, contradiction};
-use crate::{Ack, Dial, Failover, Home, Policy, REGIONS_FOR_FAILOVER, Read, Region, Topology, Writers};
+use crate::{Ack, Dial, Failover, Home, Policy, REGIONS_FOR_FAILOVER, Read, Region, Tables, Topology, Writers};
 
 impl Policy {
     /// The dials that a table gets when it becomes a consensus table, unless the request names others.
@@ -29,6 +31,15 @@ impl Policy {
             Some(home) => Policy { writers: Writers::Home(Home::Region(home.name.clone())), ..self },
             None => self,
         }
+    }
+}
+
+impl Tables {
+    /// Whether a discarded write to this table is listed as stranded. A discarded write to a consensus table is not,
+    /// because it was never acknowledged.
+    pub fn lists_as_stranded(&self, table: &str, dot: Dot) -> bool {
+        !self.named(table).is_some_and(|table| table.policy.consensus)
+            || self.homes().before_consensus.get(table).is_some_and(|before| before.covers(dot))
     }
 }
 

@@ -21,6 +21,8 @@ pub struct Homes {
     pub discards: BTreeMap<String, Vec<DiscardedRange>>,
     /// For each table how many of its first `discards` are from before it had hash tags, and so do not concern tagged keys.
     pub untagged_discards: BTreeMap<String, usize>,
+    /// For each consensus table the last entries from before it became one, which may have been acknowledged by fewer regions.
+    pub before_consensus: BTreeMap<String, VersionVector>,
     /// Nodes whose place another one takes by itself when they are lost.
     pub replaceable: BTreeSet<NodeId>,
     /// The incarnation of each node that was restored or renewed. Other nodes have incarnation 0.

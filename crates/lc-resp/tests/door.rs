@@ -473,7 +473,7 @@ async fn what_other_regions_do_not_hold_or_answer_is_told_of_each_reply_alone() 
     let (address, world) = open(settings()).await;
     world.others.send_replace(Others::Gone);
     let mut stream = connect(address).await;
-    let refused = "-NOACK 1 of the 2 regions that ack=majority requires have this write after 50 ms; it is not undone and replication continues, but if its table has a home, a failover can discard it\r\n";
+    let refused = "-NOACK 1 of the 2 regions that ack=majority requires have this write after 50 ms; it is not undone and replication continues, but if its table has a home, a failover can discard it (in a consensus table it then has no effect, and there is nothing to replay)\r\n";
     let silent =
         "-NOQUORUM 1 of the 2 regions that quorum(2) requires answered within 50 ms; no answer from anybody\r\n";
     let expected = format!("+OK\r\n{refused}$1\r\n1\r\n{silent}+PONG\r\n");

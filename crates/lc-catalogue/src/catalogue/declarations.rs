@@ -161,6 +161,9 @@ impl Catalogue {
         if placement_version == catalogue_version || version.policy.is_none() {
             self.forget_preparation_of(name);
         }
+        if !version.policy.as_ref().is_some_and(|policy| policy.consensus) {
+            self.primaries.before_consensus.remove(name);
+        }
         let bytes = version.bytes();
         if version.policy.is_some() {
             self.check_room(name, bytes)?;

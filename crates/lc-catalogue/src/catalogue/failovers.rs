@@ -102,6 +102,12 @@ impl Catalogue {
                         lost.id.0, lost.region
                     )));
                 }
+                if take.accept_loss && placed.policy.consensus {
+                    return Err(refused(format!(
+                        "a consensus table never discards an acknowledged write; to accept that loss, first run \
+                            `lightcone table alter {name} --writers home`"
+                    )));
+                }
                 if let Some(why) = self.why_not_enough(&lost, &attempt, (name, &placed.policy), take.accept_loss) {
                     return Err(refused(why));
                 }

@@ -31,6 +31,9 @@ pub(super) struct Primaries {
     /// For each table how many of its first `discards` are from before it had hash tags.
     #[serde(rename = "untagged_voids", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) untagged_discards: BTreeMap<String, usize>,
+    /// For each consensus table the last entries from before it became one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) before_consensus: BTreeMap<String, Vec<(u16, u64)>>,
     /// For nodes that were replaced or may be: the latest attempt.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) attempts: BTreeMap<u16, Attempt>,
@@ -108,6 +111,7 @@ impl Catalogue {
             entries.iter().map(|&(replica, seq)| (ReplicaId(replica), seq)).collect()
         };
         let floors = self.primaries.floors.iter().map(|(table, entries)| (table.clone(), floor(entries)));
+        let before = self.primaries.before_consensus.iter().map(|(table, entries)| (table.clone(), floor(entries)));
         let seats = |seats: &BTreeMap<String, u16>| {
             seats.iter().map(|(region, node)| (region.clone(), NodeId(*node))).collect::<BTreeMap<_, _>>()
         };
@@ -119,6 +123,7 @@ impl Catalogue {
             seats: seats.collect(),
             heirs: self.primaries.heirs.clone(),
             floors: floors.collect(),
+            before_consensus: before.collect(),
             ..Homes::default()
         }
     }
@@ -139,8 +144,15 @@ impl Catalogue {
         let before = self.history(&name).and_then(|table| table.policy());
         let before = before.map_or_else(|| self.default_placed().policy.writers, |policy| policy.writers.clone());
         let moves_tagged_keys = self.tagged_by(change).is_some() && self.default_placed().policy.writers != before;
-        (before != placed.policy.writers || self.gives_back(change) || moves_tagged_keys)
+        let gains_consensus = placed.policy.consensus && !self.is_consensus(&name);
+        (before != placed.policy.writers || self.gives_back(change) || moves_tagged_keys || gains_consensus)
             .then_some(placed.policy.writers)
+    }
+
+    /// Whether the table has `writers=consensus`. It gets that only through a preparation, so that the catalogue knows
+    /// which writes came before.
+    pub(super) fn is_consensus(&self, table: &str) -> bool {
+        self.history(table).and_then(|table| table.policy()).is_some_and(|policy| policy.consensus)
     }
 
     /// Whether the change gives keys back to regions that had left the cluster and have returned: it says again that keys name their home. From
@@ -225,7 +237,7 @@ pub(crate) fn without_home<'a>(
 
 #[cfg(test)]
 mod tests {
-    use lc_core::{Level, NodeId, ReplicaId};
+    use lc_core::{Dot, Level, NodeId, ReplicaId};
     use lc_policy::Primary;
 
     use crate::catalogue::testing::{alter, apply, claim, create, three_regions};
@@ -307,6 +319,25 @@ mod tests {
         apply(&mut catalogue, 25, alter("accounts", &[("writers", "home")], None)).expect("the same primary");
         apply(&mut catalogue, 26, removal).expect("a home table can have two regions");
         assert_eq!(primary(&catalogue, "accounts:1"), Some((3, "kyiv".to_owned())));
+    }
+
+    #[test]
+    fn only_writes_from_before_consensus_can_be_stranded() {
+        let mut catalogue = cluster();
+        let nodes = [1, 2, 3].map(NodeId).to_vec();
+        apply(&mut catalogue, 20, Change::Level { level: Level::CONSENSUS.0, nodes }).expect("never refused");
+        prepared(&mut catalogue, 21, &create("orders", &[("writers", "home(oslo)")])).expect("valid");
+        let listed = |catalogue: &Catalogue| {
+            [20, 21].map(|seq| catalogue.tables().lists_as_stranded("orders", Dot::new(ReplicaId(2), seq)))
+        };
+        assert_eq!(listed(&catalogue), [true, true]);
+        let consensus = alter("orders", &[("writers", "consensus")], None);
+        assert!(matches!(apply(&mut catalogue, 22, consensus.clone()), Err(Refused::NotPrepared { .. })));
+        prepared(&mut catalogue, 23, &consensus).expect("valid");
+        assert_eq!(listed(&catalogue), [true, false]);
+        assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue.clone()));
+        apply(&mut catalogue, 24, alter("orders", &[("writers", "home")], None)).expect("the same primary");
+        assert_eq!(listed(&catalogue), [true, true]);
     }
 
     #[test]

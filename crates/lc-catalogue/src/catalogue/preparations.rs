@@ -183,7 +183,11 @@ impl Catalogue {
             return Err(not_prepared(&table));
         }
         if let Some(preparation) = self.preparation.as_ref().filter(|preparation| preparation.writers.is_some()) {
-            after.decides_from(&table, preparation.decided.iter().map(|(&replica, &seq)| (replica, seq)).collect());
+            let entries: Vec<_> = preparation.decided.iter().map(|(&replica, &seq)| (replica, seq)).collect();
+            if after.is_consensus(&table) && !self.is_consensus(&table) {
+                after.primaries.before_consensus.insert(table.clone(), entries.clone());
+            }
+            after.decides_from(&table, entries);
             // A change that does not name the home, such as one of hash_tags, must not make a temporary home permanent.
             let before = self.history(&table).and_then(crate::TableHistory::policy);
             if !gives_back && before.is_some_and(|before| before.writers == placed.policy.writers) {

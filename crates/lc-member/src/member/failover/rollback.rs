@@ -2,7 +2,7 @@
 //!
 //! A region that knows of the failover skips these writes when they arrive. A region that has already applied them,
 //! above all the old primary's, rolls them back: it lists the writes as stranded, and fetches the records of their keys
-//! from another region.
+//! from another region. Writes to a consensus table are not listed, because none of them was acknowledged.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -182,7 +182,8 @@ impl Member {
                     let ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
                     spans.extend(ops.iter().filter_map(|op| op.key()).map(|key| key_span(key)));
                     // An entry that only stores a reply again is not a write of its own.
-                    if ops.iter().any(|op| op.key().is_some_and(|key| !is_mark(key))) {
+                    let is_write = ops.iter().any(|op| op.key().is_some_and(|key| !is_mark(key)));
+                    if is_write && self.tables.lists_as_stranded(table, dot) {
                         let (_, bytes) = encoded(Entry { ops, deps: VersionVector::new(), ..entry });
                         notes.push((table.to_owned(), format!("{}-{}", dot.replica.0, dot.seq).into(), bytes));
                     }

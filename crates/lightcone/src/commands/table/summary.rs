@@ -17,6 +17,7 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
         ("a read", read(told)),
         ("a machine failure", machine(told)),
         ("a region failure", lost(told, dials)),
+        ("a failed write", failed(dials)),
         ("concurrent writes", concurrent(dials)),
         ("a job in a list", job(told, dials)),
         ("the records", place(told)),
@@ -129,6 +130,11 @@ fn job(told: &Value, dials: &Value) -> Option<String> {
         false => "may be delivered in each region that has workers; with --home it is delivered once",
     };
     (matches!(dials["merge"].as_str()?, "typed" | "lww") && told["regions"].as_u64()? > 1).then(|| answer.to_owned())
+}
+
+fn failed(dials: &Value) -> Option<String> {
+    let answer = "has either happened or not, in every region; nothing is stranded, and there is nothing to replay";
+    dials["writers"].as_str()?.starts_with("consensus").then(|| answer.to_owned())
 }
 
 fn has_home(dials: &Value) -> bool {

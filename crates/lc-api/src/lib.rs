@@ -19,6 +19,7 @@
 pub mod alarms;
 pub mod cost;
 pub mod stranded;
+pub mod transactions;
 
 use serde::Serialize;
 use serde_json::Value;

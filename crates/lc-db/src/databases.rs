@@ -12,6 +12,7 @@ use crate::command_spec::{Command, Group, Run};
 use crate::commands::key_positions;
 use crate::commands::keyspace::rename;
 use crate::commands::scripts::{eval, fcall};
+use crate::commands::transactions::conditional;
 use crate::{Arity, Error, KeySpec, Part, Reply, Txn, View, check_clears};
 
 /// A command as it runs on the keys of a table.
@@ -162,6 +163,7 @@ pub(crate) static INTERNAL: &[&Command] = &[
     &COUNT,
     &RANDOM,
     &REFUSED,
+    &conditional::COMMAND,
     &rename::MOVE_KEY,
     &eval::EVAL_IN,
     &eval::EVAL_RO_IN,

@@ -40,6 +40,7 @@ mod view;
 pub use bounds::{Bounds, Room};
 pub use channel_scope::tables_named_by;
 pub use command_spec::{Arity, Command, Group, KeySpec, Run};
+pub use commands::transactions::conditional::{Comparison, Conditional, Test};
 pub use commands::{COMMANDS, find};
 pub use compatibility::compatibility_page;
 pub use consistency::{AckRequirement, Among, ConsistencyOverride, ReadRequirement, Work, held_here, is_among};

@@ -29,12 +29,14 @@ mod scores;
 mod sessions;
 mod stamps;
 mod tables;
+mod transactions;
 mod watching;
 
 /// Every route, in the order of the description.
 pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
-    let lists: [&[Route]; 14] = [
+    let lists: [&[Route]; 15] = [
         records::ROUTES,
+        transactions::ROUTES,
         fields::ROUTES,
         members::ROUTES,
         scores::ROUTES,

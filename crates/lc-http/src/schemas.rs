@@ -7,6 +7,7 @@ pub(crate) fn all() -> Map<String, Value> {
     [
         values(),
         records(),
+        transactions(),
         elements(),
         tables(),
         control(),
@@ -105,6 +106,34 @@ fn values() -> Value {
     })
 }
 
+fn transactions() -> Value {
+    let sent = || reference("SentValue");
+    let commands = || list_of(list_of(sent()));
+    json!({
+        "Transaction": exact(&[], json!({
+            "compare": list_of(reference("Comparison")),
+            "then": commands(),
+            "else": commands(),
+        })),
+        "Comparison": exact(&["key"], json!({
+            "key": sent(),
+            "field": sent(),
+            "exists": { "type": "boolean" },
+            "equals": sent(),
+            "not_equals": sent(),
+            "less_than": sent(),
+            "at_most": sent(),
+            "greater_than": sent(),
+            "at_least": sent(),
+            "context": text("The context from a read of the string; `-` if the key must not exist."),
+        })),
+        "TransactionResult": object(&["succeeded", "replies"], json!({
+            "succeeded": { "type": "boolean", "description": "True if `then` ran, false if `else` ran." },
+            "replies": { "type": "array", "description": "The reply of each command that ran." },
+        })),
+    })
+}
+
 fn records() -> Value {
     let ttl_ms =
         json!({ "type": "integer", "minimum": 1, "description": "The record expires after this many milliseconds." });
@@ -188,7 +217,7 @@ fn elements() -> Value {
 
 fn dials() -> Value {
     json!({
-        "writers": text("`any`, `home` or `consensus`: where a write may be executed."),
+        "writers": text("`any`, `home(HOME)`, `consensus` or `consensus(HOME)`: where a write may be executed."),
         "ack": text("`local`, `regions(2)`, `majority` or `all`: how many regions must hold a write before it is acknowledged."),
         "merge": text("`typed`, `lww`, `siblings`, `max`, `min`, `union` or `json(items: union by sku, qty: max)`."),
         "placement": {

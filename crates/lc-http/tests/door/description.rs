@@ -16,6 +16,7 @@ fn body(schema: &str) -> Value {
         "NewScore" => json!({ "score": 1 }),
         "Increment" => json!({ "by": 2 }),
         "Resolution" => json!({ "context": "-", "value": "x" }),
+        "Transaction" => json!({ "compare": [{ "key": "a", "at_most": 1 }], "then": [["INCRBY", "a", 2]] }),
         "Expiry" => json!({ "ttl_ms": 1000 }),
         "NewTable" => json!({ "name": "cart" }),
         "TableChange" => json!({ "read": "session" }),

@@ -14,4 +14,5 @@ mod operations;
 mod records;
 mod sessions;
 mod tables;
+mod transactions;
 mod watching;

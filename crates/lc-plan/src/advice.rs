@@ -1,6 +1,6 @@
 //! The recommendation for a table: its preset, the dials that come of it, their promises and costs, and the command that declares it.
 
-use lc_policy::{DEFAULT_TABLE, Dial, Explanation, Home, Measured, Policy, Preset, Topology, Why, Writers, explain};
+use lc_policy::{DEFAULT_TABLE, Dial, Explanation, Measured, Policy, Preset, Topology, Why, Writers, explain};
 use serde::Serialize;
 
 use crate::answers::{Answer, answers};
@@ -29,7 +29,7 @@ pub struct Advice {
     pub fits: bool,
     /// Each wish with the forecast for it.
     pub answers: Vec<Answer>,
-    /// Promises that this release refuses.
+    /// Presets that the regions of the plan cannot support.
     pub not_yet: Vec<NotYet>,
     /// The dials.
     pub policy: Policy,
@@ -83,15 +83,11 @@ pub(crate) fn advice(plan: &Plan, table: &Table, distances: &Distances) -> Advic
     }
 }
 
-/// The choice, or the nearest that this release keeps; and what it refuses.
+/// The choice, or the nearest that the regions support, and the refused one.
 fn kept(plan: &Plan, table: &Table, distances: &Distances) -> (Choice, Vec<NotYet>) {
     let topology = &distances.measured;
     let wanted = choice(plan, table, distances);
-    let Err(refusal) = wanted.policy(distances).check(topology) else {
-        // One region that decides is far from somebody; a majority that decides would not be.
-        let better = table.exact && plan.regions.len() > 2 && table.preset.is_none();
-        return (wanted.clone(), if better { refused("external", wanted.preset, topology) } else { Vec::new() });
-    };
+    let Err(refusal) = wanted.policy(distances).check(topology) else { return (wanted, Vec::new()) };
     let nearest = nearest(wanted.preset, &topology.clone().within(wanted.dials.placement.as_ref()));
     let not_yet =
         NotYet { preset: wanted.preset.name, reason: refusal.reason, why: refusal.why, nearest: nearest.name };
@@ -99,19 +95,6 @@ fn kept(plan: &Plan, table: &Table, distances: &Distances) -> (Choice, Vec<NotYe
     let mut choice = choice(plan, &instead, distances);
     choice.why[0] = format!("the closest match to {}, which these regions cannot support", wanted.preset.name);
     (choice, vec![not_yet])
-}
-
-/// A preset that would suit better, if this release refuses it.
-fn refused(better: &str, nearest: &'static Preset, topology: &Topology) -> Vec<NotYet> {
-    let preset = Preset::named(better).expect("a preset of this release");
-    let refusal = preset.policy(topology).check(topology).err();
-    let not_yet = |refusal: lc_policy::Refusal| NotYet {
-        preset: preset.name,
-        reason: refusal.reason,
-        why: refusal.why,
-        nearest: nearest.name,
-    };
-    refusal.map(not_yet).into_iter().collect()
 }
 
 /// The available preset that shares most promises with another one. The freshness of reads and a single decider count double: applications rely on them.
@@ -147,7 +130,7 @@ fn create(plan: &Plan, table: &str, choice: &Choice) -> String {
     for dial in choice.dials.dials() {
         let setting = choice.dials.apply(&Policy::default()).setting(dial);
         let (option, setting) = match (dial, &choice.dials.writers) {
-            (Dial::Writers, Some(Writers::Home(Home::Region(home)))) => ("home", home.clone()),
+            (Dial::Writers, Some(Writers::Home(home))) => ("home", home.to_string()),
             (Dial::Placement, _) => ("placement", setting.trim_matches(['[', ']']).replace(' ', "")),
             _ => (dial.name(), setting),
         };

@@ -1,6 +1,6 @@
 //! Which pattern suits a table, by its load and its wishes: a preset, and the dials that differ from it.
 
-use lc_policy::{Ack, Home, Placement, Policy, PolicyChange, Preset, Read, Writers};
+use lc_policy::{Ack, Home, Placement, Policy, PolicyChange, Preset, REGIONS_FOR_FAILOVER, Read, Writers};
 
 use crate::center::center_within;
 use crate::distances::Distances;
@@ -93,6 +93,10 @@ fn suggested(plan: &Plan, table: &Table, distances: &Distances) -> Choice {
     let home = home(plan, table, distances);
     let users: Vec<&str> =
         plan.regions.iter().filter(|region| region.requests_per_s > 0.0).map(|region| region.name.as_str()).collect();
+    let holders = plan.regions.iter().filter(|region| table.may_lie_in(&region.name)).count();
+    if table.exact && holders >= REGIONS_FOR_FAILOVER {
+        return consensus(table, home);
+    }
     if table.exact {
         let reason = if table.home.is_some() { "as the plan specifies" } else { "which is closest to most requests" };
         let why = format!("money, stock and unique names need a single home region: {home}, {reason}");
@@ -126,6 +130,24 @@ fn suggested(plan: &Plan, table: &Table, distances: &Distances) -> Choice {
         }
         WrittenFrom::Everywhere => merged(table),
     }
+}
+
+/// A consensus table, for exact records in three regions or more.
+fn consensus(table: &Table, home: &str) -> Choice {
+    let why = "money, stock and unique names need one order of writes, which a majority of regions commits";
+    let mut choice = Choice::of("external", why).with_home(home);
+    if table.written_from == WrittenFrom::OwnRegion && table.home.is_none() {
+        choice.dials.writers = Some(Writers::Home(Home::Segment(2)));
+        choice.why.push(format!("each key names its home region: {}:{home}:42", table.name));
+    } else {
+        let reason = if table.home.is_some() { "as the plan specifies" } else { "which is closest to most requests" };
+        choice.why.push(format!("its home is {home}, {reason}"));
+    }
+    if !table.read_latest {
+        choice.dials.read = Some(Read::Session);
+        choice.why.push("read=session: reads are local, because the plan does not ask for read_latest".to_owned());
+    }
+    choice
 }
 
 fn has_no_wish(table: &Table) -> bool {

@@ -62,6 +62,9 @@ fn wishes(policy: &Policy, regions: usize) -> String {
         Writers::Any => String::new(),
     };
     text += &home;
+    if policy.consensus {
+        text += "exact = true\n";
+    }
     if let Placement::Regions(names) = &policy.placement {
         // Writing to a String cannot fail.
         let _ = writeln!(text, "stays_in = {names:?}");

@@ -27,12 +27,13 @@ pub(super) fn wishes(forecast: &Forecast) -> Section {
     section
 }
 
-/// Presets that this release refuses.
+/// Presets that the regions of the plan cannot support.
 pub(super) fn not_yet(forecast: &Forecast) -> Section {
-    let mut section = Section::new("Not supported yet", ["table", "preset", "closest supported", "because"]);
+    let mut section =
+        Section::new("Not possible in these regions", ["table", "preset", "closest supported", "because"]);
     for advice in &forecast.tables {
         for refused in &advice.not_yet {
-            let reason = refused.reason.trim_start_matches("not yet: ").to_owned();
+            let reason = refused.reason.clone();
             section.row([advice.table.clone(), refused.preset.to_owned(), refused.nearest.to_owned(), reason]);
         }
     }

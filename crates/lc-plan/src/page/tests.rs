@@ -4,7 +4,7 @@ use crate::{EXAMPLE, Plan, forecast};
 fn the_recommendation_comes_first_and_every_row_has_all_its_cells() {
     let page = forecast(&Plan::parse(EXAMPLE).expect("right")).page();
     let titles: Vec<&str> = page.iter().map(|section| section.title.as_str()).collect();
-    assert_eq!(titles[..3], ["Recommended", "Your requirements", "Not supported yet"]);
+    assert_eq!(titles[..2], ["Recommended", "Your requirements"]);
     for section in &page {
         assert!(section.rows.iter().all(|row| row.len() == section.headings.len()), "{}", section.title);
     }

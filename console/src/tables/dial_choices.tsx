@@ -17,7 +17,9 @@ export function DialChoices({ current, wish, change }: Properties) {
     <div class="choices">
       {DIALS.map(({ name, question, settings, words }) => {
         const chosen = wish[name] ?? current[name];
-        const offered = [...new Set([current[name], ...settings(regions), chosen])].filter((setting) => setting !== "");
+        const offered = [...new Set([current[name], ...settings(regions, current[name]), chosen])].filter(
+          (setting) => setting !== "",
+        );
         const choose = (setting: string) => {
           const { [name]: _, ...others } = wish;
           change(setting === current[name] ? others : { ...others, [name]: setting });

@@ -9,8 +9,8 @@ export interface Dial {
   /** The question in a word or two, where many tables are listed. */
   title: string;
   question: string;
-  /** The settings to choose from, in a cluster of these regions. */
-  settings: (regions: string[]) => string[];
+  /** The settings to choose from, in a cluster of these regions, for a dial with this setting. */
+  settings: (regions: string[], current: string) => string[];
   words: (setting: string) => string;
 }
 
@@ -19,11 +19,19 @@ export const DIALS: Dial[] = [
     name: "writers",
     title: "Writes executed by",
     question: "Which region executes a write?",
-    settings: (regions) => ["any", ...regions.map((region) => `home(${region})`), "home(hash)"],
+    settings: (regions, current) => {
+      const homes = (kind: string) => [...regions, "hash"].map((home) => `${kind}(${home})`);
+      // `home(REGION)` would only move a consensus table; a bare `home` ends its consensus.
+      if (current.startsWith("consensus")) return ["any", "home", ...homes("consensus")];
+      return ["any", ...homes("home"), ...(regions.length < 3 ? [] : homes("consensus"))];
+    },
     words: (setting) => {
-      const home = argument(setting, "home");
-      if (home === null) return setting === "any" ? "The client's region" : setting;
-      return home.startsWith("hash") ? "One region for each key" : `${home}, for all regions`;
+      const consensus = argument(setting, "consensus");
+      const home = consensus ?? argument(setting, "home");
+      if (home === null) return WRITERS_WORDS[setting] ?? setting;
+      const perKey = /^(hash$|hash\(|segment\()/.test(home);
+      if (consensus !== null) return `${perKey ? "One region for each key" : home}, committed by a majority`;
+      return perKey ? "One region for each key" : `${home}, for all regions`;
     },
   },
   {
@@ -78,10 +86,17 @@ export const DIALS: Dial[] = [
   },
 ];
 
+const WRITERS_WORDS: Record<string, string> = {
+  any: "The client's region",
+  home: "The same home, without consensus",
+  consensus: "One region, committed by a majority",
+};
+
 const ACK_WORDS: Record<string, string> = {
   local: "The executing region",
   majority: "A majority of regions",
   all: "Every region",
+  leases: "Every region with a read lease",
 };
 
 const MERGE_WORDS: Record<string, string> = {

@@ -6,6 +6,7 @@ mod declarations;
 mod failovers;
 mod handovers;
 mod hash_tags;
+mod home_moves;
 pub(crate) mod homes;
 mod levels;
 mod membership;
@@ -228,6 +229,7 @@ impl Catalogue {
             discards: self.discards(),
             untagged_discards: self.primaries.untagged_discards.clone(),
             handovers: self.primaries.handovers.iter().map(|(node, it)| (NodeId(*node), it.clone())).collect(),
+            moving: self.primaries.moving.clone(),
             witnesses: self.witnesses(),
             temporary: self.temporary(&homes),
             declared: self.primaries.declared.clone(),
@@ -293,7 +295,11 @@ impl Catalogue {
             Change::RenewNode { node, replaces } => self.renew_node(*node, *replaces),
             Change::RotateSessionKey { secret, replaces } => self.rotate_session_key(command, secret, *replaces),
             Change::Depose { of } => self.depose(*of),
-            Change::Fence { node, of, round, has } => Ok(self.fence(*node, *of, *round, *has)),
+            Change::Fence { node, of, round, has, live } => {
+                let fenced = self.fence(*node, *of, *round, *has);
+                Ok(self.promote_if_all_fenced(command, (*of, *round), live).unwrap_or(fenced))
+            }
+            Change::MoveHomes { changes } => self.move_homes(command, changes),
             Change::Promotion(take) => self.promote(command, take),
             Change::Reopen { of, round } => Ok(self.reopen(*of, *round)),
             Change::Primary(step) => self.primary_step(command, step),

@@ -201,6 +201,10 @@ pub enum Change {
         /// The writes that the node has.
         #[serde(flatten)]
         has: FencedAt,
+        /// The nodes that the proposer can reach, itself included. Once all of them have fenced the other node, this
+        /// command promotes the successors too. Empty below [`Level::CONSENSUS`].
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        live: Vec<u16>,
     },
     /// Promotes successors of a node that enough other nodes have fenced.
     #[serde(rename = "TakeOver")]
@@ -215,6 +219,11 @@ pub enum Change {
     },
     /// A node reports on its peers, or hands tables over. Proposed by the node itself.
     Primary(PrimaryStep),
+    /// Moves tables to another home region at one moment, without a preparation.
+    MoveHomes {
+        /// One `AlterTable` for each table, which changes only its home.
+        changes: Vec<Change>,
+    },
     /// Raises the format level, because every node can read a newer one. Has no effect if the level is reached already, or if there is an active node that is
     /// not in `nodes`.
     Level {
@@ -242,6 +251,8 @@ impl Change {
                 Level::CONSENSUS
             }
             Change::AlterTable { alteration: Alteration::Change(change), .. } if change.consensus => Level::CONSENSUS,
+            Change::MoveHomes { .. } | Change::Primary(PrimaryStep::Release { .. }) => Level::CONSENSUS,
+            Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
                 if policy.failback != Failback::Manual || policy.hash_tags =>

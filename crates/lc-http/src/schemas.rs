@@ -289,6 +289,7 @@ fn tables() -> Value {
             },
         }))),
         "TableChange": object(&[], dials_and(json!({
+            "with": list_of(text("Another table that moves to the same home region at the same moment.")),
             "expect_version": { "type": "integer", "description": "Apply the change only if the policy has this version." },
             "collapse": { "type": "boolean", "description": "Confirms that concurrent values may be collapsed into one value." },
         }))),

@@ -503,6 +503,7 @@ impl Member {
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments();
+        let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_deferred();
         waits || gives_out || goes_through_rows || self.is_transferring() || self.is_rebuilding()
     }
 

@@ -6,6 +6,7 @@ mod conflicts;
 mod homes;
 mod invitation;
 mod loss;
+pub(crate) mod moves;
 mod overlap;
 mod preparations;
 mod refusal;

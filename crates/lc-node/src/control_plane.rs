@@ -6,6 +6,7 @@
 mod arrivals;
 mod bootstrap;
 mod clone_detection;
+mod elections;
 mod failover;
 mod frames;
 mod handovers;
@@ -377,6 +378,8 @@ fn apply(node: &Node, catalogue: &Catalogue) {
         removal::remove(node, None);
     }
     follow_incarnation(node, catalogue);
+    // Waiting writes follow a change of primary with the next tick.
+    node.activity.stir(node.now());
     node.control_plane.followed.send_replace(catalogue.version());
 }
 

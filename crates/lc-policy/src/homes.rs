@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Dot, NodeId, ReplicaId, VersionVector};
 
-use crate::{Handover, Home, Policy, TemporaryPrimary, Witnesses, Writers};
+use crate::{Handover, Home, Moving, Policy, TemporaryPrimary, Witnesses, Writers};
 
 /// The nodes that decide for home regions, and from when on.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -31,6 +31,8 @@ pub struct Homes {
     pub rounds: BTreeMap<NodeId, Round>,
     /// The handovers in progress, by the present primary.
     pub handovers: BTreeMap<NodeId, Handover>,
+    /// The tables whose previous primary may still be executing writes, and whose floors lack its last entry.
+    pub moving: BTreeMap<String, Moving>,
     /// The latest report of each node.
     pub witnesses: BTreeMap<NodeId, Witnesses>,
     /// The nodes that stand in for the usual primary of a home, by table and home.

@@ -49,7 +49,7 @@ pub use homes::{DiscardedRange, Homes, Round};
 pub use placement::Placement;
 pub use policy::Policy;
 pub use preset::{Offer, Preset};
-pub use primaries::{Cause, Excluded, Handover, Move, PrimaryStep, Report, TemporaryPrimary, Witnesses};
+pub use primaries::{Cause, Excluded, Handover, Move, Moving, PrimaryStep, Report, TemporaryPrimary, Witnesses};
 pub use read::Read;
 pub use refusal::{Refusal, Why};
 pub use suggestion::suggestion;

@@ -34,6 +34,29 @@ pub enum PrimaryStep {
         /// The catalogue's version at which the handover began.
         version: u64,
     },
+    /// Completes the direct moves away from a node.
+    Release {
+        /// The previous primary.
+        from: u16,
+        /// The catalogue's version at which the moves began.
+        version: u64,
+        /// The last entry of each of the node's replicas that may have changed the tables.
+        last: Vec<(u16, u64)>,
+    },
+}
+
+/// A direct move whose previous primary has not recorded its last entry yet.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Moving {
+    /// The catalogue's version at which the move began.
+    pub version: u64,
+    /// The previous primary.
+    pub from: u16,
+    /// The new primary, which may begin before the last entry is recorded. `None` once it has been replaced.
+    pub to: Option<u16>,
+    /// The nodes that must have fenced the previous primary before a failover completes the move.
+    pub witnesses: BTreeSet<u16>,
 }
 
 /// A node's report about its peers and its own health.

@@ -19,6 +19,7 @@ use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{Fatal, InitializeError, RaftError};
 use openraft::metrics::WaitError;
+use openraft::raft::TransferLeaderRequest;
 use openraft::storage::RaftLogStorage;
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::InstantOf;
@@ -151,16 +152,25 @@ impl Group {
         Ok(())
     }
 
-    /// Calls an election at once, instead of after a random time, because the leader seems lost. Has no effect while its lease lasts here, or while most members
-    /// hear it. A call that comes within a round trip of the last one begins the election anew.
+    /// Starts an election without a pre-vote, in which the members vote although the leader's lease lasts. Call this
+    /// only if a majority is known to miss the leader. It is safe in any case, because no read relies on that lease.
+    ///
+    /// `is_second`: another member should have stood by now. It may have voted for itself, so one term is skipped.
     ///
     /// # Errors
     /// [`Error::Stopped`].
-    pub async fn elect_soon(&self) -> Result<(), Error> {
-        if !self.member.stands.load(Ordering::Relaxed) || !self.status().is_voter {
+    pub async fn replace_leader(&self, is_second: bool) -> Result<(), Error> {
+        let Member { core, settings, stands, .. } = &*self.member;
+        let vote = core.metrics().borrow_watched().vote.clone();
+        if !stands.load(Ordering::Relaxed) || !self.status().is_voter || !vote.committed {
             return Ok(());
         }
-        self.member.core.trigger().elect(true).await.map_err(|fatal| self.member.stopped(fatal))
+        // As if the leader had named this member as its successor. It has no effect if the vote has changed since.
+        let transfer = core.handle_transfer_leader(TransferLeaderRequest::new(vote, settings.me, None)).await;
+        if transfer.map_err(|fatal| self.member.stopped(fatal))?.is_ok() && is_second {
+            core.trigger().elect(false).await.map_err(|fatal| self.member.stopped(fatal))?;
+        }
+        Ok(())
     }
 
     /// Tells the other members at once what is decided, if this one leads. Otherwise they hear of the last decision with the next entry or heartbeat.

@@ -69,6 +69,27 @@ impl Catalogue {
         Done { changed: true, outcome }
     }
 
+    /// Promotes the successors if all `live` nodes have fenced a node, which saves a round of consensus. An operator
+    /// who has requested the failover chooses the successor.
+    pub(super) fn promote_if_all_fenced(
+        &mut self,
+        command: &Command,
+        (of, round): (NodeId, u64),
+        live: &[u16],
+    ) -> Option<Done> {
+        let attempt = self.primaries.attempts.get(&of.0).filter(|attempt| !attempt.asked)?;
+        if live.is_empty() || !live.iter().all(|node| attempt.fences.contains_key(node)) {
+            return None;
+        }
+        let order = Promotion { of, round, table: None, to: None, accept_loss: false };
+        self.promote(command, &order).ok().filter(|done| done.changed)
+    }
+
+    /// True if a failover of this node has begun.
+    pub(super) fn is_being_fenced(&self, node: NodeId) -> bool {
+        self.primaries.attempts.get(&node.0).is_some_and(|attempt| attempt.asked || !attempt.fences.is_empty())
+    }
+
     /// The fenced node is reachable again, and stays the primary.
     pub(super) fn reopen(&mut self, of: NodeId, round: u64) -> Done {
         let attempt = self.primaries.attempts.get_mut(&of.0).filter(|attempt| attempt.round == round);
@@ -180,11 +201,24 @@ impl Catalogue {
         let able = holders.iter().filter(|(node, _)| node.region == lost.region || may_succeed(node));
         let able = able.filter(|(node, _)| self.can_write(node.id));
         let able = able.filter(|(node, _)| to.is_none_or(|to| node.region == to));
-        let Some((heir, _)) = able.min_by_key(|holder| rank(holder)) else { return Ok(false) };
-        let heir = (*heir).clone();
-        let last = holders.iter().map(|(_, has)| has.last.1).max().unwrap_or(0);
-        let note = format!("{} was made the primary after {} failed", heir.region, lost.region);
-        self.reassign(command, table, (lost, &heir), false, &note)?;
+        if homes.is_primary(table, &placed.policy, &lost.region, lost.id) {
+            let Some((heir, _)) = able.min_by_key(|holder| rank(holder)) else { return Ok(false) };
+            let heir = (*heir).clone();
+            let last = holders.iter().map(|(_, has)| has.last.1).max().unwrap_or(0);
+            let note = format!("{} was made the primary after {} failed", heir.region, lost.region);
+            self.reassign(command, table, (lost, &heir), false, &note)?;
+            self.discard_after(table, lost, attempt, last);
+            return Ok(true);
+        }
+        // The table has moved already, and lacks only the failed node's last entry.
+        let is_home = |to: &str| matches!(&placed.policy.writers, Writers::Home(home) if home.named() == [to]);
+        let last = holders.iter().map(|(_, has)| has.last.1).max().filter(|_| to.is_none_or(is_home));
+        Ok(last.map(|last| self.discard_after(table, lost, attempt, last)).is_some())
+    }
+
+    /// Makes `last` the failed node's last entry that counts for a table.
+    fn discard_after(&mut self, table: &str, lost: &Node, attempt: &Attempt, last: u64) {
+        self.fail_over_move(table, lost.id, attempt.fences.keys().copied());
         let replica = ReplicaId::new(lost.id, lost.incarnation).0;
         let floor = self.primaries.floors.entry(table.to_owned()).or_default();
         floor.retain(|(other, _)| *other != replica);
@@ -194,7 +228,6 @@ impl Catalogue {
         let passed = of_lost.map(|(.., upto)| *upto).max().unwrap_or(0);
         let discards = self.primaries.discards.entry(table.to_owned()).or_default();
         discards.push((replica, last, last.max(passed) + DISCARDED_SEQS));
-        Ok(true)
     }
 
     /// Why the fences are too few to prove that the failed primary's lease has expired; `None` if they are enough.
@@ -248,6 +281,10 @@ impl Catalogue {
         if accept_loss {
             return None;
         }
+        let mut witnesses = self.move_from(table, lost.id).into_iter().flat_map(|moving| &moving.witnesses);
+        if let Some(node) = witnesses.find(|node| !attempt.fences.contains_key(node)) {
+            return Some(format!("the table was moving, and node {node} may have later writes but has not agreed"));
+        }
         let holders: Vec<&String> = self.regions.keys().filter(|region| policy.placement.holds(region)).collect();
         // Every set of regions that may have acknowledged a write includes one that has fenced the primary.
         let acks = policy.ack.needed(holders.len());
@@ -298,7 +335,7 @@ impl Catalogue {
                 let region = heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name);
                 homes.node_in(table, region).is_some_and(|(_, primary)| primary == node.id)
             };
-            names.into_iter().any(deciding)
+            names.into_iter().any(deciding) || self.move_from(table, node.id).is_some()
         };
         self.declared().filter_map(move |table| {
             let policy = table.policy()?;

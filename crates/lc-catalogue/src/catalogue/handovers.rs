@@ -22,6 +22,7 @@ impl Catalogue {
                 PrimaryStep::FinishHandover { from, version, last } => {
                     self.finish_handover(command, *from, *version, *last)?
                 }
+                PrimaryStep::Release { from, version, last } => self.release(*from, *version, last),
                 PrimaryStep::CancelHandover { from, version } => self.take_handover(*from, *version).is_some(),
             };
         Ok(Done { changed, outcome: Outcome::Noted })
@@ -84,6 +85,7 @@ impl Catalogue {
             *region == old.region && (step.cause != Cause::Failback || *home == new.region)
         };
         let is_valid = old.id != new.id
+            && !self.primaries.moving.contains_key(table)
             && homes.is_primary(table, policy, &old.region, old.id)
             && self.homes_of(homes, table).iter().any(has_keys)
             && policy.placement.holds(&new.region)

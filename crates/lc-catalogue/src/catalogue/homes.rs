@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
-use lc_policy::{Failback, Handover, Home, Homes, Placement, Policy, Read, Witnesses, Writers};
+use lc_policy::{Failback, Handover, Home, Homes, Moving, Placement, Policy, Read, Witnesses, Writers};
 use serde::{Deserialize, Serialize};
 
 use super::Catalogue;
@@ -43,6 +43,9 @@ pub(super) struct Primaries {
     /// The handovers in progress, by the present primary.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) handovers: BTreeMap<u16, Handover>,
+    /// The unfinished direct moves, by table.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) moving: BTreeMap<String, Moving>,
     /// For tables whose `writers` dial names a temporary primary's region: the regions that it named before.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) declared: BTreeMap<String, Vec<String>>,
@@ -87,6 +90,11 @@ impl Primaries {
     pub(super) fn forget(&mut self, node: u16) {
         self.attempts.remove(&node);
         self.handovers.remove(&node);
+        self.moving.retain(|_, moving| moving.from != node);
+        for moving in self.moving.values_mut() {
+            moving.to = moving.to.filter(|to| *to != node);
+            moving.witnesses.remove(&node);
+        }
         self.witnesses.remove(&node);
         for witnesses in self.witnesses.values_mut() {
             witnesses.known.remove(&node);
@@ -196,6 +204,7 @@ impl Catalogue {
         self.primaries.declared.remove(table);
         self.primaries.stopped.remove(table);
         self.primaries.forget_moves(table);
+        self.primaries.moving.remove(table);
         let policy = self.history(table).and_then(|table| table.policy());
         let writers = policy.map_or(Writers::Any, |policy| policy.writers.clone());
         match &writers {

@@ -5,6 +5,7 @@ pub(crate) mod handovers;
 pub(crate) mod heartbeats;
 mod later_values;
 pub(crate) mod leases;
+pub(crate) mod moves;
 pub(crate) mod promotion;
 pub(crate) mod readiness;
 pub(crate) mod rollback;

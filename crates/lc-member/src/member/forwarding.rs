@@ -11,6 +11,7 @@
 //! Start at [`Member::forward`] for the sending side and `Member::on_forwarded` for the primary's.
 
 mod blocked;
+mod deferred;
 mod early_replies;
 mod large_replies;
 mod primary;
@@ -30,6 +31,7 @@ use super::failover::heartbeats::Delays;
 use super::{Member, Ticket};
 use crate::wire::{self, Answer, Ask, Forwarding as Message, Frame};
 use crate::{FrameError, Outgoing};
+use deferred::Deferred;
 use primary::Primary;
 use routes::{Route, Routes};
 use sender::Sender;
@@ -42,6 +44,7 @@ pub(super) struct Forwarding {
     routes: Routes,
     primary: Primary,
     terms: Terms,
+    deferred: Deferred,
 }
 
 impl Forwarding {
@@ -87,6 +90,11 @@ impl Forwarding {
         !self.primary.blocked.is_empty()
     }
 
+    /// Whether forwarded writes wait for this node to become their primary.
+    pub(super) fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
     /// Whether a reply to another node waits for the journal.
     pub(super) fn waits_for_journal(&self) -> bool {
         self.primary.waits_for_journal()
@@ -99,6 +107,7 @@ impl Member {
         self.exchange.forwarding.sender.set_clock(now, self.clocks.right(wall_ms));
         self.exchange.forwarding.primary.large_replies.expire(now);
         self.introduce(out);
+        self.resume_deferred((now, wall_ms), out);
         self.serve_blocked(now, wall_ms, out);
         self.send_probes(now, out);
     }
@@ -154,6 +163,7 @@ impl Member {
             Message::Available { id } => self.on_available(now, from.node, Ticket(id), out),
             Message::LargeReply { id, bytes } => forwarding.sender.expect_large_reply(Ticket(id), bytes),
             Message::Received { asker, id } => forwarding.primary.large_replies.release((from.node, asker, id)),
+            Message::Released { version, last } => self.on_released(from.node, version, last),
             // A frame is relayed once at most.
             Message::Relay { .. } => {}
         }

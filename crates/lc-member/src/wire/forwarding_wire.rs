@@ -2,8 +2,8 @@
 //! [`lc_core::Level::HANDOVER`] on.
 
 use bytes::Bytes;
-use lc_core::NodeId;
 use lc_core::wire::Malformed;
+use lc_core::{NodeId, ReplicaId, VersionVector};
 use lc_repl::Time;
 
 /// The process and the catalogue version to which a forwarded write is addressed.
@@ -49,6 +49,14 @@ pub enum Forwarding {
         /// The request.
         id: u64,
     },
+    /// The sender has stopped executing the writes of tables that have moved to the receiver. From
+    /// [`lc_core::Level::CONSENSUS`] on.
+    Released {
+        /// The catalogue's version at which the tables moved.
+        version: u64,
+        /// The sender's last entries.
+        last: VersionVector,
+    },
     /// A frame that travels through a third node. It has the same form on both links.
     Relay {
         /// The node that made the frame.
@@ -76,6 +84,10 @@ pub(super) fn of(message: &Forwarding) -> ForwardingMessage {
         Forwarding::Available { id } => ForwardingMessage { id: *id, ..of_kind(AVAILABLE) },
         Forwarding::LargeReply { id, bytes } => ForwardingMessage { id: *id, number: *bytes, ..of_kind(LARGE_REPLY) },
         Forwarding::Received { asker, id } => ForwardingMessage { id: *id, process: *asker, ..of_kind(RECEIVED) },
+        Forwarding::Released { version, last } => {
+            let last = last.iter().map(|(replica, seq)| (replica.0.into(), seq)).collect();
+            ForwardingMessage { number: *version, last, ..of_kind(RELEASED) }
+        }
         Forwarding::Relay { from, to, keys, frame } => ForwardingMessage {
             from: from.0.into(),
             to: to.0.into(),
@@ -87,7 +99,7 @@ pub(super) fn of(message: &Forwarding) -> ForwardingMessage {
 }
 
 pub(super) fn decoded(message: ForwardingMessage) -> Result<Forwarding, Malformed> {
-    let ForwardingMessage { kind, id, process, number, time_ns, from, to, keys, frame } = message;
+    let ForwardingMessage { kind, id, process, number, time_ns, from, to, keys, frame, last } = message;
     let node = |id: u32| u16::try_from(id).map(NodeId).map_err(|_| Malformed::OutOfBounds("node"));
     let time = time_ns.map(Time::from_nanos);
     Ok(match kind {
@@ -96,6 +108,10 @@ pub(super) fn decoded(message: ForwardingMessage) -> Result<Forwarding, Malforme
         AVAILABLE => Forwarding::Available { id },
         LARGE_REPLY => Forwarding::LargeReply { id, bytes: number },
         RECEIVED => Forwarding::Received { asker: process, id },
+        RELEASED => {
+            let dot = |(replica, seq): (u32, u64)| node(replica).map(|id| (ReplicaId(id.0), seq));
+            Forwarding::Released { version: number, last: last.into_iter().map(dot).collect::<Result<_, _>>()? }
+        }
         RELAY => Forwarding::Relay { from: node(from)?, to: node(to)?, keys, frame },
         _ => return Err(Malformed::Unknown("kind of a forwarding message")),
     })
@@ -121,6 +137,9 @@ pub(super) struct ForwardingMessage {
     keys: Vec<Bytes>,
     #[prost(bytes = "bytes", tag = "9")]
     frame: Bytes,
+    /// The last entry of each replica.
+    #[prost(btree_map = "uint32, uint64", tag = "20")]
+    last: std::collections::BTreeMap<u32, u64>,
 }
 
 const PROBE: u32 = 1;
@@ -129,6 +148,7 @@ const AVAILABLE: u32 = 3;
 const LARGE_REPLY: u32 = 4;
 const RECEIVED: u32 = 5;
 const RELAY: u32 = 6;
+const RELEASED: u32 = 7;
 
 #[cfg(test)]
 mod tests {
@@ -149,6 +169,7 @@ mod tests {
             Forwarding::Available { id: 3 },
             Forwarding::LargeReply { id: 3, bytes: 1 << 20 },
             Forwarding::Received { asker: 8, id: 3 },
+            Forwarding::Released { version: 4, last: [(lc_core::ReplicaId(2), 7)].into_iter().collect() },
             Forwarding::Relay { from: NodeId(1), to: NodeId(2), keys, frame: Bytes::from_static(b"frame") },
         ] {
             assert!(matches!(decode(encode_forwarding(&message)), Ok(Frame::Forwarding(back)) if back == message));

@@ -14,6 +14,7 @@ mod full_inbox;
 mod golden;
 mod handovers;
 mod homes;
+mod moves;
 mod neighbours;
 mod newcomer;
 mod old_directory;

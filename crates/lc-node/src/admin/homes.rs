@@ -27,6 +27,9 @@ impl Node {
         let Some((region, of)) = tables.homes().node_in(name, &from) else {
             return Err(Refusal::new(RefusalKind::NotFound, format!("there is no region {from:?}")));
         };
+        // A table whose move is unfinished waits for its previous primary.
+        let previous = tables.homes().moving.get(name).map(|moving| NodeId(moving.from));
+        let of = previous.filter(|node| !self.is_linked(*node) || self.cannot_write(*node)).unwrap_or(of);
         if self.is_linked(of) && !self.cannot_write(of) {
             let why = format!(
                 "{region} is reachable and may still be executing writes; `lightcone home move {name} --to \
@@ -34,6 +37,7 @@ impl Node {
             );
             return Err(Refusal::new(RefusalKind::Conflict, why));
         }
+        let from = self.region_of(of.0);
         let round = |node: &Node| node.tables().homes().round_of(of);
         self.propose(Change::Depose { of }).await?;
         let (began, last) = (self.now(), round(self));

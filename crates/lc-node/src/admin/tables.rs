@@ -173,7 +173,7 @@ impl Node {
     /// Changes dials of a table. A change that reduces several values of a key to one needs `collapse`; `dry_run` counts such keys.
     pub async fn alter_table(&self, name: &str, body: &Value, dry_run: bool) -> Result<Value, Refusal> {
         let mut body = Body::of(body)?;
-        let expect_version = body.number("expect_version")?;
+        let (expect_version, with) = (body.number("expect_version")?, body.names("with")?);
         let collapse = body.flag("collapse")?;
         let note = body.text("note")?.unwrap_or_default();
         let preset = body.text("preset")?;
@@ -219,7 +219,8 @@ impl Node {
         if collapse && counts != Collapse::default() {
             self.refuse_collapse_outside_home(name, &policy)?;
         }
-        let answer = self.propose(change).await?;
+        let answer =
+            if with.is_empty() { self.propose(change).await } else { self.move_together(change, &with).await }?;
         let stays = to.placement.holds(&self.config.region);
         let collapsed = if drains && stays { self.collapse_table(name).await? } else { 0 };
         let mut shown = self.shown(name, version_of(&answer), &policy, &to);
@@ -289,6 +290,11 @@ impl Node {
 
     pub(super) async fn propose(&self, change: Change) -> Result<Answer, Refusal> {
         self.check_releases(&change)?;
+        if matches!(change, Change::AlterTable { .. })
+            && let Some(answer) = self.move_homes(vec![change.clone()]).await?
+        {
+            return Ok(answer);
+        }
         let change = self.prepared(change).await?;
         let answer = self.control_plane.propose(self.right_ms(), self.actor(), change).await?;
         // The client may read the table from this node next.
@@ -408,6 +414,11 @@ impl Body {
                 .map(Some)
                 .ok_or_else(|| Refusal::invalid(format!("{name}: must be a whole number, not {value}"))),
         }
+    }
+
+    fn names(&mut self, name: &str) -> Result<Vec<String>, Refusal> {
+        let names = self.0.remove(name).map_or(Ok(Vec::new()), serde_json::from_value);
+        names.map_err(|_| Refusal::invalid(format!("{name}: must be a list of table names")))
     }
 
     fn flag(&mut self, name: &str) -> Result<bool, Refusal> {

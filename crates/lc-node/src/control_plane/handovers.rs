@@ -52,6 +52,7 @@ async fn propose(node: &Node, step: PrimaryStep) -> bool {
             }
         }
         PrimaryStep::FinishHandover { .. } => tracing::info!("the handover is complete"),
+        PrimaryStep::Release { .. } => tracing::info!("handed over the tables whose home has moved"),
         PrimaryStep::CancelHandover { .. } => {
             tracing::warn!("the handover is cancelled: the next primary did not catch up in time");
         }
@@ -91,7 +92,8 @@ impl Node {
     }
 
     fn is_primary(&self) -> bool {
-        self.member.read().primary_tables().next().is_some()
+        let member = self.member.read();
+        member.primary_tables().chain(member.released_tables()).next().is_some()
     }
 
     async fn poll(&self, timeout: Duration, is_done: impl Fn() -> bool) {

@@ -11,6 +11,7 @@ use super::plan::{Plan, Planned, is_decided_in, plan};
 use super::probe::Probe;
 use super::report::{Drill, State};
 use crate::Node;
+use crate::admin::moves::move_to;
 use crate::admin::{Refusal, RefusalKind};
 
 impl Node {
@@ -113,6 +114,7 @@ async fn lead(node: Arc<Node>, plan: Plan) {
     node.note_drill(|drill| {
         drill.returned_ms = is_back.then(|| ms(node.now().saturating_sub(called)));
     });
+    give_back_together(&node, &planned, &region).await;
     let give_back = planned.iter().map(|planned| give_back(&node, planned, &region));
     let mut returned = Vec::new();
     for table in give_back {
@@ -238,6 +240,14 @@ async fn hears_again(node: &Arc<Node>, nodes: &[u16]) -> bool {
         tokio::time::sleep(LOOK).await;
     }
     false
+}
+
+/// Returns the tables whose only home is the region at one moment, so that transactions over them do not wait.
+async fn give_back_together(node: &Node, planned: &[Planned], region: &str) {
+    let is_home = |planned: &&Planned| planned.writers == format!("home({region})");
+    let changes = planned.iter().filter(is_home).map(|planned| move_to(&planned.table, region, None, "after a drill"));
+    // The tables that remain are moved one by one.
+    let _ = node.move_homes(changes.collect()).await;
 }
 
 /// Lets the region decide the table's writes as before. Returns whether it does.

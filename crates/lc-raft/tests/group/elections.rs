@@ -172,3 +172,31 @@ fn a_leader_that_dies_is_replaced_within_seconds() {
     );
     assert!(replaced_ms[10] < 4500, "half of the times");
 }
+
+#[test]
+fn a_leader_that_is_known_to_have_failed_is_replaced_in_one_round_trip() {
+    simulate(async {
+        let mut world = World::with_members(9, Weather { one_way_ms: 100, ..CALM }, 3, |_| {}).await;
+        world.pass(Duration::from_secs(2)).await;
+        let old = world.leader().unwrap();
+        let next = world.follower_of(old);
+        world.crash(old);
+        world.groups[&next].replace_leader(false).await.unwrap();
+        world.until("another leader", Duration::from_millis(350), |world| world.leader() == Some(next)).await;
+        world.groups[&next].propose(b"x".to_vec()).await.unwrap();
+    });
+}
+
+#[test]
+fn two_members_that_replace_the_leader_together_do_not_split_the_votes() {
+    simulate(async {
+        let mut world = World::with_members(10, Weather { one_way_ms: 100, ..CALM }, 3, |_| {}).await;
+        world.pass(Duration::from_secs(2)).await;
+        let old = world.leader().unwrap();
+        world.crash(old);
+        for (rank, me) in (1..=3).filter(|me| *me != old).enumerate() {
+            world.groups[&me].replace_leader(rank > 0).await.unwrap();
+        }
+        world.until("another leader", Duration::from_millis(350), |world| world.leader().is_some()).await;
+    });
+}

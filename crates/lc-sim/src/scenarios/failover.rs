@@ -366,14 +366,14 @@ impl FailoverScenario {
                         .after(self.sim.rng.between(ms(10), ms(500)), Event::Crash { region: usize::from(node.0) - 1 });
                 }
             }
-            Change::Promotion(_) => self.report.take_overs += 1,
             Change::Primary(PrimaryStep::FinishHandover { .. }) => self.report.handovers += 1,
             Change::Reopen { .. } => self.report.reopened += 1,
-            Change::Prepared { .. } => self.report.moves += 1,
+            Change::Prepared { .. } | Change::MoveHomes { .. } => self.report.moves += 1,
             _ => {}
         }
         self.note_fence(change);
-        self.count_failbacks(change);
+        self.report.take_overs += u64::from(self.control.has_promoted());
+        self.count_failbacks();
         let version = self.control.versions.len() - 1;
         self.sim.note(format_args!("version {version}: {change:?}; {}", self.control.shown()));
         for region in 0..self.places.len() {

@@ -161,6 +161,9 @@ impl Change {
         if let Some(version) = self.expect_version {
             wish["expect_version"] = json!(version);
         }
+        if !self.dials.with.is_empty() {
+            wish["with"] = json!(self.dials.with);
+        }
         if self.collapse {
             wish["collapse"] = json!(true);
         }

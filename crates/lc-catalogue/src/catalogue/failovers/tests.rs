@@ -34,7 +34,7 @@ pub(in crate::catalogue) fn prepared(catalogue: &mut Catalogue, at_ms: u64, chan
 pub(in crate::catalogue) fn fence(catalogue: &mut Catalogue, node: u16, of: u16, round: u64, last: u64) -> bool {
     let has = FencedAt { last: (of, last), version: catalogue.version() };
     let (node, of) = (NodeId(node), NodeId(of));
-    apply(catalogue, 50, Change::Fence { node, of, round, has }).expect("never refused").changed
+    apply(catalogue, 50, Change::Fence { node, of, round, has, live: Vec::new() }).expect("never refused").changed
 }
 
 pub(in crate::catalogue) fn order(of: u16, round: u64) -> Promotion {
@@ -104,10 +104,11 @@ fn the_writes_of_a_node_that_gets_its_place_back_count_again() {
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec!["orders".to_owned()]));
     // Oslo is back when rome fails. With an old copy of the catalogue it might still use discarded sequence numbers.
     let has = FencedAt { last: (3, 9), version: early };
-    let unaware = Change::Fence { node: NodeId(2), of: NodeId(3), round: 0, has };
+    let unaware = Change::Fence { node: NodeId(2), of: NodeId(3), round: 0, has, live: Vec::new() };
     assert!(!apply(&mut catalogue, 61, unaware).expect("never refused").changed);
     let version = catalogue.version();
-    let aware = Change::Fence { node: NodeId(2), of: NodeId(3), round: 0, has: FencedAt { version, ..has } };
+    let aware =
+        Change::Fence { node: NodeId(2), of: NodeId(3), round: 0, has: FencedAt { version, ..has }, live: Vec::new() };
     assert!(apply(&mut catalogue, 62, aware).expect("never refused").changed && fence(&mut catalogue, 1, 3, 0, 9));
     assert_eq!(taken(&mut catalogue, order(3, 0)), Ok(vec!["orders".to_owned()]));
     assert_eq!(primary(&catalogue, "orders:1"), (2, "oslo".to_owned()));

@@ -56,7 +56,7 @@ impl Member {
             Some(handover) => self.continue_handover(now, handover),
             None => self.begin_handover(now),
         };
-        handover.into_iter().chain(self.report(now).map(PrimaryStep::Report)).collect()
+        self.release_steps().chain(handover).chain(self.report(now).map(PrimaryStep::Report)).collect()
     }
 
     /// True while a node that is stopping should wait: a handover is in progress, or a peer could take one of its tables.
@@ -65,7 +65,9 @@ impl Member {
         self.tables.level() >= Level::HANDOVER
             && !self.readiness().is_disk_down()
             && self.failover.leases.lock().hears_majority(now, |_| true)
-            && (self.tables.homes().handovers.contains_key(&self.settings.node) || self.primary_tables().any(can_move))
+            && (self.tables.homes().handovers.contains_key(&self.settings.node)
+                || self.released_tables().next().is_some()
+                || self.primary_tables().any(can_move))
     }
 
     /// True if this node has answered every forwarded write, and every reachable peer has all its entries.
@@ -203,7 +205,7 @@ impl Member {
             && self.tables.homes().floors.get(&table.name).is_none_or(|floor| floor.iter().all(has))
     }
 
-    fn view_of(&self, node: NodeId) -> Option<PeerView> {
+    pub(super) fn view_of(&self, node: NodeId) -> Option<PeerView> {
         self.replicator.peers().find(|(peer, _)| *peer == node).map(|(_, view)| view)
     }
 }

@@ -6,6 +6,10 @@
 //! before the promises do, provided that clock rates differ by at most 1 %; clocks are never compared with each other.
 //! [`Votes`] defines how many grants make a lease.
 //!
+//! A node *suspects* a peer whose heartbeats it has not accepted for 550 ms, and says so in its own. It fences the peer
+//! when its own promise expires, if a majority suspects the peer by then. The failover still needs the fences of a
+//! majority, so suspicion only saves the wait for each other's heartbeats.
+//!
 //! In:    lease heartbeats, the time of this node.
 //! Out:   lease heartbeats to send; whether this node holds its lease; which nodes may be replaced.
 //! Never: the catalogue, records.
@@ -27,7 +31,7 @@ pub struct LeaseHeartbeat {
     pub taken: Option<(u64, u64)>,
     /// The receiver's failover round, as the sender knows it.
     pub round: u64,
-    /// The nodes to which the sender has unexpired promises, one bit for each node id.
+    /// The nodes that the sender does not suspect, one bit for each node id.
     pub stands_by: u64,
     /// True if the sender requests a lease. It does not if it has given the lease up, or if it reaches too few nodes to
     /// learn that it was replaced.
@@ -46,6 +50,10 @@ pub(crate) struct Leases {
     /// made promises, and other nodes start a little later.
     began: Time,
     last_sent: Option<Time>,
+    /// `stands_by` of the last heartbeats.
+    announced: u64,
+    /// When this process continued after a pause of its own.
+    resumed: Option<Time>,
     me: u16,
     votes: Votes,
     peers: BTreeMap<NodeId, Peer>,
@@ -122,16 +130,21 @@ impl Leases {
         round_of: impl Fn(NodeId) -> u64,
         is_fenced: impl Fn(NodeId) -> bool,
     ) -> Vec<(NodeId, LeaseHeartbeat)> {
-        if self.last_sent.is_some_and(|last| now.saturating_sub(last) < EVERY) {
-            return Vec::new();
-        }
-        if self.last_sent.is_none_or(|last| now.saturating_sub(last) > PROMISE) {
+        let pause = self.last_sent.map(|last| now.saturating_sub(last));
+        if pause.is_none_or(|pause| pause > PROMISE) {
             self.began = now;
         }
-        self.last_sent = Some(now);
-        let (hears_most, readiness) = (self.is_lease_quorum(|peer| peer.is_heard(now)), self.readiness);
+        if pause.is_some_and(|pause| pause > OWN_PAUSE) {
+            self.resumed = Some(now);
+        }
         let bit = |node: &NodeId| 1 << (node.0 & 63);
-        let stands_by = self.peers.keys().filter(|node| self.stands_by(now, **node)).map(bit).sum();
+        let stands_by: u64 = self.peers.keys().filter(|node| !self.suspects(now, **node)).map(bit).sum();
+        // A new suspicion is announced at once.
+        if pause.is_some_and(|pause| pause < EVERY) && self.announced & !stands_by == 0 {
+            return Vec::new();
+        }
+        (self.last_sent, self.announced) = (Some(now), stands_by);
+        let (hears_most, readiness) = (self.is_lease_quorum(|peer| peer.is_heard(now)), self.readiness);
         let heartbeat = |(&node, peer): (&NodeId, &Peer)| {
             let taken = peer.taken.filter(|_| !is_fenced(node)).map(|(sent, _)| sent);
             let sent = (self.process, now.as_nanos() as u64);
@@ -210,19 +223,45 @@ impl Leases {
 
     /// Whether this node has an unexpired promise to another node.
     pub(crate) fn stands_by(&self, now: Time, node: NodeId) -> bool {
-        let taken = |peer: &Peer| peer.taken.map_or(peer.taken_again, |(_, at)| at.max(peer.taken_again));
-        now < self.peers.get(&node).map(taken).unwrap_or_default().max(self.began) + PROMISE
+        now < self.promised_at(node) + PROMISE
     }
 
-    /// True if the promises to a node have expired on a majority that includes this node. One bad link is not enough
-    /// for that. Peers that the node has excluded count as agreeing.
+    fn promised_at(&self, node: NodeId) -> Time {
+        let taken = |peer: &Peer| peer.taken.map_or(peer.taken_again, |(_, at)| at.max(peer.taken_again));
+        self.peers.get(&node).map(taken).unwrap_or_default().max(self.began)
+    }
+
+    /// True if this node has accepted no heartbeat of a peer for a while. After a pause of its own it first reads the
+    /// heartbeats that have queued up: an overloaded machine may have paused the peer as well.
+    pub(crate) fn suspects(&self, now: Time, node: NodeId) -> bool {
+        let silence = now.saturating_sub(self.promised_at(node));
+        let has_just_resumed = self.resumed.is_some_and(|at| now < at + AFTER_OWN_PAUSE);
+        silence >= if has_just_resumed { SILENCE_MAX } else { SUSPECTED_AFTER }
+    }
+
+    /// True if a majority that includes this node suspects a node. One bad link is not enough for that. Peers that the
+    /// node has excluded count as agreeing.
+    pub(crate) fn is_suspected(&self, now: Time, node: NodeId, is_excluded: impl Fn(NodeId) -> bool) -> bool {
+        let agrees =
+            |other: NodeId| other.0 == self.me || is_excluded(other) || self.opinion(now, other, node) == Some(true);
+        self.suspects(now, node) && self.votes.is_majority(|other| other != node && agrees(other))
+    }
+
+    /// True if this node's promise to a node has expired, and a majority suspects that node.
     pub(crate) fn is_lost(&self, now: Time, node: NodeId, is_excluded: impl Fn(NodeId) -> bool) -> bool {
-        let bit = 1 << (node.0 & 63);
-        let has_no_promise = |peer: &Peer| peer.is_heard(now) && peer.stands_by & bit == 0;
-        let agrees = |other: NodeId| {
-            other.0 == self.me || is_excluded(other) || self.peers.get(&other).is_some_and(has_no_promise)
-        };
-        !self.stands_by(now, node) && self.votes.is_majority(|other| other != node && agrees(other))
+        !self.stands_by(now, node) && self.is_suspected(now, node, is_excluded)
+    }
+
+    /// True if so many peers accept a node's heartbeats that no majority can fence it.
+    pub(crate) fn is_vouched_for(&self, now: Time, node: NodeId, is_excluded: impl Fn(NodeId) -> bool) -> bool {
+        let vouches = |other: NodeId| !is_excluded(other) && self.opinion(now, other, node) == Some(false);
+        !self.votes.is_majority(|other| other != node && !vouches(other))
+    }
+
+    /// Whether `peer` suspects `node`; `None` without a recent heartbeat from `peer`.
+    fn opinion(&self, now: Time, peer: NodeId, node: NodeId) -> Option<bool> {
+        let peer = self.peers.get(&peer).filter(|peer| peer.is_heard(now))?;
+        Some(peer.stands_by & (1 << (node.0 & 63)) == 0)
     }
 }
 
@@ -235,6 +274,14 @@ const PROMISE: Time = Time::from_millis(1012);
 /// A write or a read that begins under a lease has ended within this time.
 const MARGIN: Time = Time::from_millis(50);
 const HEARD_WITHIN: Time = Time::from_millis(500);
+/// Early enough for the catalogue to elect a leader before the promises expire.
+const SUSPECTED_AFTER: Time = Time::from_millis(550);
+/// A longer gap between this node's own heartbeats is a pause of the process.
+const OWN_PAUSE: Time = Time::from_millis(400);
+/// A peer that was paused too needs a round trip to ask for its lease again.
+const AFTER_OWN_PAUSE: Time = Time::from_millis(500);
+/// Pauses that keep coming must not prevent a failover.
+const SILENCE_MAX: Time = Time::from_secs(3);
 
 #[cfg(test)]
 mod tests {
@@ -288,6 +335,27 @@ mod tests {
         assert!(nodes[1].is_lost(MS(2200), NodeId(1), |_| false) && nodes[2].is_lost(MS(2200), NodeId(1), |_| false));
         assert!(nodes[1].holds(MS(2200)) && !nodes[1].is_lost(MS(2200), NodeId(3), |_| false));
         assert!(!nodes[0].is_lost(MS(2200), NodeId(2), |_| false), "the one that is cut off is no majority");
+    }
+
+    #[test]
+    fn a_failed_node_is_lost_at_the_moment_when_the_promise_expires() {
+        let mut nodes = three();
+        run(&mut nodes, 0, 1000, &[], 0);
+        run(&mut nodes, 1000, 1700, &[1], 0);
+        assert!(nodes[1].is_suspected(MS(1700), NodeId(1), |_| false) && nodes[0].holds(MS(1700)));
+        // The last heartbeat arrived at 940 ms. No heartbeat after 1640 ms is needed.
+        assert!(!nodes[1].is_lost(MS(1951), NodeId(1), |_| false) && nodes[1].is_lost(MS(1952), NodeId(1), |_| false));
+        assert!(!nodes[1].is_vouched_for(MS(1952), NodeId(1), |_| false));
+    }
+
+    #[test]
+    fn nodes_that_were_paused_themselves_give_a_silent_node_more_time() {
+        let mut nodes = three();
+        run(&mut nodes, 0, 1000, &[], 0);
+        run(&mut nodes, 1800, 2200, &[1], 0);
+        assert!(!nodes[1].stands_by(MS(2200), NodeId(1)) && !nodes[1].is_lost(MS(2200), NodeId(1), |_| false));
+        run(&mut nodes, 2200, 2500, &[1], 0);
+        assert!(nodes[1].is_lost(MS(2500), NodeId(1), |_| false));
     }
 
     #[test]

@@ -17,6 +17,7 @@ use super::fencing::Fences;
 use super::handovers::Handovers;
 use super::heartbeats::{Heartbeats, Progress, Terms};
 use super::leases::{LeaseHeartbeat, Leases};
+use super::moves::Moves;
 use super::write_health::WriteHealth;
 use crate::Readiness;
 use crate::member::{Member, Outgoing};
@@ -26,6 +27,7 @@ pub(crate) struct FailoverState {
     pub(crate) leases: Heartbeats,
     pub(crate) health: WriteHealth,
     pub(crate) handovers: Handovers,
+    pub(crate) moves: Moves,
     fences: Fences,
     /// The latest time that was passed to the member.
     now: Time,
@@ -33,12 +35,16 @@ pub(crate) struct FailoverState {
     enough_since: BTreeMap<(NodeId, u64), Time>,
     /// When each fenced node became reachable again.
     back_since: BTreeMap<NodeId, Time>,
+    /// Since when the other nodes have accepted the heartbeats of each fenced node.
+    vouched_since: BTreeMap<NodeId, Time>,
+    /// True while a primary has just fallen silent.
+    is_alert: bool,
     /// Nodes whose heartbeats were refused at the last check.
     refused: Vec<NodeId>,
 }
 
 /// A step that this node wants the catalogue to record.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FailoverStep {
     /// This node accepts no more entries from another node.
     Fence {
@@ -52,6 +58,8 @@ pub enum FailoverStep {
         last: u64,
         /// The version of the catalogue that this node knows.
         version: u64,
+        /// The nodes whose fences are worth waiting for. The last of them promotes the successor.
+        live: Vec<u16>,
     },
     /// Enough nodes have fenced another node, so a successor is to be promoted.
     Promotion {
@@ -82,6 +90,9 @@ impl FailoverState {
             now: Time::ZERO,
             enough_since,
             back_since,
+            moves: Moves::default(),
+            vouched_since: BTreeMap::new(),
+            is_alert: false,
             refused: Vec::new(),
         }
     }
@@ -180,6 +191,8 @@ impl Member {
     pub(crate) fn tick_failover(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.note_time(now);
         self.extend_timeouts();
+        self.tick_moves(now, out);
+        self.failover.is_alert = false;
         let tables = self.tables.clone();
         let homes = tables.homes();
         if !self.uses_leases() {
@@ -198,6 +211,8 @@ impl Member {
         self.failover.leases.lock().announce(if announces { readiness } else { Readiness::Unknown }, resigns);
         self.publish_terms();
         self.failover.leases.tick(now, out);
+        let has_fallen_silent = |node: &NodeId| self.silent_for(now, *node).is_some_and(|it| ALERT.contains(&it));
+        self.failover.is_alert = homes.replaceable.iter().any(has_fallen_silent);
         // A fence is written while the member is locked, so a stalled disk would stop the whole node.
         if matches!(readiness, Readiness::DiskStalled | Readiness::Stopping) {
             return;
@@ -245,6 +260,21 @@ impl Member {
         self.failover.leases.lock().silent_for(now, node).filter(|_| self.tables.needs_leases())
     }
 
+    /// True if a majority that includes this node has missed a node's heartbeats for a while.
+    pub fn is_suspected(&self, now: Time, node: NodeId) -> bool {
+        self.failover.leases.lock().is_suspected(now, node, |_| false)
+    }
+
+    /// True if a majority suspects a primary with automatic failover.
+    pub fn expects_failover(&self, now: Time) -> bool {
+        self.tables.homes().replaceable.iter().any(|node| *node != self.settings.node && self.is_suspected(now, *node))
+    }
+
+    /// True while a failover or a move is near, so that every tick counts.
+    pub fn is_primary_changing(&self) -> bool {
+        self.failover.is_alert || !self.tables.homes().moving.is_empty()
+    }
+
     /// Whether a primary seems to have failed, so that it would not answer a request now.
     pub(crate) fn seems_lost(&self, now: Time, node: NodeId) -> bool {
         self.tables.homes().replaceable.contains(&node)
@@ -261,10 +291,11 @@ impl Member {
             let round = rounds.get(&of).cloned().unwrap_or_default();
             if self.failover.fences.round_of(of) != Some(round.number) {
                 self.failover.back_since.remove(&of);
+                self.failover.vouched_since.remove(&of);
                 continue;
             }
             if !round.fenced.contains(&self.settings.node) {
-                steps.extend(self.fence_step(of, &round));
+                steps.extend(self.fence_step(now, of, &round));
             } else if round.is_enough && self.is_time_to_promote(now, of, &round) {
                 steps.push(FailoverStep::Promotion { of, round: round.number });
             }
@@ -275,9 +306,23 @@ impl Member {
                 self.failover.back_since.remove(&of);
             } else if now.saturating_sub(since) >= if round.is_asked { ASKED_FOR } else { BACK_FOR } {
                 steps.push(FailoverStep::Reopen { of, round: round.number });
+                continue;
+            }
+            if !round.is_asked && self.vouched_for(now, of) >= VOUCHED_FOR {
+                steps.push(FailoverStep::Reopen { of, round: round.number });
             }
         }
         steps
+    }
+
+    /// How long the other nodes have kept a fenced node from being replaced. This node may have no link to it, and
+    /// must then lift its fence to get the node's entries through them.
+    fn vouched_for(&mut self, now: Time, of: NodeId) -> Time {
+        if !self.failover.leases.lock().is_vouched_for(now, of, |peer| self.tables.homes().excludes(of, peer)) {
+            self.failover.vouched_since.remove(&of);
+            return Time::ZERO;
+        }
+        now.saturating_sub(*self.failover.vouched_since.entry(of).or_insert(now))
     }
 
     /// True if a peer has given up its lease because it cannot write.
@@ -289,8 +334,13 @@ impl Member {
     /// The report of a fence, once all entries that it covers are durable. A node that lacks records fetches them
     /// first. Otherwise a new primary could write a record that no other region has, and if that primary failed too, no
     /// node would have the record without its discarded writes.
-    fn fence_step(&self, of: NodeId, round: &Round) -> Option<FailoverStep> {
-        if !self.records.missing.is_empty() && !round.is_asked {
+    fn fence_step(&self, now: Time, of: NodeId, round: &Round) -> Option<FailoverStep> {
+        // A node that asks for its lease again was only paused.
+        if !round.is_asked && (!self.records.missing.is_empty() || self.failover.leases.lock().asks(now, of)) {
+            return None;
+        }
+        // This node's last entries are recorded first: the writes of its successor that a fence keeps may depend on them.
+        if self.tables.homes().moving.values().any(|it| it.from == self.settings.node.0 && it.to == Some(of.0)) {
             return None;
         }
         // Any node that has reported its fence can be chosen as the successor, unless the catalogue knows that it cannot write.
@@ -307,12 +357,16 @@ impl Member {
         if last == 0 && self.replicator.lacks_any(|origin| origin.node() == of && origin != replica) {
             return None;
         }
+        let live =
+            self.settings.peers.iter().map(|peer| peer.node).filter(|node| *node != of && self.is_heard(now, *node));
+        let live = live.chain([self.settings.node]).map(|node| node.0);
         (self.replicator.durable().get(replica) >= last).then_some(FailoverStep::Fence {
             of,
             round: round.number,
             replica,
             last,
             version: self.tables.version,
+            live: if self.tables.level() >= Level::CONSENSUS { live.collect() } else { Vec::new() },
         })
     }
 
@@ -335,5 +389,9 @@ const LATE_FENCES: Time = Time::from_millis(300);
 const TURN: Time = Time::from_millis(150);
 /// A fenced node that is reachable again for this long stays the primary.
 const BACK_FOR: Time = Time::from_millis(200);
-/// The same delay if an operator requested the failover and then abandoned it.
+/// Longer than the promises that a node makes to every peer when it starts.
+const VOUCHED_FOR: Time = Time::from_secs(2);
+/// The silence of a primary during which its failover is expected.
+const ALERT: std::ops::Range<Time> = Time::from_millis(400)..Time::from_secs(3);
+/// The delay for a node that is reachable again, if an operator requested the failover and then abandoned it.
 const ASKED_FOR: Time = Time::from_secs(15);

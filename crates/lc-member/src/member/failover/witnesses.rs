@@ -16,7 +16,7 @@ impl Member {
     pub(crate) fn report(&self, now: Time) -> Option<Report> {
         let none = Witnesses::default();
         let recorded = self.tables.homes().witnesses.get(&self.settings.node).unwrap_or(&none);
-        let is_primary = self.primary_tables().next().is_some();
+        let is_primary = self.primary_tables().chain(self.released_tables()).next().is_some();
         let known: BTreeSet<u16> = self.settings.peers.iter().map(|peer| peer.node.0).collect();
         // A node that has lost its data does not know its last entry, so it must not confirm an exclusion.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();

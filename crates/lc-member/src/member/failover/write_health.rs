@@ -101,7 +101,8 @@ impl Member {
             readiness.is_some_and(|readiness| readiness.fault().is_none() && readiness != Readiness::Stopping)
         };
         let healthy: Vec<&crate::Peer> = self.settings.peers.iter().filter(is_healthy).collect();
-        let mut tables = self.primary_tables().filter(|table| table.policy.failover.is_auto());
+        let mut tables =
+            self.primary_tables().chain(self.released_tables()).filter(|table| table.policy.failover.is_auto());
         tables.any(|table| healthy.iter().any(|peer| table.is_held_in(&peer.region)))
     }
 }

@@ -165,6 +165,9 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) {
         self.note_time(now);
+        if self.defer(now, route, id, request) {
+            return;
+        }
         let primary = &mut self.exchange.forwarding.primary;
         if request.target.is_some_and(|target| target.process != primary.process) {
             // An earlier process may have executed another copy of this attempt. The sender's retry will be marked as such.

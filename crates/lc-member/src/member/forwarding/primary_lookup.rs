@@ -90,7 +90,9 @@ impl Member {
         };
         // The successor of a removed primary must also have the removed node's writes that other nodes have.
         let lacks_of_gone = || !self.settings.left.is_empty() && self.replicator.lacks_of(&self.settings.left);
-        self.tables.floor(key).is_none_or(|floor| floor.iter().all(has)) && !lacks_of_gone()
+        self.tables.floor(key).is_none_or(|floor| floor.iter().all(has))
+            && !lacks_of_gone()
+            && self.has_previous_writes(key)
     }
 
     /// True if failover is manual or this node holds its lease.

@@ -398,7 +398,9 @@ impl Member {
         if let ForwardOutcome::NotHere { attempt, .. } = outcome {
             // While the refusal was on its way, a later attempt may have been executed.
             if attempt == write.attempts {
-                (write.sent, write.not_before) = (None, now + PAUSE_AFTER_REFUSAL);
+                // After a move, the new primary gets the write at once.
+                let has_moved = matches!(primary_of(&self.tables, &write.write.keys()), Ok(lc_policy::Primary::Node(node, _)) if node != from);
+                (write.sent, write.not_before) = (None, if has_moved { now } else { now + PAUSE_AFTER_REFUSAL });
             }
             return;
         }
@@ -424,7 +426,7 @@ impl Member {
 }
 
 /// An upper bound for the size of a write in a frame.
-fn request_bytes(write: &ForwardedWrite) -> usize {
+pub(super) fn request_bytes(write: &ForwardedWrite) -> usize {
     let words = write.commands.iter().flatten().map(|word| word.len() + FRAMING_BYTES);
     let watched = write.watched.iter().map(|(key, state)| key.len() + size_of_val(state) + 2 * FRAMING_BYTES);
     words.chain(watched).sum::<usize>() + write.commands.len() * FRAMING_BYTES

@@ -37,12 +37,14 @@ fn has_same_primaries(name: &str, before: &Tables, after: &Tables) -> bool {
     };
     let version = |tables: &Tables| tables.named(name).map(|table| table.version);
     let (old, new) = (before.homes(), after.homes());
+    // A direct move ends by adding the previous primary's last entry to the floor.
+    let ends_move = old.moving.contains_key(name);
     version(before) == version(after)
         && !is_moving(before)
         && old.nodes == new.nodes
         && old.seats.get(name) == new.seats.get(name)
         && old.heirs.get(name) == new.heirs.get(name)
-        && old.floors.get(name) == new.floors.get(name)
+        && (ends_move || old.floors.get(name) == new.floors.get(name))
         && old.discards.get(name) == new.discards.get(name)
         && table_writers(before, name) == table_writers(after, name)
 }

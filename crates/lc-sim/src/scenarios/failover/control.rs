@@ -92,11 +92,19 @@ impl Control {
         is_awaited.then_some(Change::Ready { node, version, decided: Some((last.replica.0, last.seq)) })
     }
 
+    /// True if the last change has replaced a primary.
+    pub(super) fn has_promoted(&self) -> bool {
+        matches!(self.versions.as_slice(), [.., before, after] if before.homes().discards != after.homes().discards)
+    }
+
     /// Whether no place is about to be taken or changed.
     pub(super) fn is_settled(&self) -> bool {
         let is_open = |round: &lc_policy::Round| !round.fenced.is_empty();
         let homes = self.last().homes();
-        self.last().preparing().is_none() && homes.handovers.is_empty() && !homes.rounds.values().any(is_open)
+        self.last().preparing().is_none()
+            && homes.handovers.is_empty()
+            && homes.moving.is_empty()
+            && !homes.rounds.values().any(is_open)
     }
 
     /// A seeded bug: a promotion as soon as a majority of regions have fenced the primary.
@@ -124,9 +132,9 @@ impl Control {
 /// The change that records a step of a member, as a node proposes it.
 pub(super) fn change_of(me: NodeId, step: FailoverStep) -> Change {
     match step {
-        FailoverStep::Fence { of, round, replica, last, version } => {
+        FailoverStep::Fence { of, round, replica, last, version, live } => {
             let has = FencedAt { last: (replica.0, last), version };
-            Change::Fence { node: me, of, round, has }
+            Change::Fence { node: me, of, round, has, live }
         }
         FailoverStep::Promotion { of, round } => {
             Change::Promotion(Promotion { of, round, table: None, to: None, accept_loss: false })

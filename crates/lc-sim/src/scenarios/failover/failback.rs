@@ -6,8 +6,6 @@
 
 use std::time::Duration;
 
-use lc_catalogue::Change;
-
 use super::control::{FAR, NEAR, primary_in};
 use super::{Event, FailoverScenario};
 use crate::cluster::{ClusterEvent, InFlight, ms};
@@ -103,11 +101,11 @@ impl FailoverScenario {
     }
 
     /// Counts the tables that the newest catalogue version gives back to a primary that lost them in a failover.
-    pub(super) fn count_failbacks(&mut self, change: &Change) {
+    pub(super) fn count_failbacks(&mut self) {
         let [.., before, after] = self.control.versions.as_slice() else { return };
         for table in [NEAR, FAR] {
             let (old, new) = (primary_in(before, table), primary_in(after, table));
-            if let Some(old) = old.filter(|_| old != new && matches!(change, Change::Promotion(_))) {
+            if let Some(old) = old.filter(|_| old != new && self.control.has_promoted()) {
                 self.replaced.insert((table, old));
             }
             self.report.failbacks += u64::from(new.is_some_and(|new| self.replaced.remove(&(table, new))));

@@ -16,7 +16,7 @@ pub(super) struct Fence {
 
 impl FailoverScenario {
     pub(super) fn note_fence(&mut self, change: &Change) {
-        if let Change::Fence { node, of, round, has } = change {
+        if let Change::Fence { node, of, round, has, .. } = change {
             let beyond = [(ReplicaId(has.last.0), has.last.1 + 1)].into_iter().collect();
             self.fences.push(Fence { index: usize::from(node.0) - 1, of: *of, round: *round, beyond });
         }

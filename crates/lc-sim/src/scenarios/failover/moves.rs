@@ -34,6 +34,11 @@ impl FailoverScenario {
         if self.moving.is_some() || !self.reaches_most(asked) {
             return;
         }
+        // A node moves a table directly only between healthy primaries, but they may fail at any moment afterwards.
+        let direct = Change::MoveHomes { changes: vec![(*change).clone()] };
+        if self.sim.rng.chance(70.0) && self.control.apply(self.sim.now, &direct) == Ok(true) {
+            return self.spread(&direct);
+        }
         let prepare = Change::Prepare { change: change.clone() };
         // An operator hears why a move is refused: the table may be there already.
         if self.control.apply(self.sim.now, &prepare) == Ok(true)

@@ -18,7 +18,7 @@ pub struct HomeOptions {
 /// Actions on home regions.
 #[derive(Subcommand, Debug)]
 pub enum HomeAction {
-    /// Move a table's home to another region without losing writes. Writes wait for a few round trips during the
+    /// Move a table's home to another region without losing writes. Writes wait for about one round trip during the
     /// handover.
     Move {
         /// The table.
@@ -26,6 +26,9 @@ pub enum HomeAction {
         /// The new home: a region, 'segment(2)' or hash, as for `lightcone table create --home`.
         #[arg(long, value_name = "REGION")]
         to: String,
+        /// Comma-separated tables that move at the same moment, so that transactions over them continue.
+        #[arg(long, value_name = "TABLES", value_delimiter = ',')]
+        with: Vec<String>,
     },
     /// Fail over manually when the primary is unreachable or cannot write. Only for tables with --failover manual, or
     /// when too few nodes remain for automatic failover.
@@ -47,8 +50,9 @@ pub enum HomeAction {
 impl HomeOptions {
     /// The change of a table's dials that does the same as a move.
     pub fn into_table(self) -> TableOptions {
-        let (HomeAction::Move { table: name, to } | HomeAction::Take { table: name, to, .. }) = self.action;
-        let dials = Box::new(DialOptions { home: Some(to), ..DialOptions::default() });
+        let with = if let HomeAction::Move { with, .. } = &self.action { with.clone() } else { Vec::new() };
+        let (HomeAction::Move { table: name, to, .. } | HomeAction::Take { table: name, to, .. }) = self.action;
+        let dials = Box::new(DialOptions { home: Some(to), with, ..DialOptions::default() });
         let action = TableAction::Alter { name, dials, dry_run: false, expect_version: None, collapse: false };
         TableOptions { door: self.door, action }
     }

@@ -113,6 +113,9 @@ pub struct DialOptions {
     /// Whether keys that begin with `{NAME}:` or `{NAME:` belong to the table: on, the default for a new table, or off.
     #[arg(long, value_name = "HOW")]
     pub hash_tags: Option<String>,
+    /// The tables that `lightcone home move` moves together with this one.
+    #[arg(skip)]
+    pub with: Vec<String>,
     /// Start from a preset. See `lightcone table presets`.
     #[arg(long, value_name = "PRESET")]
     pub preset: Option<String>,

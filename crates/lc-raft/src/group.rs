@@ -102,7 +102,7 @@ impl Group {
         let beginning = lineage.last().copied().unwrap_or(0);
         let wire = Arc::new(Wire::new(carrier, settings.random.as_ref(), settings.group, beginning));
         let answer_timeout = Duration::from_millis(settings.answer_timeout_ms);
-        let network = Network { me: settings.me, wire: Arc::clone(&wire), answer_timeout };
+        let network = Network { me: settings.me, wire: Arc::clone(&wire), answer_timeout, voter_logs: Arc::default() };
         let core = Core::new(settings.me, Arc::new(config), network, log.clone(), machine);
         let core = Runtime::scope(settings.random.u64(), core).await.map_err(stopped)?;
         let member = Member {

@@ -1,6 +1,7 @@
 //! The other members, behind openraft's network interface.
 
 mod append_stream;
+mod voter_logs;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use crate::frame::{Answer, Request};
 use crate::type_config::{Ballot, Snapshot, Types};
 use crate::wire::Wire;
 use append_stream::AppendStream;
+use voter_logs::VoterLogs;
 
 type Failed = RPCError<Types>;
 
@@ -31,13 +33,15 @@ pub(crate) struct Network {
     pub(crate) wire: Arc<Wire>,
     /// A request without an answer counts as lost after this time.
     pub(crate) answer_timeout: Duration,
+    pub(crate) voter_logs: Arc<VoterLogs>,
 }
 
 impl RaftNetworkFactory<Types> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u16, (): &()) -> Peer {
-        Peer { me: self.me, target, wire: Arc::clone(&self.wire), answer_timeout: self.answer_timeout }
+        let (wire, voter_logs) = (Arc::clone(&self.wire), Arc::clone(&self.voter_logs));
+        Peer { me: self.me, target, wire, answer_timeout: self.answer_timeout, voter_logs }
     }
 }
 
@@ -47,6 +51,7 @@ pub(crate) struct Peer {
     target: u16,
     wire: Arc<Wire>,
     answer_timeout: Duration,
+    voter_logs: Arc<VoterLogs>,
 }
 
 impl Peer {
@@ -98,12 +103,15 @@ impl RaftNetworkV2<Types> for Peer {
         // The option's time is the heartbeat interval, which says nothing about the round trip.
         let late = self.late(RPCTypes::AppendEntries, self.answer_timeout);
         let stream = AppendStream::new(self.wire.call(self.target, append_stream::ANSWERS_MAX), input.fuse(), late);
+        let stream = stream.knowing(Arc::clone(&self.voter_logs));
         let answers = futures_util::stream::unfold(Some(stream), AppendStream::next);
         Box::pin(async move { Ok(answers.boxed()) })
     }
 
     async fn vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>, Failed> {
-        Peer::vote(self, Request::Vote(request), &option).await
+        let response = Peer::vote(self, Request::Vote(request.clone()), &option).await?;
+        self.voter_logs.note_vote(self.target, &request, &response);
+        Ok(response)
     }
 
     async fn pre_vote(

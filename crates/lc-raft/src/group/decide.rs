@@ -108,8 +108,11 @@ impl Member {
     }
 
     async fn read_here(&self, left: Duration) -> Result<Verdict, Error> {
+        let applied_term = self.core.metrics().borrow_watched().last_applied.map(|id| id.leader_id.term);
         let option = openraft::LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(left);
         match self.core.get_read_linearizer(option).await {
+            // Until a leader's first commit, some confirmations may come from its votes; see `voter_logs.rs`.
+            Ok(reader) if applied_term != Some(reader.read_log_id().log_id().leader_id.term) => Ok(Verdict::NoQuorum),
             Ok(reader) => Ok(Verdict::Done(read_index_bytes(reader.read_log_id().index()))),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => Ok(elsewhere(&forward)),
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Ok(Verdict::NoQuorum),

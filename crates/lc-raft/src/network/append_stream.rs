@@ -4,6 +4,7 @@
 //! answer covers all earlier appends, a lost answer costs nothing, and a conflict after an unanswered append means that the earlier one was lost.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use futures_util::stream::Fuse;
 use futures_util::{Stream, StreamExt};
@@ -12,6 +13,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendEr
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::InstantOf;
 
+use super::voter_logs::VoterLogs;
 use crate::codec;
 use crate::frame::{Answer, Request};
 use crate::type_config::{LogId, Types};
@@ -31,10 +33,12 @@ pub(super) struct AppendStream<S: Stream> {
     /// The follower has confirmed that the logs agree up to here.
     agreed: Option<LogId>,
     late: Timeout<Types>,
+    voter_logs: Arc<VoterLogs>,
 }
 
 struct Sent {
     seq: u64,
+    term: u64,
     prev: Option<LogId>,
     last: Option<LogId>,
     bytes: u64,
@@ -49,8 +53,23 @@ enum Event {
 
 impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> AppendStream<S> {
     pub(super) fn new(call: Call, requests: Fuse<S>, late: Timeout<Types>) -> AppendStream<S> {
-        let sent = VecDeque::new();
-        AppendStream { call, requests, requests_ended: false, sent, sent_bytes: 0, next_seq: 0, agreed: None, late }
+        let (sent, voter_logs) = (VecDeque::new(), Arc::default());
+        AppendStream {
+            call,
+            requests,
+            requests_ended: false,
+            sent,
+            sent_bytes: 0,
+            next_seq: 0,
+            agreed: None,
+            late,
+            voter_logs,
+        }
+    }
+
+    /// The same stream, which does not send the entries that the follower's vote has shown it to have.
+    pub(super) fn knowing(self, voter_logs: Arc<VoterLogs>) -> AppendStream<S> {
+        AppendStream { voter_logs, ..self }
     }
 
     /// Sends appends and waits for the next result. The last result comes without a stream.
@@ -58,7 +77,10 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> AppendStream<S> {
         let mut stream = stream?;
         while !(stream.requests_ended && stream.sent.is_empty()) {
             match stream.event().await {
-                Event::Request(Some(request)) => stream.send(request),
+                Event::Request(Some(request)) => match stream.voter_logs.held(stream.late.target, &request) {
+                    Some(held) if stream.next_seq == 0 => return Some((Ok(Ok(Some(held))), Some(stream))),
+                    _ => stream.send(request),
+                },
                 Event::Request(None) => stream.requests_ended = true,
                 Event::Late => return Some((Err(stream.late.clone().into()), None)),
                 Event::Answer(answer) => match stream.answered(answer) {
@@ -96,7 +118,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> AppendStream<S> {
         self.next_seq += 1;
         self.sent_bytes += bytes;
         let late_at = Types::now() + self.late.timeout;
-        self.sent.push_back(Sent { seq, prev, last, bytes, late_at });
+        self.sent.push_back(Sent { seq, term: append.vote.leader_id.term, prev, last, bytes, late_at });
         self.call.send(Request::Append { seq, append });
     }
 
@@ -104,6 +126,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> AppendStream<S> {
     fn answered(&mut self, answer: Answer) -> Option<Outcome> {
         let Answer::Append { seq, outcome } = answer else { return None };
         let place = self.sent.iter().position(|sent| sent.seq == seq)?;
+        self.voter_logs.note_answer(self.sent[place].term);
         match outcome {
             AppendEntriesResponse::Success => Some(Ok(Ok(self.settle(place)))),
             AppendEntriesResponse::PartialSuccess(last) => {

@@ -174,17 +174,25 @@ fn a_leader_that_dies_is_replaced_within_seconds() {
 }
 
 #[test]
-fn a_leader_that_is_known_to_have_failed_is_replaced_in_one_round_trip() {
-    simulate(async {
-        let mut world = World::with_members(9, Weather { one_way_ms: 100, ..CALM }, 3, |_| {}).await;
-        world.pass(Duration::from_secs(2)).await;
-        let old = world.leader().unwrap();
-        let next = world.follower_of(old);
-        world.crash(old);
-        world.groups[&next].replace_leader(false).await.unwrap();
-        world.until("another leader", Duration::from_millis(350), |world| world.leader() == Some(next)).await;
-        world.groups[&next].propose(b"x".to_vec()).await.unwrap();
-    });
+fn a_leader_that_is_known_to_have_failed_is_replaced_in_one_round_trip_and_the_next_commit_takes_one_more() {
+    for entries in [0, 13, 150] {
+        simulate(async {
+            let mut world = World::with_members(9, Weather { one_way_ms: 100, ..CALM }, 3, |_| {}).await;
+            let old = world.leader().unwrap();
+            for _ in 0..entries {
+                world.groups[&old].propose(b"before".to_vec()).await.unwrap();
+            }
+            world.pass(Duration::from_secs(2)).await;
+            let next = world.follower_of(old);
+            world.crash(old);
+            let died_at = now();
+            world.groups[&next].replace_leader(false).await.unwrap();
+            world.pass(Duration::from_millis(210)).await;
+            world.groups[&next].propose(b"x".to_vec()).await.unwrap();
+            assert!(died_at.elapsed() < Duration::from_millis(500), "{entries}: {:?}", died_at.elapsed());
+            world.groups[&next].read_barrier().await.unwrap();
+        });
+    }
 }
 
 #[test]

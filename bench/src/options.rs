@@ -24,6 +24,11 @@ impl Options {
         self.0.get(name).copied().ok_or_else(|| format!("--{name} is missing").into())
     }
 
+    /// An option with a default.
+    pub fn or(&self, name: &str, default: u64) -> u64 {
+        self.0.get(name).copied().unwrap_or(default)
+    }
+
     /// A port that must be there.
     pub fn port(&self, name: &str) -> Result<u16, Failure> {
         Ok(u16::try_from(self.needed(name)?)?)

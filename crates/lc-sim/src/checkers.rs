@@ -12,6 +12,7 @@ mod quorum;
 mod readings;
 mod reference;
 mod renewals;
+pub mod serializability;
 mod sessions;
 mod staleness;
 mod stamps;

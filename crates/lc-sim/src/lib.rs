@@ -31,6 +31,6 @@ pub use bug::Bug;
 pub use faults::{FaultKind, FaultKinds};
 pub use report::{Report, Violation};
 pub use scenarios::catalogue::{CatalogueBug, CatalogueReport, CatalogueScenario};
-pub use scenarios::failover::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario};
+pub use scenarios::failover::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, TransactionBug};
 pub use scenarios::placement::{PlacementBug, PlacementOptions, PlacementReport, PlacementScenario};
 pub use scenarios::replication::{ReplicationOptions, ReplicationScenario};

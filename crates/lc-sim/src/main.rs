@@ -6,7 +6,9 @@ mod kind;
 mod placement;
 mod run;
 mod sum;
+mod transactions;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -60,6 +62,12 @@ struct Options {
     /// Run the failover scenario instead: home tables whose primary fails.
     #[arg(long, visible_alias = "homes", conflicts_with_all = ["catalogue", "placement"])]
     failover: bool,
+    /// Run the failover scenario with transactions over consensus tables, and check them for strict serializability.
+    #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover"])]
+    transactions: bool,
+    /// Simulate nothing: check a list-append history of real processes for strict serializability.
+    #[arg(long, value_name = "FILE", exclusive = true)]
+    history: Option<PathBuf>,
     /// Print as JSON.
     #[arg(long)]
     json: bool,
@@ -67,6 +75,12 @@ struct Options {
 
 fn main() -> ExitCode {
     let options = Options::parse();
+    if let Some(path) = &options.history {
+        return transactions::check_history(path);
+    }
+    if options.transactions {
+        return kind::start(&options, transactions::Transactions::new(&options));
+    }
     if options.catalogue {
         return catalogue::start(&options);
     }

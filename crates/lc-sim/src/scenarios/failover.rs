@@ -36,10 +36,12 @@ mod place;
 mod queues;
 mod settling;
 mod stops;
+mod transactions;
 mod workload;
 mod writes;
 
 pub use bug::FailoverBug;
+pub use transactions::TransactionBug;
 
 use control::Control;
 use failback::Failback;
@@ -48,6 +50,7 @@ use moves::Move;
 use place::Place;
 use queues::Queues;
 use stops::Stop;
+use transactions::Transactions;
 use workload::About;
 use writes::{Shown, Write};
 
@@ -70,6 +73,12 @@ pub struct FailoverReport {
     pub strong_reads: u64,
     /// Transactions and scripts that were acknowledged.
     pub transactions: u64,
+    /// Of the transaction workload: list-append transactions over several primaries that succeeded.
+    pub spanning: u64,
+    /// Of the transaction workload: transfers that succeeded.
+    pub transfers: u64,
+    /// Of the transaction workload: reads of all accounts that were answered.
+    pub audits: u64,
     /// Writes that were forwarded while an earlier one of their connection had no reply yet.
     pub pipelined: u64,
     /// Blocking pops that got an element.
@@ -152,6 +161,8 @@ pub struct FailoverScenario {
     /// The writes that each pipeline sent.
     pipelines: Vec<Range<usize>>,
     queues: Queues,
+    /// Set if the transaction workload runs instead of the scenario's own.
+    transactions: Option<Transactions>,
     /// For each key of the table whose writes several regions hold: the numbers and members that clients know of.
     shown: BTreeMap<String, Shown>,
     bug: Option<FailoverBug>,
@@ -198,7 +209,7 @@ impl Nodes for FailoverScenario {
     }
 
     fn mistake(&self) -> impl Mistake + 'static {
-        self.bug
+        (self.bug, self.transaction_bug())
     }
 }
 
@@ -249,7 +260,7 @@ impl Scenario for FailoverScenario {
 impl FailoverScenario {
     /// Runs a whole life: faults, healing, recovery, one more outage, and the final checks.
     pub fn run(seed: u64, options: FailoverOptions) -> FailoverReport {
-        let mut world = FailoverScenario::new(seed, options);
+        let mut world = FailoverScenario::new(seed, options, None);
         world.begin_life();
         world.advance_to(BUSY);
         world.heal();
@@ -259,7 +270,7 @@ impl FailoverScenario {
         world.finish()
     }
 
-    fn new(seed: u64, options: FailoverOptions) -> FailoverScenario {
+    fn new(seed: u64, options: FailoverOptions, transactions: Option<Transactions>) -> FailoverScenario {
         let FailoverOptions { regions, nodes_per_region, bug, blocks, keep_trace } = options;
         let rng = Rng::new(seed);
         let few = if rng.chance(50.0) { 3 } else { 5 };
@@ -267,7 +278,10 @@ impl FailoverScenario {
         let layout = Layout::drawn(seed, regions, nodes_per_region);
         let mut network = Network::new(&rng, layout.regions);
         network.add_neighbours(&rng, layout);
-        let control = Control::new(&rng, layout);
+        let control = Control::new(layout, |table| match &transactions {
+            Some(transactions) => transactions.dials(&rng, table, regions),
+            None => control::dials(&rng, table, regions),
+        });
         let indexes = 0..layout.node_count();
         FailoverScenario {
             places: indexes.map(|index| Place::new(&rng, index, layout, control.last(), bug)).collect(),
@@ -282,6 +296,7 @@ impl FailoverScenario {
             writes: Vec::new(),
             pipelines: Vec::new(),
             queues: Queues::default(),
+            transactions,
             shown: BTreeMap::new(),
             bug,
             blocks,

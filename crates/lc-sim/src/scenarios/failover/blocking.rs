@@ -1,5 +1,5 @@
 //! A long script, or a stuck thread, holds a member's lock. The member gets no ticks, frames, commands or catalogue
-//! changes meanwhile, and only its heartbeats continue.
+//! changes meanwhile, and only its heartbeats continue. A paused process sends no heartbeats either.
 
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use crate::settings::node;
 pub(super) struct Block {
     until: Duration,
     is_stuck: bool,
+    is_paused: bool,
     /// The frames that have arrived, with their senders.
     backlog: Vec<(usize, Bytes)>,
 }
@@ -20,11 +21,15 @@ pub(super) struct Block {
 impl FailoverScenario {
     pub(super) fn block(&mut self, index: usize) {
         let (lasts, is_stuck) = (self.sim.rng.between(Duration::ZERO, BLOCKED_MAX), self.sim.rng.chance(25.0));
+        let is_paused = self.transactions.is_some() && self.sim.rng.chance(70.0);
         let place = &mut self.places[index];
         if place.machine.member.is_some() && place.block.is_none() {
-            place.block = Some(Block { until: self.sim.now + lasts, is_stuck, backlog: Vec::new() });
+            place.block = Some(Block { until: self.sim.now + lasts, is_stuck, is_paused, backlog: Vec::new() });
             self.report.blocks += 1;
             self.sim.note(format_args!("{index} is blocked for {lasts:?}, stuck: {is_stuck}"));
+            if is_paused {
+                self.sim.note(format_args!("{index} is paused"));
+            }
         }
     }
 
@@ -32,6 +37,10 @@ impl FailoverScenario {
     pub(super) fn stand_in(&mut self, index: usize) -> bool {
         let place = &mut self.places[index];
         if let Some(ended) = place.block.take_if(|block| block.until <= self.sim.now || !self.sim.is_busy()) {
+            if ended.is_paused && self.sim.is_busy() {
+                // The clients' threads may wake up first.
+                (0..3).for_each(|_| self.on_transaction_request(index));
+            }
             for (from, frame) in ended.backlog {
                 let out = self.deliver(from, index, frame);
                 self.follow_up(index, out);
@@ -39,6 +48,9 @@ impl FailoverScenario {
             return false;
         }
         let (Some(block), Some(member)) = (&place.block, &place.machine.member) else { return false };
+        if block.is_paused {
+            return true;
+        }
         let mut out = Vec::new();
         member.heartbeats().stand_in(place.time(self.sim.now), !block.is_stuck, &mut out);
         self.send(index, out);
@@ -50,7 +62,7 @@ impl FailoverScenario {
         let place = &mut self.places[to];
         let now = place.time(self.sim.now);
         let (Some(block), Some(member)) = (&mut place.block, &place.machine.member) else { return Some(frame) };
-        if !member.heartbeats().receive(now, node(from), &frame) {
+        if block.is_paused || !member.heartbeats().receive(now, node(from), &frame) {
             block.backlog.push((from, frame));
         }
         None

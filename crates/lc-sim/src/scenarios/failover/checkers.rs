@@ -168,7 +168,7 @@ impl FailoverScenario {
         found.into_iter().for_each(|what| self.sim.violation("stranded", what));
     }
 
-    fn check_equal(&mut self) {
+    pub(super) fn check_equal(&mut self) {
         // A flush takes the rows of a bulk removal out of the digest. If it fails, the digests differ.
         self.places.iter_mut().for_each(|place| drop(place.machine.flush()));
         let digests: Vec<Option<u128>> = self

@@ -21,8 +21,27 @@ pub(super) struct Control {
     pub versions: Vec<Arc<Tables>>,
 }
 
+/// The dials of a table, each with its value.
+pub(super) type Dials = Vec<(&'static str, String)>;
+
+/// The dials of the scenario's own workload.
+pub(super) fn dials(rng: &Rng, table: &str, regions: usize) -> Dials {
+    let (ack, read) = if table == NEAR { ("local", "eventual") } else { ("regions(2)", "strong") };
+    let home = match rng.below(4) {
+        0 if table == NEAR => "home(hash)".to_owned(),
+        1 if table == NEAR => "home(segment(2))".to_owned(),
+        _ => format!("home({})", region_name(rng.below(regions as u64) as usize)),
+    };
+    // With the home as first successor, a second failover gives the table back to it.
+    let is_first = home.starts_with("home(region") && rng.chance(60.0);
+    let failover = if is_first { home.replace("home", "auto") } else { "auto".to_owned() };
+    let failback = if rng.chance(30.0) { "auto" } else { "manual" };
+    let fixed = [("failback", failback), ("ack", ack), ("read", read)].map(|(dial, value)| (dial, value.to_owned()));
+    [("writers", home), ("failover", failover)].into_iter().chain(fixed).collect()
+}
+
 impl Control {
-    pub(super) fn new(rng: &Rng, layout: Layout) -> Control {
+    pub(super) fn new(layout: Layout, dials_of: impl Fn(&str) -> Dials) -> Control {
         let mut control = Control { catalogue: Catalogue::default(), versions: Vec::new() };
         let nodes: Vec<NodeId> = (0..layout.node_count()).map(node).collect();
         let claim = |index: usize| {
@@ -35,19 +54,10 @@ impl Control {
             nodes: (0..layout.node_count()).map(claim).collect(),
         });
         control.must(Change::Level { level: Level::NEWEST.0, nodes: nodes.clone() });
-        for (name, ack, read) in [(NEAR, "local", "eventual"), (FAR, "regions(2)", "strong")] {
-            let home = match rng.below(4) {
-                0 if name == NEAR => "home(hash)".to_owned(),
-                1 if name == NEAR => "home(segment(2))".to_owned(),
-                _ => format!("home({})", region_name(rng.below(layout.regions as u64) as usize)),
-            };
-            // With the home as first successor, a second failover gives the table back to it.
-            let is_first = home.starts_with("home(region") && rng.chance(60.0);
-            let failover = if is_first { home.replace("home", "auto") } else { "auto".to_owned() };
-            let failback = if rng.chance(30.0) { "auto" } else { "manual" };
-            let dials = [("writers", home.as_str()), ("failover", failover.as_str()), ("failback", failback)];
-            let policy = Policy::from_words(dials.into_iter().chain([("ack", ack), ("read", read)]))
-                .expect("dials of this world");
+        for name in [NEAR, FAR] {
+            let dials = dials_of(name);
+            let policy = Policy::from_words(dials.iter().map(|(dial, value)| (*dial, value.as_str())));
+            let policy = policy.expect("dials of this world");
             let create = Box::new(Change::CreateTable { name: name.to_owned(), policy, note: String::new() });
             control.must(Change::Prepare { change: create.clone() });
             let version = control.catalogue.version();

@@ -10,7 +10,7 @@ use crate::cluster::{ClusterEvent, EventLoop, Faults, Phase, ms};
 
 impl Faults for FailoverScenario {
     fn on_fault(&mut self) {
-        if self.blocks && self.sim.rng.chance(60.0) {
+        if self.blocks && self.sim.rng.chance(if self.transactions.is_some() { 20.0 } else { 60.0 }) {
             self.block(if self.sim.rng.chance(50.0) { self.a_home() } else { self.any() });
         }
         // Most further faults would only keep a failback from completing.

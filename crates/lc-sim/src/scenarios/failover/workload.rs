@@ -5,6 +5,7 @@ use std::ops::Range;
 use lc_db::{Error, Reply};
 
 use super::control::{FAR, NEAR, key};
+use super::transactions::{Purpose, TransactionBug};
 use super::writes::{Kind, Write, was_not_applied};
 use super::{Event, FailoverScenario};
 use crate::clients::{Words, words};
@@ -32,6 +33,8 @@ pub(crate) enum About {
     },
     /// Reads whatever is here.
     Any,
+    /// A call of the transaction workload.
+    Transactions(Purpose),
 }
 
 impl About {
@@ -42,6 +45,9 @@ impl About {
 
 impl Workload for FailoverScenario {
     fn on_request(&mut self, index: usize) {
+        if self.transactions.is_some() {
+            return self.on_transaction_request(index);
+        }
         let table = if self.sim.rng.chance(65.0) { FAR } else { NEAR };
         if self.sim.rng.chance(70.0) {
             let write = self.new_write(table, None);
@@ -66,6 +72,9 @@ impl Workload for FailoverScenario {
     }
 
     fn executed(&mut self, call: &mut Call<About>) {
+        if self.transaction_bug() == Some(TransactionBug::ReplyBeforeCommit) {
+            call.request.take_hold();
+        }
         // The next command of the connection runs while this reply waits for its acknowledgements.
         call.waits.holds.extend(call.request.take_hold().map(|ticket| (ticket, call.replies.len() - 1)));
         if let Some(Reply::Error(Error::Unknown(_))) = call.replies.last() {
@@ -78,12 +87,17 @@ impl Workload for FailoverScenario {
     }
 
     fn forward_ahead(&mut self, index: usize, call: &mut Call<About>) {
-        self.forward_pipeline(index, call);
+        if !matches!(call.about, About::Transactions(_)) {
+            self.forward_pipeline(index, call);
+        }
     }
 
     fn answer(&mut self, index: usize, mut call: Call<About>) {
         self.close(index, &mut call);
         self.sim.note(format_args!("{index} answers {}: {:?}", call.shown(), call.replies));
+        if let About::Transactions(purpose) = &call.about {
+            return self.on_transaction_answer(index, purpose.clone(), call);
+        }
         let last = call.replies.last().cloned().unwrap_or(Reply::Nil);
         match (call.about, last) {
             (About::Write(write), reply) => self.on_write_reply(write, &reply),
@@ -108,7 +122,7 @@ impl Workload for FailoverScenario {
 impl FailoverScenario {
     /// Starts a client with a transaction, a pipeline, a job, or a blocking pop.
     pub(super) fn on_batch(&mut self, index: usize) {
-        if !self.sim.is_busy() {
+        if !self.sim.is_busy() || self.transactions.is_some() {
             return;
         }
         self.sim.after(self.sim.rng.between(ms(5), ms(300)), Event::Batch { region: index });
@@ -177,7 +191,7 @@ impl FailoverScenario {
         }
     }
 
-    fn accepts_clients(&self, index: usize) -> bool {
+    pub(super) fn accepts_clients(&self, index: usize) -> bool {
         let place = &self.places[index];
         place.machine.member.is_some() && !place.is_closed && place.block.is_none()
     }

@@ -1,0 +1,166 @@
+//! The transaction workload: list appends and bank transfers over several primaries of two consensus tables.
+//!
+//! It replaces the failover scenario's own clients, and runs under the same faults.
+
+mod appends;
+mod bank;
+mod bug;
+
+use std::time::Duration;
+
+use lc_db::{Error, Reply};
+
+use super::control::{Dials, FAR, NEAR, tagged_key};
+use super::workload::About;
+use super::writes::was_not_applied;
+use super::{BUSY, FailoverOptions, FailoverReport, FailoverScenario};
+use crate::clients::{Words, words};
+use crate::cluster::call::Call;
+use crate::cluster::{Calls, EventLoop, Settling};
+use crate::rng::Rng;
+use crate::settings::region_name;
+use appends::Appends;
+pub use bug::TransactionBug;
+
+/// The state of the clients.
+#[derive(Default)]
+pub(super) struct Transactions {
+    pub bug: Option<TransactionBug>,
+    appends: Appends,
+}
+
+/// The purpose of a call.
+#[derive(Clone, Debug)]
+pub(crate) enum Purpose {
+    /// The list-append transaction with this number.
+    Append(usize),
+    Transfer,
+    /// The first half of a transfer with `WATCH`, which reads both balances.
+    WatchedTransfer {
+        from: String,
+        to: String,
+    },
+    /// Reads all accounts, with the table's `read=strong` or from the node's own rows.
+    Audit {
+        is_local: bool,
+    },
+}
+
+/// What a client knows about a request after its reply.
+enum Outcome {
+    Done(Reply),
+    NotApplied,
+    Unknown,
+}
+
+impl FailoverScenario {
+    /// Runs the transaction workload through faults and recovery, and checks its history.
+    pub fn run_transactions(seed: u64, options: FailoverOptions, bug: Option<TransactionBug>) -> FailoverReport {
+        let transactions = Transactions { bug, ..Transactions::default() };
+        let mut run = FailoverScenario::new(seed, FailoverOptions { blocks: true, ..options }, Some(transactions));
+        run.begin_life();
+        run.advance_to(BUSY);
+        run.heal();
+        if run.recover() && run.settle() {
+            run.check_unlocked();
+            if run.settle() {
+                run.check_balances();
+                run.check_equal();
+            }
+        }
+        run.check_history();
+        run.finish()
+    }
+
+    fn transactions(&mut self) -> &mut Transactions {
+        self.transactions.as_mut().expect("only the transaction workload asks")
+    }
+
+    pub(super) fn transaction_bug(&self) -> Option<TransactionBug> {
+        self.transactions.as_ref()?.bug
+    }
+
+    /// A client of this node sends a request, unless many wait already.
+    pub(super) fn on_transaction_request(&mut self, index: usize) {
+        if !self.accepts_clients(index) {
+            return;
+        }
+        let is_recent = |call: &&Call<About>| self.sim.now < call.asked_at + CLIENT_PATIENCE;
+        let calls_max = CLIENTS.div_ceil(self.places.len());
+        match self.sim.rng.below(20) {
+            0..3 => self.send_audit(index, true),
+            _ if self.sim.calls[index].iter().filter(is_recent).count() >= calls_max => {}
+            3 => self.send_audit(index, false),
+            4..8 => self.send_transfer(index),
+            _ => self.send_appends(index),
+        }
+    }
+
+    pub(super) fn on_transaction_answer(&mut self, index: usize, purpose: Purpose, call: Call<About>) {
+        match purpose {
+            Purpose::Append(number) => self.on_appends_answer(number, &call),
+            Purpose::Transfer => self.report.transfers += u64::from(matches!(outcome(&call), Outcome::Done(_))),
+            Purpose::WatchedTransfer { from, to } => self.continue_transfer(index, [from, to], call),
+            Purpose::Audit { is_local } => self.on_audit_answer(index, is_local, &call),
+        }
+    }
+
+    /// Runs until every call is answered.
+    fn await_answers(&mut self) {
+        self.run_until(ANSWER_MAX, |run| run.sim.calls.iter().all(Vec::is_empty));
+    }
+
+    /// Sends more commands on the connection of a call that was answered.
+    fn continue_call(&mut self, index: usize, mut call: Call<About>, steps: Vec<Words>, purpose: Purpose) {
+        (call.steps, call.replies, call.about) = (steps, Vec::new(), About::Transactions(purpose));
+        self.submit(index, call);
+    }
+}
+
+impl Transactions {
+    /// The dials of the two tables. `near` usually has several primaries, and `far` has one.
+    pub(super) fn dials(&self, rng: &Rng, table: &str, regions: usize) -> Dials {
+        let home = match table {
+            NEAR if rng.chance(70.0) => "segment(2)".to_owned(),
+            NEAR if rng.chance(70.0) => "hash".to_owned(),
+            _ => region_name(rng.below(regions as u64) as usize),
+        };
+        let failback = if rng.chance(30.0) { "auto" } else { "manual" };
+        let read = if self.bug == Some(TransactionBug::ReadServedLocally) { "eventual" } else { "strong" };
+        vec![("writers", format!("consensus({home})")), ("failback", failback.to_owned()), ("read", read.to_owned())]
+    }
+}
+
+/// A key in one of `GROUPS` groups. The keys of a group have the same primary.
+fn key_in(group: usize, name: &str) -> String {
+    if group == GROUPS - 1 { tagged_key(FAR, 0, name) } else { tagged_key(NEAR, group, name) }
+}
+
+fn multi(commands: impl IntoIterator<Item = Words>) -> Vec<Words> {
+    [words("MULTI")].into_iter().chain(commands).chain([words("EXEC")]).collect()
+}
+
+fn eval(script: &str, keys: &[&str], arguments: &str) -> Words {
+    [words("EVAL"), vec![script.into()], words(&format!("{} {} {arguments}", keys.len(), keys.join(" ")))].concat()
+}
+
+/// The outcome of a call's last command.
+fn outcome(call: &Call<About>) -> Outcome {
+    let is_exec = call.steps.last().is_some_and(|words| words[0] == b"EXEC");
+    match call.refused.clone().map(Reply::Error).or(call.replies.last().cloned()) {
+        Some(Reply::Error(error)) if was_not_applied(&error) || matches!(error, Error::ExecAbort) => {
+            Outcome::NotApplied
+        }
+        Some(Reply::Nil | Reply::NilArray) if is_exec => Outcome::NotApplied,
+        Some(Reply::Error(_)) | None => Outcome::Unknown,
+        Some(reply) => Outcome::Done(reply),
+    }
+}
+
+/// Three groups in `near`, and one in `far`.
+const GROUPS: usize = 4;
+/// Clients in the whole cluster that wait for a reply at the same time. More would mostly wait for locks.
+const CLIENTS: usize = 9;
+/// A client whose request takes longer opens another connection.
+const CLIENT_PATIENCE: Duration = Duration::from_secs(1);
+const ANSWER_MAX: Duration = Duration::from_secs(30);

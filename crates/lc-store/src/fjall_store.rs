@@ -12,7 +12,7 @@ mod frozen;
 mod opening;
 mod reclaim;
 mod table_file;
-mod tombstones;
+mod table_list;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -28,6 +28,7 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use crate::store::{KeyCheck, is_span};
 use crate::{Aside, ChangeIter, Error, Frozen, Row, RowChange, RowIter, Sink, Store};
 use frozen::FrozenRows;
+use table_list::TableList;
 
 /// Sizes of a [`FjallStore`].
 #[derive(Clone, Debug)]
@@ -65,6 +66,10 @@ pub struct FjallStore {
 }
 
 struct Open {
+    /// The tables of `rows` since the last commit. It may lack later compactions, which change no row.
+    tables: RwLock<Arc<TableList>>,
+    /// Held while `tables` is replaced, so that an older list never replaces a newer one.
+    refreshing: Mutex<()>,
     rows: Keyspace,
     /// The number of that keyspace.
     number: u64,
@@ -130,6 +135,7 @@ impl FjallStore {
         self.frozen.lock().drain(..).filter_map(|frozen| frozen.upgrade()).for_each(|frozen| frozen.let_go());
         let Some(open) = open.as_mut() else { return Ok(()) };
         open.number = next.0;
+        *open.tables.get_mut() = Arc::new(TableList::of(&next.1));
         let old = std::mem::replace(&mut open.rows, next.1);
         // Files of the old keyspace that stay now are removed at the next start.
         drop(open.database.delete_keyspace(old));
@@ -160,7 +166,7 @@ impl FjallStore {
             Err(error) => return Box::new(std::iter::once(Err(error))),
         };
         let mut scan = Scan {
-            step: start(rows_of(&open), from, to, down),
+            step: start(opened(&open), from, to, down),
             start,
             span: (from.to_owned(), to.map(<[u8]>::to_owned)),
             last: Vec::new(),
@@ -184,7 +190,9 @@ impl FjallStore {
             };
             written.map_err(failed("write rows"))
         })?;
-        ingestion.finish().map_err(failed("commit rows"))
+        let outcome = ingestion.finish().map_err(failed("commit rows"));
+        opened(&open).refresh();
+        outcome
     }
 }
 
@@ -194,10 +202,8 @@ impl Store for FjallStore {
             return Ok(None);
         }
         let open = self.now("read a row")?;
-        let found = patiently(|_| rows_of(&open).get(key).map_err(unread("read a row")));
-        let found = found.map_err(|error| self.counted(error))?;
-        // A copy, because fjall's value is a slice of its whole block, and rows are cached for long.
-        Ok(found.map(|value| Bytes::copy_from_slice(&value)))
+        let tables = opened(&open).tables();
+        patiently(|_| tables.get(key)).map_err(|error| self.counted(error))
     }
 
     fn scan(&self, from: &[u8], to: Option<&[u8]>) -> RowIter<'_> {
@@ -209,7 +215,12 @@ impl Store for FjallStore {
     }
 
     fn scan_with_tombstones(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> ChangeIter<'_> {
-        Box::new(self.scan_by(tombstones::scan, from, to, down).map(|row| row.map_err(|error| self.counted(error))))
+        let start: Start = |open, from, to, down| open.tables().scan(from, to, down);
+        Box::new(self.scan_by(start, from, to, down).map(|row| row.map_err(|error| self.counted(error))))
+    }
+
+    fn refresh(&self) {
+        self.open.read_recursive().iter().for_each(Open::refresh);
     }
 
     fn look(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
@@ -316,7 +327,23 @@ impl Open {
         for other in numbers.into_iter().filter(|number| *number != current) {
             database.delete_keyspace(keyspace(other)?)?;
         }
-        Ok(Open { rows, number: current, partitions, database })
+        let tables = RwLock::new(Arc::new(TableList::of(&rows)));
+        Ok(Open { tables, refreshing: Mutex::default(), rows, number: current, partitions, database })
+    }
+
+    fn tables(&self) -> Arc<TableList> {
+        self.tables.read().clone()
+    }
+
+    /// Copies the engine's list of tables if it has changed.
+    fn refresh(&self) {
+        let _refreshing = self.refreshing.lock();
+        // Dropped after the lock that readers take, because it may delete files.
+        let old = self.tables();
+        if !old.is_current(&self.rows) {
+            let new = Arc::new(TableList::of(&self.rows));
+            *self.tables.write() = new;
+        }
     }
 
     /// Whether the engine's background work has stopped.
@@ -379,7 +406,7 @@ fn write_all(keyspace: &Keyspace, rows: RowIter<'_>) -> Result<(), Error> {
 /// Yields the next row of a scan.
 type Step = Box<dyn FnMut() -> Result<Option<RowChange>, Error>>;
 /// Starts a scan from a key up to another, ascending or descending.
-type Start = fn(&Keyspace, &[u8], Option<&[u8]>, bool) -> Step;
+type Start = fn(&Open, &[u8], Option<&[u8]>, bool) -> Step;
 
 /// A scan under way, and the guard that keeps the database open meanwhile.
 struct Scan<'a> {
@@ -402,7 +429,7 @@ impl Scan<'_> {
                 (false, true) => self.span.1 = Some(self.last.clone()),
                 (true, _) => {}
             }
-            self.step = (self.start)(rows_of(&self.open), &self.span.0, self.span.1.as_deref(), self.down);
+            self.step = (self.start)(opened(&self.open), &self.span.0, self.span.1.as_deref(), self.down);
         }
         Ok((self.step)()?.inspect(|(key, _)| key.as_ref().clone_into(&mut self.last)))
     }
@@ -422,7 +449,7 @@ fn patiently<T>(mut read: impl FnMut(bool) -> Result<T, Error>) -> Result<T, Err
     outcome
 }
 
-fn visible_rows(rows: &Keyspace, from: &[u8], to: Option<&[u8]>, down: bool) -> Step {
+fn visible_rows(Open { rows, .. }: &Open, from: &[u8], to: Option<&[u8]>, down: bool) -> Step {
     let mut rows = match to {
         Some(to) => rows.range(from..to),
         None => rows.range(from..),
@@ -433,8 +460,12 @@ fn visible_rows(rows: &Keyspace, from: &[u8], to: Option<&[u8]>, down: bool) -> 
     })
 }
 
+fn opened(open: &Option<Open>) -> &Open {
+    open.as_ref().expect("now() has looked")
+}
+
 fn rows_of(open: &Option<Open>) -> &Keyspace {
-    &open.as_ref().expect("now() has looked").rows
+    &opened(open).rows
 }
 
 /// Compaction may fall behind commits; beyond some tables every read would pay for it, so the next commit waits.
@@ -549,6 +580,32 @@ mod tests {
         }
         let each = (read_bytes() - before) / 100;
         assert!(each < 32 << 10, "{each} bytes for each lookup");
+    }
+
+    #[test]
+    fn rows_are_read_while_the_engine_holds_its_list_of_tables_and_after_a_compaction() {
+        use fjall::AbstractTree;
+        let dir = tempfile::tempdir().unwrap();
+        let store = std::sync::Arc::new(open(&dir));
+        store.commit(&mut some(0..100, row).iter()).unwrap();
+        store.commit(&mut [(row(7).0, None), (row(8).0, row(9).1)].iter()).unwrap();
+        let rows = store.open.read().as_ref().unwrap().rows.clone();
+        for _ in 0..2 {
+            // A commit or a compaction holds this lock while it syncs the manifest.
+            let lock = rows.tree.get_version_history_lock();
+            let (reader, (sender, read)) = (store.clone(), std::sync::mpsc::sync_channel(1));
+            lc_env::spawn_thread("reader", move || {
+                let values = [6, 7, 8, 100].map(|number| reader.get(&row(number).0).unwrap());
+                let scanned = reader.scan_with_tombstones(b"", None, false).filter_map(|row| row.unwrap().1).count();
+                sender.send((values, scanned))
+            });
+            let read = read.recv_timeout(std::time::Duration::from_secs(60));
+            drop(lock);
+            assert_eq!(read, Ok(([row(6).1, None, row(9).1, None], 99)));
+            rows.major_compact().unwrap();
+            store.refresh();
+        }
+        assert!(store.open.read().as_ref().unwrap().tables().is_current(&rows));
     }
 
     #[test]

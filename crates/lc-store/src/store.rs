@@ -63,6 +63,10 @@ pub trait Store: Send + Sync + 'static {
         Box::new(rows.map(|row| row.map(|(key, value)| (key, Some(value)))))
     }
 
+    /// Lets reads use the files that background work has written, and releases the files that these replace. Call it
+    /// several times a second, from a thread that may wait for the disk.
+    fn refresh(&self) {}
+
     /// About how many bytes the store takes on its medium.
     fn approximate_bytes(&self) -> u64;
 

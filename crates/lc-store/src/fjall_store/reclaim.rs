@@ -33,6 +33,7 @@ impl FjallStore {
 impl Open {
     /// Removes the files of tables that nobody reads any more.
     fn let_go_of_tables(&self) -> Result<(), Error> {
+        self.refresh();
         let supervisor = &self.database.supervisor;
         {
             // Published like an empty change: from now on all new readers use the newest list of tables. Nobody else changes

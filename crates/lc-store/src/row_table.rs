@@ -23,7 +23,7 @@ use lc_core::Fault;
 use parking_lot::Mutex;
 
 use crate::store::is_span;
-use crate::{ChangeIter, Error, RowIter, Store};
+use crate::{ChangeIter, Error, Gap, RowIter, Store};
 use cache::Cache;
 use flush::Batch;
 pub use flush::{FlushDone, FlushJob, Flushed, RangeSums, Trailer, Work};
@@ -75,6 +75,8 @@ pub struct RowTable<S: ?Sized> {
     /// Whether the last flush found the disk full, and has to be repeated.
     again: bool,
     failed: Option<Error>,
+    /// See [`RowTable::set_unreadable`].
+    unreadable: Vec<Gap>,
 }
 
 impl<S: Store + ?Sized> RowTable<S> {
@@ -94,6 +96,7 @@ impl<S: Store + ?Sized> RowTable<S> {
             changes: 0,
             again: false,
             failed: None,
+            unreadable: Vec::new(),
         }
     }
 
@@ -278,7 +281,8 @@ impl<S: Store + ?Sized> RowTable<S> {
             self.seal();
         }
         self.changes = 0;
-        let batch = Batch { layers: self.sealed.clone(), trailer: Box::new(trailer) };
+        let batch =
+            Batch { layers: self.sealed.clone(), trailer: Box::new(trailer), unreadable: self.unreadable.clone() };
         self.flushing = (!batch.layers.is_empty()).then(|| Arc::new(batch));
         self.job()
     }
@@ -290,7 +294,8 @@ impl<S: Store + ?Sized> RowTable<S> {
         if self.flushing.is_some() || self.failed.is_some() {
             return None;
         }
-        self.flushing = Some(Arc::new(Batch { layers: Vec::new(), trailer: Box::new(Vec::new()) }));
+        self.flushing =
+            Some(Arc::new(Batch { layers: Vec::new(), trailer: Box::new(Vec::new()), unreadable: Vec::new() }));
         self.job().map(|job| FlushJob { instead: Some((bytes, work)), ..job })
     }
 
@@ -298,6 +303,19 @@ impl<S: Store + ?Sized> RowTable<S> {
     pub fn forget_clean(&mut self) {
         *self.gaps.get_mut() = Gaps::default();
         self.cache = Arc::new(Cache::new(self.cache_bytes));
+    }
+
+    /// Makes flushes skip these ranges of the store, which must be in order, when they free removed rows. The rows in them
+    /// stay in the store and are missing from the sums, so the owner must distrust them and rebuild the store.
+    pub fn set_unreadable(&mut self, unreadable: Vec<Gap>) {
+        self.unreadable = unreadable;
+    }
+
+    /// Takes the outcome of a flush that [has met corruption](FlushDone::has_met_corruption). The next flush includes
+    /// its changes, and work with the store may begin before that.
+    pub fn abandon_flush(&mut self, done: FlushDone) -> Flushed {
+        self.flushing = None;
+        Flushed { _batch: done.batch, sums: Vec::new() }
     }
 
     /// Whether the next [`RowTable::begin_flush`] repeats the last one.

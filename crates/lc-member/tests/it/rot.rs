@@ -364,6 +364,40 @@ fn a_flush_of_all_records_comes_through_rot() {
 }
 
 #[test]
+fn corruption_among_rows_that_were_removed_in_bulk_is_repaired_while_writes_continue() {
+    for crash_after in [None, Some(1), Some(2), Some(3), Some(4)] {
+        let mut scene = Scene::new(2);
+        let mut fill = |txn: &mut lc_db::Txn<'_>| {
+            (0..5000).try_for_each(|at| txn.put_element(b"big", lc_crdt::Kind::Set, &value(at), b"").map(drop))
+        };
+        scene.write(1, &mut fill).unwrap();
+        scene.set(1, b"other", b"kept").unwrap();
+        scene.settle();
+        scene.flush_all();
+        scene.stop(1);
+        scene.rot(1, &[0.4]);
+        scene.start(1);
+        scene.pass(Duration::from_secs(1));
+        assert!(scene.member(1).mending().is_none(), "nothing has read the block yet");
+        scene.write(1, &mut |txn| txn.delete(b"big").map(drop)).unwrap();
+        assert!(scene.member(1).snapshot().digest_pending, "the rows are removed in bulk");
+        for step in 0..crash_after.unwrap_or(20) {
+            scene.step();
+            scene.set(1, &key(step), b"written").unwrap();
+        }
+        if crash_after.is_some() {
+            scene.stop(1);
+            scene.start(1);
+        }
+        scene.settle();
+        assert_eq!(scene.rows(1), scene.rows(2), "{crash_after:?}");
+        assert_eq!(scene.ask(1, &[b"SCARD", b"big"]), Ok(Reply::Int(0)));
+        assert_eq!(scene.get(1, b"other").unwrap().unwrap(), b"kept");
+        assert!(crash_after.is_some() || scene.member(1).counters().rebuilds == 1);
+    }
+}
+
+#[test]
 fn two_nodes_with_rot_in_different_places_help_each_other() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);

@@ -7,11 +7,14 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 
+use bytes::Bytes;
+
 use super::cache::Cache;
 use super::layer::{Hints, Layer, key_hash};
 use super::merge::{Base, Bounds, Found, Merge};
 use super::{KeyRange, RangeId};
-use crate::{Error, RowChange, Sink, Store};
+use crate::store::is_span;
+use crate::{ChangeIter, Error, Gap, RowChange, Sink, Store};
 
 /// Work that is done with a store instead of a flush.
 pub type Work<S> = Box<dyn FnOnce(&S) + Send>;
@@ -43,6 +46,26 @@ pub(super) struct Batch {
     /// Oldest first.
     pub layers: Vec<Arc<Layer>>,
     pub trailer: Box<dyn Trailer>,
+    /// The ranges of the store that are known to be unreadable, in order.
+    pub unreadable: Vec<Gap>,
+}
+
+/// A store without its unreadable ranges. Scans are ascending.
+struct Readable<'a, S: ?Sized> {
+    store: &'a S,
+    unreadable: &'a [Gap],
+}
+
+impl<S: Store + ?Sized> Base for Readable<'_, S> {
+    fn changes(&self, from: &[u8], to: Option<&[u8]>, _down: bool) -> ChangeIter<'_> {
+        let clip = |(start, end): (Bytes, Option<Bytes>)| {
+            let end = end.into_iter().chain(to.map(Bytes::copy_from_slice)).min();
+            Some((start.max(Bytes::copy_from_slice(from)), end)).filter(|(start, end)| is_span(start, end.as_deref()))
+        };
+        let ranges: Vec<_> = Gap::between(self.unreadable).into_iter().filter_map(clip).collect();
+        let rows = ranges.into_iter().flat_map(|(start, end)| self.store.scan(&start, end.as_deref()));
+        Box::new(rows.map(|row| row.map(|(key, value)| (key, Some(value)))))
+    }
 }
 
 /// A flush to run on any thread. Hand its [`FlushDone`] back to the table; if the job is dropped instead, no other can
@@ -95,14 +118,18 @@ impl<S: Store + ?Sized> FlushJob<S> {
         Ok(sums)
     }
 
+    fn readable(&self) -> Readable<'_, S> {
+        Readable { store: &self.store, unreadable: &self.batch.unreadable }
+    }
+
     fn sum_removed(&self) -> Result<RangeSums, Error> {
-        let Batch { layers, trailer } = self.batch.as_ref();
+        let Batch { layers, trailer, .. } = self.batch.as_ref();
+        let readable = self.readable();
         let mut sums = Vec::new();
         for (index, layer) in layers.iter().enumerate() {
             for (id, range) in &layer.removed {
                 let bounds = Bounds::new(&range.start, Some(&range.end));
-                let mut rows =
-                    Merge::new(Some(&self.store as &dyn Base), &layers[..index], None, &bounds, false).visible();
+                let mut rows = Merge::new(Some(&readable), &layers[..index], None, &bounds, false).visible();
                 let add = |sum: u128, row: Result<Found<'_>, Error>| {
                     row.map(|row| sum.wrapping_add(trailer.checksum(row.key(), row.value())))
                 };
@@ -135,8 +162,9 @@ impl<S: Store + ?Sized> FlushJob<S> {
         tombstones.sort_unstable();
         tombstones.dedup();
         let mut tombstones = tombstones.into_iter().peekable();
+        let readable = self.readable();
         for range in union_of_removed(layers) {
-            for stored in self.store.scan(&range.start, Some(&range.end)) {
+            for stored in readable.changes(&range.start, Some(&range.end), false) {
                 let (stored, _) = stored?;
                 while let Some(key) = tombstones.next_if(|key| *key < stored.as_ref()) {
                     write_through(Some(key))?;
@@ -170,6 +198,14 @@ fn union_of_removed(layers: &[Arc<Layer>]) -> Vec<KeyRange> {
 pub struct FlushDone {
     pub(super) batch: Arc<Batch>,
     pub(super) outcome: Result<RangeSums, Error>,
+}
+
+impl FlushDone {
+    /// Whether the flush has failed because a removed range has unreadable rows. It has written nothing then.
+    pub fn has_met_corruption(&self) -> bool {
+        let has_ranges = self.batch.layers.iter().any(|layer| !layer.removed.is_empty());
+        has_ranges && matches!(self.outcome, Err(Error::Corrupt { doing: "scan rows", .. }))
+    }
 }
 
 /// Rows that are in the store now. Dropping this frees their memory.

@@ -8,7 +8,7 @@ use foldhash::fast::FixedState;
 use super::layer::{Layer, key_hash};
 use super::merge::{Base, Bounds, Merge};
 use super::packed::Packed;
-use crate::{ChangeIter, Error, Frozen};
+use crate::{ChangeIter, Error, Frozen, RowChange, RowIter, Store};
 
 /// The rows as they were when [`super::RowTable::snapshot`] was called. It keeps the table's layers and the store's
 /// files of that moment alive, so drop it soon.
@@ -42,6 +42,34 @@ impl Snapshot {
             }
         }
         Ok(())
+    }
+
+    fn rows(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
+        let rows = Merge::new(Some(self), &self.layers, None, &Bounds::new(from, to), down).visible();
+        Box::new(rows.map(|row| Ok(row?.show(|key, value| (Bytes::copy_from_slice(key), value.clone())))))
+    }
+}
+
+/// A snapshot can be the store of another table, which holds tentative changes and is never flushed.
+impl Store for Snapshot {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        Snapshot::get(self, key)
+    }
+
+    fn scan(&self, from: &[u8], to: Option<&[u8]>) -> RowIter<'_> {
+        self.rows(from, to, false)
+    }
+
+    fn scan_back(&self, from: &[u8], to: Option<&[u8]>) -> RowIter<'_> {
+        self.rows(from, to, true)
+    }
+
+    fn commit(&self, _rows: &mut dyn Iterator<Item = &RowChange>) -> Result<(), Error> {
+        Err(Error::Engine { doing: "commit rows", why: "a snapshot cannot be changed".to_owned() })
+    }
+
+    fn approximate_bytes(&self) -> u64 {
+        0
     }
 }
 

@@ -55,6 +55,8 @@ pub(crate) struct DiskRepair {
     keys_missing: u64,
     /// `Records::misses` when the transfer of the missing records began.
     misses: u64,
+    /// Whether a flush has failed on unreadable rows in a removed range, and no scan has located them yet.
+    pub(super) blocks_flush: bool,
     /// Files that could not be opened and were set aside, with their sizes.
     aside: Vec<(String, u64)>,
 }
@@ -126,9 +128,19 @@ pub struct DiskRepairView {
 /// records the entry is applied to missing keys too, as in a manual repair: records sent before the entry lack it, and
 /// records sent after it overwrite its effect. A key whose rows cannot be read is missing from now on.
 pub(crate) fn apply_readable(records: &mut Records, ranges: &Ranges, entry: &Entry) -> Result<(), RowError> {
+    apply_ops_readable(records, ranges, entry, &entry.ops)
+}
+
+/// Like [`apply_readable`], for some of the entry's ops.
+pub(crate) fn apply_ops_readable(
+    records: &mut Records,
+    ranges: &Ranges,
+    entry: &Entry,
+    ops: &[Op],
+) -> Result<(), RowError> {
     let failed_before = records.table.store().corrupt_reads();
     let they_come = ranges.progress().is_some_and(|(purpose, _)| matches!(purpose, Purpose::Mend(_)));
-    for op in &entry.ops {
+    for op in ops {
         let is_missing = is_of_missing(records, op);
         if is_missing && !they_come {
             records.touched(op.key().map(AsRef::as_ref));
@@ -207,6 +219,14 @@ impl Member {
         }
         self.upkeep.disk_repair.stage = Stage::Look;
         self.counters.alarms += u64::from(failed > self.upkeep.disk_repair.seen);
+        self.report_corruption();
+    }
+
+    /// Starts a disk repair at once, or restarts it, because no flush can succeed before the damage is located.
+    pub(crate) fn scan_for_corruption(&mut self) {
+        let repair = &mut self.upkeep.disk_repair;
+        self.counters.alarms += u64::from(repair.stage == Stage::Healthy);
+        (repair.stage, repair.again_at, repair.blocks_flush) = (Stage::Look, repair.now, true);
         self.report_corruption();
     }
 
@@ -329,6 +349,7 @@ impl Member {
 
     fn looked(&mut self, lost: Lost) {
         self.upkeep.disk_repair.trouble = None;
+        self.upkeep.disk_repair.blocks_flush = false;
         if lost.gaps.is_empty() && !self.upkeep.disk_repair.has_failed {
             // Something other than unreadable rows had stopped the engine.
             self.upkeep.disk_repair.stage = Stage::Healthy;
@@ -346,6 +367,8 @@ impl Member {
         if !lost.missing.is_empty() {
             self.records.miss(lost.missing.spans().iter().cloned());
         }
+        // The keys with rows in the gaps are listed as missing in the same flush that skips the gaps.
+        self.records.table.set_unreadable(lost.gaps.clone());
         self.upkeep.disk_repair.lost = lost;
         self.upkeep.disk_repair.stage = Stage::Flush;
     }
@@ -376,6 +399,7 @@ impl Member {
         self.upkeep.disk_repair.has_failed = false;
         self.upkeep.disk_repair.lost = Lost::default();
         self.upkeep.disk_repair.known.clear();
+        self.records.table.set_unreadable(Vec::new());
         self.upkeep.disk_repair.stage = Stage::Healthy;
         self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + AGAIN_AFTER;
         self.report_corruption();

@@ -40,7 +40,7 @@ impl Member {
             self.upkeep.flushes.under_way = true;
             return Some((job, self.upkeep.retention.flushing()));
         }
-        if !(again || wanted) {
+        if !(again || wanted) || self.upkeep.disk_repair.blocks_flush {
             return None;
         }
         let standing = self.standing();
@@ -65,6 +65,10 @@ impl Member {
     /// so drop it without holding the member.
     pub fn finish_flush(&mut self, done: FlushDone) -> Result<Flushed, Error> {
         self.upkeep.flushes.under_way = false;
+        if done.has_met_corruption() {
+            self.scan_for_corruption();
+            return Ok(self.records.table.abandon_flush(done));
+        }
         match self.records.table.finish_flush(done) {
             Ok(flushed) if self.has_worked() => {
                 self.advance_disk_repair()?;

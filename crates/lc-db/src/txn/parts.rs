@@ -3,12 +3,16 @@
 //! An entry has a limit, so the elements are spread over several entries. The first one gives the destination an end in the past, so that every
 //! replica hides the key; the last one sets the right end and thereby shows all elements at once. If the node stops in between, the hidden key is
 //! removed like any other key that has ended.
+//!
+//! A part may read the heads that earlier parts have written, but none of their elements or deletions: a write that runs on
+//! a snapshot does not keep those.
 
 use bytes::Bytes;
 use lc_crdt::{HIDDEN_FOR_MS, Kind, Op, Stamp};
 
 use super::{Txn, address};
 use crate::Error;
+use crate::lists::{End, at_end};
 
 /// Where a write in parts goes on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,6 +59,12 @@ impl Txn<'_> {
         self.parts.at
     }
 
+    /// The most elements or keys that one entry of this write should change. Other clients wait while an entry is
+    /// appended, and no flush can begin while it is applied, so the entries of a write in parts are small.
+    pub(crate) fn part_length_max(&self) -> usize {
+        if self.parts.alone { PART_LENGTH_MAX } else { usize::MAX }
+    }
+
     /// Ends this entry; the same command runs again for the next one. Refused within a transaction, which is one entry.
     pub(crate) fn go_on_with(&mut self, next: Part) -> Result<(), Error> {
         if !self.parts.alone {
@@ -79,6 +89,12 @@ impl Txn<'_> {
         self.emit(Op::Put { at: address(key, kind, field), value, expires_ms: None, resets: Vec::new() })
     }
 
+    /// Like [`Txn::put_copied`], at the right end of a list. An ordinary push would show a hidden key that is still empty.
+    pub(crate) fn push_copied(&mut self, key: &[u8], value: Bytes) -> Result<(), Error> {
+        let place = at_end(End::Right, self.stamp.hlc, self.stamp.dot, self.ops.len());
+        self.put_copied(key, Kind::List, &place, value)
+    }
+
     /// Shows a key that was hidden, and sets its end.
     pub(crate) fn show(&mut self, key: &[u8], expires_ms: Option<u64>) -> Result<(), Error> {
         self.emit(Op::Expire { key: Bytes::copy_from_slice(key), at_ms: expires_ms })
@@ -94,3 +110,4 @@ impl Txn<'_> {
 
 /// More than a reset takes beside its address.
 const RESET_BYTES: usize = 64;
+const PART_LENGTH_MAX: usize = 32_768;

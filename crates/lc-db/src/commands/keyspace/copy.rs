@@ -1,6 +1,6 @@
 //! `COPY`: a second key with the same value. `RENAME` is a copy that removes its source.
 //!
-//! Cost: every element is read and written, with nobody else served meanwhile. A collection that does not fit into one entry takes several; other
+//! Cost: every element is read and written. A collection that does not fit into one entry takes several; other
 //! regions see the copy once the last one has arrived.
 
 use bytes::Bytes;
@@ -8,7 +8,6 @@ use lc_core::limits::{COPY_BYTES_MAX, COPY_ENTRY_BYTES};
 use lc_crdt::{Cell, Kind};
 
 use crate::arguments::{Args, is};
-use crate::lists::End;
 use crate::view::text_of;
 use crate::{Arity, Command, Error, Expiry, Group, KeySpec, Part, Reply, Run, Txn, View};
 
@@ -18,7 +17,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::TWO,
     syntax: "source destination [DB destination-db] [REPLACE]",
-    summary: "Copies a value of any type, up to 64 MiB, with its expiry; returns 1 if it did. Other clients wait while a large value is written. Values above 12 MiB cannot be copied inside MULTI.",
+    summary: "Copies a value of any type, up to 64 MiB, with its expiry; returns 1 if it did. Commands on the two keys wait while a large value is written. Values above 12 MiB cannot be copied inside MULTI.",
     concurrent: "Replicates as a DEL and new writes at the destination, which other regions apply atomically. Above 12 \
         MiB, the destination is missing in other regions until all of it has arrived. Increments become plain values \
         in the copy. Concurrent writes to the source in other regions are not copied.",
@@ -95,7 +94,7 @@ impl Transfer<'_> {
 
     /// Writes a whole collection, or the beginning of one that needs several entries.
     fn put_collection(&self, txn: &mut Txn<'_>, kind: Kind, expires_ms: Option<u64>) -> Result<(), Error> {
-        let page = self.page(txn, kind, 0)?;
+        let page = self.page(txn, kind, 0, usize::MAX)?;
         let source_bytes = if self.removes_source { txn.deletion_bytes(self.source)? } else { 0 };
         let deletions = txn.deletion_bytes(self.destination)?.max(source_bytes);
         if page.next.is_none() && page.bytes + 2 * deletions <= txn.bounds().copy_entry_bytes {
@@ -123,7 +122,9 @@ impl Transfer<'_> {
             txn.show(self.destination, expires_ms)?;
             return self.end(txn);
         };
-        let page = self.page(txn, kind, hash)?;
+        // Each part of an ordered collection steps over the elements of all earlier parts, so their number is limited.
+        let length = if kind.is_ordered() { txn.view().length(self.source, kind)? as usize } else { 0 };
+        let page = self.page(txn, kind, hash, txn.part_length_max().max(length / ORDERED_PARTS))?;
         let next = page.next.map_or(Part::Last, Part::From);
         page.put(txn, self.destination, kind)?;
         txn.go_on_with(next)
@@ -143,9 +144,9 @@ impl Transfer<'_> {
     }
 
     /// The elements of the source, from this hash on, that fit into one entry of the destination.
-    fn page(&self, txn: &Txn<'_>, kind: Kind, from: u32) -> Result<Page, Error> {
+    fn page(&self, txn: &Txn<'_>, kind: Kind, from: u32, length_max: usize) -> Result<Page, Error> {
         let room = txn.bounds().copy_entry_bytes;
-        Page::read(&txn.view(), self.source, kind, from, (self.destination.len() + ELEMENT_BYTES, room))
+        Page::read(&txn.view(), self.source, kind, from, (self.destination.len() + ELEMENT_BYTES, room, length_max))
     }
 
     fn end(&self, txn: &mut Txn<'_>) -> Result<(), Error> {
@@ -164,14 +165,21 @@ struct Page {
 
 impl Page {
     /// `each` is what an element takes beside its field and value, `room` what all of them may take; at least one is read.
-    fn read(view: &View<'_>, key: &[u8], kind: Kind, from: u32, (each, room): (usize, usize)) -> Result<Page, Error> {
+    fn read(
+        view: &View<'_>,
+        key: &[u8],
+        kind: Kind,
+        from: u32,
+        (each, room, length_max): (usize, usize, usize),
+    ) -> Result<Page, Error> {
         let mut page = Page { elements: Vec::new(), bytes: 0, next: None };
         let mut last = None;
         view.each_element(key, kind, from, &mut |hash, field, cell| {
             let Some(value) = copied(kind, &cell) else { return true };
             let bytes = each + field.len() + value.len();
             // The next entry begins with a hash, so elements with equal hashes stay together.
-            if page.bytes + bytes > room && last.is_some_and(|last| last != hash) {
+            let is_full = page.bytes + bytes > room || page.elements.len() >= length_max;
+            if is_full && last.is_some_and(|last| last != hash) {
                 page.next = Some(hash);
                 return false;
             }
@@ -186,7 +194,7 @@ impl Page {
     fn put(self, txn: &mut Txn<'_>, key: &[u8], kind: Kind) -> Result<(), Error> {
         self.elements.into_iter().try_for_each(|(field, value)| match kind {
             // Elements of a list are placed anew, so that their places are short again.
-            Kind::List => txn.push(key, End::Right, &value),
+            Kind::List => txn.push_copied(key, value),
             _ => txn.put_copied(key, kind, &field, value),
         })
     }
@@ -213,6 +221,7 @@ fn total_bytes(view: &View<'_>, key: &[u8], kind: Kind) -> Result<usize, Error> 
 
 /// More than an element takes in an entry beside its key, field and value.
 const ELEMENT_BYTES: usize = 16;
+const ORDERED_PARTS: usize = 16;
 
 #[cfg(test)]
 mod tests {
@@ -284,6 +293,19 @@ mod tests {
             }
             assert_eq!(paris.rows.digest(), tokyo.rows.digest());
         }
+    }
+
+    #[test]
+    fn a_list_of_several_entries_is_hidden_until_the_last_one() {
+        let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+        (0..4).for_each(|number| drop(paris.run(&format!("RPUSH tracks {number}{}", "x".repeat(4 << 20)))));
+        paris.run("COPY tracks other");
+        for entry in &paris.journal {
+            assert_eq!(tokyo.run("EXISTS other"), "0");
+            tokyo.receive(entry);
+        }
+        assert_eq!(tokyo.run("LLEN other"), "4");
+        assert!((0..4).all(|number| tokyo.run(&format!("LINDEX other {number}")).starts_with(&number.to_string())));
     }
 
     #[test]

@@ -156,16 +156,28 @@ fn put_back(rows: &mut dyn Rows, row: Vec<u8>, value: Bytes) -> Result<Kind, Row
 /// Counts the rows in `range`, given that `length` rows begin with `prefix`. It counts inside and outside of the range
 /// by turns, so the smaller side determines the cost.
 pub fn count_rows(rows: &dyn Rows, prefix: &[u8], range: &RowRange, length: u64) -> Result<u64, RowError> {
+    Ok(count_rows_within(rows, prefix, range, length, u64::MAX)?.unwrap_or(length))
+}
+
+/// Like [`count_rows`], but returns `None` if both sides have more than about `rows_max` rows.
+pub(crate) fn count_rows_within(
+    rows: &dyn Rows,
+    prefix: &[u8],
+    range: &RowRange,
+    length: u64,
+    rows_max: u64,
+) -> Result<Option<u64>, RowError> {
     let mut inside = Counter::over([range.clone()]);
     let mut outside = Counter::over([prefix.to_vec()..range.start.clone(), range.end.clone()..past(prefix)]);
-    loop {
-        if inside.advance(rows, COUNTED_AT_ONCE)? {
-            return Ok(inside.count);
+    while inside.count < rows_max {
+        if inside.advance(rows, COUNTED_AT_ONCE.min(rows_max))? {
+            return Ok(Some(inside.count));
         }
-        if outside.advance(rows, COUNTED_AT_ONCE)? {
-            return Ok(length.saturating_sub(outside.count));
+        if outside.advance(rows, COUNTED_AT_ONCE.min(rows_max))? {
+            return Ok(Some(length.saturating_sub(outside.count)));
         }
     }
+    Ok(None)
 }
 
 /// Counts the rows of several ranges, in steps.

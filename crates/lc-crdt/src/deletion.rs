@@ -1,5 +1,6 @@
 //! Deletion of a key with all its elements: one pass over the elements, and one write of the head.
 
+use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::ops::Range;
 
@@ -13,19 +14,22 @@ use crate::late::gone;
 use crate::row::{element_of, element_prefix, element_row, head_of, head_row, head_span, past, score_row, score_span};
 use crate::{Address, Cell, ElementReset, Kind, Reset, RowError, Rows, Stamp};
 
-/// The increments that a deletion saw, of many cells, sorted by cell for lookup.
-pub(crate) struct Resets<'a>(Vec<&'a ElementReset>);
+/// The increments that a deletion saw, of many cells.
+pub(crate) struct Resets<'a> {
+    all: &'a [ElementReset],
+    /// The indexes of `all`, sorted by cell once there have been several lookups. After a bulk removal there are hardly any.
+    sorted: OnceCell<Vec<usize>>,
+    lookups: std::cell::Cell<u32>,
+}
 
 impl<'a> Resets<'a> {
     pub(crate) fn new(resets: &'a [ElementReset]) -> Resets<'a> {
-        let mut sorted: Vec<&ElementReset> = resets.iter().collect();
-        sorted.sort_by(|one, other| one.at.cmp(&other.at));
-        Resets(sorted)
+        Resets { all: resets, sorted: OnceCell::new(), lookups: 0.into() }
     }
 
     /// The rows of cells with a reset that `stamp` does not cover. The deletion leaves their increments.
     pub(crate) fn unseen_rows(&self, stamp: &Stamp<'_>) -> impl Iterator<Item = Vec<u8>> {
-        let unseen = self.0.iter().filter(|cell| !stamp.saw(Dot::new(cell.reset.replica, cell.reset.seq)));
+        let unseen = self.all.iter().filter(|cell| !stamp.saw(Dot::new(cell.reset.replica, cell.reset.seq)));
         unseen.map(|ElementReset { at, .. }| match at.kind {
             Kind::String => head_row(&at.key),
             kind => element_row(&at.key, kind, &at.field),
@@ -33,8 +37,17 @@ impl<'a> Resets<'a> {
     }
 
     fn of(&self, at: &Address) -> Vec<Reset> {
-        let first = self.0.partition_point(|element| element.at < *at);
-        self.0[first..].iter().take_while(|element| element.at == *at).map(|element| element.reset).collect()
+        if self.lookups.replace(self.lookups.get().saturating_add(1)) < UNSORTED_LOOKUPS_MAX {
+            return self.all.iter().filter(|element| element.at == *at).map(|element| element.reset).collect();
+        }
+        let sorted = self.sorted.get_or_init(|| {
+            let mut sorted: Vec<usize> = (0..self.all.len()).collect();
+            sorted.sort_by_key(|&index| &self.all[index].at);
+            sorted
+        });
+        let first = sorted.partition_point(|&index| self.all[index].at < *at);
+        let from_first = sorted[first..].iter().map(|&index| &self.all[index]);
+        from_first.take_while(|element| element.at == *at).map(|element| element.reset).collect()
     }
 }
 
@@ -84,7 +97,7 @@ pub(crate) fn remove_span(
     if stored.head.length(kind) == 0 {
         return Ok(());
     }
-    let elements = Elements { stamp, key, kind, length: stored.head.length(kind), resets: &Resets(Vec::new()), open };
+    let elements = Elements { stamp, key, kind, length: stored.head.length(kind), resets: &Resets::new(&[]), open };
     let removed = elements.remove(rows, &Names::Within(names))?;
     stored.change(rows, key, |head| {
         let length = &mut head.lengths[kind as usize - 1];
@@ -234,6 +247,7 @@ fn each_row(rows: &mut dyn Rows, from: &[u8], to: &[u8], visit: &mut Visit<'_>) 
 }
 
 const ROWS_AT_ONCE: usize = 1024;
+const UNSORTED_LOOKUPS_MAX: u32 = 4;
 
 #[cfg(test)]
 mod tests {

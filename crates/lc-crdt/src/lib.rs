@@ -31,6 +31,7 @@ mod place;
 mod range_counts;
 mod reconcile;
 mod row;
+mod slicing;
 mod span_rows;
 mod tail;
 
@@ -58,5 +59,6 @@ pub use row::{
     Meeting, RowError, RowKind, Rows, element_of, element_prefix, element_row, expiry_of, expiry_row, expiry_span,
     head_of, head_row, head_span, score_bytes, score_from_bytes, score_of, score_prefix, score_row,
 };
+pub use slicing::{remove_slice, rows_changed_by};
 pub use span_rows::{FINGERPRINT_BYTES, Known, Room, SpanRows, SpanWriter, digest_rows, fingerprints};
 pub use tail::{Tail, Touched};

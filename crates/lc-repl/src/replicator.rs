@@ -118,6 +118,13 @@ impl<P> Replicator<P> {
         self.watermark = Watermark { origin: self.me, seq: self.applied.get(self.me), ended_ms };
     }
 
+    /// Suspends the promise of the last [`Replicator::set_ended`] until the next one, because a write that began earlier
+    /// is not decided yet. Peers keep the promise that they had before.
+    pub fn suspend_ended(&mut self) {
+        // A watermark counts once its sequence number is applied, or is replaced by the next watermark.
+        self.watermark.seq = u64::MAX;
+    }
+
     /// The moment up to which keys have ended for every replica, so that no write can arrive any more that prolongs
     /// such a key. `nodes` must be all nodes beside this one. `None`: unknown.
     pub fn ended_everywhere(&self, nodes: impl Iterator<Item = NodeId>) -> Option<Settled> {

@@ -1,0 +1,88 @@
+//! Applying a deletion in slices, where bulk removal cannot apply it in constant time.
+
+use bytes::Bytes;
+
+use crate::apply::{StoredHead, apply_op};
+use crate::bulk::{RowRange, count_rows_within};
+use crate::cell::plain_at;
+use crate::row::{element_key_kind, element_of, element_prefix, past};
+use crate::{Address, Kind, Op, RowError, Rows, Stamp};
+
+/// About how many rows applying an op would change one by one. A result above `rows_max` may be far too high.
+pub fn rows_changed_by(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op, rows_max: u64) -> Result<u64, RowError> {
+    let (Op::Delete { key, .. } | Op::RemoveSpan { key, .. }) = op else { return Ok(1) };
+    let head = StoredHead::read(rows, key)?.head;
+    let mut total = 1;
+    for kind in Kind::COLLECTIONS.into_iter().filter(|kind| head.length(*kind) > 0) {
+        let Some(range) = removed_range(op, kind) else { continue };
+        let length = head.length(kind);
+        if length < rows_max {
+            total += length;
+            continue;
+        }
+        // A bulk removal has to count the rows too, but that is much faster than changing them.
+        let counted = count_rows_within(rows, &element_prefix(key, kind), &range, length, rows_max * READS_PER_CHANGE)?;
+        let is_in_bulk = counted
+            .zip(rows.bulk())
+            .is_some_and(|(count, bulk)| count >= bulk.rows_min() && bulk.unseen_rows(stamp, &range).is_some());
+        // A bulk removal adds a layer to the row table, so only a few fit into one slice.
+        total += if is_in_bulk { rows_max / 8 } else { counted.unwrap_or(length) };
+    }
+    Ok(total)
+}
+
+/// Does a part of the work of a deletion: visits up to `rows_max` elements from the row `from` on, and removes the plain
+/// values that the deletion saw. Returns the row at which to continue; `None` once all were visited. The caller then
+/// applies the op as usual, which gives the same rows as without any slices.
+pub fn remove_slice(
+    rows: &mut dyn Rows,
+    stamp: &Stamp<'_>,
+    op: &Op,
+    from: &[u8],
+    rows_max: u64,
+) -> Result<Option<Vec<u8>>, RowError> {
+    let (mut left, mut next, mut seen) = (rows_max, None, Vec::new());
+    for range in Kind::COLLECTIONS.into_iter().filter_map(|kind| removed_range(op, kind)) {
+        let start = from.max(&range.start);
+        if next.is_some() || start >= range.end.as_slice() {
+            continue;
+        }
+        rows.scan(start, &range.end, &mut |row, value| {
+            if left == 0 {
+                next = Some(row.to_vec());
+                return false;
+            }
+            left -= 1;
+            if plain_at(value).is_ok_and(|plain| plain.is_some_and(|(dot, _)| stamp.saw(dot))) {
+                seen.extend(address_of_element(row));
+            }
+            true
+        })?;
+    }
+    seen.into_iter().try_for_each(|at| apply_op(rows, stamp, &Op::Remove { at, resets: Vec::new() }))?;
+    Ok(next)
+}
+
+/// The rows of the elements of one kind that an op may remove.
+fn removed_range(op: &Op, of_kind: Kind) -> Option<RowRange> {
+    match op {
+        Op::Delete { key, .. } => {
+            let prefix = element_prefix(key, of_kind);
+            Some(prefix.clone()..past(&prefix))
+        }
+        Op::RemoveSpan { key, kind, from, to } if *kind == of_kind => {
+            let prefix = element_prefix(key, of_kind);
+            Some([&prefix, from.as_ref()].concat()..[&prefix, to.as_ref()].concat())
+        }
+        _ => None,
+    }
+}
+
+fn address_of_element(row: &[u8]) -> Option<Address> {
+    let (key, Some(kind)) = element_key_kind(row)? else { return None };
+    let field = element_of(row, element_prefix(key, kind).len()).1;
+    Some(Address { key: Bytes::copy_from_slice(key), kind, field: Bytes::copy_from_slice(field) })
+}
+
+/// Scanning this many rows takes about as long as changing one.
+const READS_PER_CHANGE: u64 = 8;

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.usefixtures("no_logged_errors")
 # A reply that comes sooner has not waited for a timeout, however slow the machine is.
 WAIT_MS = 30_000
 ONE, OTHER = f"users:{HOME}:2", f"users:{EAST}:2"
-SAME_PRIMARY = "^CROSSHOME .*must have the same primary"
+SAME_PRIMARY = "^CROSSHOME .*have different primaries"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -41,7 +41,7 @@ def without_waiting() -> Iterator[None]:
         (SAME_PRIMARY, ["DEL", f"users:{HOME}:1", f"users:{EAST}:1"]),
         (SAME_PRIMARY, ["EVAL", f"return redis.call('SET', '{OTHER}', 1)", "1", f"users:{WEST}:2"]),
         ("^CROSSHOME .*tables with a home", ["FLUSHALL"]),
-        ("keys are in tables with a home", ["WITH", "READ", "strong", "GET", "nowhere:1"]),
+        ("requires a key in a table with a home", ["WITH", "READ", "strong", "GET", "nowhere:1"]),
     ],
 )
 def test_a_command_without_a_single_primary_is_refused(cluster: Cluster, error: str, words: list[str]) -> None:

@@ -45,6 +45,14 @@ impl Entry {
         Stamp { dot: self.dot, hlc: self.hlc, deps: &self.deps }
     }
 
+    /// The table of its [`Op::Anchor`], if it is a transaction over several primaries.
+    pub fn anchor(&self) -> Option<&str> {
+        match self.ops.first()? {
+            Op::Anchor { table } => std::str::from_utf8(table).ok(),
+            _ => None,
+        }
+    }
+
     /// Appends its bytes, `docs/formats/entry.md`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         EntryHeader { dot: self.dot, prev_seq: self.prev_seq, hlc: self.hlc, deps: &self.deps }.encode(out);

@@ -244,6 +244,12 @@ pub enum Op {
         /// The encoded reply; empty if it is too long to be kept.
         reply: Bytes,
     },
+    /// The first op of a transaction over several primaries. A failover of this table keeps or discards the whole entry,
+    /// and failovers of other tables do not affect it. Changes nothing.
+    Anchor {
+        /// The table.
+        table: Bytes,
+    },
 }
 
 impl Op {
@@ -258,7 +264,7 @@ impl Op {
             Op::Delete { key, .. } | Op::Expire { key, .. } | Op::RemoveSpan { key, .. } | Op::Answered { key, .. } => {
                 Some(key)
             }
-            Op::Clear { .. } | Op::Withheld { .. } => None,
+            Op::Clear { .. } | Op::Withheld { .. } | Op::Anchor { .. } => None,
         }
     }
 
@@ -296,6 +302,7 @@ impl Op {
                 put_varint(out, *version);
             }
             Op::Answered { key, reply } => encode_answered(key, reply, out),
+            Op::Anchor { table } => encode_anchor(table, out),
             Op::Add { at, added } => {
                 out.push(TAG_ADD);
                 at.encode(out);
@@ -376,7 +383,8 @@ impl Op {
                 at_ms: reader.varint("expiry")?.checked_sub(1),
             }),
             TAG_CLEAR => Ok(Op::Clear { resets: decode_element_resets(reader)? }),
-            found => Err(Malformed::Version { what: "op tag", found, known: TAG_ANSWERED }),
+            TAG_ANCHOR => Ok(Op::Anchor { table: reader.bytes(limits::KEY_BYTES_MAX, "table")? }),
+            found => Err(Malformed::Version { what: "op tag", found, known: TAG_ANCHOR }),
         }
     }
 
@@ -427,6 +435,13 @@ const TAG_COLLAPSE: u8 = 10;
 const TAG_REMOVE_SPAN: u8 = 11;
 /// Read from [`lc_core::Level::ANSWERS`] on.
 const TAG_ANSWERED: u8 = 12;
+/// Read from [`lc_core::Level::CONSENSUS`] on.
+const TAG_ANCHOR: u8 = 13;
+
+fn encode_anchor(table: &[u8], out: &mut Vec<u8>) {
+    out.push(TAG_ANCHOR);
+    put_bytes(out, table);
+}
 
 fn encode_answered(key: &[u8], reply: &[u8], out: &mut Vec<u8>) {
     out.push(TAG_ANSWERED);

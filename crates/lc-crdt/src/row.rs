@@ -66,6 +66,11 @@ pub trait Rows {
         true
     }
 
+    /// False if no transaction has locked any key. A store that does not know answers true.
+    fn may_have_locks(&self) -> bool {
+        true
+    }
+
     /// Bulk removal, if the store can do it at this moment. It must not offer it while an op applies to only some cells.
     fn bulk(&mut self) -> Option<&mut dyn BulkRows> {
         None

@@ -144,7 +144,7 @@ impl Touched {
                 self.keys.insert(from, to);
             }
             Op::Clear { .. } => self.all = true,
-            Op::Withheld { .. } | Op::Answered { .. } => {}
+            Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } => {}
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Writes that another node decides: where they go, and how they run there.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,9 +11,10 @@ use lc_policy::{Ack, NoHome, Primary, Tables, mark_of};
 
 use crate::command_spec::{Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
+use crate::coordination::{needs_coordinator, obstacle};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{FORWARDED, Queued, WAIT_ELSEWHERE_MS, run_queue};
-use crate::{Error, Expiry, Lookups, Reply, Room, Txn, commands, key_state};
+use crate::{Error, Expiry, LockMode, LockRequest, Lookups, Reply, Room, Txn, commands, key_state};
 
 /// One write, as it goes to the node that decides it.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -31,13 +33,43 @@ pub struct ForwardedWrite {
     pub id: Option<Bytes>,
     /// Whether it is a blocking command that has waited at the primary before.
     pub has_waited: bool,
+    /// Set if the keys have several primaries: the key whose primary coordinates the write.
+    pub anchor: Option<Bytes>,
+    /// Set if this is a coordinator's request for locks, which has no commands.
+    pub lock: Option<Box<LockRequest>>,
 }
 
 impl ForwardedWrite {
     /// All keys that the write touches or has watched.
     pub fn keys(&self) -> Vec<&[u8]> {
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
-        self.commands.iter().flat_map(|words| keys_of(words)).chain(watched).collect()
+        let locked = self.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.as_ref());
+        self.commands.iter().flat_map(|words| keys_of(words)).chain(watched).chain(locked).collect()
+    }
+
+    /// The keys whose primary executes the write.
+    pub fn routing_keys(&self) -> Vec<&[u8]> {
+        self.anchor.as_deref().map_or_else(|| self.keys(), |anchor| vec![anchor])
+    }
+
+    /// Each key once, with the lock that the write needs on it.
+    pub fn lock_modes(&self) -> BTreeMap<Bytes, LockMode> {
+        let watched = self.watched.iter().map(|(key, _)| (key.clone(), LockMode::Shared));
+        let mut modes: BTreeMap<Bytes, LockMode> = watched.collect();
+        modes.extend(self.lock.iter().flat_map(|lock| lock.keys.iter().cloned()));
+        for words in &self.commands {
+            let mode = if only_reads(words) { LockMode::Shared } else { LockMode::Exclusive };
+            for key in keys_of(words) {
+                let strongest = modes.entry(Bytes::copy_from_slice(key)).or_insert(mode);
+                *strongest = mode.max(*strongest);
+            }
+        }
+        modes
+    }
+
+    /// Whether it is a command that waits if it finds nothing.
+    pub fn is_blocking(&self) -> bool {
+        self.waits(&Reply::NilArray).is_some()
     }
 
     /// Whether no watched key has changed, as far as these records say.
@@ -52,11 +84,7 @@ impl ForwardedWrite {
 
     /// Whether it only reads.
     pub fn is_read(&self) -> bool {
-        let reads = |words: &Vec<Bytes>| {
-            let command = words.first().and_then(|name| commands::find(name));
-            command.is_some_and(|command| matches!(command.run, Run::Read(_)))
-        };
-        self.commands.iter().all(reads)
+        self.lock.is_none() && self.commands.iter().all(|words| only_reads(words))
     }
 
     /// How long it waits where it is decided, if it is a command that waits and this reply says that there was nothing.
@@ -76,13 +104,19 @@ impl ForwardedWrite {
 
     /// Whether another node may be asked for it without doing it twice.
     pub fn is_repeatable(&self) -> bool {
-        self.id.is_some() || self.is_read()
+        self.id.is_some() || self.lock.is_some() || self.is_read()
     }
 
     /// Runs the write where it is decided, and notes the reply for whoever decides next. `mark` is the key of that note; `None`: not every node can read it.
     pub fn answer(&self, txn: &mut Txn<'_>, mark: Option<&[u8]>, again: Option<&Again>) -> Result<Reply, Error> {
+        if let Some(lock) = &self.lock {
+            return lock.run(txn);
+        }
         let before = txn.op_count();
         let reply = again_for(txn, again, |txn| self.run(txn))?;
+        if let Some(anchor) = self.anchor.as_deref().filter(|_| txn.op_count() > before) {
+            txn.anchor_at(anchor);
+        }
         if let Some(mark) = mark
             && txn.op_count() > before
             && txn.next_part().is_none()
@@ -121,9 +155,15 @@ impl ForwardedWrite {
         here: &str,
         zones: usize,
     ) -> Result<Option<AckRequirement>, Error> {
-        let ack_requirement =
-            Dials::of(tables, &self.keys(), ConsistencyOverride { ack: self.ack, read: None }, regions)
-                .ack_requirement(here, zones)?;
+        let with = |ack| {
+            Dials::of(tables, &self.keys(), ConsistencyOverride { ack, read: None }, regions)
+                .ack_requirement(here, zones)
+        };
+        let mut ack_requirement = with(self.ack)?;
+        // Locks are released only with the tables' acknowledgements, so a request cannot choose fewer.
+        if self.anchor.is_some() {
+            ack_requirement = with(None)?.into_iter().chain(ack_requirement).max_by_key(|ack| ack.copies);
+        }
         Ok(ack_requirement.map(|ack_requirement| AckRequirement { has_id: self.id.is_some(), ..ack_requirement }))
     }
 }
@@ -242,6 +282,10 @@ const REPEATED_MS: u64 = 7 * 24 * 3_600_000;
 /// The longest reply that is kept beside each write. A popped job is in its reply alone, so this has to hold the usual ones.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
+fn only_reads(words: &[Bytes]) -> bool {
+    words.first().and_then(|name| commands::find(name)).is_some_and(|command| matches!(command.run, Run::Read(_)))
+}
+
 fn queued(words: &[Bytes]) -> Result<Queued, Error> {
     let (name, args) = words.split_first().ok_or(Error::Syntax)?;
     let refs: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
@@ -276,9 +320,8 @@ pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>,
             Some((other, another)) => {
                 let [one, two] = [(*other, another), (*key, &primary)]
                     .map(|(key, primary)| format!("{} {}", shown(key), by(primary)));
-                return Err(Error::CrossHome(format!(
-                    "all keys of a write must have the same primary: {one}, {two}; write them separately"
-                )));
+                let why = obstacle(tables, keys).unwrap_or_else(|| NO_BLOCKING.to_owned());
+                return Err(Error::CrossHome(format!("the keys have different primaries: {one}, {two}; {why}")));
             }
         }
     }
@@ -311,6 +354,9 @@ pub fn split_home(tables: &Tables, keys: &[&[u8]]) -> Option<Error> {
 
 /// Whether writes of these keys go to another node than `me`, or wait until it is clear which one decides.
 pub(crate) fn goes_elsewhere(tables: &Tables, me: NodeId, keys: &[&[u8]]) -> Result<bool, Error> {
+    if needs_coordinator(tables, keys) {
+        return Ok(true);
+    }
     Ok(match primary_of(tables, keys)? {
         Primary::Anybody => false,
         Primary::Node(node, _) => node != me,
@@ -352,12 +398,14 @@ fn no_home(key: &[u8], why: &NoHome) -> Error {
     })
 }
 
-fn shown(key: &[u8]) -> String {
+pub(crate) fn shown(key: &[u8]) -> String {
     let text = String::from_utf8_lossy(key);
     let short: String = text.chars().take(SHOWN_CHARS).collect();
     if short.len() < text.len() { format!("{short}...") } else { short }
 }
 
+/// The only commands that no coordinator runs although their tables allow it.
+const NO_BLOCKING: &str = "a command cannot block on several primaries; use its non-blocking form";
 const SHOWN_CHARS: usize = 60;
 
 #[cfg(test)]

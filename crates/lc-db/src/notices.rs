@@ -130,7 +130,12 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
         Op::RemoveSpan { kind: Kind::Stream, .. } => (b't', "xtrim"),
         Op::Expire { at_ms: Some(_), .. } => EXPIRE,
         Op::Expire { at_ms: None, .. } => (b'g', "persist"),
-        Op::RemoveSpan { .. } | Op::Delete { .. } | Op::Clear { .. } | Op::Withheld { .. } | Op::Answered { .. } => {
+        Op::RemoveSpan { .. }
+        | Op::Delete { .. }
+        | Op::Clear { .. }
+        | Op::Withheld { .. }
+        | Op::Answered { .. }
+        | Op::Anchor { .. } => {
             return None;
         }
     })

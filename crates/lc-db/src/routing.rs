@@ -7,7 +7,7 @@ use lc_core::VersionVector;
 
 use crate::consistency::{AckRequirement, ReadRequirement, Work};
 use crate::forwarded_write::{again_for, goes_elsewhere};
-use crate::{Again, Engine, Error, ForwardedWrite, Reply, Txn};
+use crate::{Again, Engine, Error, ForwardedWrite, LockMode, Reply, Txn};
 
 /// The forwarding state of one connection.
 #[derive(Default)]
@@ -124,7 +124,10 @@ impl Routing {
                 ..ack_requirement
             });
             ack_requirement.into_iter().for_each(|ack_requirement| engine.ack_requirement(ack_requirement));
-            engine.write(&mut |txn| again_for(txn, earlier, &mut *run))
+            engine.write(&mut |txn| {
+                txn.view().check_unlocked(keys, LockMode::Shared)?;
+                again_for(txn, earlier, &mut *run)
+            })
         });
         match outcome {
             Err(Error::NoHome(why)) if self.earlier.is_some() => Err(Error::Unknown(why)),

@@ -16,7 +16,7 @@ use crate::arguments::float;
 use crate::forwarded_write::kept;
 use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
-use crate::{Bounds, Error, Lookups, Message, Reply, Room, View};
+use crate::{AttemptId, Bounds, Error, Lookups, Message, Reply, Room, View};
 
 mod lists;
 mod parts;
@@ -49,6 +49,8 @@ pub struct Txn<'a> {
     /// True if any table has ever had a restricted placement.
     pub(crate) has_placements: bool,
     pub(crate) reply_scope: ReplyScope,
+    /// Set if this is a transaction over several primaries.
+    attempt: Option<Box<AttemptId>>,
 }
 
 /// The effect of a new string value on the key's expiry.
@@ -87,6 +89,7 @@ impl<'a> Txn<'a> {
             region: "",
             has_placements: false,
             reply_scope: ReplyScope::default(),
+            attempt: None,
         }
     }
 
@@ -102,6 +105,18 @@ impl<'a> Txn<'a> {
     /// Sets the size limits for the following writes.
     pub fn bound(&mut self, bounds: Bounds) {
         self.bounds = bounds;
+    }
+
+    /// Lets the following commands use the keys that this attempt has locked.
+    pub fn set_attempt(&mut self, attempt: Option<AttemptId>) {
+        self.attempt = attempt.map(Box::new);
+    }
+
+    /// Makes the failover of a key's table keep or discard the whole entry.
+    pub(crate) fn anchor_at(&mut self, key: &[u8]) {
+        if let Some(tables) = self.catalogue {
+            self.ops.insert(0, Op::Anchor { table: tables.of_key(key).name.clone().into() });
+        }
     }
 
     /// The size limits for keys and values.
@@ -141,7 +156,9 @@ impl<'a> Txn<'a> {
     pub fn view(&self) -> View<'_> {
         let view = View::new(self.rows, self.now_ms, self.seed.wrapping_add(self.ops.len() as u64)).roomy(&self.room);
         match self.tables {
-            Some(tables) => view.under(tables).unlisting(&self.reply_scope.unlisted),
+            Some(tables) => {
+                view.under(tables).unlisting(&self.reply_scope.unlisted).in_attempt(self.attempt.as_deref())
+            }
             None => view,
         }
     }

@@ -12,7 +12,7 @@ use lc_crdt::{
 
 use lc_policy::{Tables, is_mark};
 
-use crate::{Error, Room};
+use crate::{AttemptId, Error, Room};
 
 mod budget;
 mod lists;
@@ -46,6 +46,7 @@ pub struct View<'a> {
     /// The room for gathered data; `None`: the caller limits it.
     room: Option<&'a Room>,
     beyond: Option<Box<Beyond>>,
+    attempt: Option<&'a AttemptId>,
     lookups: StdCell<Lookups>,
     /// The addresses of the last keys that were looked up, so that a command that reads a key twice counts it once.
     looked_up: StdCell<[usize; KEYS_REMEMBERED]>,
@@ -86,6 +87,7 @@ impl<'a> View<'a> {
             unlisted: &[],
             room: None,
             beyond: None,
+            attempt: None,
             lookups: StdCell::default(),
             looked_up: StdCell::default(),
         }
@@ -114,7 +116,23 @@ impl<'a> View<'a> {
     /// The same view, whose key listings leave out the tables with these names.
     pub(crate) fn leaving_out<'b>(&'b self, unlisted: &'b [String]) -> View<'b> {
         let random = StdCell::new(self.random.get());
-        View { random, tables: self.tables, unlisted, room: self.room, ..View::new(self.rows, self.now_ms, 0) }
+        let (tables, room, attempt) = (self.tables, self.room, self.attempt);
+        View { random, tables, unlisted, room, attempt, ..View::new(self.rows, self.now_ms, 0) }
+    }
+
+    /// Sets the transaction over several primaries that is reading.
+    pub fn in_attempt(self, attempt: Option<&'a AttemptId>) -> View<'a> {
+        View { attempt, ..self }
+    }
+
+    /// The transaction over several primaries that is reading.
+    pub(crate) fn attempt(&self) -> Option<AttemptId> {
+        self.attempt.copied()
+    }
+
+    /// False if no transaction has locked any key.
+    pub(crate) fn may_have_locks(&self) -> bool {
+        self.tables.is_some() && self.rows.may_have_locks()
     }
 
     /// Leaves the tables with these names out of key listings.

@@ -31,6 +31,7 @@ pub use member::clock_watch::{Apart, ClockWatch};
 pub use member::failover::heartbeats::Heartbeats;
 pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;
+pub use member::forwarding::TransactionCounters;
 pub use member::reads::long_reads::LongRead;
 pub use member::storage::salvage::open_records;
 pub use member::{

@@ -34,7 +34,7 @@ mod clocks;
 mod conflicts;
 mod expiry;
 pub(crate) mod failover;
-mod forwarding;
+pub(crate) mod forwarding;
 mod incarnation;
 mod notices;
 mod opening;
@@ -395,6 +395,7 @@ impl Member {
             wire::Frame::UnknownAsk { id, kind } => Member::refuse_unknown(peer, id, kind, out),
             wire::Frame::Answer { id, answer } => self.on_answer(now, peer, id, answer, bytes, out),
         }
+        self.advance_transactions(now, out);
         Ok(())
     }
 
@@ -476,6 +477,7 @@ impl Member {
         self.tick_wait_queues(now);
         self.tick_forwarding(now, wall_ms, out);
         self.advance_all(now, out);
+        self.advance_transactions(now, out);
         self.look_at_disk(now);
         self.look_at_retention(now, right_ms);
         let decided = self.counters.entries_decided;
@@ -504,6 +506,7 @@ impl Member {
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments();
         let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_deferred();
+        let waits = waits || self.exchange.forwarding.has_transactions();
         waits || gives_out || goes_through_rows || self.is_transferring() || self.is_rebuilding()
     }
 

@@ -397,6 +397,10 @@ impl Engine for Connection {
             }
             node.deliver_settled(&mut member);
             node.send(frames);
+            if member.is_hurried() && member.wants_sync() {
+                // The write went through this node's own lock queue.
+                node.wakeup.urgent();
+            }
             node.activity.stir(node.now());
             Some(ticket)
         })

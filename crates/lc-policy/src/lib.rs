@@ -54,7 +54,7 @@ pub use read::Read;
 pub use refusal::{Refusal, Why};
 pub use suggestion::suggestion;
 pub use tables::{
-    DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, is_mark, is_stranded, mark_of,
+    DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, is_locks, is_mark, is_stranded, mark_of,
     mark_of_question, stranded_key, table_of,
 };
 pub use topology::{Region, Topology};

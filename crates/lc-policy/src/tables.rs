@@ -34,6 +34,11 @@ impl Table {
         self.policy.placement.holds(region)
     }
 
+    /// The key of the hidden hash that stores the locks on this table's keys. Every primary of the table writes it.
+    pub fn locks_key(&self) -> Vec<u8> {
+        hidden_key(&self.name, LOCKS)
+    }
+
     /// Whether its reads and writes need nothing but this node.
     pub fn is_plain(&self) -> bool {
         let policy = &self.policy;
@@ -176,7 +181,7 @@ impl Tables {
             return Ok(Primary::Changing);
         }
         let Writers::Home(home) = &table.policy.writers else { return Ok(Primary::Anybody) };
-        if is_stranded(key) {
+        if is_stranded(key) || is_locks(key) {
             return Ok(Primary::Anybody);
         }
         let named = home.of_key(key).map(|name| String::from_utf8_lossy(name).into_owned());
@@ -221,7 +226,7 @@ impl Tables {
 
     /// The rule by which concurrent values of this key merge.
     pub fn merge_of(&self, key: &[u8]) -> &Merge {
-        if is_stranded(key) { &Merge::Typed } else { &self.of_key(key).policy.merge }
+        if is_stranded(key) || is_locks(key) { &Merge::Typed } else { &self.of_key(key).policy.merge }
     }
 
     /// The nodes that decide for home regions.
@@ -240,6 +245,14 @@ impl Tables {
             .discards
             .get(table)
             .is_some_and(|discards| discards.iter().skip(exempt).any(|discard| discard.has(dot)))
+    }
+
+    /// Like [`Tables::is_discarded`], for an op of an entry that may have an anchor. Only the anchor's table counts then.
+    pub fn is_op_discarded(&self, anchor: Option<&str>, key: &[u8], dot: Dot) -> bool {
+        match anchor {
+            Some(table) => self.homes.discards.get(table).is_some_and(|ranges| ranges.iter().any(|it| it.has(dot))),
+            None => self.is_discarded(key, dot),
+        }
     }
 
     /// Whether primaries need leases: for automatic failover, or for strong reads, which any request may ask for.
@@ -390,10 +403,20 @@ pub fn mark_of_question(key: &[u8], asker: u64, number: u64) -> Vec<u8> {
 /// The key of the hash in which the stranded writes of a table stand: they were acknowledged, and do not count. It belongs to the table, so it lies in the same
 /// regions. Every region may write it, whoever decides the table's records.
 pub fn stranded_key(table: &str) -> Vec<u8> {
+    hidden_key(table, STRANDED)
+}
+
+fn hidden_key(table: &str, name: &[u8]) -> Vec<u8> {
     match table {
-        DEFAULT_TABLE => STRANDED.to_vec(),
-        table => [table.as_bytes(), b":", STRANDED].concat(),
+        DEFAULT_TABLE => name.to_vec(),
+        table => [table.as_bytes(), b":", name].concat(),
     }
+}
+
+/// Whether a key is a [`Table::locks_key`].
+#[inline]
+pub fn is_locks(key: &[u8]) -> bool {
+    key.ends_with(LOCKS)
 }
 
 /// Whether a key is that of a table's stranded writes.
@@ -401,9 +424,9 @@ pub fn is_stranded(key: &[u8]) -> bool {
     key.ends_with(STRANDED)
 }
 
-/// Whether a key is that of a note about a request or of stranded writes, which is no record of a client.
+/// Whether a key is that of a stored reply, of stranded writes or of locks, and so not a client's record.
 pub fn is_mark(key: &[u8]) -> bool {
-    without_mark(key).len() < key.len() || is_stranded(key)
+    without_mark(key).len() < key.len() || is_stranded(key) || is_locks(key)
 }
 
 /// The client's id of a request, if a key is that of the note about it.
@@ -425,6 +448,7 @@ const MARK: &[u8] = b"\0id\0";
 /// Begins the ids that nodes give.
 const OF_NODE: &[u8] = b"\x01";
 const STRANDED: &[u8] = b"\0stranded\0";
+const LOCKS: &[u8] = b"\0locks\0";
 
 /// The part of a key before its first `:`; empty if there is none.
 pub fn table_of(key: &[u8]) -> &[u8] {

@@ -145,6 +145,16 @@ fn an_entry_with_the_reply_to_a_question() {
     assert_eq!(Entry::decode(golden("entry_1_answered", &written)), Ok(entry));
 }
 
+/// The format that nodes write from level 13 on.
+#[test]
+fn an_entry_of_a_transaction_over_several_primaries() {
+    let entry = Entry { ops: vec![Op::Anchor { table: bytes("accounts") }], ..entry() };
+    let mut written = Vec::new();
+    entry.encode(&mut written);
+    assert_eq!(entry.anchor(), Some("accounts"));
+    assert_eq!(Entry::decode(golden("entry_1_anchor", &written)), Ok(entry));
+}
+
 /// The formats that nodes write from level 9 on.
 #[test]
 fn an_entry_and_a_head_with_lists() {

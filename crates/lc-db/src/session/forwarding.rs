@@ -10,6 +10,7 @@ use crate::command_spec::{Command, Group, Run};
 use crate::commands::scripts::eval::no_script;
 use crate::commands::{find, keys_of};
 use crate::consistency::Dials;
+use crate::coordination::needs_coordinator;
 use crate::databases::{named, names_another, unnamed};
 use crate::forwarded_write::{goes_elsewhere, primary_of};
 use crate::routing::Forwardable;
@@ -28,7 +29,7 @@ impl Session {
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
         let tables = engine.tables();
-        if keys.is_empty() || primary_of(&tables, keys)? == Primary::Anybody {
+        if keys.is_empty() || !needs_coordinator(&tables, keys) && primary_of(&tables, keys)? == Primary::Anybody {
             return Err(Error::caller(NO_LATEST));
         }
         let asked = || ForwardedWrite { is_transaction: true, ..forwarded(command, args) };
@@ -123,7 +124,7 @@ impl Session {
     /// The queued transaction, if another node decides it. Commands about the connection stay here. `keys` are those of the queued commands.
     ///
     /// # Errors
-    /// A watched key has another primary than the transaction, so no node could tell whether it has changed.
+    /// The keys, including the watched ones, have several primaries, and no coordinator can run the transaction.
     pub(super) fn transaction_elsewhere(
         &self,
         engine: &mut dyn Engine,
@@ -137,11 +138,12 @@ impl Session {
         }
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
         let decided: Vec<&[u8]> = watched.filter(|key| tables.primary(key) != Ok(Primary::Anybody)).collect();
-        let is_changing = primary_of(&tables, &[keys, &decided].concat())? == Primary::Changing;
+        let keys = &[keys, &decided].concat();
         // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
-        let waits =
-            is_changing || self.routing.may_have_run() || matches!(engine.check_primary(keys), Err(Error::NoHome(_)));
-        if !goes_elsewhere(&tables, engine.node(), keys)? && !waits {
+        let is_local = !goes_elsewhere(&tables, engine.node(), keys)?
+            && !self.routing.may_have_run()
+            && !matches!(engine.check_primary(keys), Err(Error::NoHome(_)));
+        if is_local {
             return Ok(None);
         }
         // Keys that every region decides are watched here; the deciding node may not have heard of their changes yet.
@@ -238,5 +240,4 @@ fn lacks_script(write: &ForwardedWrite) -> bool {
     !write.is_transaction && write.commands.iter().any(names_one)
 }
 
-const NO_LATEST: &str = "read=strong requires that all keys are in tables with a home and have the same primary; use \
-    quorum(n) for other tables";
+const NO_LATEST: &str = "read=strong requires a key in a table with a home; use quorum(n) for other tables";

@@ -11,7 +11,7 @@ use crate::command_spec::{Command, Group, Run};
 use crate::consistency::{AckRequirement, Dials};
 use crate::databases::unnamed;
 use crate::forwarded_write::again_for;
-use crate::{Again, Error, ForwardedWrite, Lookups, Reply, Room, Txn, View, commands};
+use crate::{Again, Error, ForwardedWrite, LockMode, Lookups, Reply, Room, Txn, View, commands};
 
 /// A command that waits for `EXEC`.
 pub struct Queued {
@@ -51,6 +51,9 @@ pub(crate) fn run_one(
     args: Args<'_>,
     lookups: &mut Lookups,
 ) -> Result<Option<Reply>, Error> {
+    if txn.view().may_have_locks() {
+        txn.view().check_unlocked(&commands::keys_of(command, args), LockMode::Shared)?;
+    }
     match command.run {
         Run::Read(run) => {
             let (bounds, view) = (*txn.bounds(), txn.view());
@@ -293,6 +296,7 @@ impl Session {
         let bounds = engine.host().bounds();
         let outcome = engine.write_if_unchanged(watched, &mut |txn| {
             txn.bound(bounds);
+            watched.iter().try_for_each(|(key, _)| txn.view().check_unlocked(&[key], LockMode::Shared))?;
             lookups = Lookups::default();
             replies = run_queue(txn, queue, &Room::for_reply(bounds), &mut lookups)?;
             lookups.add(txn.lookups());

@@ -7,6 +7,7 @@
 //! | no element for a client that is gone | the sender confirms before a blocked command pops (`blocked.rs`) |
 //! | the reply arrives | a reply that no frame can carry aborts the write; large ones are kept until received (`large_replies.rs`) |
 //! | around a partition | a third node relays (`routes.rs`) |
+//! | atomic over several primaries | one of them locks the other keys (`transactions.rs`) |
 //!
 //! Start at [`Member::forward`] for the sending side and `Member::on_forwarded` for the primary's.
 
@@ -21,9 +22,11 @@ pub(crate) mod reply_cache;
 mod routes;
 mod sender;
 mod terms;
+mod transactions;
 
 use bytes::Bytes;
 use lc_core::NodeId;
+use lc_db::AttemptId;
 use lc_policy::Tables;
 use lc_repl::Time;
 
@@ -36,6 +39,8 @@ use primary::Primary;
 use routes::{Route, Routes};
 use sender::Sender;
 use terms::Terms;
+pub use transactions::TransactionCounters;
+use transactions::Transactions;
 
 /// Both sides of write forwarding.
 #[derive(Default)]
@@ -45,6 +50,7 @@ pub(super) struct Forwarding {
     primary: Primary,
     terms: Terms,
     deferred: Deferred,
+    transactions: Transactions,
 }
 
 impl Forwarding {
@@ -95,6 +101,11 @@ impl Forwarding {
         !self.deferred.is_empty()
     }
 
+    /// Whether transactions are running or hold locks here.
+    pub(super) fn has_transactions(&self) -> bool {
+        !self.transactions.is_idle()
+    }
+
     /// Whether a reply to another node waits for the journal.
     pub(super) fn waits_for_journal(&self) -> bool {
         self.primary.waits_for_journal()
@@ -109,6 +120,7 @@ impl Member {
         self.introduce(out);
         self.resume_deferred((now, wall_ms), out);
         self.serve_blocked(now, wall_ms, out);
+        self.tick_transactions(now, wall_ms, out);
         self.send_probes(now, out);
     }
 
@@ -139,7 +151,7 @@ impl Member {
         frame: Bytes,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), FrameError> {
-        if !self.settings.peers.iter().any(|peer| peer.node == from.node) {
+        if from != Route::direct(self.settings.node) && !self.settings.peers.iter().any(|peer| peer.node == from.node) {
             return Ok(());
         }
         let bytes = frame.len();
@@ -164,6 +176,12 @@ impl Member {
             Message::LargeReply { id, bytes } => forwarding.sender.expect_large_reply(Ticket(id), bytes),
             Message::Received { asker, id } => forwarding.primary.large_replies.release((from.node, asker, id)),
             Message::Released { version, last } => self.on_released(from.node, version, last),
+            Message::LockQuery { process, number, anchor } => {
+                self.on_lock_query(now, from.node, (process, number), &anchor, out);
+            }
+            Message::LockRelease { process, number, covers, failover_version } => {
+                self.on_lock_release(AttemptId { node: from.node, process, number }, covers, failover_version);
+            }
             // A frame is relayed once at most.
             Message::Relay { .. } => {}
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
-use lc_crdt::{RowKind, Rows};
+use lc_crdt::{Kind, RowKind, Rows, element_prefix, forget_row, head_row};
 use lc_env::Disk;
 use lc_policy::Tables;
 use lc_store::{RowTable, Store, TableOptions, Trailer};
@@ -95,6 +95,7 @@ impl Restoring {
         node: NodeId,
         elsewhere: Option<Elsewhere<'_>>,
     ) -> Result<(Identity, BackupMoment), Error> {
+        drop_locks(&mut self.records)?;
         if let Some((store, keep)) = elsewhere {
             flush(&mut self.records, None)?;
             self.records = copied(&self.records, &self.region, store, keep)?;
@@ -115,6 +116,20 @@ impl Restoring {
         };
         Ok((identity, moment))
     }
+}
+
+/// Removes the locks of transactions that were running during the backup. Each of them is in it as a whole or not at all.
+fn drop_locks(records: &mut Records) -> Result<(), Error> {
+    for key in records.tables.clone().iter().map(|table| table.locks_key()) {
+        let head = head_row(&key);
+        let mut rows: Vec<(Vec<u8>, Bytes)> = records.get(&head)?.map(|value| (head, value)).into_iter().collect();
+        records.scan(&element_prefix(&key, Kind::Hash), &element_prefix(&key, Kind::Set), &mut |row, value| {
+            rows.push((row.to_vec(), value.clone()));
+            true
+        })?;
+        rows.iter().try_for_each(|(row, value)| forget_row(records, row, value))?;
+    }
+    Ok(())
 }
 
 /// The incarnation above every one of the node that wrote anything, because a dot is never used twice.

@@ -263,6 +263,7 @@ impl Member {
                 self.report_placement();
                 self.replicate(now, Input::Durable { durable: vector }, out);
                 self.release_answers(durable, out);
+                self.advance_transactions(now, out);
                 Ok(durable)
             }
             Err(error) => {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lc_core::limits;
 use lc_core::wire::{Malformed, Reader};
-use lc_db::{ForwardedWrite, Reply};
+use lc_db::{ForwardedWrite, LockRequest, Reply};
 
 use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
 
@@ -30,6 +30,8 @@ pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
         target_version: decide.target.map_or(0, |target| target.version),
         after: decide.after,
         intent: decide.intent as u32,
+        anchor: write.anchor.clone(),
+        lock: write.lock.as_deref().map(LockRequest::encode),
     }
 }
 
@@ -51,6 +53,8 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
         id: message.id,
         has_waited: message.has_waited,
         seen: vector(&message.seen)?,
+        anchor: message.anchor,
+        lock: message.lock.map(LockRequest::decode).transpose()?.map(Box::new),
     };
     let WriteRequestMessage { asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = message;
     let intents = [Intent::Execute, Intent::Confirm, Intent::Cancel];
@@ -145,6 +149,10 @@ pub(super) struct WriteRequestMessage {
     intent: u32,
     #[prost(bool, tag = "20")]
     has_waited: bool,
+    #[prost(bytes = "bytes", optional, tag = "21")]
+    anchor: Option<Bytes>,
+    #[prost(bytes = "bytes", optional, tag = "22")]
+    lock: Option<Bytes>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -192,6 +200,8 @@ mod tests {
             ack: Some(Ack::Regions(2)),
             id: Some(Bytes::from_static(b"order-7")),
             has_waited: true,
+            anchor: Some(Bytes::from_static(b"orders:2")),
+            lock: None,
         };
         let decide = WriteRequest {
             write,

@@ -2,7 +2,7 @@
 //! [`lc_core::Level::HANDOVER`] on.
 
 use bytes::Bytes;
-use lc_core::wire::Malformed;
+use lc_core::wire::{Malformed, Reader};
 use lc_core::{NodeId, ReplicaId, VersionVector};
 use lc_repl::Time;
 
@@ -57,6 +57,26 @@ pub enum Forwarding {
         /// The sender's last entries.
         last: VersionVector,
     },
+    /// Asks a coordinator whether an attempt still needs its locks. From [`lc_core::Level::CONSENSUS`] on.
+    LockQuery {
+        /// The coordinator's process that ran the attempt.
+        process: u64,
+        /// The attempt.
+        number: u64,
+        /// The attempt's anchor table.
+        anchor: String,
+    },
+    /// An attempt of the sender has ended. From [`lc_core::Level::CONSENSUS`] on.
+    LockRelease {
+        /// The process that ran the attempt.
+        process: u64,
+        /// The attempt.
+        number: u64,
+        /// The entries that the receiver must apply before it unlocks.
+        covers: VersionVector,
+        /// The catalogue version of the last failover, which the receiver must know of before it unlocks.
+        failover_version: u64,
+    },
     /// A frame that travels through a third node. It has the same form on both links.
     Relay {
         /// The node that made the frame.
@@ -88,6 +108,16 @@ pub(super) fn of(message: &Forwarding) -> ForwardingMessage {
             let last = last.iter().map(|(replica, seq)| (replica.0.into(), seq)).collect();
             ForwardingMessage { number: *version, last, ..of_kind(RELEASED) }
         }
+        Forwarding::LockQuery { process, number, anchor } => {
+            ForwardingMessage { process: *process, id: *number, frame: anchor.clone().into(), ..of_kind(LOCK_QUERY) }
+        }
+        Forwarding::LockRelease { process, number, covers, failover_version } => ForwardingMessage {
+            process: *process,
+            id: *number,
+            number: *failover_version,
+            frame: super::encoded(|out| covers.encode(out)),
+            ..of_kind(LOCK_RELEASE)
+        },
         Forwarding::Relay { from, to, keys, frame } => ForwardingMessage {
             from: from.0.into(),
             to: to.0.into(),
@@ -111,6 +141,13 @@ pub(super) fn decoded(message: ForwardingMessage) -> Result<Forwarding, Malforme
         RELEASED => {
             let dot = |(replica, seq): (u32, u64)| node(replica).map(|id| (ReplicaId(id.0), seq));
             Forwarding::Released { version: number, last: last.into_iter().map(dot).collect::<Result<_, _>>()? }
+        }
+        LOCK_QUERY => {
+            Forwarding::LockQuery { process, number: id, anchor: String::from_utf8_lossy(&frame).into_owned() }
+        }
+        LOCK_RELEASE => {
+            let covers = VersionVector::decode(&mut Reader::new(frame))?;
+            Forwarding::LockRelease { process, number: id, covers, failover_version: number }
         }
         RELAY => Forwarding::Relay { from: node(from)?, to: node(to)?, keys, frame },
         _ => return Err(Malformed::Unknown("kind of a forwarding message")),
@@ -149,6 +186,8 @@ const LARGE_REPLY: u32 = 4;
 const RECEIVED: u32 = 5;
 const RELAY: u32 = 6;
 const RELEASED: u32 = 7;
+const LOCK_QUERY: u32 = 8;
+const LOCK_RELEASE: u32 = 9;
 
 #[cfg(test)]
 mod tests {
@@ -170,6 +209,13 @@ mod tests {
             Forwarding::LargeReply { id: 3, bytes: 1 << 20 },
             Forwarding::Received { asker: 8, id: 3 },
             Forwarding::Released { version: 4, last: [(lc_core::ReplicaId(2), 7)].into_iter().collect() },
+            Forwarding::LockQuery { process: 8, number: 3, anchor: "jobs".to_owned() },
+            Forwarding::LockRelease {
+                process: 8,
+                number: 3,
+                covers: [(lc_core::ReplicaId(1), 5)].into_iter().collect(),
+                failover_version: 9,
+            },
             Forwarding::Relay { from: NodeId(1), to: NodeId(2), keys, frame: Bytes::from_static(b"frame") },
         ] {
             assert!(matches!(decode(encode_forwarding(&message)), Ok(Frame::Forwarding(back)) if back == message));

@@ -279,6 +279,11 @@ impl Cluster {
         }
     }
 
+    /// Takes the frames that are on the wire, with their sender and receiver.
+    pub fn take_frames(&mut self) -> Vec<(usize, usize, Bytes)> {
+        self.wire.drain(..).map(|(_, from, to, frame)| (from, to, frame)).collect()
+    }
+
     /// Puts an intercepted frame on the wire.
     pub fn deliver(&mut self, (from, to, frame): (usize, usize, Bytes)) {
         self.wire.push_back((self.now_ms + WAY_MS, from, to, frame));

@@ -25,6 +25,7 @@ mod settling;
 mod small_disk;
 mod staleness;
 mod stream_counts;
+mod transactions;
 mod unknown_question;
 mod watching;
 mod zones;

@@ -102,7 +102,7 @@ impl Act<'_> {
             }
             Op::Delete { key, .. } => *key == at.key,
             Op::Clear { .. } => true,
-            Op::Add { .. } | Op::Expire { .. } | Op::Withheld { .. } | Op::Answered { .. } => false,
+            Op::Add { .. } | Op::Expire { .. } | Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } => false,
         }
     }
 
@@ -114,9 +114,12 @@ impl Act<'_> {
             }
             Op::Delete { key, .. } | Op::Expire { key, .. } => key == of,
             Op::Clear { .. } => true,
-            Op::Add { .. } | Op::Remove { .. } | Op::RemoveSpan { .. } | Op::Withheld { .. } | Op::Answered { .. } => {
-                false
-            }
+            Op::Add { .. }
+            | Op::Remove { .. }
+            | Op::RemoveSpan { .. }
+            | Op::Withheld { .. }
+            | Op::Answered { .. }
+            | Op::Anchor { .. } => false,
         }
     }
 }

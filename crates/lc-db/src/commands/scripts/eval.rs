@@ -1,19 +1,18 @@
 //! `EVAL` and its kind: a script runs as one write or one read, and other regions get what it did, not its text.
 
 use bytes::Bytes;
-use lc_policy::{Primary, Tables};
 use lc_script::{Failure, Limits, Script, Value, library};
 
 use super::fcall::{FCALL_IN, FCALL_RO_IN};
 use crate::arguments::{Args, database, int, shown};
 use crate::commands::pubsub::publish;
 use crate::commands::server::time;
+use crate::coordination::{check_strong_unlocked, check_undeclared};
 use crate::databases::{self, Named};
 use crate::reply_wire;
 use crate::session::run_one;
 use crate::{
-    Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, float, primary_of,
-    read_command,
+    Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, float, read_command,
 };
 
 pub(crate) static EVAL: Command = Command {
@@ -131,9 +130,8 @@ pub(crate) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
         let reply = call_in(words, &mut selected, &mut |command, args| {
             let used = commands::keys_of(command, args);
             check_unnamed(&txn.view(), &used, &named)?;
-            if let Some(tables) = txn.tables().filter(|tables| tables.has_primaries() && command.run.writes()) {
-                check_is_primary(tables, &used, &named)?;
-            }
+            check_undeclared(&txn.view(), &used, &named, command.run.writes())
+                .inspect_err(|error| fatal = Some(error.clone()))?;
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(txn.now_ms())),
                 // It is published once the script's writes are kept, so nobody can be counted yet.
@@ -170,7 +168,10 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, database
     let mut fatal = None;
     let outcome = run(&text, &shown_keys(keys, database), arguments, &mut |words| {
         let reply = call_in(words, &mut selected, &mut |command, args| {
-            check_unnamed(view, &commands::keys_of(command, args), &named)?;
+            let used = commands::keys_of(command, args);
+            check_unnamed(view, &used, &named)?;
+            check_undeclared(view, &used, &named, false)?;
+            check_strong_unlocked(view, &used)?;
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(view.now_ms())),
                 Run::Read(_) if command.group != Group::Scripts => {
@@ -253,17 +254,6 @@ fn check_unnamed(view: &View<'_>, keys: &[&[u8]], named: &[&[u8]]) -> Result<(),
             "the script accesses {} in table {table}, which has its own dials; declare one of that table's keys in KEYS",
             shown(key)
         )))
-    })
-}
-
-/// Refuses a write of a key that has another home than the keys which the script has named: no node could ever decide that script.
-fn check_is_primary(tables: &Tables, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
-    let Some(first) = named.first() else { return Ok(()) };
-    let mut with_home = keys.iter().filter(|key| tables.primary(key) != Ok(Primary::Anybody));
-    with_home.try_for_each(|key| match primary_of(tables, &[first, key])? {
-        // Waiting helps only if the key has the home of every declared key.
-        Primary::Changing => named.iter().try_for_each(|named| primary_of(tables, &[named, key]).map(drop)),
-        _ => Ok(()),
     })
 }
 

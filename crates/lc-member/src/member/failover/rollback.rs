@@ -75,7 +75,8 @@ impl Rollback {
 impl Member {
     /// An entry without its discarded ops; `None` if no op is discarded.
     pub(crate) fn as_it_counts(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
-        let is_discarded = |op: &Op| op.key().is_some_and(|key| self.tables.is_discarded(key, entry.dot));
+        let is_discarded =
+            |op: &Op| op.key().is_some_and(|key| self.tables.is_op_discarded(entry.anchor(), key, entry.dot));
         if self.tables.homes().discards.is_empty() || !entry.ops.iter().any(is_discarded) {
             return None;
         }
@@ -177,13 +178,17 @@ impl Member {
                     && let Ok(entry) = Entry::decode(record.payload)
                 {
                     let of_table = |op: &&Op| {
-                        op.key().is_some_and(|key| self.belongs(key, table) && self.tables.is_discarded(key, dot))
+                        op.key().is_some_and(|key| match entry.anchor() {
+                            Some(anchor) => anchor == table,
+                            None => self.belongs(key, table) && self.tables.is_discarded(key, dot),
+                        })
                     };
                     let ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
                     spans.extend(ops.iter().filter_map(|op| op.key()).map(|key| key_span(key)));
                     // An entry that only stores a reply again is not a write of its own.
                     let is_write = ops.iter().any(|op| op.key().is_some_and(|key| !is_mark(key)));
-                    if is_write && self.tables.lists_as_stranded(table, dot) {
+                    // A discarded transaction over several primaries was never acknowledged.
+                    if is_write && entry.anchor().is_none() && self.tables.lists_as_stranded(table, dot) {
                         let (_, bytes) = encoded(Entry { ops, deps: VersionVector::new(), ..entry });
                         notes.push((table.to_owned(), format!("{}-{}", dot.replica.0, dot.seq).into(), bytes));
                     }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use lc_core::{Hlc, NodeId};
-use lc_crdt::Entry;
+use lc_crdt::{Entry, Op};
 use lc_policy::{Table, is_mark};
 use lc_repl::Time;
 
@@ -115,7 +115,7 @@ impl Member {
         for key in entry.ops.iter().filter_map(|op| op.key()) {
             touched.entry(&self.tables.of_key(key).name).or_default().push(key);
         }
-        let clears = entry.ops.iter().any(|op| op.key().is_none());
+        let clears = entry.ops.iter().any(|op| op.key().is_none() && !matches!(op, Op::Anchor { .. }));
         for search in searches.iter_mut().filter(|search| entry.dot.seq > search.held) {
             let keys = touched.get(search.table.name.as_str());
             if keys.is_none() && !clears {

@@ -49,6 +49,8 @@ struct SenderState {
 enum State {
     /// Not executed, up to this attempt. These attempts are ignored from now on: the sender may have turned to another node.
     Refused(u32),
+    /// In the lock queue, with its latest attempt and that attempt's route.
+    Queued(u32, Route),
     /// Executed or blocked; the answer will follow.
     Accepted,
     Answered(Bytes),
@@ -96,6 +98,27 @@ impl Primary {
     pub(super) fn finish(&mut self, origin: Origin, executed: Executed) {
         self.set_state(&origin, State::Accepted);
         self.unanswered.push((origin, executed));
+    }
+
+    pub(super) fn set_queued(&mut self, origin: &Origin, attempt: u32) {
+        self.set_state(origin, State::Queued(attempt, origin.route));
+    }
+
+    /// The latest attempt of a request in the lock queue, whose route is put into `origin`. `None`: its sender has settled it.
+    pub(super) fn queued_attempt(&self, origin: &mut Origin) -> Option<u32> {
+        let sender = self.senders.get(&(origin.route.node, origin.asker))?;
+        let State::Queued(attempt, route) = sender.requests.get(&origin.id)? else { return None };
+        origin.route = *route;
+        Some(*attempt)
+    }
+
+    /// Whether no other primary or process has received a request.
+    pub(super) fn is_first_recipient(&self, request: &WriteRequest) -> bool {
+        request.repeated_to.is_none_or(|process| process == self.process)
+    }
+
+    pub(super) fn process(&self) -> u64 {
+        self.process
     }
 
     fn set_state(&mut self, origin: &Origin, state: State) {
@@ -184,7 +207,8 @@ impl Member {
                 self.answer_again(now, origin, cached, out);
             }
             Some(State::Accepted) => self.on_blocked_again((now, wall_ms), origin, request, out),
-            Some(State::Refused(attempt)) if request.attempt <= *attempt => {}
+            Some(State::Refused(attempt) | State::Queued(attempt, _)) if request.attempt <= *attempt => {}
+            Some(State::Queued(..)) => primary.set_queued(&origin, request.attempt),
             Some(State::Refused(_)) | None => self.accept((now, wall_ms), origin, (request, is_in_order), out),
         }
     }
@@ -212,17 +236,39 @@ impl Member {
         (request, is_in_order): (&WriteRequest, bool),
         out: &mut Vec<Outgoing>,
     ) {
-        let keys = request.write.keys();
-        let terms = &self.exchange.forwarding.terms;
-        if request.target.is_some_and(|target| !terms.is_current(&self.tables, &keys, target.version)) {
-            self.send_identity(origin.route, None, out);
-            return self.refuse(&origin, request, "the primary has changed since the write was sent", out);
-        }
         if !is_in_order {
-            return self.refuse(&origin, request, "the connection's previous write has not been executed", out);
+            self.refuse(&origin, request, "the connection's previous write has not been executed", out);
+        } else if !self.must_queue(&request.write) {
+            self.execute_request((now, wall_ms), origin, request, out);
+        } else if self.check_term(&origin, request, out) {
+            self.enqueue((now, wall_ms), origin, request, out);
         }
-        let mark = self.mark_of(&keys, request.asker, origin.id);
-        if !matches!(self.executor_of(&keys), Ok(Executor::Here)) || self.awaits_record(&mark) {
+    }
+
+    /// Refuses a request that was sent in an earlier term, and returns false then.
+    fn check_term(&mut self, origin: &Origin, request: &WriteRequest, out: &mut Vec<Outgoing>) -> bool {
+        let (terms, keys) = (&self.exchange.forwarding.terms, request.write.routing_keys());
+        let is_current = request.target.is_none_or(|target| terms.is_current(&self.tables, &keys, target.version));
+        if !is_current {
+            self.send_identity(origin.route, None, out);
+            self.refuse(origin, request, "the primary has changed since the write was sent", out);
+        }
+        is_current
+    }
+
+    /// Executes a request that is in order and needs no further locks, or refuses it.
+    pub(super) fn execute_request(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        origin: Origin,
+        request: &WriteRequest,
+        out: &mut Vec<Outgoing>,
+    ) {
+        if !self.check_term(&origin, request, out) {
+            return;
+        }
+        let mark = self.mark_of(&request.write.keys(), request.asker, origin.id);
+        if !matches!(self.executor_of(&request.write.routing_keys()), Ok(Executor::Here)) || self.awaits_record(&mark) {
             return self.refuse(&origin, request, "this node is not ready to be the primary", out);
         }
         let Ok(again) = self.earlier_outcome((now, wall_ms), request, mark) else {
@@ -261,7 +307,7 @@ impl Member {
         primary.set_state(origin, State::Refused(attempt));
         // An earlier process may have executed the write, so this process cannot report it as not executed. Without an
         // answer the sender retries.
-        if !request.is_lost && request.repeated_to.is_some_and(|process| process != primary.process) {
+        if !request.is_lost && !primary.is_first_recipient(request) {
             return;
         }
         let frame = primary.frame(origin.id, ForwardOutcome::NotHere { why: why.to_owned(), attempt });
@@ -275,7 +321,7 @@ impl Member {
         request: &WriteRequest,
         mark: Bytes,
     ) -> Result<Option<Again>, UnknownOutcome> {
-        if request.repeated_to.is_none_or(|process| process == self.exchange.forwarding.primary.process) {
+        if self.exchange.forwarding.primary.is_first_recipient(request) {
             return Ok(None);
         }
         // The age that the sender reports excludes the network delay of this attempt. A skewed clock can only make the
@@ -300,7 +346,10 @@ impl Member {
         again: Option<&Again>,
     ) -> Result<Executed, Error> {
         let (write, keys) = (&request.write, request.write.keys());
-        self.check_is_primary(now, &keys)?;
+        // A repeated lock request meets its own locks.
+        if write.lock.is_none() {
+            self.check_is_primary(now, &keys)?;
+        }
         self.check_receiver(origin.route.node, &keys)?;
         self.health.answers_clients().map_err(Error::NoHome)?;
         let nodes = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]);
@@ -362,8 +411,9 @@ impl Member {
         let (seed, free_bytes) = (origin.id ^ primary.process, primary.large_replies.free_bytes());
         // A sender of an earlier release never reports that a reply has arrived.
         let is_large = |bytes: usize| bytes > CACHED_BYTES_MAX && request.target.is_some();
-        let (mut messages, mut bytes) = (Vec::new(), 0);
+        let (mut messages, mut bytes, attempt) = (Vec::new(), 0, self.executing_attempt().copied());
         let (outcome, wait) = self.write(wall_ms, seed, &mut |txn| {
+            txn.set_attempt(attempt);
             let reply = write.answer(txn, Some(&*mark).filter(|_| is_noted), again)?;
             bytes = reply.encoded_bytes(PAYLOAD_BYTES_MAX)?;
             if is_large(bytes) && bytes > free_bytes {

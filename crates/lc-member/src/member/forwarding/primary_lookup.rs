@@ -2,7 +2,7 @@
 
 use lc_core::NodeId;
 use lc_crdt::Op;
-use lc_db::{check_clears, primary_of};
+use lc_db::{LockMode, check_clears, needs_coordinator, primary_of};
 use lc_policy::Primary;
 use lc_repl::Time;
 
@@ -25,15 +25,30 @@ impl Member {
         if ops.iter().any(|op| matches!(op, Op::Clear { .. })) {
             return check_clears(&self.tables);
         }
-        match ops.iter().filter_map(Op::key).find(|key| !self.executes_writes(key)) {
-            None => Ok(()),
-            Some(key) => Err(self.no_home(&[key])),
+        ops.iter().filter_map(Op::key).try_for_each(|key| self.check_keys(&[key], LockMode::Exclusive))
+    }
+
+    /// Fails unless this node may use these keys now: it is their primary and they are not locked, or the transaction
+    /// that it is executing holds their locks.
+    fn check_keys(&self, keys: &[&[u8]], mode: LockMode) -> Result<(), lc_db::Error> {
+        let check_own = |keys: &[&[u8]]| match self.executor_of(keys) {
+            Ok(Executor::Here) => self.check_unlocked(keys, mode),
+            Err(error) if !needs_coordinator(&self.tables, keys) => Err(error),
+            Err(_) => {
+                Err(lc_db::Error::NoHome("the primaries have changed; the command was not executed, retry".into()))
+            }
+            Ok(_) => Err(self.no_home(keys)),
+        };
+        if !self.is_committing() {
+            return check_own(keys);
         }
+        keys.iter().filter(|key| !self.is_locked_for_commit(key, mode)).try_for_each(|key| check_own(&[key]))
     }
 
     /// Whether this node may execute writes of a key now.
     pub(crate) fn executes_writes(&self, key: &[u8]) -> bool {
         matches!(self.executor_of(&[key]), Ok(Executor::Here))
+            && self.check_unlocked(&[key], LockMode::Exclusive).is_ok()
     }
 
     pub(crate) fn executor_of(&self, keys: &[&[u8]]) -> Result<Executor, lc_db::Error> {
@@ -48,10 +63,7 @@ impl Member {
     /// Fails unless this node may execute writes of these keys, and no failover can have replaced it.
     pub fn check_is_primary(&mut self, now: Time, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.note_time(now);
-        match self.executor_of(keys)? {
-            Executor::There(..) | Executor::Nobody => Err(self.no_home(keys)),
-            Executor::Here => Ok(()),
-        }
+        self.check_keys(keys, LockMode::Shared)
     }
 
     /// Refuses keys whose replies the placement check would block on the way to a node. A placement can come to exclude
@@ -83,7 +95,7 @@ impl Member {
     }
 
     /// Whether this node has applied all writes of earlier primaries. The last entries of a removed node may never arrive.
-    fn has_floor(&self, key: &[u8]) -> bool {
+    pub(super) fn has_floor(&self, key: &[u8]) -> bool {
         let applied = self.replicator.applied();
         let has = |(replica, seq): (lc_core::ReplicaId, u64)| {
             applied.get(replica) >= seq || self.settings.left.contains(&replica.node())
@@ -102,10 +114,8 @@ impl Member {
 
     /// Fails unless this node has every write of these keys that any client has seen.
     pub(crate) fn check_latest(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
-        match self.executor_of(keys)? {
-            Executor::Here if self.holds_lease() => Ok(()),
-            _ => Err(self.no_home(keys)),
-        }
+        self.check_keys(keys, LockMode::Shared)?;
+        if self.holds_lease() { Ok(()) } else { Err(self.no_home(keys)) }
     }
 
     pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {

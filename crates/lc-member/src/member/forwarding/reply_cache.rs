@@ -20,12 +20,19 @@ pub(crate) struct ReplyCache {
     /// The cache has every reply sent since this time. `None` until the process has started.
     since: Option<Time>,
     /// The replies by the keys under which they are stored.
-    by_mark: HashMap<Bytes, (Dot, Bytes)>,
+    by_mark: HashMap<Bytes, Cached>,
     order: VecDeque<(Time, Bytes)>,
     bytes: usize,
     /// The cache has every reply that earlier processes of this node sent since this time, in Unix ms. `None` if any
     /// reply may be missing.
     own_from_ms: Option<u64>,
+}
+
+struct Cached {
+    dot: Dot,
+    reply: Bytes,
+    /// See [`Entry::anchor`].
+    anchor: Option<Box<str>>,
 }
 
 impl ReplyCache {
@@ -37,10 +44,10 @@ impl ReplyCache {
         let (key, reply) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(reply));
         self.bytes += key.len() + reply.len() + REPLY_BYTES;
         self.order.push_back((now, key.clone()));
-        self.by_mark.insert(key, (entry.dot, reply));
+        self.by_mark.insert(key, Cached { dot: entry.dot, reply, anchor: entry.anchor().map(Box::from) });
         while self.bytes > BYTES_MAX {
             let Some((at, key)) = self.order.pop_front() else { return };
-            if let Some((_, reply)) = self.by_mark.remove(&key) {
+            if let Some(Cached { reply, .. }) = self.by_mark.remove(&key) {
                 self.bytes -= key.len() + reply.len() + REPLY_BYTES;
             }
             (self.since, self.own_from_ms) = (self.since.max(Some(at)), None);
@@ -95,8 +102,8 @@ impl ReplyCache {
     }
 
     fn reply_at(&self, mark: &[u8], tables: &Tables) -> Option<Bytes> {
-        let (dot, reply) = self.by_mark.get(mark)?;
-        (!tables.is_discarded(mark, *dot)).then(|| reply.clone())
+        let Cached { dot, reply, anchor } = self.by_mark.get(mark)?;
+        (!tables.is_op_discarded(anchor.as_deref(), mark, *dot)).then(|| reply.clone())
     }
 }
 

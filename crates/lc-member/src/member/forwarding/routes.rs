@@ -94,12 +94,15 @@ impl Member {
     }
 
     pub(super) fn has_live_link(&self, now: Time, node: NodeId) -> bool {
-        self.replicator.is_up(node) && self.is_heard(now, node)
+        node == self.settings.node || self.replicator.is_up(node) && self.is_heard(now, node)
     }
 
     /// The current route to a node for a write with this label, and its round-trip time.
     pub(super) fn route_to(&self, now: Time, node: NodeId, label: &Label) -> Option<(Route, Time)> {
         let direct = (Route::direct(node), self.replicator.rtt(node).unwrap_or_default());
+        if node == self.settings.node {
+            return Some(direct);
+        }
         if !self.addresses_requests() {
             return (self.replicator.is_up(node) && !self.seems_lost(now, node)).then_some(direct);
         }
@@ -127,7 +130,7 @@ impl Member {
         let due: Vec<NodeId> = self.exchange.forwarding.routes.0.iter().filter(is_due).map(|(node, _)| *node).collect();
         for node in due {
             let routes: Vec<Route> = match self.has_live_link(now, node) {
-                true if self.exchange.forwarding.routes.process(node) != 0 => continue,
+                true if node == self.settings.node || self.exchange.forwarding.routes.process(node) != 0 => continue,
                 true => vec![Route::direct(node)],
                 false => {
                     let peers = self.settings.peers.iter().map(|peer| peer.node);

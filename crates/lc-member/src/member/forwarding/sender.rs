@@ -197,6 +197,7 @@ impl Member {
         write.is_cancelled = true;
         write.sent.iter_mut().for_each(|sent| sent.retry_at = now);
         self.advance_write(now, ticket, out);
+        self.advance_transactions(now, out);
     }
 
     /// Advances the pending writes after a message or a tick.
@@ -222,6 +223,7 @@ impl Member {
     }
 
     fn advance_write(&mut self, now: Time, ticket: Ticket, out: &mut Vec<Outgoing>) {
+        self.update_anchor(ticket);
         let Some(write) = self.exchange.forwarding.sender.writes.get(&ticket) else { return };
         match self.next_step_of(now, ticket, write) {
             Step::Wait => {}
@@ -238,6 +240,14 @@ impl Member {
         }
     }
 
+    /// A write that may have been executed keeps its anchor, because only that key's primary can find out.
+    fn update_anchor(&mut self, ticket: Ticket) {
+        let write = self.exchange.forwarding.sender.writes.get(&ticket);
+        let Some(write) = write.filter(|write| write.write.anchor.is_none() || !write.is_in_doubt()) else { return };
+        let anchor = self.choose_anchor(&write.write);
+        self.exchange.forwarding.sender.writes.entry(ticket).and_modify(|write| write.write.anchor = anchor);
+    }
+
     fn next_step_of(&self, now: Time, ticket: Ticket, write: &Write) -> Step {
         let keys = write.write.keys();
         if !write.is_in_doubt()
@@ -245,7 +255,10 @@ impl Member {
         {
             return Step::Settle(Settled::Failed(error));
         }
-        let place = match self.executor_of(&keys) {
+        let place = match self.executor_of(&write.write.routing_keys()) {
+            Ok(Executor::Here) if write.after.is_none() && self.needs_lock_queue(&write.write) => {
+                Executor::There(self.settings.node, String::new())
+            }
             Ok(place) => place,
             Err(error) if !write.is_in_doubt() => return Step::Settle(Settled::Failed(error)),
             Err(_) => Executor::Nobody,
@@ -287,9 +300,10 @@ impl Member {
 
     /// Whether a node that is no longer the primary cannot be expected to answer: it is silent, has restarted, or was fenced.
     fn is_replaced(&self, now: Time, sent: &Sent) -> bool {
-        !self.is_heard(now, sent.to)
-            || self.tables.homes().round_of(sent.to) != sent.round
-            || self.addresses_requests() && self.exchange.forwarding.routes.process(sent.to) != sent.process
+        sent.to != self.settings.node
+            && (!self.is_heard(now, sent.to)
+                || self.tables.homes().round_of(sent.to) != sent.round
+                || self.addresses_requests() && self.exchange.forwarding.routes.process(sent.to) != sent.process)
     }
 
     /// The error for a write that has waited long enough.
@@ -307,7 +321,7 @@ impl Member {
         let waited_ms = waited.as_millis();
         Some(match write.sent.map(|sent| self.region_of(sent.to)) {
             None if write.is_after_failover => primary_failed(),
-            None => self.no_home(keys),
+            None => self.no_home(&write.write.routing_keys()),
             Some(region) if write.write.is_read() => {
                 Error::NoHome(format!("the primary in {region} did not answer this read within {waited_ms} ms; retry"))
             }
@@ -332,7 +346,9 @@ impl Member {
 
     /// Sends an attempt, if there is a route to the node.
     fn send_write(&mut self, now: Time, ticket: Ticket, (to, intent): (NodeId, Intent), out: &mut Vec<Outgoing>) {
-        self.exchange.forwarding.routes.want(now, to);
+        let forwarding = &mut self.exchange.forwarding;
+        forwarding.routes.want(now, to);
+        forwarding.routes.set_process(self.settings.node, forwarding.primary.process());
         let sender = &self.exchange.forwarding.sender;
         let Some(write) = sender.writes.get(&ticket) else { return };
         let Some((route, rtt)) = self.route_to(now, to, &write.label) else { return };
@@ -429,7 +445,8 @@ impl Member {
 pub(super) fn request_bytes(write: &ForwardedWrite) -> usize {
     let words = write.commands.iter().flatten().map(|word| word.len() + FRAMING_BYTES);
     let watched = write.watched.iter().map(|(key, state)| key.len() + size_of_val(state) + 2 * FRAMING_BYTES);
-    words.chain(watched).sum::<usize>() + write.commands.len() * FRAMING_BYTES
+    let locked = write.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.len() + FRAMING_BYTES);
+    words.chain(watched).chain(locked).sum::<usize>() + write.commands.len() * FRAMING_BYTES
 }
 
 fn primary_failed() -> Error {
@@ -441,6 +458,6 @@ const FRAMING_BYTES: usize = 5;
 /// An attempt is retried after two round trips plus this margin.
 const RETRY_MARGIN: Time = Time::from_millis(200);
 /// How long an automatic failover takes. Writes wait that much longer.
-const FAILOVER_TIME: Time = Time::from_secs(3);
+pub(super) const FAILOVER_TIME: Time = Time::from_secs(3);
 const PAUSE_AFTER_REFUSAL: Time = Time::from_millis(20);
 const PASS_INTERVAL: Time = Time::from_millis(10);

@@ -119,6 +119,16 @@ impl Requests {
         Some(self.settled.swap_remove(place).1)
     }
 
+    /// Takes the outcomes of the requests that the member itself has made.
+    pub(crate) fn take_all(&mut self, is_own: impl Fn(Ticket) -> bool) -> Vec<(Ticket, Settled)> {
+        self.settled.extract_if(.., |(ticket, _)| is_own(*ticket)).collect()
+    }
+
+    /// Whether [`Requests::take_all`] would return any.
+    pub(crate) fn has_settled(&self, is_own: impl Fn(Ticket) -> bool) -> bool {
+        self.settled.iter().any(|(ticket, _)| is_own(*ticket))
+    }
+
     /// Extends the timeouts of the pending reads. A read that can ask another node does not wait longer for a blocked one.
     pub(crate) fn delay(&mut self, delays: &Delays) {
         for pending in self.pending.values_mut() {
@@ -138,7 +148,9 @@ impl Member {
     pub fn require(&mut self, now: Time, requirement: ReadRequirement, out: &mut Vec<Outgoing>) -> Option<Ticket> {
         self.note_time(now);
         if let Some(Work::Write(write)) = requirement.work {
-            return Some(self.forward(now, (*write, requirement.wait_ms), None, out));
+            let ticket = self.forward(now, (*write, requirement.wait_ms), None, out);
+            self.advance_transactions(now, out);
+            return Some(ticket);
         }
         let here = requirement.quorum.is_none() && self.holds_here(now, &requirement);
         if here {

@@ -95,6 +95,8 @@ pub(crate) struct Records {
     pub misses: u64,
     /// Whether keys are missing only because of a rollback.
     pub rolled_back: bool,
+    /// False if no table has locks of transactions, so that commands need not look for them.
+    pub may_have_locks: bool,
     /// Whether there is no other region.
     pub alone: bool,
     /// Whether rows are being replaced by another region's. Missing keys then read as absent, and the received rows are not cached, because no client here
@@ -177,6 +179,7 @@ impl Records {
             missing,
             misses: 0,
             rolled_back: false,
+            may_have_locks: true,
             alone: false,
             filling: false,
             digest: standing.digest,
@@ -215,6 +218,7 @@ impl Records {
             self.shares = Shares::new(region, &tables);
         }
         self.tables = tables;
+        self.may_have_locks = true;
     }
 
     /// Marks these keys as missing, because a failover discarded writes to them.
@@ -228,6 +232,7 @@ impl Records {
     pub(crate) fn miss(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         self.missing.add(missing);
         self.misses += 1;
+        self.may_have_locks = true;
         self.range_counts = RangeCounts::default();
         self.rolled_back = false;
         self.table.put(Bytes::from_static(MISSING_ROW), Some(self.missing.encode()));
@@ -444,6 +449,7 @@ impl Records {
         }
         if kind == RowKind::Head {
             self.count_key(row, old, new);
+            self.may_have_locks |= lc_policy::is_locks(row);
         }
         if row.starts_with(ENDS) {
             self.ends.replace(row, old.is_some(), new.is_some());
@@ -514,6 +520,10 @@ impl Rows for Records {
 
     fn may_have_increments(&self, key: &[u8], kind: Kind) -> bool {
         self.plain_collections.may_have_increments(key, kind)
+    }
+
+    fn may_have_locks(&self) -> bool {
+        self.may_have_locks
     }
 
     fn bulk(&mut self) -> Option<&mut dyn BulkRows> {

@@ -1,0 +1,116 @@
+//! Transactions over several primaries: lock the keys at their primaries, then write one entry.
+//!
+//! ```text
+//! coordinator                          participant
+//!     │── lock request ─────────────────────►│ appends a lock entry, and waits for its acknowledgements
+//!     │◄──────────────────────────── grant ──│
+//!     │ runs the commands as one entry,      │
+//!     │ and waits for its acknowledgements   │
+//!     │── release ──────────────────────────►│ applies that entry, then appends an unlock entry
+//! ```
+//!
+//! Transactions and lock requests are forwarded writes, so they are retried, relayed and follow a failover like any
+//! other. A node sends such requests to itself too. `docs/internals/transactions.md` gives the reasons for each rule.
+
+mod checks;
+mod coordinator;
+mod participant;
+mod queue;
+
+use lc_core::NodeId;
+use lc_repl::Time;
+
+use super::routes::Route;
+use crate::Outgoing;
+use crate::member::Member;
+use coordinator::Coordinator;
+use participant::Participant;
+use queue::LockQueue;
+
+/// This node's part in transactions over several primaries.
+#[derive(Default)]
+pub(super) struct Transactions {
+    queue: LockQueue,
+    coordinator: Coordinator,
+    participant: Participant,
+    counters: TransactionCounters,
+    /// A monotonic time, and the uncorrected Unix ms at that time.
+    clock: (Time, u64),
+}
+
+/// The transactions over several primaries and the lock waits of one node, since it started.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TransactionCounters {
+    /// Transactions and strong reads that this node has coordinated and executed.
+    pub executed: u64,
+    /// Attempts that were aborted and retried, mostly because of a conflict with an older transaction.
+    pub retries: u64,
+    /// Requests that had to wait for a lock here.
+    pub lock_waits: u64,
+    /// The sum of their waits, ms.
+    pub lock_wait_ms: u64,
+    /// Requests that were refused because they did not get their locks in time.
+    pub lock_timeouts: u64,
+    /// Attempts whose locks this node released because their coordinator had been replaced.
+    pub orphans_released: u64,
+    /// Keys that are locked at this primary now.
+    pub locked_keys: u64,
+    /// Requests that wait for locks now.
+    pub waiting: u64,
+}
+
+impl Transactions {
+    pub(super) fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.coordinator.is_idle() && self.participant.is_idle()
+    }
+
+    fn wall_ms(&self, now: Time) -> u64 {
+        self.clock.1 + now.saturating_sub(self.clock.0).as_millis() as u64
+    }
+}
+
+impl Member {
+    /// The counters of transactions over several primaries.
+    pub fn transaction_counters(&self) -> TransactionCounters {
+        let Transactions { queue, participant, counters, .. } = &self.exchange.forwarding.transactions;
+        TransactionCounters { locked_keys: participant.key_count() as u64, waiting: queue.len() as u64, ..*counters }
+    }
+
+    /// The periodic work: timeouts, orphaned locks, and waits that no event ends.
+    pub(super) fn tick_transactions(&mut self, now: Time, wall_ms: u64, out: &mut Vec<Outgoing>) {
+        let transactions = &mut self.exchange.forwarding.transactions;
+        transactions.clock = (now, wall_ms);
+        transactions.queue.wake_all();
+        transactions.coordinator.expire(now);
+        self.find_inherited_locks(now);
+        self.query_coordinators(now, out);
+    }
+
+    /// Advances transactions, and handles the frames in `out` that this node has sent to itself. Every entry point that
+    /// can send a forwarding frame ends with this call.
+    pub(in crate::member) fn advance_transactions(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        let me = self.settings.node;
+        while !self.exchange.forwarding.transactions.is_idle() || out.iter().any(|frame| frame.to == me) {
+            let moment = (now, self.exchange.forwarding.transactions.wall_ms(now));
+            self.collect_grants(now, out);
+            self.unlock_released(moment);
+            self.serve_lock_queue(moment, out);
+            let own: Vec<Outgoing> = out.extract_if(.., |frame| frame.to == me).collect();
+            if own.is_empty() && !self.has_uncollected_grants() {
+                return;
+            }
+            for Outgoing { frame, .. } in own {
+                // This node has just encoded the frame.
+                let _ = self.on_relayed(moment, Route::direct(me), frame, out);
+            }
+        }
+    }
+
+    fn rtt_to(&self, node: NodeId) -> Time {
+        self.replicator.rtt(node).unwrap_or_default()
+    }
+
+    fn counts(&mut self) -> &mut TransactionCounters {
+        &mut self.exchange.forwarding.transactions.counters
+    }
+}

@@ -1,0 +1,49 @@
+//! The checks that every write and strong read passes: is a key locked, and does the running transaction hold its lock?
+
+use lc_db::{Error, ForwardedWrite, LockMode, View, anchors, needs_coordinator};
+use lc_policy::is_mark;
+
+use crate::member::Member;
+
+impl Member {
+    /// A view for reading locks.
+    pub(super) fn lock_view(&self) -> View<'_> {
+        View::new(&self.records, 0, 0).under(&self.tables).in_attempt(self.executing_attempt())
+    }
+
+    /// Fails if a transaction, other than the one being executed, has locked one of these keys against this use.
+    pub(crate) fn check_unlocked(&self, keys: &[&[u8]], mode: LockMode) -> Result<(), Error> {
+        if self.records.may_have_locks { self.lock_view().check_unlocked(keys, mode) } else { Ok(()) }
+    }
+
+    /// Whether the transaction being executed may use a key in this mode, whichever node is the key's primary.
+    pub(in crate::member::forwarding) fn is_locked_for_commit(&self, key: &[u8], mode: LockMode) -> bool {
+        let commit = self.exchange.forwarding.transactions.coordinator.committing();
+        // A stored reply is beside one of the transaction's keys.
+        commit.is_some_and(|locked| locked.get(key).is_some_and(|held| *held >= mode) || is_mark(key))
+    }
+
+    /// Whether the write being executed is a transaction over several primaries.
+    pub(crate) fn is_committing(&self) -> bool {
+        self.exchange.forwarding.transactions.coordinator.committing().is_some()
+    }
+
+    /// Whether a write of this node's own client goes through the lock queue, although this node is its primary.
+    pub(in crate::member::forwarding) fn needs_lock_queue(&self, write: &ForwardedWrite) -> bool {
+        // A script may have met a lock on a key that it has not declared.
+        self.exchange.forwarding.transactions.participant.has_locks() || self.must_queue(write)
+    }
+
+    /// The anchor for a write over several primaries: a key of the narrowest table, and of the nearest primary.
+    pub(in crate::member::forwarding) fn choose_anchor(&self, write: &ForwardedWrite) -> Option<bytes::Bytes> {
+        let keys = write.keys();
+        if write.lock.is_some() || !needs_coordinator(&self.tables, &keys) || write.is_blocking() {
+            return None;
+        }
+        let best = anchors(&self.tables, &keys).min_by_key(|anchor| {
+            let is_remote = (anchor.node != self.settings.node, anchor.region != self.settings.region);
+            (anchor.regions, is_remote, self.rtt_to(anchor.node))
+        });
+        best.map(|anchor| bytes::Bytes::copy_from_slice(anchor.key))
+    }
+}

@@ -1,0 +1,191 @@
+//! The participant: a primary whose keys a transaction has locked. It unlocks them when the outcome of the attempt is
+//! final and applied here. No lock expires by a clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use lc_core::VersionVector;
+use lc_db::{AttemptId, LockHolder, LockRequest, Reply};
+use lc_policy::{Table, Writers};
+use lc_repl::Time;
+
+use crate::member::Member;
+use crate::member::forwarding::primary_lookup::Executor;
+use crate::wire::Forwarding as Message;
+use crate::{Label, Outgoing};
+
+/// The attempts that hold locks here. The rows are the truth, and this is rebuilt from them.
+#[derive(Default)]
+pub(super) struct Participant {
+    holders: BTreeMap<AttemptId, Holder>,
+    /// The attempts that have ended.
+    released: BTreeMap<AttemptId, Outcome>,
+    next_search: Time,
+}
+
+struct Holder {
+    holder: LockHolder,
+    /// The locked keys, each with the hash that stores its lock.
+    keys: BTreeSet<(Bytes, Bytes)>,
+    next_query: Time,
+}
+
+/// What this node must have before it unlocks: the attempt's entry if there is one, or else its rollback.
+#[derive(Default)]
+struct Outcome {
+    covers: VersionVector,
+    failover_version: u64,
+}
+
+impl Participant {
+    pub(super) fn is_idle(&self) -> bool {
+        self.holders.is_empty()
+    }
+
+    pub(super) fn has_locks(&self) -> bool {
+        !self.is_idle()
+    }
+
+    pub(super) fn key_count(&self) -> usize {
+        self.holders.values().map(|holder| holder.keys.len()).sum()
+    }
+
+    fn track(&mut self, holder: &LockHolder, (key, table): (&Bytes, &Table), next_query: Time) {
+        let new = || Holder { holder: holder.clone(), keys: BTreeSet::new(), next_query };
+        self.holders.entry(holder.attempt).or_insert_with(new).keys.insert((key.clone(), table.locks_key().into()));
+    }
+}
+
+impl Member {
+    fn participant(&mut self) -> &mut Participant {
+        &mut self.exchange.forwarding.transactions.participant
+    }
+
+    /// Remembers the locks that are about to be granted.
+    pub(super) fn track_locks(&mut self, now: Time, request: &LockRequest) {
+        let next_query = now + self.rtt_to(request.holder.attempt.node) * 2 + QUERY_INTERVAL;
+        for (key, _) in &request.keys {
+            let participant = &mut self.exchange.forwarding.transactions.participant;
+            participant.track(&request.holder, (key, self.tables.of_key(key)), next_query);
+        }
+    }
+
+    /// Finds the locks that an earlier primary or an earlier process has granted.
+    pub(super) fn find_inherited_locks(&mut self, now: Time) {
+        if !self.records.may_have_locks || now < self.participant().next_search {
+            return;
+        }
+        self.participant().next_search = now + SEARCH_INTERVAL;
+        let (tables, mut has_locks) = (self.tables.clone(), false);
+        for table in tables.iter().filter(|table| table.policy.writers != Writers::Any) {
+            if self.lock_view().exists(&table.locks_key()) == Ok(false) {
+                continue;
+            }
+            has_locks = true;
+            if !tables.homes().is_primary(&table.name, &table.policy, &self.settings.region, self.settings.node) {
+                continue;
+            }
+            for (key, lock) in self.lock_view().locks_of(table).unwrap_or_default() {
+                if matches!(self.executor_of(&[&key]), Ok(Executor::Here)) {
+                    lock.holders.iter().for_each(|holder| self.participant().track(holder, (&key, table), now));
+                }
+            }
+        }
+        self.records.may_have_locks = has_locks;
+    }
+
+    /// Queries the coordinators of old locks, and releases the locks of coordinators that have been replaced.
+    pub(super) fn query_coordinators(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        let Participant { holders, released, .. } = &self.exchange.forwarding.transactions.participant;
+        let old = holders.values().filter(|it| now >= it.next_query && !released.contains_key(&it.holder.attempt));
+        let old: Vec<LockHolder> = old.map(|it| it.holder.clone()).collect();
+        for holder in old {
+            let AttemptId { node, process, number } = holder.attempt;
+            if self.is_coordinator_replaced(&holder) {
+                self.counts().orphans_released += 1;
+                self.participant().released.insert(holder.attempt, Outcome::default());
+                continue;
+            }
+            self.exchange.forwarding.routes.want(now, node);
+            if let Some((route, _)) = self.route_to(now, node, &Label::Metadata) {
+                self.send_message(route, &Message::LockQuery { process, number, anchor: holder.anchor }, out);
+                self.participant().holders.entry(holder.attempt).and_modify(|it| it.next_query = now + QUERY_INTERVAL);
+            }
+        }
+    }
+
+    /// Whether an attempt can no longer commit, and this node has applied its entry unless that was discarded.
+    fn is_coordinator_replaced(&self, holder: &LockHolder) -> bool {
+        let node = holder.attempt.node;
+        let has_left = self.settings.left.contains(&node);
+        let Some(table) = self.tables.named(&holder.anchor) else { return has_left };
+        let is_replaced = || {
+            self.settings.peers.iter().any(|peer| peer.node == node)
+                && !self.tables.homes().is_primary(&table.name, &table.policy, self.region_of(node), node)
+        };
+        // During a move the coordinator may still commit, and the floor lacks its last entry.
+        self.tables.version >= holder.version
+            && (has_left || is_replaced())
+            && !self.tables.homes().moving.contains_key(&table.name)
+            && self.has_floor(&table.locks_key())
+    }
+
+    /// The coordinator reports that an attempt has ended.
+    pub(in crate::member::forwarding) fn on_lock_release(
+        &mut self,
+        attempt: AttemptId,
+        covers: VersionVector,
+        failover_version: u64,
+    ) {
+        let participant = self.participant();
+        if participant.holders.contains_key(&attempt) {
+            participant.released.insert(attempt, Outcome { covers, failover_version });
+        }
+    }
+
+    /// Appends one entry that unlocks the keys of ended attempts, and wakes their waiters.
+    pub(super) fn unlock_released(&mut self, (_, wall_ms): (Time, u64)) {
+        let Participant { holders, released, .. } = &self.exchange.forwarding.transactions.participant;
+        let (mut ended, mut unlocked) = (Vec::new(), Vec::new());
+        for (attempt, outcome) in released {
+            let Some(holder) = holders.get(attempt).filter(|holder| self.may_unlock(holder, outcome)) else { continue };
+            ended.push(*attempt);
+            // The next primary of a key finds the lock in its rows.
+            let own = holder.keys.iter().filter(|(key, _)| matches!(self.executor_of(&[key]), Ok(Executor::Here)));
+            unlocked.extend(own.map(|(key, locks_key)| (key.clone(), locks_key.clone(), *attempt)));
+            if unlocked.len() >= UNLOCKS_PER_ENTRY {
+                break;
+            }
+        }
+        if ended.is_empty() {
+            return;
+        }
+        let unlock = &mut |txn: &mut lc_db::Txn<'_>| {
+            unlocked.iter().try_for_each(|(key, locks_key, attempt)| txn.unlock(locks_key, key, *attempt))?;
+            Ok(Reply::OK)
+        };
+        // After an error the next tick tries again.
+        if unlocked.is_empty() || self.decide(wall_ms, 0, unlock).is_ok() {
+            let transactions = &mut self.exchange.forwarding.transactions;
+            for attempt in ended {
+                transactions.participant.holders.remove(&attempt);
+                transactions.participant.released.remove(&attempt);
+            }
+            unlocked.iter().for_each(|(key, ..)| transactions.queue.wake_key(key));
+        }
+    }
+
+    fn may_unlock(&self, holder: &Holder, outcome: &Outcome) -> bool {
+        self.has_applied(&outcome.covers)
+            && self.tables.placement_version() >= outcome.failover_version
+            && self.has_rolled_back()
+            && !holder.keys.iter().any(|(key, _)| matches!(self.executor_of(&[key]), Ok(Executor::Nobody)))
+    }
+}
+
+/// How often a coordinator is queried, starting two round trips after the grant.
+const QUERY_INTERVAL: Time = Time::from_millis(200);
+/// How often the rows are searched for locks, while any table has some.
+const SEARCH_INTERVAL: Time = Time::from_millis(100);
+/// An entry unlocks the keys of further attempts until it has this many.
+const UNLOCKS_PER_ENTRY: usize = 1000;

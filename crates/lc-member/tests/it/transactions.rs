@@ -1,0 +1,264 @@
+//! Transactions over several primaries. Region 0 is the home of `bank:region-0:*`, and so on; `stock` has its home in region 1.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_core::{Level, NodeId, ReplicaId};
+use lc_db::{Error, ForwardedWrite, Reply};
+use lc_member::{Settled, Ticket};
+use lc_policy::{DiscardedRange, Homes, Policy, Table, Tables};
+
+use crate::cluster::Cluster;
+use crate::homes::{adopt, ask, forwarded, reply};
+
+const ANN: &str = "bank:region-0:ann";
+const BOB: &str = "bank:region-1:bob";
+const EVE: &str = "bank:region-2:eve";
+
+fn tables(version: u64, stock_home: &str, homes: Homes) -> Tables {
+    let table = |name: &str, home: &str| {
+        let policy = Policy::from_words([("writers", format!("consensus({home})").as_str())]).unwrap();
+        Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None }
+    };
+    let nodes = (0..3).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect();
+    let failed_over = if homes.discards.is_empty() { 0 } else { version };
+    let tables = Tables::new(version, vec![table("bank", "segment(2)"), table("stock", stock_home)]);
+    tables.at_level(Level::NEWEST).placed_since(failed_over).decided_by(Homes { nodes, ..homes })
+}
+
+/// The tables after region 2 has replaced the primary of `bank` in region `failed`, whose entries count up to `last`.
+fn after_failover(failed: u16, last: u64) -> Tables {
+    let (replica, bank) = (ReplicaId(failed + 1), || "bank".to_owned());
+    let heirs = BTreeMap::from([(format!("region-{failed}"), "region-2".to_owned())]);
+    let homes = Homes {
+        heirs: BTreeMap::from([(bank(), heirs)]),
+        floors: BTreeMap::from([(bank(), [(replica, last)].into_iter().collect())]),
+        discards: BTreeMap::from([(bank(), vec![DiscardedRange { replica, after: last, upto: 1 << 40 }])]),
+        ..Homes::default()
+    };
+    tables(3, "region-1", homes)
+}
+
+fn three_regions() -> Cluster {
+    let mut cluster = Cluster::of(3);
+    adopt(&mut cluster, tables(2, "region-1", Homes::default()));
+    cluster.pass(500);
+    cluster
+}
+
+fn transaction(lines: &[&str]) -> ForwardedWrite {
+    let commands = lines.iter().flat_map(|line| forwarded(line).commands).collect();
+    ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() }
+}
+
+fn transfer(from: &str, to: &str) -> ForwardedWrite {
+    transaction(&[&format!("DECR {from}"), &format!("INCR {to}")])
+}
+
+fn balance(cluster: &Cluster, index: usize, key: &str) -> i64 {
+    cluster.get(index, key).map_or(0, |value| value.parse().unwrap())
+}
+
+fn ints(numbers: &[i64]) -> Reply {
+    Reply::Array(numbers.iter().copied().map(Reply::Int).collect())
+}
+
+fn locked_keys(cluster: &Cluster, index: usize) -> u64 {
+    cluster.members[index].transaction_counters().locked_keys
+}
+
+fn answers(cluster: &mut Cluster, index: usize) -> Vec<(Ticket, Reply)> {
+    let answer = |(ticket, settled)| match settled {
+        Settled::Answered(reply, _) => (ticket, reply),
+        Settled::Failed(error) => (ticket, Reply::Error(error)),
+        _ => panic!("the request is not answered"),
+    };
+    cluster.members[index].take_settled().into_iter().map(answer).collect()
+}
+
+/// Asserts that the regions are equal and store these many keys, so that no hash of locks is among them.
+fn assert_clean(cluster: &mut Cluster, keys: u64) {
+    cluster.pass(1500);
+    assert!(cluster.is_settled());
+    for member in &cluster.members {
+        let counters = member.transaction_counters();
+        assert_eq!((counters.locked_keys, counters.waiting, member.snapshot().keys), (0, 0, keys));
+    }
+}
+
+/// Starts a transaction in region 0, and runs until region 1 has granted its lock.
+fn lock_at_region_1(cluster: &mut Cluster, write: ForwardedWrite) {
+    ask(cluster, 0, write);
+    cluster.pass(30);
+    assert!(locked_keys(cluster, 1) > 0);
+}
+
+/// Runs until region 0 has written its first entry.
+fn until_executed(cluster: &mut Cluster) {
+    for _ in 0..100 {
+        cluster.pass(10);
+        if cluster.members[0].transaction_counters().executed > 0 {
+            return;
+        }
+    }
+    panic!("the transaction is not executed");
+}
+
+#[test]
+fn a_transfer_commits_from_every_region_and_leaves_no_lock() {
+    let mut cluster = three_regions();
+    for (from, count) in (0..3).zip(1..) {
+        assert_eq!(reply(&mut cluster, from, transfer(ANN, BOB), 400).map(|it| it.0), Ok(ints(&[-count, count])));
+    }
+    let read = reply(&mut cluster, 2, transaction(&[&format!("MGET {ANN} {BOB}")]), 400).map(|it| it.0);
+    assert_eq!(read, Ok(Reply::Array(vec![Reply::Array(vec![Reply::bulk(b"-3"), Reply::bulk(b"3")])])));
+    assert_clean(&mut cluster, 2);
+}
+
+#[test]
+fn conflicting_transfers_all_commit_and_no_region_shows_half_of_one() {
+    let (mut cluster, keys, mut open) = (three_regions(), [ANN, BOB, EVE], 0);
+    for round in 0..4 {
+        for from in 0..3 {
+            let (one, two, three) = (keys[from], keys[(from + 1 + round % 2) % 3], keys[(from + 2 - round % 2) % 3]);
+            let wide = transaction(&[&format!("DECRBY {one} 2"), &format!("INCR {two}"), &format!("INCR {three}")]);
+            ask(&mut cluster, from, if round < 2 { transfer(one, two) } else { wide });
+            open += 1;
+        }
+    }
+    for _ in 0..450 {
+        cluster.pass(10);
+        for index in 0..3 {
+            assert_eq!(keys.iter().map(|key| balance(&cluster, index, key)).sum::<i64>(), 0);
+            for (_, reply) in answers(&mut cluster, index) {
+                assert!(matches!(reply, Reply::Array(_)), "{reply:?}");
+                open -= 1;
+            }
+        }
+    }
+    assert_eq!(open, 0);
+    assert!(cluster.members.iter().any(|member| member.transaction_counters().retries > 0), "some of them conflicted");
+    assert_clean(&mut cluster, 3);
+}
+
+#[test]
+fn writes_and_strong_reads_of_a_locked_key_wait_for_the_transaction() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    assert!(cluster.set(1, BOB, "7").is_err_and(|error| error.contains("a transaction has locked")));
+    let read = ask(&mut cluster, 1, transaction(&[&format!("GET {BOB}")])).unwrap();
+    let write = ask(&mut cluster, 1, forwarded(&format!("INCRBY {BOB} 10"))).unwrap();
+    cluster.pass(500);
+    let expected = [(read, Reply::Array(vec![Reply::bulk(b"1")])), (write, Reply::Int(11))];
+    assert_eq!(answers(&mut cluster, 1), expected);
+    assert_eq!(cluster.members[1].transaction_counters().lock_waits, 2);
+}
+
+#[test]
+fn a_failover_of_the_coordinator_discards_its_entry_in_every_table() {
+    let mut cluster = three_regions();
+    cluster.set(2, "cart", "full").unwrap();
+    cluster.pass(100);
+    lock_at_region_1(&mut cluster, transaction(&[&format!("DECR {ANN}"), "DECR stock:apple", "DEL cart"]));
+    until_executed(&mut cluster);
+    // The participant gets the entry, but the failover does not learn of it.
+    let on_the_way = cluster.take_frames();
+    on_the_way.into_iter().filter(|(_, to, _)| *to == 1).for_each(|frame| cluster.deliver(frame));
+    (cluster.cut_off, cluster.lost) = (Some(0), Some(2));
+    cluster.pass(30);
+    assert_eq!((balance(&cluster, 1, "stock:apple"), locked_keys(&cluster, 1)), (-1, 1));
+    let failed_over = Arc::new(after_failover(0, 0));
+    cluster.members[1..].iter_mut().for_each(|member| member.set_tables(failed_over.clone()));
+    cluster.lost = None;
+    assert_eq!(reply(&mut cluster, 2, forwarded("INCR stock:apple"), 5000).map(|it| it.0), Ok(Reply::Int(1)));
+    cluster.members[0].set_tables(failed_over);
+    cluster.cut_off = None;
+    cluster.pass(3000);
+    assert_clean(&mut cluster, 2);
+    assert_eq!((cluster.get(0, "cart").as_deref(), cluster.get(0, ANN)), (Some("full"), None));
+}
+
+#[test]
+fn a_lock_outlives_a_silent_coordinator_until_a_failover_replaces_it() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    cluster.cut_off = Some(0);
+    let refused = reply(&mut cluster, 2, forwarded(&format!("INCR {BOB}")), 6000).map(|it| it.0);
+    assert!(
+        matches!(&refused, Ok(Reply::Error(Error::NoHome(why))) if why.contains("did not get its locks")),
+        "{refused:?}"
+    );
+    let failed_over = Arc::new(after_failover(0, 0));
+    cluster.members[1..].iter_mut().for_each(|member| member.set_tables(failed_over.clone()));
+    assert_eq!(reply(&mut cluster, 2, forwarded(&format!("INCR {BOB}")), 500).map(|it| it.0), Ok(Reply::Int(1)));
+    assert_eq!(cluster.members[1].transaction_counters().orphans_released, 1);
+}
+
+#[test]
+fn a_restarted_coordinator_releases_the_locks_of_its_earlier_process() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    cluster.restart(0);
+    cluster.members[0].set_tables(Arc::new(tables(2, "region-1", Homes::default())));
+    assert_eq!(reply(&mut cluster, 2, forwarded(&format!("INCR {BOB}")), 2000).map(|it| it.0), Ok(Reply::Int(1)));
+    assert_clean(&mut cluster, 1);
+}
+
+#[test]
+fn the_successor_of_a_participant_honours_its_locks() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    until_executed(&mut cluster);
+    // Region 2 has the lock entry. The coordinator's entry is delayed.
+    (cluster.lost, cluster.cut_off) = (Some(1), Some(0));
+    cluster.take_frames();
+    adopt(&mut cluster, after_failover(1, 1));
+    let write = ask(&mut cluster, 2, forwarded(&format!("INCRBY {BOB} 10"))).unwrap();
+    cluster.pass(500);
+    assert_eq!((answers(&mut cluster, 2), balance(&cluster, 2, BOB)), (vec![], 0));
+    cluster.cut_off = None;
+    cluster.pass(2500);
+    assert_eq!(answers(&mut cluster, 2), [(write, Reply::Int(11))]);
+}
+
+#[test]
+fn a_lock_request_that_arrives_after_its_attempt_leaves_no_lock() {
+    let mut cluster = three_regions();
+    cluster.intercepted = Some(Vec::new());
+    ask(&mut cluster, 0, transfer(ANN, BOB));
+    let late = cluster.intercepted.take().unwrap().remove(0);
+    cluster.restart(0);
+    cluster.members[0].set_tables(Arc::new(tables(2, "region-1", Homes::default())));
+    cluster.deliver(late);
+    cluster.pass(30);
+    assert_eq!(locked_keys(&cluster, 1), 1);
+    assert_clean(&mut cluster, 0);
+}
+
+#[test]
+fn a_watched_key_of_another_primary_aborts_the_transaction_if_it_changed() {
+    let mut cluster = three_regions();
+    let key = Bytes::from_static(BOB.as_bytes());
+    let watched = vec![(key, cluster.members[0].key_state(0, BOB.as_bytes()).unwrap())];
+    let write = ForwardedWrite { watched, ..transaction(&[&format!("INCR {ANN}")]) };
+    assert_eq!(reply(&mut cluster, 0, write.clone(), 400).map(|it| it.0), Ok(ints(&[1])));
+    cluster.pass(100);
+    cluster.set(1, BOB, "5").unwrap();
+    assert_eq!(reply(&mut cluster, 0, write, 400).map(|it| it.0), Ok(Reply::NilArray));
+    assert_clean(&mut cluster, 2);
+}
+
+#[test]
+fn undeclared_keys_and_blocking_commands_are_refused_and_leave_no_lock() {
+    let mut cluster = three_regions();
+    let script = forwarded(&format!("EVAL redis.call('incr',KEYS[2]);redis.call('get','{EVE}') 2 {ANN} {BOB}"));
+    let refused = reply(&mut cluster, 0, script, 400);
+    assert!(
+        matches!(&refused, Ok((Reply::Error(error), _)) if error.line().contains("declare every key")),
+        "{refused:?}"
+    );
+    let refused = reply(&mut cluster, 0, forwarded(&format!("BLMOVE {ANN} {BOB} LEFT LEFT 1")), 10);
+    assert!(matches!(&refused, Err(Error::CrossHome(why)) if why.contains("non-blocking form")), "{refused:?}");
+    assert_clean(&mut cluster, 0);
+}

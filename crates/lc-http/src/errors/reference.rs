@@ -108,9 +108,9 @@ fn request_errors() -> Vec<RespError> {
         ),
         row(
             Error::CrossHome(String::new()),
-            "The keys of a write or transaction have different primaries, or `FLUSHALL` was sent while a table has a home.",
+            "The keys have different primaries, and their tables or the command do not allow a transaction over them.",
             "no",
-            "Send one write for each primary; delete keys by name.",
+            "Use consensus tables and declare a script's keys, or send one write for each primary.",
         ),
         row(
             Error::Conflict(String::new()),

@@ -201,6 +201,11 @@ impl Dials {
                 self.ack, self.regions, self.regions
             )));
         }
+        if self.ack == Ack::Leases && self.commit_regions == 0 {
+            return Err(Error::caller(
+                "ack=leases is a setting of consensus tables; the write was not applied, use ack=majority or ack=all",
+            ));
+        }
         if needed < self.commit_regions {
             return Err(Error::caller(format!(
                 "ack={} is too weak for a table with writers=consensus, which commits each write in {} regions; the \

@@ -213,6 +213,10 @@ impl Session {
                 run(self, engine.host(), args)
             }
             _ if self.queue.is_some() => self.enqueue(command, args),
+            // The count may depend on uncommitted writes.
+            Run::Session(_) if command.name == "dbsize" && engine.tables().has_primaries() => {
+                engine.read(&[], &mut |view| view.key_count().map(|count| Reply::Int(count as i64)))
+            }
             Run::Session(run) => run(self, engine.host(), args),
             _ if command.group == Group::Blocking || command.reads_streams() => self.run_or_wait(command, args, engine),
             _ if !self.is_plain(engine) => self.run_by_dials(command, args, engine),
@@ -241,7 +245,7 @@ impl Session {
                     txn.run_alone();
                     counted_write(txn, &mut beside, |txn| run(txn, args))
                 });
-                self.keep(beside, engine.host(), outcome.is_ok());
+                self.keep(beside, engine, outcome.is_ok());
                 match outcome {
                     // A table has got a home since the tables were looked at.
                     Err(Error::NoHome(_)) => self.run_by_dials(command, args, engine),
@@ -364,7 +368,7 @@ impl Session {
                 let for_primary = || forwardable(ForwardedWrite { ack, id: id.clone(), ..commands() }, wait_ms);
                 let outcome =
                     self.routing.write(engine, (&keys, ack_requirement), write, &for_primary, &mut self.required);
-                self.keep(beside, engine.host(), outcome.is_ok());
+                self.keep(beside, engine, outcome.is_ok());
                 outcome
             }
             Run::Read(run) => {
@@ -373,7 +377,10 @@ impl Session {
                 if dials.read == Read::Strong {
                     return self.read_latest(engine, (command, args), &keys, &dials, run);
                 }
-                if let Some(outcome) = self.read_together(engine, &keys, promises, run) {
+                engine.list_only(sought(command, args));
+                let outcome = self.read_together(engine, &keys, promises, run);
+                engine.list_only(None);
+                if let Some(outcome) = outcome {
                     return outcome;
                 }
                 let requirement = dials.require(&self.seen(false), &keys, false)?.into_read(command, args, &keys);
@@ -387,10 +394,10 @@ impl Session {
     }
 
     /// Counts what a write has looked up, and publishes its messages if it was kept.
-    fn keep(&mut self, beside: Beside, host: &dyn Host, is_kept: bool) {
+    fn keep(&mut self, beside: Beside, engine: &mut dyn Engine, is_kept: bool) {
         self.lookups.add(beside.lookups);
         if is_kept {
-            publish_all(host, beside.messages);
+            publish_all(engine, beside.messages);
         }
     }
 
@@ -528,9 +535,9 @@ fn counted(
 }
 
 /// Publishes what a write has left to be published. How many get it interests nobody.
-pub(crate) fn publish_all(host: &dyn Host, messages: Vec<Message>) {
+pub(crate) fn publish_all(engine: &mut dyn Engine, messages: Vec<Message>) {
     for message in messages {
-        host.publish(message);
+        engine.publish(message);
     }
 }
 

@@ -28,6 +28,7 @@ pub mod wire;
 pub use error::Error;
 pub use identity::Identity;
 pub use member::clock_watch::{Apart, ClockWatch};
+pub use member::commit::{CommitState, Dependency};
 pub use member::failover::heartbeats::Heartbeats;
 pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;

@@ -31,6 +31,7 @@ mod backup;
 pub(crate) mod blocking;
 pub(crate) mod clock_watch;
 mod clocks;
+pub(crate) mod commit;
 mod conflicts;
 mod expiry;
 pub(crate) mod failover;
@@ -105,6 +106,7 @@ pub struct Member {
     exchange: Exchange,
     state_transfer: StateTransfer,
     failover: FailoverState,
+    commits: commit::Commits,
     upkeep: Upkeep,
 }
 
@@ -154,10 +156,21 @@ impl Member {
         keys: &[&[u8]],
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>,
     ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
+        self.read_rows(&self.records, (wall_ms, seed), keys, run)
+    }
+
+    /// Like [`Member::read`], through a wrapper of the records.
+    fn read_rows(
+        &self,
+        rows: &dyn lc_crdt::Rows,
+        (wall_ms, seed): (u64, u64),
+        keys: &[&[u8]],
+        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>,
+    ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
         if let Err(error) = self.check_read(keys).and_then(|()| self.readable()) {
             return (Err(error), None);
         }
-        let view = View::new(&self.records, self.clocks.right(wall_ms), seed).under(&self.tables);
+        let view = View::new(rows, self.clocks.right(wall_ms), seed).under(&self.tables);
         (run(&view.ahead(self.beyond(keys))), self.write_path.unsynced.wait_for(keys))
     }
 
@@ -213,6 +226,7 @@ impl Member {
         self.tell_regions();
         self.update_lease_peers();
         self.placements_changed(&before);
+        self.update_guards(&before);
         self.fail_discarded();
         self.skip_discarded_seqs();
         self.roll_back_discarded();
@@ -233,6 +247,7 @@ impl Member {
         }
         self.settings.peers = peers;
         self.settings.left = left;
+        self.update_guards(&self.tables.clone());
         let alone = Alone::of(&self.tables, &self.settings.region, self.settings.regions());
         self.state_transfer.ranges.set_alone(alone);
         self.departed_changed();
@@ -386,6 +401,7 @@ impl Member {
                 self.advance_all(now, out);
             }
             wire::Frame::Lease(pulse) => self.on_lease(now, peer, &pulse),
+            wire::Frame::Commit(report) => self.on_commit_report(now, peer, report, out),
             wire::Frame::Ranges(message) => {
                 let latest_ms = self.clocks.latest(wall_ms);
                 self.on_ranges(now, latest_ms, peer, message, out);
@@ -502,6 +518,7 @@ impl Member {
     /// Whether anything is under way that goes on with the next ticks.
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
+        let waits = waits || self.commits.has_waiting_replies();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments();
@@ -522,7 +539,11 @@ impl Member {
             left: &self.settings.left,
             adopted: &self.state_transfer.adopted,
         };
+        let adopts_records = matches!(input, Input::Adopted { .. });
         self.replicator.step(now, input, &log, &mut outputs);
+        if adopts_records {
+            self.note_records_without_entries();
+        }
         // The rows lack entries that count as applied: whatever this member told others of them would be wrong.
         if self.broken {
             return;
@@ -572,6 +593,7 @@ impl Member {
             let now = self.last_time();
             self.exchange.answered.applied(now, entry);
         }
+        self.note_uncommitted(entry);
         self.count_popped_twice(entry);
         self.note_fresh(now, entry);
         self.note_notices(entry, &ended);

@@ -15,13 +15,13 @@ use std::ops::ControlFlow;
 
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::JoinedKeys;
-use lc_db::{AckRequirement, Again, Error, ReadRequirement, Receipt, Reply, Source, View};
+use lc_db::{AckRequirement, Again, Error, Message, ReadRequirement, Receipt, Reply, Source, View};
 use lc_journal::Position;
 use lc_policy::{Ack, Copies};
 use lc_repl::Time;
 
 use crate::LongRead;
-use crate::{Delivered, Member, Outgoing, Settled, Ticket};
+use crate::{CommitState, Delivered, Dependency, Member, Outgoing, Settled, Ticket};
 
 mod read_keys;
 
@@ -42,6 +42,14 @@ pub struct Request {
     hold: Option<Ticket>,
     /// Whether the ticket is that of a read, or of a request that was carried out before.
     holds_read: bool,
+    /// Whether the ticket only waits for the commit of writes that the command saw.
+    holds_for_commit: bool,
+    /// The uncommitted writes that the last read saw, until [`Request::hold_read`].
+    read_dependency: Dependency,
+    /// The pattern of a listing whose keys all belong to one table.
+    listed: Option<Vec<u8>>,
+    /// The uncommitted writes that the last write saw or made. Its messages wait for them.
+    write_dependency: Dependency,
     /// The vector that an answer showed beyond what is applied here.
     seen: VersionVector,
     /// The request that the next write of a pipeline follows.
@@ -90,7 +98,7 @@ impl Request {
         Request { journal_wait, ..Request::default() }
     }
 
-    /// Runs a read at one moment of the member.
+    /// Runs a read at one moment of the member. [`Request::hold_read`] must follow if [`Request::saw_uncommitted`].
     pub fn read(
         &mut self,
         member: &Member,
@@ -99,14 +107,55 @@ impl Request {
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
         let is_plain = matches!(self.step, Step::Ready) && self.last.delivered.is_none();
+        self.drop_commit_hold();
         let (outcome, wait) = match is_plain {
-            true => member.read(wall_ms, seed, keys, run),
+            true => member.read_observed((wall_ms, seed), keys, run, &mut self.read_dependency),
             false => self.read_after_others(member, (wall_ms, seed), keys, run),
         };
         self.last.wrote = false;
         self.read_keys.set(if member.all_plain() { &[] } else { keys });
         self.must_wait(wait);
         outcome
+    }
+
+    /// Whether the last read saw writes that are not known to be committed.
+    pub fn saw_uncommitted(&self) -> bool {
+        !self.read_dependency.is_empty()
+    }
+
+    /// Makes the reply of the last read wait until the writes that it saw are committed. Reads share the member, so they
+    /// cannot do this themselves.
+    pub fn hold_read(&mut self, member: &mut Member, now: Time) {
+        let mut dependency = std::mem::take(&mut self.read_dependency);
+        if let Some(pattern) = self.listed.as_deref().filter(|_| member.state_of(&dependency) == CommitState::Pending) {
+            dependency = member.dependency_on_tables(&[pattern]);
+        }
+        if self.hold.is_none() {
+            self.hold = member.wait_for_commit(now, dependency);
+            self.holds_for_commit = true;
+        }
+    }
+
+    /// Answers [`lc_db::Engine::list_only`].
+    pub fn list_only(&mut self, pattern: Option<&[u8]>) {
+        self.listed = pattern.map(<[u8]>::to_vec);
+    }
+
+    /// The command runs again, and its reply no longer depends on what it saw before.
+    fn drop_commit_hold(&mut self) {
+        if std::mem::take(&mut self.holds_for_commit) {
+            self.hold = None;
+        }
+    }
+
+    /// Whether the messages of the last write must go to [`Request::publish_later`].
+    pub fn wrote_uncommitted(&self) -> bool {
+        !self.write_dependency.is_empty()
+    }
+
+    /// Publishes a message of the last write once that write, and everything that it saw, is committed.
+    pub fn publish_later(&self, member: &mut Member, message: Message) {
+        member.publish_after(&self.write_dependency, vec![message]);
     }
 
     /// Whether the next read runs over rows that other regions sent, so that [`Request::read_again`] cannot repeat it.
@@ -125,7 +174,10 @@ impl Request {
     ) -> ControlFlow<Result<Reply, Error>, LongRead> {
         let long_read = member.long_read(moment, keys);
         let mut run_unless_deferred = |view: &View<'_>| if long_read.is_some() { Ok(Reply::Nil) } else { run(view) };
-        let (outcome, wait) = member.read(moment.0, moment.1, keys, &mut run_unless_deferred);
+        let (outcome, wait) = member.read_observed(moment, keys, &mut run_unless_deferred, &mut self.read_dependency);
+        if long_read.is_some() && outcome.is_ok() {
+            self.read_dependency.merge(member.dependency_on_tables(keys));
+        }
         self.must_wait(wait);
         long_read.filter(|_| outcome.is_ok()).map_or(ControlFlow::Break(outcome), ControlFlow::Continue)
     }
@@ -143,17 +195,18 @@ impl Request {
             Step::Merged(merged, delivered) => {
                 self.seen = delivered.seen.clone();
                 self.last.delivered = Some(Box::new((Source::Quorum(delivered.copies), delivered)));
+                self.read_dependency = member.dependency_on(keys);
                 member.read_merged(wall_ms, seed, keys, &merged, run)
             }
             // An earlier command may have waited for merged records and not needed them after all; they are no answer to this one.
             step => {
                 self.last.delivered = step.delivered_here();
-                member.read(wall_ms, seed, keys, run)
+                member.read_observed((wall_ms, seed), keys, run, &mut self.read_dependency)
             }
         }
     }
 
-    /// Runs a read where the keys' writes are decided, so that it shows the latest of them. Its reply waits until what it shows has as many copies as promised.
+    /// Runs a strong read, on the keys' primary or under a read lease. [`Request::hold_read`] must follow.
     pub fn read_latest(
         &mut self,
         member: &mut Member,
@@ -164,13 +217,15 @@ impl Request {
     ) -> Result<Reply, Error> {
         self.hold = None;
         member.note_time(now);
-        member.check_latest(keys)?;
+        let is_leased = member.holds_read_lease(keys);
+        if !is_leased {
+            member.check_latest(keys)?;
+        }
         let outcome = self.read(member, moment, keys, run);
-        let dot = member.last_dot();
-        self.hold = ack_requirement
-            .filter(|ack_requirement| !member.has_copies(ack_requirement))
-            .map(|ack_requirement| member.hold(now, dot, ack_requirement));
-        self.holds_read = true;
+        if let Some(ack_requirement) = ack_requirement.filter(|ack| !is_leased && member.lacks_copies(keys, ack)) {
+            let seen = (std::mem::take(&mut self.read_dependency), member.last_dot());
+            (self.hold, self.holds_read) = (member.hold_reply(now, seen, Some(ack_requirement)), true);
+        }
         outcome
     }
 
@@ -183,11 +238,11 @@ impl Request {
         run: impl FnOnce(&mut Member) -> (Result<T, Error>, Option<Position>),
     ) -> Result<T, Error> {
         let ack_requirement = self.ack_requirement.take();
-        (self.hold, self.holds_read) = (None, false);
+        (self.hold, self.holds_read, self.holds_for_commit) = (None, false, false);
         member.caught_up()?;
         member.note_time(now);
         let before = member.last_dot();
-        let (outcome, wait) = run(member);
+        let ((outcome, wait), touched) = member.observe(run);
         if matches!(outcome, Err(Error::JournalFull { .. })) {
             return outcome;
         }
@@ -205,7 +260,12 @@ impl Request {
             outcome.is_ok() && ack_requirement.has_id && !member.has_copies(ack_requirement)
         };
         let holds = ack_requirement.filter(|ack_requirement| wrote || tells_again(ack_requirement));
-        self.hold = holds.map(|ack_requirement| member.hold(now, dot, ack_requirement));
+        self.write_dependency = match Dependency::applies_to(&outcome) {
+            true => member.dependency_of(&touched),
+            false => Dependency::default(),
+        };
+        self.holds_for_commit = holds.is_none() && !wrote;
+        self.hold = member.hold_reply(now, (self.write_dependency.clone(), before), holds);
         self.holds_read = !wrote;
         self.must_wait(wait);
         outcome
@@ -237,6 +297,7 @@ impl Request {
         requirement: ReadRequirement,
         ask: impl FnOnce(ReadRequirement) -> Option<Ticket>,
     ) -> Result<Option<Reply>, Error> {
+        self.drop_commit_hold();
         let settled = match std::mem::take(&mut self.step) {
             Step::Settled(settled) => settled,
             step => {
@@ -321,6 +382,11 @@ impl Request {
             Settled::Failed(error) => return Err(error),
             Settled::Held(delivered) => (Ok(()), delivered),
             Settled::NotHeld(error, delivered) => (Err(error), delivered),
+            Settled::Here(committed) => {
+                self.last.delivered.get_or_insert_default().1.waited += committed.waited;
+                self.last.wrote = false;
+                return Ok(());
+            }
             _ => return Ok(()),
         };
         self.last.delivered = Some(Box::new((Source::Local, delivered)));

@@ -7,6 +7,7 @@
 //!       | 4  a message of state transfer; only to a peer that has told of its journal
 //! ```
 
+mod commit_wire;
 mod decide_wire;
 mod forwarding_wire;
 mod lease_wire;
@@ -25,6 +26,7 @@ use prost::Message as _;
 
 use crate::{Label, LeaseHeartbeat, UnheldTable};
 
+pub use commit_wire::{CommitReport, CommitRule, ReadGrant};
 pub use forwarding_wire::{Forwarding, Target};
 
 /// Largest frame that a member sends: a batch that ends in one entry at its largest, with lengths.
@@ -72,6 +74,8 @@ pub enum Frame {
     Lease(LeaseHeartbeat),
     /// A message of write forwarding.
     Forwarding(Forwarding),
+    /// Commit points and read leases. Supported from [`lc_core::Level::CONSENSUS`] on.
+    Commit(CommitReport),
     /// A message of state transfer.
     Ranges(RangeMessage),
     /// A peer answers.
@@ -340,6 +344,11 @@ pub fn encode_forwarding(message: &Forwarding) -> Bytes {
     Control { forwarding: Some(forwarding_wire::of(message)), ..Control::default() }.frame()
 }
 
+/// The bytes of a commit report.
+pub fn encode_commit(report: &CommitReport) -> Bytes {
+    Control { commit: Some(commit_wire::of(report)), ..Control::default() }.frame()
+}
+
 /// The bytes of a message of state transfer.
 pub fn encode_ranges(message: &RangeMessage) -> Bytes {
     let mut out = vec![RANGES];
@@ -417,6 +426,9 @@ fn decode_control(bytes: Bytes) -> Result<Frame, FrameError> {
     }
     if let Some(message) = control.forwarding {
         return Ok(Frame::Forwarding(forwarding_wire::decoded(message)?));
+    }
+    if let Some(report) = control.commit {
+        return commit_wire::decoded(report).map(Frame::Commit);
     }
     if let Some(hello) = control.hello {
         return Ok(Frame::Control(Message::Hello {
@@ -566,6 +578,8 @@ struct Control {
     lease: Option<lease_wire::LeaseMessage>,
     #[prost(message, optional, tag = "7")]
     forwarding: Option<forwarding_wire::ForwardingMessage>,
+    #[prost(message, optional, tag = "12")]
+    commit: Option<commit_wire::CommitMessage>,
 }
 
 /// A question of another region. Earlier releases pass over `kind`, so one other than [`BY_WORDS`] may only be sent to nodes

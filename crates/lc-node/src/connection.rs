@@ -182,6 +182,21 @@ impl Connection {
         self.node.clients.commands.fetch_add(commands, Ordering::Relaxed);
     }
 
+    /// Runs a read under the node's shared lock, or on a snapshot if it is long.
+    fn read_here(&mut self, keys: &[&[u8]], run: &mut Read<'_>) -> Result<Reply, Error> {
+        let moment = (self.node.wall_ms(), self.node.seed());
+        if self.request.reads_merged() {
+            return self.request.read(&self.node.member.read(), moment, keys, run);
+        }
+        let mut is_long = false;
+        let outcome = self.request.read(&self.node.member.read(), moment, keys, &mut briefly(run, &mut is_long));
+        if !is_long {
+            return outcome;
+        }
+        let again = self.request.read_again(&mut self.node.member.write(), moment, keys, run);
+        finish_long_read(again, run)
+    }
+
     /// Runs a write under the node's lock.
     fn decide<T>(
         &mut self,
@@ -252,6 +267,16 @@ fn briefly<'a>(run: &'a mut Read<'_>, is_long: &'a mut bool) -> impl FnMut(&View
     }
 }
 
+/// Registers the wait of a read's reply, if it has to wait.
+fn hold_read(node: &Arc<Node>, member: &mut Member, request: &mut Request) -> Option<Hold> {
+    request.hold_read(member, node.now());
+    let hold = Hold(node.waiting.enter(node, request.take_hold()?));
+    if member.has_settled() {
+        node.deliver_settled(member);
+    }
+    Some(hold)
+}
+
 /// Runs a long read on its snapshot.
 #[cold]
 fn finish_long_read(again: ControlFlow<Result<Reply, Error>, LongRead>, run: &mut Read<'_>) -> Result<Reply, Error> {
@@ -273,17 +298,22 @@ impl Engine for Connection {
     }
 
     fn read(&mut self, keys: &[&[u8]], run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
-        let moment = (self.node.wall_ms(), self.node.seed());
-        if self.request.reads_merged() {
-            return self.request.read(&self.node.member.read(), moment, keys, run);
+        self.hold = None;
+        let outcome = self.read_here(keys, run);
+        if self.request.saw_uncommitted() {
+            let mut member = self.node.member.write();
+            self.hold = hold_read(&self.node, &mut member, &mut self.request);
         }
-        let mut is_long = false;
-        let outcome = self.request.read(&self.node.member.read(), moment, keys, &mut briefly(run, &mut is_long));
-        if !is_long {
-            return outcome;
+        outcome
+    }
+
+    fn publish(&mut self, message: lc_db::Message) -> usize {
+        if !self.request.wrote_uncommitted() {
+            return self.node.publish_message(&message);
         }
-        let again = self.request.read_again(&mut self.node.member.write(), moment, keys, run);
-        finish_long_read(again, run)
+        let receivers = self.node.receiver_count(&message);
+        self.request.publish_later(&mut self.node.member.write(), message);
+        receivers
     }
 
     fn read_latest(
@@ -304,14 +334,17 @@ impl Engine for Connection {
             (keys, ack_requirement),
             &mut briefly(run, &mut is_long),
         );
-        let hold = self.request.take_hold();
-        self.hold = hold.map(|ticket| Hold(self.node.waiting.enter(&self.node, ticket)));
-        if !is_long {
-            return outcome;
-        }
-        let again = self.request.read_again(&mut member, moment, keys, run);
+        let again = match is_long {
+            true => self.request.read_again(&mut member, moment, keys, run),
+            false => ControlFlow::Break(outcome),
+        };
+        self.hold = hold_read(&self.node, &mut member, &mut self.request);
         drop(member);
         finish_long_read(again, run)
+    }
+
+    fn list_only(&mut self, pattern: Option<&[u8]>) {
+        self.request.list_only(pattern);
     }
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
@@ -385,7 +418,7 @@ impl Engine for Connection {
 
     fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
-        self.pending = None;
+        (self.pending, self.hold) = (None, None);
         let (node, pending, slot) = (&self.node, &mut self.pending, &mut self.slot);
         self.request.require(requirement, |requirement| {
             let mut frames = Vec::new();

@@ -116,9 +116,12 @@ fn sync_once(node: &Node) -> bool {
         });
     }
     node.send(frames);
+    // A write can be committed by its copy here.
+    node.deliver_settled(&mut member);
     drop(member);
     match outcome {
         Ok(durable) => {
+            node.deliver_late();
             node.tell_traced(durable);
             true
         }

@@ -94,6 +94,15 @@ impl Node {
         self.deliver(message) + self.messages.others.receivers(message, &peers)
     }
 
+    /// How many subscribers a message would reach now.
+    pub(crate) fn receiver_count(&self, message: &Message) -> usize {
+        let (tables, known) = (self.tables(), self.known());
+        let allowed = known.peers.iter().filter(|peer| message.may_reach(&tables, &peer.region));
+        let peers: Vec<u16> = allowed.map(|peer| peer.node_id).collect();
+        let here = self.messages.subscriptions.read().receivers(message);
+        here.iter().map(|(clients, _)| clients.len()).sum::<usize>() + self.messages.others.receivers(message, &peers)
+    }
+
     /// Tells a node that has just been linked how many messages it was sent so far.
     pub(crate) fn tell_tally_to(&self, peer: u16) {
         if !self.links.get().is_some_and(|wired| wired.links.speaks(peer, Level::TALLIES.0)) {

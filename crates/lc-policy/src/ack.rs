@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::text::{self, Words};
 use crate::{Dial, Error};
 
-/// The `ack` dial. Regions are counted with the deciding one, zones with that of the deciding node. As text: `local`, `zones(2)`, `regions(2)`, `majority`, `all`.
+/// The `ack` dial. Regions are counted with the deciding one, zones with that of the deciding node. As text: `local`, `zones(2)`, `regions(2)`, `majority`, `all`, `leases`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Ack {
     /// This node's disk.
@@ -22,6 +22,8 @@ pub enum Ack {
     Majority,
     /// Every region of the table.
     All,
+    /// A majority, and every node that holds a read lease. Those nodes serve strong reads locally.
+    Leases,
 }
 
 /// The copies of a write that its client waits for. A greater value protects from more: copies in other regions survive everything that copies in other
@@ -70,7 +72,7 @@ impl Ack {
         match self {
             Ack::Local | Ack::Zones(_) => 1,
             Ack::Regions(count) => usize::from(count),
-            Ack::Majority => regions / 2 + 1,
+            Ack::Majority | Ack::Leases => regions / 2 + 1,
             Ack::All => regions.max(1),
         }
     }
@@ -84,6 +86,7 @@ impl fmt::Display for Ack {
             Ack::Regions(count) => write!(f, "regions({count})"),
             Ack::Majority => f.write_str("majority"),
             Ack::All => f.write_str("all"),
+            Ack::Leases => f.write_str("leases"),
         }
     }
 }
@@ -99,13 +102,14 @@ impl FromStr for Ack {
             ("zones", Some(count)) => words.count(count, ("executing", "zone")).map(Ack::Zones),
             ("majority", None) => Ok(Ack::Majority),
             ("all", None) => Ok(Ack::All),
+            ("leases", None) => Ok(Ack::Leases),
             _ => Err(words.unknown(SETTINGS)),
         }
     }
 }
 
 /// Every setting, as a person writes it.
-const SETTINGS: &[&str] = &["local", "zones(n)", "regions(n)", "majority", "all"];
+const SETTINGS: &[&str] = &["local", "zones(n)", "regions(n)", "majority", "all", "leases"];
 
 impl Serialize for Ack {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -134,6 +138,7 @@ mod tests {
             Ack::Regions(255),
             Ack::Majority,
             Ack::All,
+            Ack::Leases,
         ] {
             assert_eq!(ack.to_string().parse(), Ok(ack));
         }
@@ -146,20 +151,26 @@ mod tests {
             ("regions(0)", "the executing region counts as one, so the minimum is regions(1)"),
             ("zones(0)", "the executing zone counts as one, so the minimum is zones(1)"),
             ("zones(two)", "must be a whole number of zones, such as zones(2)"),
-            ("zone(2)", "unknown setting; did you mean zones(n)? settings: local, zones(n), regions(n), majority, all"),
+            (
+                "zone(2)",
+                "unknown setting; did you mean zones(n)? settings: local, zones(n), regions(n), majority, all, leases",
+            ),
             ("regions(two)", "must be a whole number of regions, such as regions(2)"),
             ("regions(-1)", "must be a whole number of regions, such as regions(2)"),
             ("regions(300)", "too many regions"),
             ("regions", "write regions(n)"),
             ("regions(2", "a bracket is not closed"),
             ("local(1)", "write local"),
-            ("majorty", "unknown setting; did you mean majority? settings: local, zones(n), regions(n), majority, all"),
+            (
+                "majorty",
+                "unknown setting; did you mean majority? settings: local, zones(n), regions(n), majority, all, leases",
+            ),
             (
                 "region(2)",
-                "unknown setting; did you mean regions(n)? settings: local, zones(n), regions(n), majority, all",
+                "unknown setting; did you mean regions(n)? settings: local, zones(n), regions(n), majority, all, leases",
             ),
-            ("strong", "unknown setting; settings: local, zones(n), regions(n), majority, all"),
-            ("", "unknown setting; settings: local, zones(n), regions(n), majority, all"),
+            ("strong", "unknown setting; settings: local, zones(n), regions(n), majority, all, leases"),
+            ("", "unknown setting; settings: local, zones(n), regions(n), majority, all, leases"),
         ] {
             let error = text.parse::<Ack>().expect_err(text).to_string();
             assert_eq!(error, format!("ack={text}: {why}"));

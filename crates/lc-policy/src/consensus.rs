@@ -45,7 +45,7 @@ impl Tables {
 
 /// `regions(n)` is not enough, because it stops being a majority when regions join.
 fn is_enough(ack: Ack) -> bool {
-    matches!(ack, Ack::Majority | Ack::All)
+    matches!(ack, Ack::Majority | Ack::All | Ack::Leases)
 }
 
 pub(crate) fn has_three_regions(policy: &Policy, topology: &Topology) -> Option<Problem> {

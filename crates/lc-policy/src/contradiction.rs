@@ -36,6 +36,7 @@ const RULES: &[Rule] = &[
     a_bound_is_in_range,
     consensus::commits_by_majority,
     consensus::fails_over,
+    read_leases_need_consensus,
     ack_counts_the_primary,
     ack_finds_enough_regions,
     ack_finds_enough_zones,
@@ -164,6 +165,12 @@ fn a_bound_is_in_range(policy: &Policy, _: &Topology) -> Option<Problem> {
     };
     *number = (*number).clamp(least, most);
     contradiction(dial, format!("must be from {least} to {most}"), instead)
+}
+
+fn read_leases_need_consensus(policy: &Policy, _: &Topology) -> Option<Problem> {
+    let reason = || "read leases are granted by the primary of a table with writers=consensus".to_owned();
+    let instead = || Policy { ack: Ack::Majority, ..policy.clone() };
+    (policy.ack == Ack::Leases && !policy.consensus).then(|| contradiction(Dial::Ack, reason(), instead()))?
 }
 
 fn ack_counts_the_primary(policy: &Policy, _: &Topology) -> Option<Problem> {

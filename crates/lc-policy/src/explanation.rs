@@ -3,7 +3,9 @@
 use lc_crdt::Merge;
 use serde::Serialize;
 
-use crate::{Failover, Home, Placement, Policy, REGIONS_FOR_FAILOVER, Read, Region, Topology, Writers, merge_text};
+use crate::{
+    Ack, Failover, Home, Placement, Policy, REGIONS_FOR_FAILOVER, Read, Region, Topology, Writers, merge_text,
+};
 
 mod exclusion;
 pub(crate) mod latencies;
@@ -234,6 +236,7 @@ fn failures_read(policy: &Policy, counts: &Counts) -> usize {
 
 fn write_waits(policy: &Policy, counts: &Counts) -> String {
     let acks = match counts.acks {
+        _ if policy.ack == Ack::Leases => "1 round trip to the farthest region".to_owned(),
         0 | 1 if policy.ack.zones() == 2 => "1 round trip within the region, to another zone".to_owned(),
         0 | 1 if policy.ack.zones() > 2 => {
             format!("1 round trip within the region, to {} other zones", policy.ack.zones() - 1)
@@ -261,6 +264,10 @@ fn read_waits(policy: &Policy, counts: &Counts) -> String {
             2 => "1 round trip to the nearest other region".to_owned(),
             answers => format!("1 round trip to the {} nearest other region", ordinal(answers - 1)),
         },
+        Read::Strong if policy.ack == Ack::Leases => {
+            "no other region, unless the key is being written; 1 round trip to the primary without a read lease"
+                .to_owned()
+        }
         Read::Strong => "1 round trip to the primary".to_owned(),
     }
 }

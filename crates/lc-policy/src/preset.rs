@@ -127,6 +127,16 @@ impl Preset {
             read: "strong",
         },
         Preset {
+            name: "global",
+            summary: "Every region reads the latest write locally, and a write waits for every reachable region",
+            known_for: "CockroachDB global tables, Megastore",
+            writers: "consensus",
+            ack: "leases",
+            merge: "typed",
+            placement: "everywhere",
+            read: "strong",
+        },
+        Preset {
             name: "synchronous",
             summary: "The home region executes writes, and every region stores a write before it is acknowledged",
             known_for: "synchronous standbys in every region",

@@ -108,8 +108,8 @@ pub trait Engine {
     /// Runs a read at one moment. `keys` are the keys that it looks at; empty: it may look at all keys.
     fn read(&mut self, keys: &[&[u8]], run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error>;
 
-    /// Runs a read that shows the latest write of its keys, because this node decides them; [`Error::NoHome`]: another one may by now. The reply waits for
-    /// the copies that a write is promised.
+    /// Runs a read that shows the latest write of its keys, on their primary or under a read lease; [`Error::NoHome`]: this node
+    /// has neither lease. The reply waits for `ack_requirement` if that asks for more copies than the keys' tables do.
     fn read_latest(
         &mut self,
         keys: &[&[u8]],
@@ -126,6 +126,13 @@ pub trait Engine {
         watched: &[(Bytes, WatchStamp)],
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
     ) -> Result<Option<Reply>, Error>;
+
+    /// Until this is called with `None`, reads list only keys of the pattern's table. Their replies need not wait for
+    /// uncommitted writes to other tables.
+    fn list_only(&mut self, pattern: Option<&[u8]>);
+
+    /// Publishes a message of the last write, once that write is committed. Returns the number of its receivers.
+    fn publish(&mut self, message: Message) -> usize;
 
     /// Starts watching a key.
     fn watch(&mut self, key: &[u8]) -> WatchStamp;

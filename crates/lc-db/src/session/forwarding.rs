@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::VersionVector;
-use lc_policy::{Ack, Primary};
+use lc_policy::{Ack, Primary, Read};
 
 use super::{Session, refs};
 use crate::arguments::Args;
@@ -31,6 +31,13 @@ impl Session {
         let tables = engine.tables();
         if keys.is_empty() || !needs_coordinator(&tables, keys) && primary_of(&tables, keys)? == Primary::Anybody {
             return Err(Error::caller(NO_LATEST));
+        }
+        if !self.routing.is_resumed() && keys.iter().all(|key| tables.of_key(key).policy.ack == Ack::Leases) {
+            match engine.read_latest(keys, None, run) {
+                // This node has no read lease.
+                Err(Error::NoHome(_)) => {}
+                outcome => return outcome,
+            }
         }
         let asked = || ForwardedWrite { is_transaction: true, ..forwarded(command, args) };
         let only = |reply: Reply| match reply {
@@ -131,8 +138,13 @@ impl Session {
         keys: &[&[u8]],
     ) -> Result<Option<Elsewhere>, Error> {
         let (tables, queue) = (engine.tables(), self.queue.as_deref().unwrap_or_default());
-        if !(tables.has_primaries() || self.routing.may_have_run())
-            || !queue.iter().any(|queued| queued.command.run.writes())
+        if !tables.has_primaries() && !self.routing.may_have_run() {
+            return Ok(None);
+        }
+        let writes = queue.iter().any(|queued| queued.command.run.writes());
+        if !writes
+            && !self.routing.may_have_run()
+            && (keys.is_empty() || self.dials(engine, keys)?.read != Read::Strong)
         {
             return Ok(None);
         }
@@ -140,14 +152,23 @@ impl Session {
         let decided: Vec<&[u8]> = watched.filter(|key| tables.primary(key) != Ok(Primary::Anybody)).collect();
         let keys = &[keys, &decided].concat();
         // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
-        let is_local = !goes_elsewhere(&tables, engine.node(), keys)?
-            && !self.routing.may_have_run()
-            && !matches!(engine.check_primary(keys), Err(Error::NoHome(_)));
+        let is_local = match writes {
+            _ if self.routing.may_have_run() => false,
+            true => {
+                !goes_elsewhere(&tables, engine.node(), keys)?
+                    && !matches!(engine.check_primary(keys), Err(Error::NoHome(_)))
+            }
+            false => has_latest(engine, keys)?,
+        };
         if is_local {
             return Ok(None);
         }
         // Keys that every region decides are watched here; the deciding node may not have heard of their changes yet.
         if !self.routing.may_have_run() && !engine.is_unchanged(&self.watched) {
+            if !decided.is_empty() {
+                // The reply waits until the change is committed.
+                engine.read(&decided, &mut |_| Ok(Reply::Nil))?;
+            }
             return Ok(Some(Elsewhere::Changed));
         }
         let state = |key: &&[u8]| self.watched_states.iter().find(|(watched, _)| watched == key).cloned();
@@ -179,6 +200,17 @@ impl Session {
             _ => Reply::OK,
         });
         Reply::Array(all.collect())
+    }
+}
+
+/// Whether this node can serve a strong read of these keys now.
+fn has_latest(engine: &mut dyn Engine, keys: &[&[u8]]) -> Result<bool, Error> {
+    if primary_of(&engine.tables(), keys) == Ok(Primary::Anybody) {
+        return Err(Error::caller(NO_LATEST));
+    }
+    match engine.read_latest(keys, None, &mut |_| Ok(Reply::Nil)) {
+        Err(Error::NoHome(_)) => Ok(false),
+        outcome => outcome.map(|_| true),
     }
 }
 

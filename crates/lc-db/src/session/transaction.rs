@@ -8,6 +8,7 @@ use super::forwarding::Elsewhere;
 use super::{Session, bounded, counted, publish_all, refs};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group, Run};
+use crate::commands::pubsub::publish::message;
 use crate::consistency::{AckRequirement, Dials};
 use crate::databases::unnamed;
 use crate::forwarded_write::again_for;
@@ -226,7 +227,8 @@ impl Session {
     }
 
     /// Checks the conditions of a transaction. It is a single write: the strictest `ack` of its tables applies, and the
-    /// entries that its session has seen must be applied here. Its reads use the local records.
+    /// entries that its session has seen must be applied here. A transaction that only reads has the `read` level of
+    /// its tables, except that it is never a quorum read.
     pub(super) fn prepare_exec(&mut self, engine: &mut dyn Engine) -> Result<Prepared, Error> {
         let queue = self.queue.as_deref().unwrap_or_default();
         let mut keys = Vec::new();
@@ -253,7 +255,15 @@ impl Session {
             return Ok(Prepared::Done(reply));
         }
         let ack_requirement = dials.ack_requirement(engine.region(), engine.zone_count())?;
-        let requirement = dials.require(&self.required, &keys, true)?;
+        let mut requirement = dials.require(&self.required, &keys, true)?;
+        let only_reads = self.queue.iter().flatten().all(|queued| !queued.command.run.writes());
+        if let lc_policy::Read::Bounded(ms) = dials.read
+            && only_reads
+            && !keys.is_empty()
+        {
+            requirement.fresh_ms = Some(ms);
+            requirement.keys = keys.iter().map(|key| Bytes::copy_from_slice(key)).collect();
+        }
         if !requirement.is_empty() {
             self.ask(requirement, engine)?;
         }
@@ -281,7 +291,7 @@ impl Session {
             messages = txn.take_messages();
             Ok(reply)
         })?;
-        publish_all(engine.host(), messages);
+        publish_all(engine, messages);
         Ok(reply.unwrap_or(Reply::NilArray))
     }
 
@@ -307,8 +317,12 @@ impl Session {
         if outcome.is_none() {
             return Ok(Reply::NilArray);
         }
-        publish_all(engine.host(), messages);
+        publish_all(engine, messages);
         let answered = queue.iter().zip(replies).map(|(queued, reply)| match (reply, queued.command.run) {
+            (None, _) if matches!(queued.command.name, "publish" | "spublish") => {
+                let message = message(queued.command.name == "spublish", &refs(&queued.args), self.database);
+                Reply::count(engine.publish(message))
+            }
             (None, Run::Session(run)) => run(self, engine.host(), &refs(&queued.args)).into(),
             // UNWATCH is the only queued command of this kind, and EXEC has already ended all watches.
             (None, Run::Transaction(_)) => Reply::OK,

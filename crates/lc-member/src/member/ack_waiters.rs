@@ -11,6 +11,7 @@ use lc_policy::{Copies, DiscardedRange, Tables};
 use lc_repl::{Input, PeerView, Time};
 
 use super::Member;
+use super::commit::Dependency;
 use super::reads::requests::{Delivered, Settled, Ticket};
 
 /// Writes that wait, grouped by the copies they need, and in each group in the order in which they were decided.
@@ -26,6 +27,8 @@ pub(super) struct AckWaiter {
     pub(super) ticket: Ticket,
     pub(super) dot: Dot,
     ack_requirement: AckRequirement,
+    /// The reply waits for this too, once the write has its copies.
+    dependency: Dependency,
     since: Time,
     deadline: Time,
 }
@@ -41,10 +44,20 @@ impl Member {
     /// Makes the write decided last wait for copies in several regions or zones. Its ticket settles once they have reported that they have the write durably, or with an error
     /// when the time is up. The write itself stays, whatever becomes of the ticket.
     pub fn hold(&mut self, now: Time, dot: Dot, ack_requirement: AckRequirement) -> Ticket {
+        self.hold_then(now, (dot, ack_requirement), Dependency::default())
+    }
+
+    /// Like [`Member::hold`], but the ticket settles only when a dependency is committed as well.
+    pub(super) fn hold_then(
+        &mut self,
+        now: Time,
+        (dot, ack_requirement): (Dot, AckRequirement),
+        dependency: Dependency,
+    ) -> Ticket {
         let ticket = self.exchange.requests.ticket();
         let deadline = now + Time::from_millis(ack_requirement.timeout_ms);
         let need = (ack_requirement.copies, ack_requirement.among.clone());
-        let hold = AckWaiter { ticket, dot, ack_requirement, since: now, deadline };
+        let hold = AckWaiter { ticket, dot, ack_requirement, dependency, since: now, deadline };
         self.exchange.ack_waiters.by_need.entry(need).or_default().push(hold);
         self.replicate(now, Input::Hurry { seq: dot.seq }, &mut Vec::new());
         ticket
@@ -66,7 +79,7 @@ impl Member {
                 let waited = now.saturating_sub(hold.since);
                 let copies = self.copy_count(*need, &regions);
                 let delivered = Delivered { regions, copies, waited, ..Delivered::default() };
-                self.exchange.requests.settle(hold.ticket, Settled::Held(delivered));
+                self.acknowledge(now, hold.ticket, hold.dependency, delivered);
             }
         }
         by_need.retain(|_, holds| !holds.is_empty());

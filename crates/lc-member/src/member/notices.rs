@@ -75,7 +75,19 @@ impl Member {
             return;
         }
         let after = After { records: &self.records, ended, all_ended: notifier.removes_ended };
-        for message in notifier.notices.of_entry(entry, &after) {
+        let messages = notifier.notices.of_entry(entry, &after);
+        self.notify_after(self.dependency_on_entry(entry), messages);
+    }
+
+    /// Counts messages for which there was no room.
+    pub(super) fn count_dropped(&mut self, messages: usize) {
+        self.exchange.notifier.dropped += messages as u64;
+    }
+
+    /// Hands notifications to [`Member::take_notices`].
+    pub(super) fn notify(&mut self, messages: Vec<Message>) {
+        let notifier = &mut self.exchange.notifier;
+        for message in messages {
             if notifier.bytes > NOTICES_BYTES_MAX {
                 notifier.dropped += 1;
                 continue;

@@ -90,6 +90,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         exchange: exchange(recently, settings.table.hash_seed),
         state_transfer,
         failover,
+        commits: super::commit::Commits::of_process(settings.table.hash_seed),
         upkeep: super::Upkeep { rollback, ..upkeep(super::Retention::new(stored), disk_repair) },
         settings,
     };
@@ -118,6 +119,7 @@ fn begin(member: &mut Member, damage: &[lc_journal::Damage], held: &Held) {
     member.report_placement();
     member.tell_regions();
     member.update_lease_peers();
+    member.update_guards(&member.tables.clone());
     member.exchange.answered.resume(&member.write_path.journal, member.me, member.write_path.last_seq);
     member.skip_discarded_seqs();
     member.roll_back_discarded();

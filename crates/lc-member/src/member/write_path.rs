@@ -48,7 +48,12 @@ impl Member {
         match self.decide(wall_ms, seed, run) {
             Ok((reply, Some(end))) => (Ok(reply), Some(end)),
             Ok((reply, None)) => (Ok(reply), seen),
-            Err(error) => (Err(error), None),
+            // An error such as WRONGTYPE says something about the rows too.
+            Err(error) => {
+                let outcome = Err(error);
+                let seen = seen.filter(|_| crate::Dependency::applies_to(&outcome));
+                (outcome, seen)
+            }
         }
     }
 
@@ -60,6 +65,7 @@ impl Member {
         watched: &[(Bytes, WatchStamp)],
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
     ) -> (Result<Option<Reply>, lc_db::Error>, Option<Position>) {
+        watched.iter().for_each(|(key, _)| self.records.note_touched(|touched, tables| touched.key(tables, key)));
         if !self.is_unchanged(wall_ms, watched) {
             return (Ok(None), self.write_path.unsynced.wait_for(&[]));
         }
@@ -206,6 +212,7 @@ impl Member {
                 self.exchange.recently.changed(*key, entry.dot);
             }
         }
+        self.note_uncommitted(entry);
         self.call_waiters();
         self.note_conflicts();
         self.note_notices(entry, &[]);
@@ -263,6 +270,9 @@ impl Member {
                 self.report_placement();
                 self.replicate(now, Input::Durable { durable: vector }, out);
                 self.release_answers(durable, out);
+                if !self.commits.is_idle() {
+                    self.advance_all(now, out);
+                }
                 self.advance_transactions(now, out);
                 Ok(durable)
             }

@@ -38,6 +38,8 @@ pub struct Cluster {
     pub cut_off: Option<usize>,
     /// Another such member.
     pub lost: Option<usize>,
+    /// More such members.
+    pub isolated: Vec<usize>,
     /// Two members between which nothing gets through.
     pub partition: Option<(usize, usize)>,
     /// While set, forwarded writes go into it instead of on the wire, with their sender and receiver.
@@ -70,6 +72,7 @@ impl Cluster {
             tells_time: true,
             cut_off: None,
             lost: None,
+            isolated: Vec::new(),
             partition: None,
             intercepted: None,
             blocked: BTreeMap::new(),
@@ -294,6 +297,7 @@ impl Cluster {
             let to = usize::from(to.0) - 1;
             let is_silent = |index: usize| index == from || index == to;
             let is_partitioned = self.partition.is_some_and(|(one, other)| is_silent(one) && is_silent(other));
+            let is_partitioned = is_partitioned || self.isolated.iter().copied().any(is_silent);
             if let Some(intercepted) = &mut self.intercepted
                 && matches!(wire::decode(frame.clone()), Ok(Frame::Ask { .. }))
             {

@@ -54,6 +54,9 @@ fn by_ack(ack: Ack) -> String {
             format!("acknowledgements while fewer than {count} of the table's regions are reachable")
         }
         Ack::Majority => "acknowledgements while no majority of the table's regions is reachable".to_owned(),
+        Ack::Leases => {
+            "acknowledgements without a majority, and for about a second after a node becomes unreachable".to_owned()
+        }
         Ack::All => "acknowledgements while any of the table's regions is unreachable".to_owned(),
     }
 }

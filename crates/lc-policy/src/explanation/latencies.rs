@@ -1,7 +1,7 @@
 //! How long a write and a read wait for other regions, by light and as measured. Only for regions that hold the table:
 //! in any other one clients are refused, which takes no time.
 
-use crate::{Home, Policy, Read, Region, Topology, Writers};
+use crate::{Ack, Home, Policy, Read, Region, Topology, Writers};
 
 /// A round trip between two regions, ms; `None`: unknown.
 type RoundTrip<'a> = &'a dyn Fn(&Region, &Region) -> Option<f64>;
@@ -37,7 +37,9 @@ pub(crate) fn measured_to_all(policy: &Policy, topology: &Topology, region: &Reg
 }
 
 fn write_ms(policy: &Policy, topology: &Topology, region: &Region, round_trip: RoundTrip<'_>) -> Option<f64> {
-    let acks = policy.ack.needed(policy.region_count(topology));
+    // While all regions are up, all of them hold read leases.
+    let ack = if policy.ack == Ack::Leases { Ack::All } else { policy.ack };
+    let acks = ack.needed(policy.region_count(topology));
     match &policy.writers {
         Writers::Any => nearest_others(policy, topology, region, acks, round_trip),
         Writers::Home(Home::Region(name)) => {
@@ -55,6 +57,7 @@ fn read_ms(policy: &Policy, topology: &Topology, region: &Region, round_trip: Ro
         Read::Eventual | Read::Causal | Read::Session => Some(0.0),
         Read::Bounded(ms) => bounded_ms(policy, topology, region, ms, round_trip),
         Read::Quorum(_) => nearest_others(policy, topology, region, policy.read.answers(), round_trip),
+        Read::Strong if policy.ack == Ack::Leases => Some(0.0),
         Read::Strong => match &policy.writers {
             Writers::Home(Home::Region(name)) if *name == region.name => Some(0.0),
             Writers::Home(Home::Region(name)) => round_trip(region, topology.region(name)?),

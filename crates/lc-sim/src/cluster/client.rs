@@ -77,7 +77,9 @@ impl Engine for Client<'_> {
     }
 
     fn read(&mut self, keys: &[&[u8]], run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
-        self.request.read(self.member, (self.wall_ms, self.seed), keys, run)
+        let outcome = self.request.read(self.member, (self.wall_ms, self.seed), keys, run);
+        self.request.hold_read(self.member, self.now);
+        outcome
     }
 
     fn read_latest(
@@ -87,7 +89,18 @@ impl Engine for Client<'_> {
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
         let moment = (self.wall_ms, self.seed);
-        self.request.read_latest(self.member, self.now, moment, (keys, ack_requirement), run)
+        let outcome = self.request.read_latest(self.member, self.now, moment, (keys, ack_requirement), run);
+        self.request.hold_read(self.member, self.now);
+        outcome
+    }
+
+    fn list_only(&mut self, pattern: Option<&[u8]>) {
+        self.request.list_only(pattern);
+    }
+
+    /// Simulated clients do not subscribe.
+    fn publish(&mut self, _message: lc_db::Message) -> usize {
+        0
     }
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {

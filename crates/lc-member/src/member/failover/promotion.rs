@@ -169,6 +169,7 @@ impl Member {
     pub(crate) fn extend_timeouts(&mut self) {
         let Some(delays) = self.failover.leases.take_delays() else { return };
         self.exchange.ack_waiters.delay(delays.own);
+        self.commits.delay(delays.own);
         self.exchange.requests.delay(&delays);
         self.exchange.forwarding.delay(&delays);
     }

@@ -136,7 +136,7 @@ impl Member {
         // A sender of an earlier release cannot confirm, so only its link shows whether it is still connected.
         let can_confirm = request.target.is_some();
         let is_silent = !can_confirm && !self.has_live_link(now, sender);
-        let nil = Executed::without_write(Reply::NilArray);
+        let mut nil = Executed::without_write(Reply::NilArray);
         if is_silent || matches!(command.state, State::Offered(_) | State::Cancelled) {
             return Ok(Some(nil));
         }
@@ -154,6 +154,8 @@ impl Member {
             }
         }
         if now >= command.until {
+            // The keys may be empty only because of an uncommitted pop.
+            nil.ticket = self.wait_for_commit(now, self.dependency_on(&keys));
             return Ok(Some(nil));
         }
         let (_, has_news) = self.join_wait_queue(now, Some(command.ticket), &keys, takes);

@@ -31,7 +31,7 @@ pub(super) struct Primary {
     unanswered: Vec<(Origin, Executed)>,
     pub(super) blocked: Blocked,
     pub(super) large_replies: LargeReplies,
-    /// Messages that forwarded scripts have published.
+    /// Messages that the current forwarded script has published.
     messages: Vec<Message>,
     /// Nodes to which `process` has been sent.
     pub(super) introduced: BTreeSet<NodeId>,
@@ -71,7 +71,7 @@ pub(super) struct Executed {
     pub reply: Reply,
     entry: VersionVector,
     wait: Option<Position>,
-    ticket: Option<Ticket>,
+    pub ticket: Option<Ticket>,
     held_by: u16,
 }
 
@@ -359,27 +359,35 @@ impl Member {
             Ok(ack_requirement) => ack_requirement,
             Err(error) => return Ok(Executed::without_write(Reply::Error(error))),
         };
-        // A transaction that the previous primary executed has changed the watched keys itself.
-        if again.is_none_or(|again| again.reply.is_none())
-            && let Some(reply) = self.check_watched(wall_ms, request)
-        {
-            return Ok(Executed::without_write(reply));
-        }
-        if write.is_read() {
-            self.check_latest(&keys)?;
-        }
         let before = self.last_dot();
-        let (reply, wait) = self.run_forwarded((now, wall_ms), origin, request, again)?;
-        let dot = self.last_dot();
+        let (outcome, touched) = self.observe(|member| {
+            // A transaction that the previous primary executed has changed the watched keys itself.
+            if again.is_none_or(|again| again.reply.is_none())
+                && let Some(reply) = member.check_watched(wall_ms, request)
+            {
+                return Ok((reply, member.write_path.unsynced.wait_for(&keys)));
+            }
+            if write.is_read() {
+                member.check_latest(&keys)?;
+            }
+            member.run_forwarded((now, wall_ms), origin, request, again)
+        });
+        let ((reply, wait), dot) = (outcome?, self.last_dot());
+        // A lock is granted only when it is committed, and so are all earlier writes to its keys.
+        let dependency =
+            if write.lock.is_some() { self.dependency_on_tables(&keys) } else { self.dependency_of(&touched) };
+        let messages = std::mem::take(&mut self.exchange.forwarding.primary.messages);
+        self.publish_after(&dependency, messages);
+        // A request may ask for more copies of the data that it reads, or of the write that it repeats, than the table does.
+        let shows_earlier = write.is_repeatable() || again.is_some();
+        let ack_requirement =
+            ack_requirement.filter(|ack| dot != before || shows_earlier && self.lacks_copies(&keys, ack));
+        let ticket = self.hold_reply(now, (dependency, before), ack_requirement);
         if dot == before {
-            // Neither a read nor the reply to a repeated request may show data that a failover could discard.
-            let shows_earlier = write.is_repeatable() || again.is_some();
-            let ack_requirement =
-                ack_requirement.filter(|ack_requirement| shows_earlier && !self.has_copies(ack_requirement));
-            let ticket = ack_requirement.map(|ack_requirement| self.hold(now, dot, ack_requirement));
-            return Ok(Executed { wait, ticket, ..Executed::without_write(reply) });
+            // The connection's next read must not be older than the rows behind this reply.
+            let entry = if write.is_read() { VersionVector::new() } else { self.last_writes_of(&touched) };
+            return Ok(Executed { entry, wait, ticket, ..Executed::without_write(reply) });
         }
-        let ticket = ack_requirement.map(|ack_requirement| self.hold(now, dot, ack_requirement));
         Ok(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 })
     }
 
@@ -436,11 +444,6 @@ impl Member {
             Err(error @ Error::Rows(_)) if self.awaits_records() => Err(error),
             Err(error) => Ok((Reply::Error(error), wait)),
         }
-    }
-
-    /// Takes the messages that forwarded writes have published since the last call.
-    pub fn take_messages(&mut self) -> Vec<Message> {
-        std::mem::take(&mut self.exchange.forwarding.primary.messages)
     }
 
     /// Collects the executed writes that enough nodes have acknowledged, or whose acknowledgements have timed out.

@@ -80,7 +80,7 @@ impl Member {
     }
 
     /// Whether this node has the current record of a key whose primary it is.
-    fn is_ready(&self, key: &[u8]) -> bool {
+    pub(crate) fn is_ready(&self, key: &[u8]) -> bool {
         self.has_floor(key) && self.has_rolled_back() && !self.awaits_record(key)
     }
 

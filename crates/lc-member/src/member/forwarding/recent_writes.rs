@@ -34,6 +34,14 @@ impl RecentWrites {
         }
     }
 
+    /// Raises a vector so that it covers the last write of a key.
+    pub(crate) fn add_last_write(&self, key: u64, vector: &mut VersionVector) {
+        match self.last.get(&key) {
+            Some(dot) => vector.raise(dot.replica, dot.seq),
+            None => vector.merge(&self.forgotten),
+        }
+    }
+
     /// Whether a key may have been written after a reader with the vector `seen` read it.
     pub(crate) fn is_changed(&self, key: u64, seen: &VersionVector) -> bool {
         match self.last.get(&key) {

@@ -1,4 +1,4 @@
-//! Requests from other regions. An answer is sent once everything that it shows is durable here.
+//! Requests from other regions. An answer is sent once everything that it shows is durable here, and committed.
 
 use std::collections::VecDeque;
 
@@ -10,14 +10,16 @@ use lc_journal::Position;
 use lc_repl::Time;
 
 use super::requests::ROWS_BYTES_MAX;
-use crate::Label;
 use crate::member::{Member, Outgoing, UnheldTable};
 use crate::wire::{self, Answer, Ask};
+use crate::{CommitState, Dependency, Label};
 
 /// Answers that show writes which are not durable yet, and requests that need writes which are not applied yet; oldest first.
 #[derive(Default)]
 pub(crate) struct Answers {
     waiting: VecDeque<Waiting>,
+    /// Answers that show uncommitted writes.
+    uncommitted: Vec<(Dependency, Waiting)>,
     bytes: usize,
     deferred: VecDeque<Deferred>,
 }
@@ -59,6 +61,7 @@ impl Answers {
     pub(crate) fn placements_changed(&mut self) {
         self.bytes = 0;
         self.deferred.extend(self.waiting.drain(..).filter_map(|waiting| waiting.question));
+        self.deferred.extend(self.uncommitted.drain(..).filter_map(|(_, waiting)| waiting.question));
     }
 }
 
@@ -88,6 +91,7 @@ impl Member {
 
     /// Answers deferred requests whose writes have been applied meanwhile, or that have waited too long.
     pub(crate) fn answer_deferred(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        self.release_committed_answers(now, out);
         for deferred in std::mem::take(&mut self.exchange.answers.deferred) {
             let waited = now.saturating_sub(deferred.since);
             if waited < DEFERRED_FOR && !self.can_judge(&deferred.ask) {
@@ -99,6 +103,25 @@ impl Member {
         }
     }
 
+    /// Passes on the answers whose writes are committed. The peer turns to another region if an answer is dropped.
+    fn release_committed_answers(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        for (dependency, waiting) in std::mem::take(&mut self.exchange.answers.uncommitted) {
+            let is_late = waiting.question.as_ref().is_none_or(|question| now >= question.since + UNCOMMITTED_FOR);
+            let (state, durable) = (self.state_of(&dependency), self.durable());
+            let answers = &mut self.exchange.answers;
+            if state == CommitState::Pending && !is_late {
+                answers.uncommitted.push((dependency, waiting));
+                continue;
+            }
+            answers.bytes -= waiting.answer.frame.len();
+            match state {
+                CommitState::Committed if waiting.position <= durable => out.push(waiting.answer),
+                CommitState::Committed => answers.wait(waiting),
+                CommitState::Pending | CommitState::Discarded => {}
+            }
+        }
+    }
+
     fn answer(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
         // The entry that made this member fail may be the one that the request waited for.
         let reads_rows = !matches!(ask, Ask::Unheld { .. });
@@ -107,7 +130,9 @@ impl Member {
             .err()
             .filter(|_| reads_rows)
             .map(|error| (Answer::Refused { why: error.to_string() }, None));
-        let (answer, wait) = refusal.unwrap_or_else(|| self.answered(now, wall_ms, to, ask));
+        let ((answer, wait), touched) =
+            self.observe(|member| refusal.unwrap_or_else(|| member.answered(now, wall_ms, to, ask)));
+        let dependency = self.dependency_of(&touched);
         let frame = wire::encode_answer(id, &answer);
         let label = match &answer {
             Answer::Refused { .. } => Label::Metadata,
@@ -115,12 +140,19 @@ impl Member {
             _ => ask.label(),
         };
         let answer = Outgoing { to, frame, label };
-        match wait {
-            None => out.push(answer),
-            Some(position) => {
-                let question = Some(Deferred { to, id, ask: ask.clone(), since: now, since_wall_ms: wall_ms });
-                self.exchange.answers.wait(Waiting { position, answer, question });
-            }
+        if wait.is_none() && dependency.is_empty() {
+            return out.push(answer);
+        }
+        let question = Some(Deferred { to, id, ask: ask.clone(), since: now, since_wall_ms: wall_ms });
+        let (answers, waiting) =
+            (&mut self.exchange.answers, Waiting { position: wait.unwrap_or_default(), answer, question });
+        if dependency.is_empty() {
+            answers.wait(waiting);
+        } else if answers.uncommitted.len() < DEFERRED_MAX
+            && answers.bytes + waiting.answer.frame.len() <= WAITING_BYTES_MAX
+        {
+            answers.bytes += waiting.answer.frame.len();
+            answers.uncommitted.push((dependency, waiting));
         }
     }
 
@@ -243,5 +275,7 @@ impl Member {
 const DEFERRED_MAX: usize = 1024;
 /// How long a request is deferred. After that, the peer has turned to another region.
 const DEFERRED_FOR: Time = Time::from_millis(200);
-/// Bytes of answers that wait for the disk; further answers are dropped.
+/// How long an answer waits for a commit.
+const UNCOMMITTED_FOR: Time = Time::from_secs(2);
+/// Bytes of answers that wait for the disk or a commit; further answers are dropped.
 const WAITING_BYTES_MAX: usize = 32 << 20;

@@ -198,6 +198,7 @@ impl Member {
     /// Advances every pending request after a message or a tick.
     pub(crate) fn advance_all(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.extend_timeouts();
+        self.advance_commits(now, out);
         self.answer_deferred(now, out);
         self.collect_acknowledgements(out);
         self.advance_writes(now, out);

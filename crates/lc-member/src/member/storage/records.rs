@@ -15,6 +15,7 @@ use lc_store::{RowTable, Store};
 
 use super::missing::Missing;
 use super::scrub_pass::ScrubPass;
+use crate::member::commit::touched::Touched;
 use crate::member::failover::heartbeats::Progress;
 use crate::shares::Shares;
 use crate::unsynced::key_hash;
@@ -109,6 +110,8 @@ pub(crate) struct Records {
     /// The lists from which the current entry removes elements that were already gone; `None` except while another
     /// node's entry is applied.
     pub popped_twice: Option<Vec<Bytes>>,
+    /// The keys that the current command has read; `None` unless [`crate::Member::observe`] is running.
+    pub observed: Option<parking_lot::Mutex<Touched>>,
     /// Valid only while changes can be undone. It is kept afterwards, so that the next write can reuse its memory.
     undo: Undo,
     undoable: bool,
@@ -196,6 +199,7 @@ impl Records {
             scrub_pass: None,
             lost: Vec::new(),
             popped_twice: None,
+            observed: None,
             undo: Undo::default(),
             undoable: false,
             listens: false,
@@ -257,6 +261,13 @@ impl Records {
         self.scrub_pass = None;
     }
 
+    /// Records a read of the observed command, if there is one.
+    pub(crate) fn note_touched(&self, note: impl FnOnce(&mut Touched, &Tables)) {
+        if let Some(touched) = &self.observed {
+            note(&mut touched.lock(), &self.tables);
+        }
+    }
+
     fn why_missing(&self) -> &'static str {
         match (self.rolled_back, self.alone) {
             (true, _) => GIVEN_BACK,
@@ -279,6 +290,7 @@ impl Records {
         down: bool,
         visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
     ) -> Result<(), RowError> {
+        self.note_touched(|touched, _| touched.scan(from));
         let rows = self.table.visit(from, to, down, &mut |row, value| {
             self.progress.note();
             visit(row, value)
@@ -485,6 +497,7 @@ impl Records {
 impl Rows for Records {
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
         self.progress.note();
+        self.note_touched(|touched, tables| touched.row(tables, row));
         self.guard(row)?;
         self.table.get(row).map_err(|error| unread(error, self.why_missing()))
     }
@@ -511,6 +524,7 @@ impl Rows for Records {
     }
 
     fn key_count(&self) -> Option<u64> {
+        self.note_touched(|touched, _| touched.is_all = true);
         Some(self.living_keys())
     }
 

@@ -42,7 +42,8 @@ impl Member {
     pub(super) fn defer(&mut self, now: Time, route: Route, id: u64, request: &WriteRequest) -> bool {
         let deferred = &self.exchange.forwarding.deferred;
         let follows = request.after.is_some() && !deferred.is_empty();
-        if deferred.is_resuming || !(follows || self.is_early(request)) {
+        // The client of a blocking pop may be gone after the wait, and its element would be lost.
+        if deferred.is_resuming || !(follows || self.is_early(request)) || request.write.takes() {
             return false;
         }
         let bytes = super::sender::request_bytes(&request.write) + size_of::<Waiting>();
@@ -77,7 +78,7 @@ impl Member {
         if !is_behind && self.tables.homes().moving.is_empty() {
             return false;
         }
-        let keys = request.write.keys();
+        let keys = request.write.routing_keys();
         match primary_of(&self.tables, &keys) {
             Ok(Primary::Node(node, _)) if node == self.settings.node => {
                 !keys.iter().all(|key| self.has_previous_writes(key))

@@ -45,7 +45,8 @@ struct Write {
     is_noted: bool,
     /// Whether an earlier primary may have executed the write.
     is_after_failover: bool,
-    not_before: Time,
+    /// The node that refused the last attempt, and when it may get the next one.
+    refused: Option<(NodeId, Time)>,
     attempts: u32,
     /// The connection's previous write, until that write has ended. If it is set but no longer in `writes`, its outcome
     /// is unknown or its connection executes it locally, and no primary may execute this write.
@@ -77,6 +78,10 @@ impl Write {
     /// Whether some primary may have executed it.
     fn is_in_doubt(&self) -> bool {
         self.sent.is_some() || self.is_after_failover
+    }
+
+    fn may_go_to(&self, node: NodeId, now: Time) -> bool {
+        self.refused.is_none_or(|(by, until)| by != node || now >= until)
     }
 
     fn delivered(&self, now: Time) -> Delivered {
@@ -157,7 +162,7 @@ impl Member {
             first_sent: now,
             is_noted: false,
             is_after_failover: false,
-            not_before: now,
+            refused: None,
             attempts: 0,
             after,
             next: None,
@@ -284,7 +289,7 @@ impl Member {
             // The connection forwards it again when its turn comes.
             (_, None) if is_detached && !write.is_after_failover => Step::Settle(Settled::Here(write.delivered(now))),
             (Executor::There(..), None) if is_detached => Step::Settle(Settled::Failed(primary_failed())),
-            (Executor::There(node, _), None) if now >= write.not_before && is_next_at(node) => Step::Send(node),
+            (Executor::There(node, _), None) if write.may_go_to(node, now) && is_next_at(node) => Step::Send(node),
             (Executor::There(node, _), Some(sent)) if node != sent.to && is_replaced(&sent) => {
                 match write.write.is_repeatable() || self.tables.level() >= Level::ANSWERS {
                     true if is_next_at(node) => Step::Send(node),
@@ -414,9 +419,9 @@ impl Member {
         if let ForwardOutcome::NotHere { attempt, .. } = outcome {
             // While the refusal was on its way, a later attempt may have been executed.
             if attempt == write.attempts {
-                // After a move, the new primary gets the write at once.
-                let has_moved = matches!(primary_of(&self.tables, &write.write.keys()), Ok(lc_policy::Primary::Node(node, _)) if node != from);
-                (write.sent, write.not_before) = (None, if has_moved { now } else { now + PAUSE_AFTER_REFUSAL });
+                let is_behind = self.exchange.forwarding.routes.target(from, 0).version > self.tables.version;
+                let pause = if is_behind { CATALOGUE_ARRIVES_WITHIN } else { PAUSE_AFTER_REFUSAL };
+                (write.sent, write.refused) = (None, Some((from, now + pause)));
             }
             return;
         }
@@ -460,4 +465,6 @@ const RETRY_MARGIN: Time = Time::from_millis(200);
 /// How long an automatic failover takes. Writes wait that much longer.
 pub(super) const FAILOVER_TIME: Time = Time::from_secs(3);
 const PAUSE_AFTER_REFUSAL: Time = Time::from_millis(20);
+/// A node that refuses with a newer catalogue may have moved the table, and another attempt there would waste a round trip.
+const CATALOGUE_ARRIVES_WITHIN: Time = Time::from_millis(100);
 const PASS_INTERVAL: Time = Time::from_millis(10);

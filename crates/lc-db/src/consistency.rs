@@ -270,12 +270,6 @@ impl Dials {
     }
 }
 
-/// The acknowledgements that a write to a table needs from other regions; `None` if it needs none, or there is no such table.
-pub fn table_ack(tables: &Tables, table: &str, here: &str) -> Option<AckRequirement> {
-    let dials = Dials::of_policy(&tables.named(table)?.policy, tables.homes().nodes.len());
-    dials.ack_requirement(here, usize::MAX).ok().flatten()
-}
-
 /// Refuses keys of tables that `region` does not hold.
 pub fn held_here(tables: &Tables, region: &str, keys: &[&[u8]]) -> Result<(), Error> {
     match keys.iter().find(|key| !tables.may_hold(region, key)) {

@@ -45,9 +45,7 @@ pub use command_spec::{Arity, Command, Group, KeySpec, Run};
 pub use commands::transactions::conditional::{Comparison, Conditional, Test};
 pub use commands::{COMMANDS, find};
 pub use compatibility::compatibility_page;
-pub use consistency::{
-    AckRequirement, Among, ConsistencyOverride, ReadRequirement, Work, held_here, is_among, table_ack,
-};
+pub use consistency::{AckRequirement, Among, ConsistencyOverride, ReadRequirement, Work, held_here, is_among};
 pub use context::Context;
 pub use coordination::{Anchor, anchors, needs_coordinator, supports_locks};
 pub use credential::Credential;

@@ -40,7 +40,7 @@ use routes::{Route, Routes};
 use sender::Sender;
 use terms::Terms;
 pub use transactions::TransactionCounters;
-use transactions::Transactions;
+use transactions::{Outcome, Transactions};
 
 /// Both sides of write forwarding.
 #[derive(Default)]
@@ -177,10 +177,11 @@ impl Member {
             Message::Received { asker, id } => forwarding.primary.large_replies.release((from.node, asker, id)),
             Message::Released { version, last } => self.on_released(from.node, version, last),
             Message::LockQuery { process, number, anchor } => {
-                self.on_lock_query(now, from.node, (process, number), &anchor, out);
+                self.on_lock_query(from.node, (process, number), &anchor);
             }
-            Message::LockRelease { process, number, covers, failover_version } => {
-                self.on_lock_release(AttemptId { node: from.node, process, number }, covers, failover_version);
+            Message::LockRelease { process, number, covers, failover_version, is_pending } => {
+                let outcome = Outcome { covers, failover_version, is_pending };
+                self.on_lock_release(AttemptId { node: from.node, process, number }, outcome);
             }
             // A frame is relayed once at most.
             Message::Relay { .. } => {}

@@ -286,7 +286,8 @@ impl Member {
     /// The vector that a write should have claimed instead of `deps`, given the ops that it produced; `None` if `deps`
     /// was right. With another claim the write may touch other keys, so the last of a few attempts claims the least.
     pub(super) fn other_claim(&self, deps: &VersionVector, ops: &[Op], attempt: usize) -> Option<VersionVector> {
-        let keys: Option<Vec<Bytes>> = ops.iter().map(|op| op.key().cloned()).collect();
+        let changes = ops.iter().filter(|op| !matches!(op, Op::Anchor { .. }));
+        let keys: Option<Vec<Bytes>> = changes.map(|op| op.key().cloned()).collect();
         let claim = match keys {
             Some(keys) if attempt + 1 < ATTEMPTS => self.claimed(Some(&keys)),
             _ => self.claimed(None),

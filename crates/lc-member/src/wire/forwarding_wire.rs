@@ -76,6 +76,8 @@ pub enum Forwarding {
         covers: VersionVector,
         /// The catalogue version of the last failover, which the receiver must know of before it unlocks.
         failover_version: u64,
+        /// True if the attempt's entry may not be committed yet. The receiver unlocks once it knows that it is.
+        is_pending: bool,
     },
     /// A frame that travels through a third node. It has the same form on both links.
     Relay {
@@ -111,12 +113,12 @@ pub(super) fn of(message: &Forwarding) -> ForwardingMessage {
         Forwarding::LockQuery { process, number, anchor } => {
             ForwardingMessage { process: *process, id: *number, frame: anchor.clone().into(), ..of_kind(LOCK_QUERY) }
         }
-        Forwarding::LockRelease { process, number, covers, failover_version } => ForwardingMessage {
+        Forwarding::LockRelease { process, number, covers, failover_version, is_pending } => ForwardingMessage {
             process: *process,
             id: *number,
             number: *failover_version,
             frame: super::encoded(|out| covers.encode(out)),
-            ..of_kind(LOCK_RELEASE)
+            ..of_kind(if *is_pending { LOCK_RELEASE_PENDING } else { LOCK_RELEASE })
         },
         Forwarding::Relay { from, to, keys, frame } => ForwardingMessage {
             from: from.0.into(),
@@ -145,9 +147,15 @@ pub(super) fn decoded(message: ForwardingMessage) -> Result<Forwarding, Malforme
         LOCK_QUERY => {
             Forwarding::LockQuery { process, number: id, anchor: String::from_utf8_lossy(&frame).into_owned() }
         }
-        LOCK_RELEASE => {
+        LOCK_RELEASE | LOCK_RELEASE_PENDING => {
             let covers = VersionVector::decode(&mut Reader::new(frame))?;
-            Forwarding::LockRelease { process, number: id, covers, failover_version: number }
+            Forwarding::LockRelease {
+                process,
+                number: id,
+                covers,
+                failover_version: number,
+                is_pending: kind != LOCK_RELEASE,
+            }
         }
         RELAY => Forwarding::Relay { from: node(from)?, to: node(to)?, keys, frame },
         _ => return Err(Malformed::Unknown("kind of a forwarding message")),
@@ -188,6 +196,7 @@ const RELAY: u32 = 6;
 const RELEASED: u32 = 7;
 const LOCK_QUERY: u32 = 8;
 const LOCK_RELEASE: u32 = 9;
+const LOCK_RELEASE_PENDING: u32 = 10;
 
 #[cfg(test)]
 mod tests {
@@ -215,6 +224,7 @@ mod tests {
                 number: 3,
                 covers: [(lc_core::ReplicaId(1), 5)].into_iter().collect(),
                 failover_version: 9,
+                is_pending: true,
             },
             Forwarding::Relay { from: NodeId(1), to: NodeId(2), keys, frame: Bytes::from_static(b"frame") },
         ] {

@@ -40,6 +40,12 @@ fn after_failover(failed: u16, last: u64) -> Tables {
     tables(3, "region-1", homes)
 }
 
+fn in_five_regions(tables: Tables) -> Tables {
+    let nodes = (0..5).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect();
+    let homes = Homes { nodes, ..tables.homes().clone() };
+    tables.decided_by(homes)
+}
+
 fn three_regions() -> Cluster {
     let mut cluster = Cluster::of(3);
     adopt(&mut cluster, tables(2, "region-1", Homes::default()));
@@ -157,20 +163,20 @@ fn writes_and_strong_reads_of_a_locked_key_wait_for_the_transaction() {
 
 #[test]
 fn a_failover_of_the_coordinator_discards_its_entry_in_every_table() {
-    let mut cluster = three_regions();
+    let mut cluster = Cluster::of(5);
+    adopt(&mut cluster, in_five_regions(tables(2, "region-1", Homes::default())));
     cluster.set(2, "cart", "full").unwrap();
-    cluster.pass(100);
+    cluster.pass(500);
     lock_at_region_1(&mut cluster, transaction(&[&format!("DECR {ANN}"), "DECR stock:apple", "DEL cart"]));
     until_executed(&mut cluster);
-    // The participant gets the entry, but the failover does not learn of it.
+    // Only the participant gets the entry, and the failover does not learn of it.
     let on_the_way = cluster.take_frames();
     on_the_way.into_iter().filter(|(_, to, _)| *to == 1).for_each(|frame| cluster.deliver(frame));
-    (cluster.cut_off, cluster.lost) = (Some(0), Some(2));
+    cluster.cut_off = Some(0);
     cluster.pass(30);
     assert_eq!((balance(&cluster, 1, "stock:apple"), locked_keys(&cluster, 1)), (-1, 1));
-    let failed_over = Arc::new(after_failover(0, 0));
+    let failed_over = Arc::new(in_five_regions(after_failover(0, 0)));
     cluster.members[1..].iter_mut().for_each(|member| member.set_tables(failed_over.clone()));
-    cluster.lost = None;
     assert_eq!(reply(&mut cluster, 2, forwarded("INCR stock:apple"), 5000).map(|it| it.0), Ok(Reply::Int(1)));
     cluster.members[0].set_tables(failed_over);
     cluster.cut_off = None;

@@ -4,9 +4,9 @@
 //! coordinator                          participant
 //!     │── lock request ─────────────────────►│ appends a lock entry, and waits for its acknowledgements
 //!     │◄──────────────────────────── grant ──│
-//!     │ runs the commands as one entry,      │
-//!     │ and waits for its acknowledgements   │
-//!     │── release ──────────────────────────►│ applies that entry, then appends an unlock entry
+//!     │ runs the commands as one entry       │
+//!     │── entry, release ───────────────────►│ appends an unlock entry once that entry is applied and committed
+//!     │ replies once the entry is committed  │
 //! ```
 //!
 //! Transactions and lock requests are forwarded writes, so they are retried, relayed and follow a failover like any
@@ -24,6 +24,7 @@ use super::routes::Route;
 use crate::Outgoing;
 use crate::member::Member;
 use coordinator::Coordinator;
+pub(super) use participant::Outcome;
 use participant::Participant;
 use queue::LockQueue;
 
@@ -81,7 +82,6 @@ impl Member {
         let transactions = &mut self.exchange.forwarding.transactions;
         transactions.clock = (now, wall_ms);
         transactions.queue.wake_all();
-        transactions.coordinator.expire(now);
         self.find_inherited_locks(now);
         self.query_coordinators(now, out);
     }
@@ -92,9 +92,10 @@ impl Member {
         let me = self.settings.node;
         while !self.exchange.forwarding.transactions.is_idle() || out.iter().any(|frame| frame.to == me) {
             let moment = (now, self.exchange.forwarding.transactions.wall_ms(now));
-            self.collect_grants(now, out);
+            self.collect_grants(now);
             self.unlock_released(moment);
             self.serve_lock_queue(moment, out);
+            self.end_committed(now, out);
             let own: Vec<Outgoing> = out.extract_if(.., |frame| frame.to == me).collect();
             if own.is_empty() && !self.has_uncollected_grants() {
                 return;

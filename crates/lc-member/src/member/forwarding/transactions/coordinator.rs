@@ -1,15 +1,16 @@
 //! The coordinator: the primary of a transaction's anchor key. It requests the locks, writes the entry, and tells the
 //! participants when they may unlock.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use lc_core::{NodeId, VersionVector};
-use lc_db::{AttemptId, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, supports_locks, table_ack};
+use lc_core::{Dot, NodeId, VersionVector};
+use lc_db::{AttemptId, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, supports_locks};
 use lc_policy::{Primary, Writers};
 use lc_repl::Time;
 
 use super::queue::{Keys, Next, Position, Waiter};
+use crate::member::commit::CommitState;
 use crate::member::{Member, Settled, Ticket};
 use crate::wire::Forwarding as Message;
 use crate::{Label, Outgoing};
@@ -17,11 +18,12 @@ use crate::{Label, Outgoing};
 #[derive(Default)]
 pub(super) struct Coordinator {
     last_number: u64,
-    /// The attempts that may still commit, or whose entries wait for acknowledgements.
+    /// The attempts that may still commit, or whose entries are not committed yet.
     running: BTreeSet<AttemptId>,
     /// The unanswered lock requests, with their transactions.
     requests: BTreeMap<Ticket, Position>,
-    releases: BTreeMap<Ticket, Release>,
+    /// For each anchor table, the attempts that end when an entry of this node is committed, in the order of the entries.
+    uncommitted: BTreeMap<String, VecDeque<(Dot, Release)>>,
     /// The attempt that is being executed, and the keys that it has locked.
     committing: Option<(AttemptId, Keys)>,
 }
@@ -41,12 +43,11 @@ pub(super) struct Attempt {
     is_aborted: bool,
 }
 
-/// A release that waits until this node's entries up to `covers` cannot be discarded.
+/// The participants of an attempt, and the entries that they must apply before they unlock.
 struct Release {
     attempt: AttemptId,
     to: BTreeSet<NodeId>,
     covers: VersionVector,
-    until: Time,
 }
 
 impl Coordinator {
@@ -56,17 +57,6 @@ impl Coordinator {
 
     pub(super) fn committing(&self) -> Option<&Keys> {
         self.committing.as_ref().map(|(_, locked)| locked)
-    }
-
-    /// Drops releases whose acknowledgements have not come. The participants will query again.
-    pub(super) fn expire(&mut self, now: Time) {
-        for (_, release) in self.releases.extract_if(.., |_, release| now >= release.until) {
-            self.running.remove(&release.attempt);
-        }
-    }
-
-    fn owns(&self, ticket: Ticket) -> bool {
-        self.requests.contains_key(&ticket) || self.releases.contains_key(&ticket)
     }
 }
 
@@ -164,19 +154,15 @@ impl Member {
     }
 
     pub(super) fn has_uncollected_grants(&self) -> bool {
-        self.exchange.requests.has_settled(|ticket| self.exchange.forwarding.transactions.coordinator.owns(ticket))
+        self.exchange
+            .requests
+            .has_settled(|ticket| self.exchange.forwarding.transactions.coordinator.requests.contains_key(&ticket))
     }
 
-    /// Takes the answers to lock requests, and sends the releases whose entries have their acknowledgements.
-    pub(super) fn collect_grants(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    /// Takes the answers to lock requests.
+    pub(super) fn collect_grants(&mut self, now: Time) {
         let coordinator = &self.exchange.forwarding.transactions.coordinator;
-        for (ticket, settled) in self.exchange.requests.take_all(|ticket| coordinator.owns(ticket)) {
-            if let Some(release) = self.coordinator().releases.remove(&ticket) {
-                self.coordinator().running.remove(&release.attempt);
-                if matches!(settled, Settled::Held(_)) {
-                    self.send_release(now, release.attempt, &release.to, release.covers, out);
-                }
-            }
+        for (ticket, settled) in self.exchange.requests.take_all(|ticket| coordinator.requests.contains_key(&ticket)) {
             let Some(position) = self.coordinator().requests.remove(&ticket) else { continue };
             let queue = &mut self.exchange.forwarding.transactions.queue;
             queue.wake(position);
@@ -248,12 +234,15 @@ impl Member {
         self.execute_request((now, wall_ms), waiter.origin, &waiter.request, out);
         self.coordinator().committing = None;
         self.counts().executed += 1;
-        if self.last_dot() == before || to.is_empty() {
-            self.coordinator().running.remove(&attempt.id);
-            return self.send_release(now, attempt.id, &to, VersionVector::new(), out);
+        let last = self.last_dot();
+        if last == before || to.is_empty() {
+            return self.end_attempt(now, Release { attempt: attempt.id, to, covers: VersionVector::new() }, out);
         }
+        // A participant often knows of the commit first, and need not wait for the final release then.
+        let covers = [(last.replica, last.seq)].into_iter().collect();
+        self.send_release(now, Release { attempt: attempt.id, to: to.clone(), covers }, true, out);
         let anchor = self.tables.of_key(waiter.request.write.anchor.as_deref().unwrap_or_default()).name.clone();
-        self.release_when_committed(now, attempt.id, &anchor, to, out);
+        self.end_when_committed(attempt.id, &anchor, to);
     }
 
     /// Ends the current attempt of a waiter, if it has one, without a write.
@@ -263,8 +252,8 @@ impl Member {
             self.coordinator().requests.remove(ticket);
             self.exchange.forwarding.forget(*ticket);
         }
-        self.coordinator().running.remove(&attempt.id);
-        self.send_release(now, attempt.id, &self.participants_of(&attempt), VersionVector::new(), out);
+        let to = self.participants_of(&attempt);
+        self.end_attempt(now, Release { attempt: attempt.id, to, covers: VersionVector::new() }, out);
     }
 
     /// The nodes that were asked for locks, and their successors.
@@ -279,57 +268,51 @@ impl Member {
     /// A participant asks whether it still has to keep an attempt's locks. It gets no answer while it has to.
     pub(in crate::member::forwarding) fn on_lock_query(
         &mut self,
-        now: Time,
         from: NodeId,
         (process, number): (u64, u64),
         anchor: &str,
-        out: &mut Vec<Outgoing>,
     ) {
         let attempt = AttemptId { node: self.settings.node, process, number };
         // A node that has lost its data does not know its last entry.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();
         if knows_last && self.coordinator().running.insert(attempt) {
-            self.release_when_committed(now, attempt, anchor, BTreeSet::from([from]), out);
+            self.end_when_committed(attempt, anchor, BTreeSet::from([from]));
         }
     }
 
-    /// Releases an attempt's locks once this node's last entry has the acknowledgements that the anchor's table requires.
-    /// If that entry is discarded instead, other nodes acknowledge it only after this node has learned of the failover.
-    fn release_when_committed(
-        &mut self,
-        now: Time,
-        attempt: AttemptId,
-        anchor: &str,
-        to: BTreeSet<NodeId>,
-        out: &mut Vec<Outgoing>,
-    ) {
+    /// Ends an attempt once this node's last entry is committed by the rule of the anchor's table, or discarded.
+    fn end_when_committed(&mut self, attempt: AttemptId, anchor: &str, to: BTreeSet<NodeId>) {
         let covers = self.replicator.applied().iter().filter(|(replica, _)| replica.node() == attempt.node).collect();
-        let ack = table_ack(&self.tables, anchor, &self.settings.region);
-        let is_discarded = self.tables.is_op_discarded(Some(anchor), b"", self.last_dot());
-        let Some(ack) = ack.filter(|ack| !is_discarded && !self.has_copies(ack)) else {
-            self.coordinator().running.remove(&attempt);
-            return self.send_release(now, attempt, &to, covers, out);
-        };
-        let until = now + Time::from_millis(ack.timeout_ms) * 2;
-        let ticket = self.hold(now, self.last_dot(), ack);
-        self.coordinator().releases.insert(ticket, Release { attempt, to, covers, until });
+        let (last, release) = (self.last_dot(), Release { attempt, to, covers });
+        self.coordinator().uncommitted.entry(anchor.to_owned()).or_default().push_back((last, release));
+    }
+
+    /// Ends the attempts whose entries have been committed or discarded.
+    pub(super) fn end_committed(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        let mut by_anchor = std::mem::take(&mut self.coordinator().uncommitted);
+        by_anchor.retain(|anchor, entries| {
+            let ended = entries.iter().take_while(|(last, _)| self.commit_state(anchor, *last) != CommitState::Pending);
+            let ended = ended.count();
+            entries.drain(..ended).for_each(|(_, release)| self.end_attempt(now, release, out));
+            !entries.is_empty()
+        });
+        self.coordinator().uncommitted = by_anchor;
     }
 
     /// A release that is lost is sent again when the participant queries.
-    fn send_release(
-        &self,
-        now: Time,
-        attempt: AttemptId,
-        to: &BTreeSet<NodeId>,
-        covers: VersionVector,
-        out: &mut Vec<Outgoing>,
-    ) {
+    fn send_release(&self, now: Time, release: Release, is_pending: bool, out: &mut Vec<Outgoing>) {
+        let Release { attempt: AttemptId { process, number, .. }, to, covers } = release;
         let failover_version = self.tables.placement_version();
-        let message =
-            Message::LockRelease { process: attempt.process, number: attempt.number, covers, failover_version };
+        let message = Message::LockRelease { process, number, covers, failover_version, is_pending };
         for (route, _) in to.iter().filter_map(|node| self.route_to(now, *node, &Label::Metadata)) {
             self.send_message(route, &message, out);
         }
+    }
+
+    /// Ends an attempt whose entry, if it has one, cannot be discarded any more or is known to be discarded.
+    fn end_attempt(&mut self, now: Time, release: Release, out: &mut Vec<Outgoing>) {
+        self.coordinator().running.remove(&release.attempt);
+        self.send_release(now, release, false, out);
     }
 }
 

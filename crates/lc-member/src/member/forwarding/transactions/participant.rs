@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use lc_core::VersionVector;
+use lc_core::{Dot, VersionVector};
 use lc_db::{AttemptId, LockHolder, LockRequest, Reply};
 use lc_policy::{Table, Writers};
 use lc_repl::Time;
 
 use crate::member::Member;
+use crate::member::commit::CommitState;
 use crate::member::forwarding::primary_lookup::Executor;
 use crate::wire::Forwarding as Message;
 use crate::{Label, Outgoing};
@@ -32,9 +33,11 @@ struct Holder {
 
 /// What this node must have before it unlocks: the attempt's entry if there is one, or else its rollback.
 #[derive(Default)]
-struct Outcome {
-    covers: VersionVector,
-    failover_version: u64,
+pub(in crate::member::forwarding) struct Outcome {
+    pub covers: VersionVector,
+    pub failover_version: u64,
+    /// True if the entry may not be committed yet.
+    pub is_pending: bool,
 }
 
 impl Participant {
@@ -97,7 +100,8 @@ impl Member {
     /// Queries the coordinators of old locks, and releases the locks of coordinators that have been replaced.
     pub(super) fn query_coordinators(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let Participant { holders, released, .. } = &self.exchange.forwarding.transactions.participant;
-        let old = holders.values().filter(|it| now >= it.next_query && !released.contains_key(&it.holder.attempt));
+        let is_open = |attempt| released.get(attempt).is_none_or(|outcome| outcome.is_pending);
+        let old = holders.values().filter(|it| now >= it.next_query && is_open(&it.holder.attempt));
         let old: Vec<LockHolder> = old.map(|it| it.holder.clone()).collect();
         for holder in old {
             let AttemptId { node, process, number } = holder.attempt;
@@ -131,15 +135,10 @@ impl Member {
     }
 
     /// The coordinator reports that an attempt has ended.
-    pub(in crate::member::forwarding) fn on_lock_release(
-        &mut self,
-        attempt: AttemptId,
-        covers: VersionVector,
-        failover_version: u64,
-    ) {
-        let participant = self.participant();
-        if participant.holders.contains_key(&attempt) {
-            participant.released.insert(attempt, Outcome { covers, failover_version });
+    pub(in crate::member::forwarding) fn on_lock_release(&mut self, attempt: AttemptId, outcome: Outcome) {
+        let Participant { holders, released, .. } = self.participant();
+        if holders.contains_key(&attempt) && !(outcome.is_pending && released.contains_key(&attempt)) {
+            released.insert(attempt, outcome);
         }
     }
 
@@ -176,7 +175,10 @@ impl Member {
     }
 
     fn may_unlock(&self, holder: &Holder, outcome: &Outcome) -> bool {
+        let LockHolder { anchor, version, .. } = &holder.holder;
+        let is_committed = |(replica, seq)| self.commit_state(anchor, Dot::new(replica, seq)) == CommitState::Committed;
         self.has_applied(&outcome.covers)
+            && (!outcome.is_pending || self.tables.version >= *version && outcome.covers.iter().all(is_committed))
             && self.tables.placement_version() >= outcome.failover_version
             && self.has_rolled_back()
             && !holder.keys.iter().any(|(key, _)| matches!(self.executor_of(&[key]), Ok(Executor::Nobody)))

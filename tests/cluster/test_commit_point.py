@@ -36,10 +36,15 @@ def create(cluster: Cluster, name: str, *options: str) -> None:
     cluster.create_table(name, "--home", "eu-west", *options)
     for node in cluster.nodes:
         client = cluster.redis(node)
-        wait_until(lambda c=client: reply(c, "SET", f"{name}:ready", 1) is True, f"{node} writes {name}")
+        wait_until(
+            lambda c=client: reply(c, "SET", f"{name}:ready", 1) is True,
+            f"{node} writes {name}",
+        )
 
 
-def messages_until_marker(cluster: Cluster, node: str, subscriber: redis.client.PubSub) -> list[str]:
+def messages_until_marker(
+    cluster: Cluster, node: str, subscriber: redis.client.PubSub
+) -> list[str]:
     cluster.redis(node).publish("news", "marker")
     received: list[str] = []
     while "marker" not in received:
@@ -50,7 +55,9 @@ def messages_until_marker(cluster: Cluster, node: str, subscriber: redis.client.
     return received[:-1]
 
 
-def test_an_isolated_primary_reveals_nothing_of_a_write_that_is_then_discarded(cluster: Cluster) -> None:
+def test_an_isolated_primary_reveals_nothing_of_a_write_that_is_then_discarded(
+    cluster: Cluster,
+) -> None:
     create(cluster, "t", "--ack", "majority")
     us, eu = cluster.redis("us-east"), cluster.redis("eu-west")
     eu.sadd("t:admins", "mallory")
@@ -65,40 +72,93 @@ def test_an_isolated_primary_reveals_nothing_of_a_write_that_is_then_discarded(c
         lambda client: reply(client, "LPUSH", "t:text", "x"),
         lambda client: reply(client, "KEYS", "t:*"),
         lambda client: reply(client, "DBSIZE"),
-        lambda client: reply(client, "EVAL_RO", "return redis.call('get', 't:text')", 1, "t:ready"),
-        lambda client: transaction(client, ("GET", "t:text"), ("PUBLISH", "news", "seen")),
+        lambda client: reply(
+            client, "EVAL_RO", "return redis.call('get', 't:text')", 1, "t:ready"
+        ),
+        lambda client: transaction(
+            client, ("GET", "t:text"), ("PUBLISH", "news", "seen")
+        ),
     ]
     with ThreadPoolExecutor(len(commands) + 2) as pool:
-        blocked = pool.submit(reply, cluster.redis("eu-west"), "XREAD", "BLOCK", 20000, "STREAMS", "t:log", 0)
+        blocked = pool.submit(
+            reply,
+            cluster.redis("eu-west"),
+            "XREAD",
+            "BLOCK",
+            20000,
+            "STREAMS",
+            "t:log",
+            0,
+        )
         cluster.fault("cut", "eu-west")
         # The primary's lease lasts for most of a second more. With a weaker ack the reply shows that the script has run.
-        assert reply(eu, "WITH", "ACK", "local", "EVAL", script, 3, "t:admins", "t:text", "t:log") is None
+        assert (
+            reply(
+                eu,
+                "WITH",
+                "ACK",
+                "local",
+                "EVAL",
+                script,
+                3,
+                "t:admins",
+                "t:text",
+                "t:log",
+            )
+            is None
+        )
         calls = [pool.submit(command, cluster.redis("eu-west")) for command in commands]
-        assert (eu.get("t:ready"), eu.keys("plain:*")) == ("1", []), "other keys do not wait"
-        wait_until(lambda: reply(us, "SET", "t:ready", 2) is True, "the failover completes")
+        assert (eu.get("t:ready"), eu.keys("plain:*")) == ("1", []), (
+            "other keys do not wait"
+        )
+        wait_until(
+            lambda: reply(us, "SET", "t:ready", 2) is True, "the failover completes"
+        )
         for call in [blocked, *calls]:
             assert "NOHOME" in str(call.result())
     cluster.fault("heal")
-    wait_until(lambda: reply(eu, "SISMEMBER", "t:admins", "mallory") == 1, "the old primary rolls the write back")
+    wait_until(
+        lambda: reply(eu, "SISMEMBER", "t:admins", "mallory") == 1,
+        "the old primary rolls the write back",
+    )
     assert messages_until_marker(cluster, "eu-west", subscriber) == []
 
 
-def test_replies_are_as_fresh_as_promised_and_wait_for_nothing_else(cluster: Cluster) -> None:
+def test_replies_are_as_fresh_as_promised_and_wait_for_nothing_else(
+    cluster: Cluster,
+) -> None:
     create(cluster, "t", "--ack", "majority", "--read", "strong")
     create(cluster, "loose")
-    us, eu, ap = (cluster.redis(region, single_connection_client=True) for region in cluster.regions)
+    us, eu, ap = (
+        cluster.redis(region, single_connection_client=True)
+        for region in cluster.regions
+    )
 
     subscriber = cluster.redis("ap-northeast").pubsub()
     subscriber.subscribe("news")
-    wait_until(lambda: eu.pubsub_numsub("news") == [("news", 1)], "the subscription is known")
-    eu.eval("redis.call('incr', KEYS[1]); redis.call('publish', 'news', 'script')", 1, "t:n")
+    wait_until(
+        lambda: eu.pubsub_numsub("news") == [("news", 1)], "the subscription is known"
+    )
+    eu.eval(
+        "redis.call('incr', KEYS[1]); redis.call('publish', 'news', 'script')", 1, "t:n"
+    )
     assert transaction(eu, ("INCR", "t:n"), ("PUBLISH", "news", "multi")) == [2, 1]
-    us.eval("redis.call('incr', KEYS[1]); redis.call('publish', 'news', 'forwarded')", 1, "t:n")
-    assert messages_until_marker(cluster, "eu-west", subscriber) == ["script", "multi", "forwarded"]
+    us.eval(
+        "redis.call('incr', KEYS[1]); redis.call('publish', 'news', 'forwarded')",
+        1,
+        "t:n",
+    )
+    assert messages_until_marker(cluster, "eu-west", subscriber) == [
+        "script",
+        "multi",
+        "forwarded",
+    ]
 
     for n in range(3):
         eu.set("t:k", n)
-        assert transaction(ap, ("GET", "t:k")) == [str(n)], "a read-only transaction is strong"
+        assert transaction(ap, ("GET", "t:k")) == [str(n)], (
+            "a read-only transaction is strong"
+        )
         eu.execute_command("WITH", "ACK", "local", "SET", "t:busy", n)
         assert with_receipt(eu, "GET", "t:k")[1]["waited-ms"] == 0
 
@@ -115,30 +175,48 @@ def is_read_locally(client: redis.Redis, key: str) -> bool:
     return receipt["read"] == "local" and "NOHOME" not in str(answer)
 
 
-@pytest.mark.parametrize("nodes_per_region", [1, pytest.param(2, marks=pytest.mark.long)])
-def test_a_global_table_is_read_locally_and_never_stale(start_cluster: Any, nodes_per_region: int) -> None:
+@pytest.mark.parametrize(
+    "nodes_per_region", [1, pytest.param(2, marks=pytest.mark.long)]
+)
+def test_a_global_table_is_read_locally_and_never_stale(
+    start_cluster: Any, nodes_per_region: int
+) -> None:
     cluster = start_cluster(nodes_per_region=nodes_per_region)
     create(cluster, "g", "--preset", "global")
-    clients = [cluster.redis(node, single_connection_client=True) for node in cluster.nodes]
+    clients = [
+        cluster.redis(node, single_connection_client=True) for node in cluster.nodes
+    ]
     us, ap = clients[0], clients[-1]
     for client in clients:
-        wait_until(lambda c=client: is_read_locally(c, "g:ready"), "every node gets a read lease")
+        wait_until(
+            lambda c=client: is_read_locally(c, "g:ready"),
+            "every node gets a read lease",
+        )
     for n, writer in enumerate(clients):
         writer.set("g:k", n)
-        assert [client.get("g:k") for client in reversed(clients)] == [str(n)] * len(clients)
-    assert transaction(ap, ("GET", "g:k"), ("GET", "g:ready")) == [str(len(clients) - 1), "1"]
+        assert [client.get("g:k") for client in reversed(clients)] == [str(n)] * len(
+            clients
+        )
+    assert transaction(ap, ("GET", "g:k"), ("GET", "g:ready")) == [
+        str(len(clients) - 1),
+        "1",
+    ]
 
     cluster.fault("cut", "ap-northeast")
     assert us.set("g:k", "during the partition")
     late = cluster.redis(cluster.nodes[-1], socket_timeout=1)
-    assert "Timeout" in reply(late, "GET", "g:k"), "the lease has ended, so the read waits for the primary"
+    assert "Timeout" in reply(late, "GET", "g:k"), (
+        "the lease has ended, so the read waits for the primary"
+    )
     cluster.fault("heal")
     wait_until(lambda: is_read_locally(ap, "g:k"), "the region regains its lease")
     assert ap.get("g:k") == "during the partition"
 
 
 @pytest.mark.long
-def test_a_global_table_stays_linearizable_through_a_move_a_policy_change_and_a_failover(cluster: Cluster) -> None:
+def test_a_global_table_stays_linearizable_through_a_move_a_policy_change_and_a_failover(
+    cluster: Cluster,
+) -> None:
     create(cluster, "g", "--preset", "global")
     newest, running = [0], [True]
 

@@ -55,6 +55,8 @@ STORIES: list[type[Story]] = [
 ]
 # Those whose tables have a home are in tests/homes.
 HOMED = {"active-passive", "home-region", "partitioned", "synchronous"}
+# These are in tests/cluster.
+HOMED |= {"external", "global"}
 PRESETS = {"full-geode", "crdt", "siblings", "leaderless"} | HOMED
 
 

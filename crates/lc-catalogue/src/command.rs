@@ -246,11 +246,14 @@ impl Change {
         };
         match self {
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
-                if policy.consensus =>
+                if policy.consensus || policy.ack == Ack::Leases =>
             {
                 Level::CONSENSUS
             }
             Change::AlterTable { alteration: Alteration::Change(change), .. } if change.consensus => Level::CONSENSUS,
+            Change::AlterTable { alteration: Alteration::Change(change), .. } if change.ack == Some(Ack::Leases) => {
+                Level::CONSENSUS
+            }
             Change::MoveHomes { .. } | Change::Primary(PrimaryStep::Release { .. }) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,

@@ -218,7 +218,7 @@ fn elements() -> Value {
 fn dials() -> Value {
     json!({
         "writers": text("`any`, `home(HOME)`, `consensus` or `consensus(HOME)`: where a write may be executed."),
-        "ack": text("`local`, `regions(2)`, `majority` or `all`: how many regions must hold a write before it is acknowledged."),
+        "ack": text("`local`, `regions(2)`, `majority`, `all` or `leases`: how many regions must hold a write before it is acknowledged."),
         "merge": text("`typed`, `lww`, `siblings`, `max`, `min`, `union` or `json(items: union by sku, qty: max)`."),
         "placement": {
             "description": "`everywhere`, or a list of regions.",

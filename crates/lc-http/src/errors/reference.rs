@@ -34,7 +34,8 @@ fn cluster_errors() -> Vec<RespError> {
     vec![
         row(
             Error::NoHome(text()),
-            "The key's primary is unreachable, is changing, has no lease, or is still fetching the record.",
+            "The key's primary is unreachable, is changing, has no lease, or is still fetching the record; or the \
+            reply depends on a write that is not committed.",
             "no",
             "Retry after a short pause.",
         ),

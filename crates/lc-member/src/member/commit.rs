@@ -24,6 +24,7 @@ use std::sync::Arc;
 
 use lc_core::{Dot, NodeId, ReplicaId};
 use lc_crdt::{Entry, Op};
+use lc_db::{LockMode, View};
 use lc_policy::{Ack, Copies, Homes, Placement, Table, Tables, Writers, is_stranded};
 use lc_repl::Time;
 
@@ -171,6 +172,16 @@ impl Member {
     fn assume_uncommitted(&mut self, table: &Arc<str>) {
         for dot in self.last_writes_to(table) {
             self.commits.uncommitted.changed_all(table, dot);
+        }
+        // A transaction over several primaries keeps its locks until its coordinator's entry is committed.
+        let view = View::new(&self.records, 0, 0).under(&self.tables);
+        let locks = self.tables.named(table).and_then(|table| view.locks_of(table).ok()).unwrap_or_default();
+        for (key, lock) in locks.iter().filter(|(_, lock)| lock.mode == LockMode::Exclusive) {
+            for holder in &lock.holders {
+                let replica = self.tables.homes().replica_of(holder.attempt.node);
+                let last = Dot::new(replica, self.replicator.applied().get(replica));
+                self.commits.uncommitted.changed((table, &holder.anchor.as_str().into()), key_hash(key), last);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_core::{Level, ReplicaId};
-use lc_policy::{Homes, Placement, Policy, Round, Table, Tables};
+use lc_policy::{Homes, Moving, Placement, Policy, Round, Table, Tables};
 
 use crate::cluster::{Cluster, node};
 
@@ -63,6 +63,17 @@ fn the_old_primary_stops_counting_once_its_last_writes_are_here() {
         cluster.pass(1000);
         assert_eq!(is_fresh(&cluster, 0, &["users:region-2:a"]), expected);
     }
+}
+
+#[test]
+fn the_previous_primary_of_an_unfinished_move_still_counts() {
+    let mut cluster = cluster_of(3);
+    cluster.cut_off = Some(2);
+    let moving = Moving { version: 3, from: 3, to: Some(2), witnesses: [].into() };
+    let homes = Homes { moving: [("users".to_owned(), moving)].into(), ..moved(0).homes().clone() };
+    cluster.members[..2].iter_mut().for_each(|member| member.set_tables(tables(3, 3, homes.clone())));
+    cluster.pass(4000);
+    assert!(!is_fresh(&cluster, 0, &["users:region-2:a"]));
 }
 
 #[test]

@@ -202,6 +202,17 @@ fn a_lock_outlives_a_silent_coordinator_until_a_failover_replaces_it() {
 }
 
 #[test]
+fn a_locked_key_is_as_stale_as_its_coordinator() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    cluster.cut_off = Some(0);
+    cluster.pass(1500);
+    let is_fresh =
+        |key| cluster.members[2].staleness_of_keys(cluster.now(2), &[key]).is_some_and(|age| age.as_secs() < 1);
+    assert!(!is_fresh(BOB) && is_fresh("bank:region-1:other"));
+}
+
+#[test]
 fn a_restarted_coordinator_releases_the_locks_of_its_earlier_process() {
     let mut cluster = three_regions();
     lock_at_region_1(&mut cluster, transfer(ANN, BOB));

@@ -141,7 +141,7 @@ impl Member {
                 // A state transfer brings rows before their entries.
                 self.last_writes_to(table).into_iter().for_each(|dot| dependency.add(table, dot));
             }
-            dependency.is_discarded |= !has_rolled_back && !discards(&self.tables, table).is_empty();
+            dependency.is_discarded |= !has_rolled_back;
         }
         dependency.writes.retain(|(table, dot)| !self.is_reached(table, *dot));
         self.under_present_tables(dependency)

@@ -1,9 +1,11 @@
 //! Staleness of keys: how old the records here may be, for `bounded` reads and receipts.
 //!
 //! A key has two upper bounds, and the lower one counts. Every node in its table's placement may have written it, so
-//! the stalest of those nodes is one bound. If the table has a home, the key's current primary alone is another.
+//! the stalest of those nodes is one bound. If the table has a home, the key's current primary alone is another. While a
+//! transaction has locked the key, its coordinator counts too, because that node writes the key.
 
 use lc_core::{Level, NodeId};
+use lc_db::{LockMode, View};
 use lc_policy::{Home, Primary, Table, Writers};
 use lc_repl::Time;
 
@@ -25,8 +27,18 @@ impl Member {
     /// How old the records of these keys may be; `None`: unknown. No keys stand for all keys of this region.
     pub fn staleness_of_keys<K: AsRef<[u8]>>(&self, now: Time, keys: &[K]) -> Option<Time> {
         let of_shards = worst(self.shards(keys).iter().map(|shard| self.staleness_of_shard(now, shard)))?;
+        let of_coordinators = worst(self.coordinators_of(keys).into_iter().map(|node| self.staleness_of(now, node)))?;
         // The region of a removed node is not known any more, so its last writes count for every table.
-        Some(of_shards.max(self.staleness_of_departed(now)?))
+        Some(of_shards.max(of_coordinators).max(self.staleness_of_departed(now)?))
+    }
+
+    /// The nodes whose transactions have locked one of these keys for writing.
+    fn coordinators_of<K: AsRef<[u8]>>(&self, keys: &[K]) -> Vec<NodeId> {
+        let view = View::new(&self.records, 0, 0).under(&self.tables);
+        // The read itself reports rows that cannot be read.
+        let locks = keys.iter().filter_map(|key| view.lock_on(key.as_ref()).ok()?);
+        let holders = locks.filter(|lock| lock.mode == LockMode::Exclusive).flat_map(|lock| lock.holders);
+        holders.map(|holder| holder.attempt.node).collect()
     }
 
     /// True if no table has a home or a placement, so that all keys are equally stale.
@@ -46,6 +58,10 @@ impl Member {
                         .map(|peer| (peer.region.clone(), self.staleness_that_counts(now, peer))),
                 ),
             }
+        }
+        for node in self.coordinators_of(keys) {
+            let name = format!("the coordinator of a transaction in {}", self.region_of(node));
+            sources.push((name, self.staleness_of(now, node)));
         }
         let mut texts: Vec<String> = Vec::new();
         for (source, age) in sources.into_iter().filter(|(_, age)| is_stale(*age)) {
@@ -121,6 +137,8 @@ impl Member {
         // The floor lists the last writes of earlier primaries.
         let floor = self.tables.homes().floors.get(&shard.table.name);
         let primary = shard.primary.filter(|_| floor.is_none_or(|floor| self.replicator.applied().covers_all(floor)));
+        // The previous primary of an unfinished move may still be writing.
+        let primary = primary.filter(|_| !self.tables.homes().moving.contains_key(&shard.table.name));
         let of_primary = primary.and_then(|node| self.replicator.staleness_of_primary(now, node));
         of_holders.into_iter().chain(of_primary).min()
     }

@@ -88,7 +88,7 @@ pub struct DialOptions {
     /// users:eu-west:42), or hash to spread keys over all regions.
     #[arg(long, value_name = "REGION")]
     pub home: Option<String>,
-    /// Where a write must be durable before it is acknowledged: local, zones(N), regions(N), majority or all.
+    /// Where a write must be durable before it is acknowledged: local, zones(N), regions(N), majority, all or leases.
     #[arg(long, value_name = "WHO")]
     pub ack: Option<String>,
     /// How concurrent writes are merged: typed, lww, siblings, max, min, union, or rules such as 'json(items: union by

@@ -81,8 +81,7 @@ pub const STEPS: &[Step] = &[
     },
     Step {
         name: "model",
-        purpose: "model-check the failover rules on small clusters, and verify that omitting any of twelve rules is \
-            detected",
+        purpose: "model-check the rules for failover, locks and read leases, and verify that omitted rules are detected",
         long: Long::More("larger clusters, and every rule omitted in turn"),
         run: model::check,
     },

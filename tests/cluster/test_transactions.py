@@ -96,3 +96,56 @@ def test_transfers_continue_while_a_region_fails_and_returns(cluster: Cluster) -
         wait_for_more()
     for region in cluster.regions:
         wait_until(lambda region=region: total(cluster.redis(region), keys) == 1200, f"{region} has the total")
+
+
+@pytest.mark.long
+def test_transfers_continue_through_moves_restarts_and_policy_changes(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(nodes_per_region=2)
+    keys = [*open_accounts(cluster, each=2), "vault:0", "vault:1"]
+    cluster.create_table("vault", "--preset", "external", "--home", "eu-west")
+    wait_until(lambda: cluster.redis("us-east").mset({"vault:0": 100, "vault:1": 100}), "the table accepts writes")
+    with transfers(cluster, ["us-east/2", "ap-northeast/2"], keys) as wait_for_more:
+        for change in (
+            lambda: cluster.cli("home", "move", "vault", "--to", "ap-northeast"),
+            lambda: cluster.cli("home", "move", "vault", "--to", "us-east"),
+            lambda: cluster.terminate("eu-west/1"),
+            lambda: cluster.fault("start", "eu-west/1"),
+            lambda: cluster.cli("table", "alter", "vault", "--preset", "global"),
+            lambda: cluster.fault("kill", "us-east/1"),
+        ):
+            wait_for_more()
+            change()
+        wait_for_more()
+    assert total(cluster.redis("eu-west/2"), keys) == 800
+
+
+@pytest.mark.long
+def test_a_transaction_keeps_restricted_keys_within_their_placement(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=["us-east", "us-west", "eu-west", "eu-north"])
+    ann, _, bob, _ = open_accounts(cluster)
+    cluster.create_table("vault", "--preset", "external", "--home", "eu-west", "--placement", "eu-west,eu-north,us-east")
+    client = cluster.redis("us-east")
+    assert wait_until(lambda: transfer(client, ann, "vault:secret-name", 1), "the table accepts writes") == [99, 1]
+    assert transfer(client, "accounts:us-west:0", "vault:secret-name", 1) == [99, 2]
+    with pytest.raises(redis.ResponseError, match="placement excludes us-west"):
+        transfer(cluster.redis("us-west"), bob, "vault:secret-name", 1)
+    assert cluster.redis("us-west").mget(ann, "accounts:us-west:0") == ["99", "99"]
+
+    def has_name(region: str) -> bool:
+        files = (path for path in cluster.directory(region).rglob("*") if path.is_file())
+        return any(b"secret-name" in path.read_bytes() for path in files)
+
+    assert has_name("eu-west") and not has_name("us-west")
+
+
+@pytest.mark.long
+def test_large_transactions_span_primaries(cluster: Cluster) -> None:
+    open_accounts(cluster)
+    client = cluster.redis("us-east", socket_timeout=120)
+    many = {f"accounts:{region}:many{number}": 1 for region in cluster.regions for number in range(1000)}
+    assert client.mset(many) and total(client, list(many)) == len(many)
+    for start in range(0, 20_000, 1000):
+        client.rpush("accounts:eu-west:history", *(f"{number:0100}" for number in range(start, start + 1000)))
+    assert client.rename("accounts:eu-west:history", "accounts:ap-northeast:history")
+    assert (client.llen("accounts:ap-northeast:history"), client.exists("accounts:eu-west:history")) == (20_000, 0)
+    cluster.wait_converged()

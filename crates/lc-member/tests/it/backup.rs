@@ -139,6 +139,23 @@ fn what_is_restored_is_what_the_member_had_at_the_backup_s_end() {
 }
 
 #[test]
+fn a_restore_drops_the_locks_of_transactions() {
+    let mut member = open(1, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new()));
+    let locks = lc_policy::Tables::default().of_key(b"").locks_key();
+    member.write(1, 1, &mut |txn| txn.put_element(&locks, Kind::Hash, b"\0key", b"lock").map(|_| Reply::OK)).0.unwrap();
+    let taken = backup(&mut member);
+    let (store, disk) = (MemoryStore::new(), Arc::new(MemoryDisk::new()));
+    let (_, moment) = restored(&store, &taken).unwrap().finish(disk.as_ref(), "test", NodeId(1), None).unwrap();
+
+    let mut never_locked = open(1, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new()));
+    assert_eq!(moment.keys, backup(&mut never_locked).3.keys);
+    let has_lock = &mut |view: &lc_db::View<'_>| {
+        Ok(Reply::Int(view.element_unchecked(&locks, Kind::Hash, b"\0key")?.is_some().into()))
+    };
+    assert_eq!(open(1, disk, Arc::new(store)).read(0, 0, &[], has_lock).0, Ok(Reply::Int(0)));
+}
+
+#[test]
 fn a_backup_that_lacks_a_row_or_an_entry_is_refused() {
     let mut member = open(1, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new()));
     let taken = backup(&mut member);

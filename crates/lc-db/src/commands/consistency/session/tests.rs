@@ -99,7 +99,7 @@ fn levels_that_mean_nothing_or_cannot_be_kept_are_refused() {
 fn the_latest_write_is_known_only_where_one_node_decides() {
     let mut paris = Replica::new(1);
     assert_eq!(paris.run("SESSION READ strong"), "OK");
-    assert!(paris.run("GET a").starts_with("ERR read=strong requires that all keys are in tables with a home"));
+    assert!(paris.run("GET a").starts_with("ERR read=strong requires a key in a table with a home"));
     assert_eq!(paris.run("WITH READ session GET a"), "nil");
 }
 

@@ -29,6 +29,7 @@ class Mixture:
         self.both_ways(when)
         self.catalogue(when)
         self.widened(when)
+        self.consensus(when, all_new)
         self.counters.look(when, self.number, exact=all_new)
         self.sessions(when)
         self.tools(when)
@@ -84,6 +85,23 @@ class Mixture:
         self.checks.hold(same, f"{when}: widening a placement {done}" + ("" if same else f" {found}"))
         versions = {node.name: node.region.status()["control_plane"]["catalogue_version"] for node in self.cluster.nodes}
         self.checks.hold(len(set(versions.values())) == 1, f"{when}: and still one catalogue: {versions}")
+
+    def consensus(self, when: str, all_new: bool) -> None:
+        """A consensus table is refused while any node runs the previous program, and takes writes afterwards."""
+        name, nodes = f"agreed{self.number}", self.cluster.nodes
+        new, words = self.programs[1], ["table", "create", name, "--preset", "external"]
+        if not all_new:
+            codes = [Lightcone(new.binary).text(*words, "--at", url(node))[0] for node in nodes]
+            refused = all(codes) and all(version_of(node, name) is None for node in nodes)
+            self.checks.hold(refused, f"{when}: every node refuses a consensus table")
+            return
+        code, error = decided(new, nodes[0], words)
+        known = code == 0 and all(comes(lambda n=node: version_of(n, name) == 1) for node in nodes)
+        counts = [Wire(node.region.resp_port).ask("INCR", f"{name}:n").reply for node in nodes]
+        self.checks.hold(known and counts == [1, 2, 3], f"{when}: a consensus table counts {counts} {error}".rstrip())
+        if version_of(nodes[0], "homed") is not None:
+            code, error = decided(new, nodes[0], ["table", "alter", "homed", "--writers", "consensus"])
+            self.checks.hold(code == 0, f"{when}: a home table becomes a consensus table {error}".rstrip())
 
     def sessions(self, when: str) -> None:
         """What one node signs, every other takes."""

@@ -94,6 +94,12 @@ fn suggested(plan: &Plan, table: &Table, distances: &Distances) -> Choice {
     let users: Vec<&str> =
         plan.regions.iter().filter(|region| region.requests_per_s > 0.0).map(|region| region.name.as_str()).collect();
     let holders = plan.regions.iter().filter(|region| table.may_lie_in(&region.name)).count();
+    let is_rarely_written = table.writes_percent <= RARE_WRITES_PERCENT && table.wishes.write_ms.is_none();
+    if table.read_latest && is_rarely_written && holders >= REGIONS_FOR_FAILOVER {
+        let share = plain(table.writes_percent);
+        let why = format!("only {share} % of requests write, so writes wait for every region and reads for none");
+        return Choice::of("global", why).with_home(home);
+    }
     if table.exact && holders >= REGIONS_FOR_FAILOVER {
         return consensus(table, home);
     }
@@ -243,6 +249,8 @@ fn home<'a>(plan: &'a Plan, table: &'a Table, distances: &Distances) -> &'a str 
 
 /// Below this share of concurrent writes, losing one to a newer one is bearable.
 const RARE_PERCENT: f64 = 0.1;
+/// Up to this share of writes, local strong reads are worth a write that waits for the farthest region.
+const RARE_WRITES_PERCENT: f64 = 2.0;
 /// Above this share, people notice.
 const OFTEN_PERCENT: f64 = 5.0;
 

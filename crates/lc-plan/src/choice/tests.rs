@@ -33,6 +33,7 @@ fn each_need_has_its_pattern() {
         ),
         ("exact = true\nhome = \"eu-west\"\nread_latest = true", "external writers=home(eu-west)"),
         ("read_latest = true", "leaderless"),
+        ("read_latest = true\nwrites_percent = 1", "global writers=home(us-east)"),
         ("stays_in = \"EU\"", "partitioned writers=home(eu-west) placement=[eu-west]"),
         ("stays_in = [\"eu\", \"us\"]", "crdt placement=[eu-west, us-east]"),
     ] {

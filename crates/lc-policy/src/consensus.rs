@@ -54,7 +54,8 @@ pub(crate) fn has_three_regions(policy: &Policy, topology: &Topology) -> Option<
         return None;
     }
     let reason = format!(
-        "needs {REGIONS_FOR_FAILOVER} regions, so that a majority remains when one fails, but the table has {count}"
+        "needs {REGIONS_FOR_FAILOVER} regions, so that a majority remains when one fails, but the table has {count}; \
+            writers=home makes a plain home table, which needs fewer"
     );
     contradiction(Dial::Writers, reason, Policy { consensus: false, ..policy.clone() })
 }

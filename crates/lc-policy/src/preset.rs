@@ -282,7 +282,8 @@ mod tests {
         assert_eq!(
             offer.refusal.expect("two regions"),
             "writers=consensus(region-0): needs 3 regions, so that a majority remains when one fails, but the table has \
-                2; the nearest valid setting is writers=home(region-0), failover=manual"
+                2; writers=home makes a plain home table, which needs fewer; the nearest valid setting is \
+                writers=home(region-0), failover=manual"
         );
         let error = Preset::named("leaderles").expect_err("a slip").to_string();
         assert!(

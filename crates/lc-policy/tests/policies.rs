@@ -227,7 +227,7 @@ const REFUSALS: &[(&str, &str)] = &[
     (
         "writers=consensus(eu-west) placement=eu-west,us-east",
         "writers=consensus(eu-west): needs 3 regions, so that a majority remains when one fails, but the table has 2; \
-            the nearest valid setting is writers=home(eu-west)",
+            writers=home makes a plain home table, which needs fewer; the nearest valid setting is writers=home(eu-west)",
     ),
     (
         "read=bounded(50ms)",
@@ -457,8 +457,14 @@ fn every_preset_that_is_offered_is_explained_without_a_warning() {
             format!("{} {}", preset.name, explanation.pacelc)
         })
         .collect();
-    let others =
-        ["active-passive PC/EL", "home-region PC/EL", "partitioned PA/EC", "external PC/EC", "synchronous PC/EC"];
+    let others = [
+        "active-passive PC/EL",
+        "home-region PC/EL",
+        "partitioned PA/EC",
+        "external PC/EC",
+        "global PC/EC",
+        "synchronous PC/EC",
+    ];
     assert_eq!(
         classes,
         [["full-geode PA/EL", "crdt PA/EL", "siblings PA/EL", "leaderless PC/EC"].as_slice(), &others].concat()

@@ -433,8 +433,11 @@ impl Member {
         };
         sender.release_next(&write);
         let of_table = || write.write.keys().first().map(|key| self.tables.of_key(key).policy.ack);
-        let (regions, copies, decided) = (vec![from], usize::from(held_by), write.write.ack.or_else(of_table));
-        let delivered = Delivered { regions, copies, seen: entry, decided, ..write.delivered(now) };
+        // A strong read takes this path too, and its receipt is that of a read.
+        let decided = write.write.ack.or_else(of_table).filter(|_| !write.write.is_read());
+        let (regions, copies) = (vec![from], usize::from(held_by));
+        let staleness = decided.is_none().then_some(Time::ZERO);
+        let delivered = Delivered { regions, copies, seen: entry, decided, staleness, ..write.delivered(now) };
         let early = EarlyReply { ticket, reply, delivered, since: write.since, until: now + HELD_MAX };
         if confirms_receipt {
             sender.received.push((from, ticket, write.label));

@@ -66,7 +66,17 @@ def test_concurrent_transfers_from_all_regions_never_overdraw(cluster: Cluster, 
     assert sorted(result["replies"] for result in paid.values()) == [[10, 90], [40, 60], [70, 30]]
     for (request_id, result), region in zip(paid.items(), cluster.regions, strict=True):
         assert settled(region, request_id) == result, "a retry in any region gets the first response"
-    assert [cluster.redis("ap-northeast").get(key) for key in (ann, bob)] == ["10", "90"]
+    far = cluster.redis("ap-northeast", single_connection_client=True)
+    assert [far.get(key) for key in (bob, ann)] == ["90", "10"]
+    words = far.execute_command("RECEIPT", "LAST")
+    receipt = dict(zip(words[::2], words[1::2], strict=True))
+    assert (receipt["ack"], receipt["read"], receipt["regions"]) == (None, "forwarded", ["ap-northeast", "eu-west"])
+
+    spans_primaries = "us-east" in bob
+    waits = sum(cluster.json("table", "show", "accounts", node=node)["measured"]["lock_waits"] for node in cluster.regions)
+    assert waits == sum(cluster.metric("lightcone_lock_waits_total", node) for node in cluster.regions)
+    assert (waits > 0) == spans_primaries
+    wait_until(lambda: not any(cluster.metric("lightcone_locked_keys", node) for node in cluster.regions), "no lock is left")
 
 
 @pytest.mark.long
@@ -103,8 +113,9 @@ def test_changes_between_any_home_and_consensus_under_load_lose_no_write(cluster
             "--writers home",
             "--preset external",
             "--home ap-northeast",
+            "--preset global",
             "--home hash",
-            "--writers any --read session",
+            "--writers any --read session --ack majority",
             "--home eu-west",
             "--writers consensus",
         ):

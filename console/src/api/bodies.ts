@@ -183,6 +183,10 @@ export interface Latency {
 }
 
 export interface Measured {
+  /** These three are about the asked node, and only in tables with a home. */
+  locked_keys?: number;
+  lock_waits?: number;
+  lock_wait_ms?: number;
   unheld_writes: number | null;
   unheld_ms: number | null;
   unheld_at_least: boolean;

@@ -38,7 +38,13 @@ export const DIALS: Dial[] = [
     name: "ack",
     title: "Acknowledged by",
     question: "Which regions store a write before OK?",
-    settings: (regions) => ["local", ...upTo(regions.length).map((count) => `regions(${count})`), "majority", "all"],
+    settings: (regions) => [
+      "local",
+      ...upTo(regions.length).map((count) => `regions(${count})`),
+      "majority",
+      "all",
+      "leases",
+    ],
     words: (setting) => {
       const [regions, zones] = [argument(setting, "regions"), argument(setting, "zones")];
       if (regions !== null) return `${regions} regions`;

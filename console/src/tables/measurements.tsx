@@ -1,4 +1,4 @@
-import type { ExplainedTable, Latency } from "../api/bodies.ts";
+import type { ExplainedTable, Latency, Measured } from "../api/bodies.ts";
 import { bytes, count, duration } from "../format.ts";
 import { Facts } from "../parts/fact.tsx";
 import { type Column, Grid } from "../parts/grid.tsx";
@@ -13,6 +13,15 @@ function waits(ms: number | null, floor_ms: number | null): string {
   if (ms === 0) return "no wait";
   if (floor_ms === null) return duration(ms);
   return ms === null ? `at least ${duration(floor_ms)}` : `${duration(ms)} (light ${duration(floor_ms)})`;
+}
+
+function locks({ locked_keys, lock_waits, lock_wait_ms = 0 }: Measured): [string, string][] {
+  if (locked_keys === undefined) return [];
+  const waits = lock_waits ? `${count(lock_waits)}, ${duration(lock_wait_ms / lock_waits)} on average` : "none";
+  return [
+    ["Keys locked at this node", count(locked_keys)],
+    ["Lock waits at this node", waits],
+  ];
 }
 
 /** The times for which clients wait for other regions, beside the least that light in fibre allows. */
@@ -31,6 +40,7 @@ export function Measurements({ table: { explanation, measured } }: { table: Expl
             : []),
           ["Size of a replicated entry", bytes(entry_bytes)],
           ["WAN bytes per write", bytes(explanation.wan_bytes_per_write)],
+          ...locks(measured),
         ]}
       />
     </>

@@ -2,6 +2,7 @@
 
 mod of_others;
 mod own;
+mod transactions;
 
 use lc_db::Outcome;
 use lc_member::ledger::Totals;
@@ -108,7 +109,7 @@ pub enum SampleKind {
 
 /// Every metric of a node.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
-    own::METRICS.iter().chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
+    own::METRICS.iter().chain(transactions::METRICS).chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
 }
 
 impl Node {

@@ -12,10 +12,12 @@ use crate::memory::{MemoryStatus, PressureStatus};
 
 mod filling;
 mod primaries;
+mod transactions;
 
 pub use filling::{DivergenceStatus, FillingStatus, RepairStatus};
 pub use primaries::TemporaryPrimaryStatus;
 pub(crate) use primaries::temporary_primaries;
+pub use transactions::TransactionsStatus;
 
 /// A node's state at one moment.
 #[derive(Clone, Debug, Serialize)]
@@ -118,6 +120,8 @@ pub struct HomesStatus {
     pub temporary_primaries: Vec<TemporaryPrimaryStatus>,
     /// The failed peers that this node no longer counts, so that a failover of this node need not wait for them.
     pub excluded: Vec<u16>,
+    /// Transactions over several primaries, and their locks.
+    pub transactions: TransactionsStatus,
 }
 
 /// Link connections refused since start: strangers, wrong certificates, second processes of a node.
@@ -375,7 +379,9 @@ impl Node {
         let homes = tables.homes();
         let lost = homes.rounds.iter().filter(|(_, round)| !round.fenced.is_empty());
         let excluded = homes.witnesses.get(&NodeId(self.config.node_id)).into_iter().flat_map(|own| &own.excluded);
+        let transactions = self.member.read().transaction_counters().into();
         Some(HomesStatus {
+            transactions,
             may_decide,
             lost: lost.map(|(node, _)| format!("{} (node {})", self.region_of(node.0), node.0)).collect(),
             take_overs: homes.discards.values().map(|discards| discards.len() as u64).sum(),

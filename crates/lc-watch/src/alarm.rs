@@ -63,6 +63,8 @@ pub enum Kind {
     TemporaryPrimary,
     /// A failover has discarded writes, and they are still listed.
     Stranded,
+    /// A transaction has kept keys locked for far longer than it should take.
+    Locks,
 }
 
 /// How soon somebody should look.
@@ -116,6 +118,7 @@ impl Kind {
             Kind::NoWrites => "no-writes",
             Kind::TemporaryPrimary => "temporary-primary",
             Kind::Stranded => "stranded",
+            Kind::Locks => "locks",
         }
     }
 }

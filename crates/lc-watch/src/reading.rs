@@ -65,6 +65,8 @@ pub struct Reading {
     pub temporary_primaries: Vec<TemporaryPrimary>,
     /// The number of listed stranded writes, for each table that has some.
     pub stranded_writes: BTreeMap<String, u64>,
+    /// The age of the oldest lock of a transaction at this node, ms.
+    pub oldest_lock_ms: u64,
 }
 
 /// A peer whose disk takes no writes.

@@ -45,6 +45,12 @@ impl Node {
         let table = tables.named(name).ok_or_else(|| no_such_table(name, &self.tables()))?;
         let mut shown = self.shown(name, table.version, &table.policy, &Standing::of(table));
         shown["temporary_primaries"] = json!(temporary_primaries(&tables, Some(name)));
+        if table.policy.writers != Writers::Any {
+            let locks = self.member.read().table_locks(table);
+            shown["measured"]["locked_keys"] = json!(locks.locked_keys);
+            shown["measured"]["lock_waits"] = json!(locks.waits);
+            shown["measured"]["lock_wait_ms"] = json!(locks.wait_ms);
+        }
         Ok(shown)
     }
 

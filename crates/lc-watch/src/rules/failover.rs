@@ -9,7 +9,12 @@ use crate::reading::{Reading, TemporaryPrimary};
 /// The findings of this file.
 pub(super) fn findings(reading: &Reading) -> Vec<Finding> {
     let own = own_disk(reading).or_else(|| no_writes(reading));
-    own.into_iter().chain(disks_of_peers(reading)).chain(temporary(reading)).chain(stranded(reading)).collect()
+    own.into_iter()
+        .chain(old_lock(reading))
+        .chain(disks_of_peers(reading))
+        .chain(temporary(reading))
+        .chain(stranded(reading))
+        .collect()
 }
 
 fn own_disk(reading: &Reading) -> Option<Finding> {
@@ -66,6 +71,17 @@ fn stranded(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     })
 }
 
+/// Locks never expire, so they stay for as long as their coordinator is neither reachable nor replaced.
+fn old_lock(reading: &Reading) -> Option<Finding> {
+    let seconds = (reading.oldest_lock_ms >= OLD_LOCK_MS).then_some(reading.oldest_lock_ms / 1000)?;
+    let text =
+        format!("a transaction has kept keys of this node locked for {seconds} s; their writes and strong reads fail");
+    let action = "run `lightcone status`, and restore the links to the other primaries: docs/concepts/transactions.md";
+    Some(Finding::new(Kind::Locks, Severity::Warning, "", text, action))
+}
+
+/// A lock outlives the failover of its coordinator, which takes a few seconds.
+const OLD_LOCK_MS: u64 = 10_000;
 /// A node that starts or returns usually takes writes by then.
 const NO_WRITES_MS: u64 = 20_000;
 const STAYS_MS: u64 = 5000;
@@ -101,6 +117,12 @@ mod tests {
             let reading = Reading { temporary_primaries: vec![temporary], ..Reading::default() };
             assert_eq!(ids(&reading), [("temporary-primary:orders".to_owned(), patience_ms)]);
         }
+    }
+
+    #[test]
+    fn a_lock_is_an_alarm_once_it_has_outlasted_a_failover() {
+        let after = |oldest_lock_ms| ids(&Reading { oldest_lock_ms, ..Reading::default() });
+        assert_eq!((after(4000), after(10_000)), (Vec::new(), vec![("locks".to_owned(), 0)]));
     }
 
     #[test]

@@ -17,7 +17,10 @@ mod coordinator;
 mod participant;
 mod queue;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use lc_core::NodeId;
+use lc_policy::Table;
 use lc_repl::Time;
 
 use super::routes::Route;
@@ -35,6 +38,7 @@ pub(super) struct Transactions {
     coordinator: Coordinator,
     participant: Participant,
     counters: TransactionCounters,
+    waits_by_table: BTreeMap<String, TableLocks>,
     /// A monotonic time, and the uncorrected Unix ms at that time.
     clock: (Time, u64),
 }
@@ -58,6 +62,19 @@ pub struct TransactionCounters {
     pub locked_keys: u64,
     /// Requests that wait for locks now.
     pub waiting: u64,
+    /// The age of the oldest lock at this primary, ms; 0 without locks.
+    pub oldest_lock_ms: u64,
+}
+
+/// The locks of one table at this node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TableLocks {
+    /// Keys that are locked now.
+    pub locked_keys: u64,
+    /// Requests for keys of the table that had to wait for a lock.
+    pub waits: u64,
+    /// The sum of their waits, ms.
+    pub wait_ms: u64,
 }
 
 impl Transactions {
@@ -73,8 +90,34 @@ impl Transactions {
 impl Member {
     /// The counters of transactions over several primaries.
     pub fn transaction_counters(&self) -> TransactionCounters {
-        let Transactions { queue, participant, counters, .. } = &self.exchange.forwarding.transactions;
-        TransactionCounters { locked_keys: participant.key_count() as u64, waiting: queue.len() as u64, ..*counters }
+        let Transactions { queue, participant, counters, clock, .. } = &self.exchange.forwarding.transactions;
+        let age_ms = |since: Time| clock.0.saturating_sub(since).as_millis() as u64;
+        TransactionCounters {
+            locked_keys: participant.key_count() as u64,
+            waiting: queue.len() as u64,
+            oldest_lock_ms: participant.oldest_since().map_or(0, age_ms),
+            ..*counters
+        }
+    }
+
+    /// The locks and lock waits of one table at this node.
+    pub fn table_locks(&self, table: &Table) -> TableLocks {
+        let Transactions { participant, waits_by_table, .. } = &self.exchange.forwarding.transactions;
+        let waits = waits_by_table.get(&table.name).copied().unwrap_or_default();
+        TableLocks { locked_keys: participant.key_count_of(table) as u64, ..waits }
+    }
+
+    fn count_lock_wait(&mut self, keys: &[&[u8]], waited: Time) {
+        let Transactions { counters, waits_by_table, .. } = &mut self.exchange.forwarding.transactions;
+        let waited_ms = waited.as_millis() as u64;
+        counters.lock_waits += 1;
+        counters.lock_wait_ms += waited_ms;
+        waits_by_table.retain(|name, _| self.tables.named(name).is_some());
+        for name in keys.iter().map(|key| &self.tables.of_key(key).name).collect::<BTreeSet<_>>() {
+            let of_table = waits_by_table.entry(name.clone()).or_default();
+            of_table.waits += 1;
+            of_table.wait_ms += waited_ms;
+        }
     }
 
     /// The periodic work: timeouts, orphaned locks, and waits that no event ends.

@@ -14,7 +14,7 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
     let dials = of_answer(table);
     let answers = [
         ("a write", write(told, dials)),
-        ("a read", read(told)),
+        ("a read", read(told, dials)),
         ("a machine failure", machine(told)),
         ("a region failure", lost(told, dials)),
         ("a failed write", failed(dials)),
@@ -35,6 +35,10 @@ fn write(told: &Value, dials: &Value) -> Option<String> {
             format!("is on disk in {} zones of the {who} before OK, and waits for no other region", printable(zones?))
         }
         0 | 1 => format!("is on disk in the {who} before OK, and waits for no other region"),
+        acks if dials["ack"] == "leases" => {
+            let took = took(told, "write_measured_ms");
+            format!("is on disk in {acks} of {regions} regions, and visible in every reachable one, before OK{took}")
+        }
         acks => format!("is on disk in {acks} of {regions} regions before OK{}", took(told, "write_measured_ms")),
     };
     let waits = match told["decides"].as_str().filter(|_| home) {
@@ -48,13 +52,17 @@ fn write(told: &Value, dials: &Value) -> Option<String> {
     Some(waits + &bytes.map_or(String::new(), |bytes| format!("; about {bytes} bytes go to other regions")))
 }
 
-fn read(told: &Value) -> Option<String> {
+fn read(told: &Value, dials: &Value) -> Option<String> {
     let answers = told["read_answers"].as_u64()?;
     let sees = match told["sees_every_write"].as_bool()? {
         true => "sees every acknowledged write",
         false => "may miss a write that another region has just acknowledged",
     };
     Some(match answers {
+        _ if dials["read"] == "strong" && dials["ack"] == "leases" => {
+            format!("is served by the client's region under a read lease, and {sees}")
+        }
+        _ if dials["read"] == "strong" => format!("is served by the primary, and {sees}"),
         0 | 1 => format!("is served by one region, and {sees}"),
         answers => format!("queries {answers} regions{}, and {sees}", took(told, "read_measured_ms")),
     })
@@ -102,7 +110,8 @@ fn lost(told: &Value, dials: &Value) -> Option<String> {
                 "writes to keys with their home there stop until the region is back or you run `lightcone home take`"
             }
         };
-        return Some(format!("{takes}; {writes}; reads continue"));
+        let reads = if dials["read"] == "strong" { "strong reads wait for a primary" } else { "reads continue" };
+        return Some(format!("{takes}; {writes}; {reads}"));
     }
     let (writing, reading) = (told["failures_write"].as_u64()?, told["failures_read"].as_u64()?);
     Some(format!(

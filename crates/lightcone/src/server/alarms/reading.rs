@@ -50,6 +50,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
         broken_disks: broken_disks(&status),
         temporary_primaries: temporary_primaries(&status),
+        oldest_lock_ms: status.homes.as_ref().map_or(0, |homes| homes.transactions.oldest_lock_ms),
         stranded_writes: node.stranded_counts(),
     }
 }

@@ -29,6 +29,8 @@ struct Holder {
     /// The locked keys, each with the hash that stores its lock.
     keys: BTreeSet<(Bytes, Bytes)>,
     next_query: Time,
+    /// When this node granted or found the first lock.
+    since: Time,
 }
 
 /// What this node must have before it unlocks: the attempt's entry if there is one, or else its rollback.
@@ -53,8 +55,17 @@ impl Participant {
         self.holders.values().map(|holder| holder.keys.len()).sum()
     }
 
-    fn track(&mut self, holder: &LockHolder, (key, table): (&Bytes, &Table), next_query: Time) {
-        let new = || Holder { holder: holder.clone(), keys: BTreeSet::new(), next_query };
+    pub(super) fn key_count_of(&self, table: &Table) -> usize {
+        let locks_key = table.locks_key();
+        self.holders.values().flat_map(|holder| &holder.keys).filter(|(_, stored_in)| *stored_in == locks_key).count()
+    }
+
+    pub(super) fn oldest_since(&self) -> Option<Time> {
+        self.holders.values().map(|holder| holder.since).min()
+    }
+
+    fn track(&mut self, holder: &LockHolder, (key, table): (&Bytes, &Table), (since, next_query): (Time, Time)) {
+        let new = || Holder { holder: holder.clone(), keys: BTreeSet::new(), next_query, since };
         self.holders.entry(holder.attempt).or_insert_with(new).keys.insert((key.clone(), table.locks_key().into()));
     }
 }
@@ -69,7 +80,7 @@ impl Member {
         let next_query = now + self.rtt_to(request.holder.attempt.node) * 2 + QUERY_INTERVAL;
         for (key, _) in &request.keys {
             let participant = &mut self.exchange.forwarding.transactions.participant;
-            participant.track(&request.holder, (key, self.tables.of_key(key)), next_query);
+            participant.track(&request.holder, (key, self.tables.of_key(key)), (now, next_query));
         }
     }
 
@@ -90,7 +101,7 @@ impl Member {
             }
             for (key, lock) in self.lock_view().locks_of(table).unwrap_or_default() {
                 if matches!(self.executor_of(&[&key]), Ok(Executor::Here)) {
-                    lock.holders.iter().for_each(|holder| self.participant().track(holder, (&key, table), now));
+                    lock.holders.iter().for_each(|holder| self.participant().track(holder, (&key, table), (now, now)));
                 }
             }
         }

@@ -231,8 +231,7 @@ impl Member {
     /// Executes or refuses a waiter. One that is still waiting has timed out.
     fn dequeue(&mut self, (now, wall_ms): (Time, u64), mut waiter: Waiter, next: Next, out: &mut Vec<Outgoing>) {
         if let Some(since) = waiter.blocked_since {
-            self.counts().lock_waits += 1;
-            self.counts().lock_wait_ms += now.saturating_sub(since).as_millis() as u64;
+            self.count_lock_wait(&waiter.request.write.keys(), now.saturating_sub(since));
         }
         if matches!(next, Next::Execute) {
             waiter.request.asked_ms += now.saturating_sub(waiter.since).as_millis() as u64;

@@ -56,6 +56,9 @@ def test_an_isolated_primary_does_not_serve_what_a_failover_has_replaced(cluster
     cluster.fault("cut", "eu-west")
     wait_until(lambda: reply(us, "SET", "users:eu-west:1", "new") is True, "the failover completes")
     wait_until(lambda: is_stale(eu, "GET", "users:eu-west:1"), "the old primary refuses bounded reads")
+    with pytest.raises(redis.ResponseError, match="STALE "):
+        eu.pipeline().get("users:eu-west:1").execute()
+    assert us.pipeline().get("users:eu-west:1").execute() == ["new"]
     assert us.get("users:eu-west:1") == "new"
     cluster.fault("heal")
     wait_until(lambda: reply(eu, "GET", "users:eu-west:1") == "new", "the old primary catches up")

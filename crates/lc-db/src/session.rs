@@ -377,10 +377,7 @@ impl Session {
                 if dials.read == Read::Strong {
                     return self.read_latest(engine, (command, args), &keys, &dials, run);
                 }
-                engine.list_only(sought(command, args));
-                let outcome = self.read_together(engine, &keys, promises, run);
-                engine.list_only(None);
-                if let Some(outcome) = outcome {
+                if let Some(outcome) = self.read_within(engine, sought(command, args), &keys, promises, run) {
                     return outcome;
                 }
                 let requirement = dials.require(&self.seen(false), &keys, false)?.into_read(command, args, &keys);
@@ -399,6 +396,21 @@ impl Session {
         if is_kept {
             publish_all(engine, beside.messages);
         }
+    }
+
+    /// Like [`Session::read_together`]. `pattern` is that of a listing whose keys all belong to one table.
+    fn read_within(
+        &mut self,
+        engine: &mut dyn Engine,
+        pattern: Option<&[u8]>,
+        keys: &[&[u8]],
+        promises: bool,
+        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
+    ) -> Option<Result<Reply, Error>> {
+        engine.list_only(pattern);
+        let outcome = self.read_together(engine, keys, promises, run);
+        engine.list_only(None);
+        outcome
     }
 
     /// Reads records that are all at the same version vector, and remembers that vector, because later reads must

@@ -9,7 +9,8 @@
 //! ```
 //!
 //! Keys are recorded where rows are read, so a command needs no code of its own for this. With `ack=leases` a write is
-//! committed only when every holder of a read lease has it (read_leases.rs). docs/internals/commit-point.md has the reasons.
+//! committed only when every holder of a read lease has it (read_leases.rs). docs/internals/commit-point.md has the
+//! reasons.
 
 mod dependency;
 mod points;

@@ -55,7 +55,8 @@ impl Dependency {
         }
     }
 
-    /// Whether a command's outcome says something about the records. A refusal for lack of a lease, for example, does not.
+    /// Whether a command's outcome says something about the records. A refusal for lack of a lease, for example, does
+    /// not.
     pub(crate) fn applies_to<T>(outcome: &Result<T, Error>) -> bool {
         outcome.as_ref().err().is_none_or(|error| matches!(error.fault(), Fault::Caller | Fault::Conflict))
     }
@@ -181,8 +182,8 @@ impl Member {
         (outcome, self.records.observed.take().map(Mutex::into_inner).unwrap_or_default())
     }
 
-    /// The part of a command's dependency that its reply waits for. This node's entries after `before` are the command's
-    /// own: they wait for the `ack` of the request instead, unless holders of read leases must have them.
+    /// The part of a command's dependency that its reply waits for. This node's entries after `before` are the
+    /// command's own: they wait for the `ack` of the request instead, unless holders of read leases must have them.
     pub(crate) fn without_own_writes(&self, mut dependency: Dependency, before: Dot) -> Dependency {
         let is_own = |dot: &Dot| dot.replica == before.replica && dot.seq > before.seq;
         dependency.writes.retain(|(table, dot)| !is_own(dot) || self.commits.has_leases(table));

@@ -35,7 +35,8 @@ struct Holder<'a> {
 }
 
 impl Member {
-    /// True if this node may rely on its own count of other nodes' entries. Below level 13 no node reports its commit points.
+    /// True if this node may rely on its own count of other nodes' entries. Below level 13 no node reports its commit
+    /// points.
     pub(super) fn can_count_for_others(&self) -> bool {
         self.settings.peers.len() < PEERS_FOR_EXCLUSION || self.tables.level() < Level::CONSENSUS
     }

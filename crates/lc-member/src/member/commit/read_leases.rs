@@ -7,7 +7,8 @@
 //!
 //! The primary commits an entry after n only when the holder has applied it, or when the grant has expired. A holder
 //! therefore has every committed write. A new primary or process does not know the earlier grants, and assumes for
-//! one lease period that every node has one. Clocks are never compared, but their rates must not differ by more than 1 %.
+//! one lease period that every node has one. Clocks are never compared, but their rates must not differ by more
+//! than 1 %.
 
 use std::collections::{BTreeMap, VecDeque};
 

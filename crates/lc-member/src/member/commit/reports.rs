@@ -1,7 +1,7 @@
 //! Commit reports: the frames by which nodes pass on commit points, and request and grant read leases.
 //!
-//! Every node reports all commit points that it knows, so they reach a node that has no link to their origin, or that has
-//! restarted after the origin failed. A lost report is replaced by the next one.
+//! Every node reports all commit points that it knows, so they reach a node that has no link to their origin, or that
+//! has restarted after the origin failed. A lost report is replaced by the next one.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +60,8 @@ impl Member {
         report: CommitReport,
         out: &mut Vec<Outgoing>,
     ) {
-        // After a failover that is unknown here, a commit point may lie beyond discarded writes that the rows still contain.
+        // After a failover that is unknown here, a commit point may lie beyond discarded writes that the rows still
+        // contain.
         if report.placement <= self.tables.version {
             for (rule, certain) in &report.points {
                 self.commits.points.get_mut(rule).into_iter().for_each(|points| points.certain.merge(certain));

@@ -63,7 +63,8 @@ impl Uncommitted {
         &mut all[at]
     }
 
-    /// Each replica's last uncommitted write to a key, or to any key of the table, with the table whose rule commits it.
+    /// Each replica's last uncommitted write to a key, or to any key of the table, with the table whose rule commits
+    /// it.
     pub(super) fn last_writes(&self, table: &str, key: Option<u64>) -> impl Iterator<Item = (&Arc<str>, Dot)> {
         self.tables.get(table).into_iter().flatten().filter_map(move |writes| {
             let listed = match key {

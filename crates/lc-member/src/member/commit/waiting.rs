@@ -111,8 +111,8 @@ impl Waiting {
 }
 
 impl Member {
-    /// Makes a reply wait for a dependency; `None` if that is committed already. The ticket settles with [`Settled::Here`],
-    /// or with an error if a write is discarded or is not committed in time.
+    /// Makes a reply wait for a dependency; `None` if that is committed already. The ticket settles with
+    /// [`Settled::Here`], or with an error if a write is discarded or is not committed in time.
     pub fn wait_for_commit(&mut self, now: Time, dependency: Dependency) -> Option<Ticket> {
         if self.state_of(&dependency) == CommitState::Committed {
             return None;

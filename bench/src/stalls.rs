@@ -12,11 +12,35 @@ use crate::options::Options;
 type Case = (&'static str, &'static str, &'static str, &'static [&'static str]);
 
 const CASES: &[Case] = &[
-    ("list", "RPUSH big", "#", &["LRANGE big 0 -1", "LTRIM big 0 9"]),
+    (
+        "list",
+        "RPUSH big",
+        "#",
+        &["LRANGE big 0 -1", "LREM big 0 absent", "SORT big LIMIT 0 100000 STORE copy", "LTRIM big 0 9"],
+    ),
+    ("list", "RPUSH big", "#", &["RENAME big copy", "LPOP copy 100000", "LTRIM copy 0 449999", "DEL copy"]),
     ("hash", "HSET big", "# #", &["HGETALL big", "DEL big"]),
-    ("set", "SADD big", "#", &["COPY big copy", "DEL big copy"]),
-    ("sorted set", "ZADD big", "# #", &["ZRANGE big 0 -1", "ZREMRANGEBYRANK big 0 99999", "DEL big"]),
-    ("database", "MSET", "key:# #", &["KEYS none*", "FLUSHALL"]),
+    ("hash with an increment", "HSET big", "# #", &["HINCRBY big 0 1", "DEL big"]),
+    (
+        "set",
+        "SADD big",
+        "#",
+        &["COPY big copy", "SPOP copy 100000", "SDIFFSTORE popped big copy", "DEL big copy popped"],
+    ),
+    (
+        "sorted set",
+        "ZADD big",
+        "# #",
+        &[
+            "ZRANGE big 0 -1",
+            "ZRANGESTORE copy big 0 99999",
+            "ZREMRANGEBYRANK big 0 99999",
+            "ZPOPMIN big 100000",
+            "DEL big",
+        ],
+    ),
+    ("database", "MSET", "key:# #", &["KEYS none*", "EVAL for\ti=1,1e8\tdo\tend 0", "FLUSHALL"]),
+    ("second database", "MSET", "key:# #", &["SET db1:other 1", "FLUSHDB"]),
 ];
 
 /// Runs every case with `--keys` elements. Removes all keys of the database.
@@ -36,6 +60,7 @@ pub fn run(options: &Options) -> Result<String, Failure> {
         for command in *commands {
             await_replication(ports)?;
             let (took, [here, there]) = measure(ports, &command.split(' ').collect::<Vec<_>>())?;
+            let command = command.replace('\t', " ");
             let [took, here, there] = [took, here, there].map(|time| time.as_secs_f64() * 1000.0);
             results.push(format!(
                 r#"{{"kind": "{kind}", "command": "{command}", "took_ms": {took:.1}, "here_ms": {here:.1}, "there_ms": {there:.1}}}"#
@@ -60,18 +85,19 @@ fn measure(ports: [u16; 2], words: &[&str]) -> Result<(Duration, [Duration; 2]),
 }
 
 /// The bystander deletes a key that does not exist. That takes the node's lock as any write does, and stores nothing.
+/// The key is in database 1, which no case flushes alone.
 fn longest_wait(port: u16, done: &AtomicBool) -> Result<Duration, Failure> {
     let (mut client, mut longest) = (Client::open(port)?, Duration::ZERO);
     while !done.load(Ordering::Relaxed) {
         let start = Instant::now();
-        client.call(&["DEL", "absent"])?;
+        client.call(&["DEL", "db1:absent"])?;
         longest = longest.max(start.elapsed());
         std::thread::sleep(Duration::from_millis(1));
     }
     Ok(longest)
 }
 
-/// Waits until a new write at the first port is visible at the second, and with it all earlier writes.
+/// Waits until a new write at the first port is visible at the second, and all earlier writes are applied at both.
 fn await_replication(ports: [u16; 2]) -> Result<(), Failure> {
     let (mut writer, mut reader) = (Client::open(ports[0])?, Client::open(ports[1])?);
     let marker = format!("marker:{}", std::time::UNIX_EPOCH.elapsed()?.as_nanos());
@@ -83,7 +109,10 @@ fn await_replication(ports: [u16; 2]) -> Result<(), Failure> {
         }
         std::thread::sleep(Duration::from_millis(20));
     }
-    Ok(())
+    // A command over all keys waits for the entries that are still applied in slices.
+    [writer, reader]
+        .iter_mut()
+        .try_for_each(|client| client.call(&["EVAL_RO", "redis.call('SCAN', 0) return 1", "0"]).map(drop))
 }
 
 struct Client(Connection, Replies);

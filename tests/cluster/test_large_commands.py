@@ -3,10 +3,12 @@
 import threading
 import time
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Cluster
+from harness import Cluster, wait_until
 from harness.pipeline import Command, Pipeline
+from primaries import create
 
 REGIONS = ["us-east", "eu-west"]
 FILLS: dict[str, Callable[[range], list[Command]]] = {
@@ -14,6 +16,7 @@ FILLS: dict[str, Callable[[range], list[Command]]] = {
     "hash": lambda numbers: [["HSET", "big", *twice(numbers)]],
     "set": lambda numbers: [["SADD", "big", *numbers]],
     "sorted set": lambda numbers: [["ZADD", "big", *twice(numbers)]],
+    "keys": lambda numbers: [["MSET", *twice(numbers)]],
     "stream": lambda numbers: [["XADD", "big", f"{number + 1}-0", "f", number] for number in numbers],
 }
 
@@ -69,6 +72,82 @@ def test_a_long_read_shows_one_moment(start_cluster: Callable[..., Cluster]) -> 
         assert reply == [(reply[0] + offset) % 60_000 for offset in range(60_000)]
 
 
+def test_no_region_shows_a_part_of_a_long_write(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    fill(cluster, "set", 10_000)
+
+    def sizes_until_copied(region: str) -> set[int]:
+        client, sizes = cluster.redis(region), set()
+        while 10_000 not in sizes:
+            sizes.add(client.scard("copy"))
+        return sizes
+
+    with ThreadPoolExecutor() as pool:
+        readers = [pool.submit(sizes_until_copied, region) for region in REGIONS]
+        assert cluster.redis("us-east").copy("big", "copy")
+        assert all(reader.result(timeout=60) <= {0, 10_000} for reader in readers)
+    cluster.wait_converged()
+
+
+SPIN = """redis.call('INCR', KEYS[1]) for i = 1, 5000000 do end
+    return {redis.call('INCR', KEYS[1]), redis.call('TIME')}"""
+STAND_BY = "redis.call('INCR', KEYS[2]) return {redis.call('EXISTS', KEYS[1]), redis.call('TIME')}"
+
+
+@pytest.mark.parametrize("region", REGIONS, ids=["at the primary", "forwarded"])
+def test_a_long_script_holds_up_only_writes_of_its_keys(cluster: Cluster, region: str) -> None:
+    create(cluster, "jobs", "us-east")
+    commands: list[Command] = [["EVAL", SPIN, 1, "jobs:count"], ["INCRBY", "jobs:count", 10]]
+    with ThreadPoolExecutor() as pool, Pipeline(cluster.resp_port(region)) as client:
+        script, bystander, seen = (pool.submit(client.run, commands), cluster.redis("us-east"), [])
+        while not script.done():
+            seen.append(bystander.eval(STAND_BY, 2, "jobs:count", "jobs:other"))
+        (count, began), next_count = script.result()
+        assert (count, next_count) == (2, 12), "the pipeline keeps its order"
+        # TIME is the moment at which a script began.
+        assert any(not exists and [*map(int, at)] > [*map(int, began)] for exists, at in seen), "no write ran meanwhile"
+        # A write of the script's key is executed before it or after it, and none is lost.
+        script, written = pool.submit(client.run, commands[:1]), 0
+        while not script.done():
+            assert bystander.incrby("jobs:count", 100) % 100 in (12, 14)
+            written += 100
+        assert script.result()[0][0] % 100 == 14
+        assert bystander.get("jobs:count") == str(14 + written)
+
+
+def test_a_long_push_serves_blocked_clients_and_a_long_rename_is_forwarded(cluster: Cluster) -> None:
+    create(cluster, "queue", "us-east")
+    clients = [cluster.redis(region, socket_timeout=60) for region in REGIONS]
+    with ThreadPoolExecutor() as pool:
+        pops = [pool.submit(client.blpop, "queue:new") for client in clients]
+        wait_until(lambda: cluster.metric("lightcone_commands_blocked", "us-east") >= 1, "a client waits")
+        assert clients[1].rpush("queue:new", *range(8000)) == 8000
+        assert sorted(pop.result(timeout=60)[1] for pop in pops) == ["0", "1"]
+    with Pipeline(cluster.resp_port("eu-west")) as client:
+        replies = client.run([["RENAME", "queue:new", "queue:old"], ["LPOP", "queue:old"], ["LLEN", "queue:old"]])
+    assert replies == [b"OK", b"2", 7997]
+
+
+@pytest.mark.long
+def test_a_long_write_outlives_its_client_and_a_crash_leaves_all_or_nothing(
+    start_cluster: Callable[..., Cluster],
+) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    fill(cluster, "hash", 500_000)
+    with Pipeline(cluster.resp_port("us-east")) as client:
+        client.socket.sendall(b"RENAME big first\r\n")
+    wait_until(lambda: cluster.redis("eu-west").hlen("first") == 500_000, "the hash is renamed", timeout_s=120)
+    before = cluster.http("GET", "/status", node="eu-west")[1]["applied"]
+    with Pipeline(cluster.resp_port("us-east")) as client:
+        client.socket.sendall(b"RENAME first second\r\n")
+        wait_until(lambda: cluster.http("GET", "/status", node="eu-west")[1]["applied"] != before, "a part arrives")
+        cluster.fault("kill", "us-east")
+    cluster.fault("start", "us-east")
+    cluster.wait_converged()
+    for region in REGIONS:
+        assert sorted(cluster.redis(region).hlen(key) for key in ("first", "second")) == [0, 500_000]
+
+
 def longest_wait(cluster: Cluster, command: Command) -> float:
     """Runs a command, and returns the longest wait of another client in any region until the regions agree."""
     done, waits = threading.Event(), [0.0]
@@ -77,7 +156,7 @@ def longest_wait(cluster: Cluster, command: Command) -> float:
         with Pipeline(cluster.resp_port(region)) as client:
             while not done.wait(0.002):
                 start = time.monotonic()
-                client.run([["DEL", "absent"]])
+                client.run([["DEL", "db1:absent"]])
                 waits.append(time.monotonic() - start)
 
     bystanders = [threading.Thread(target=stand_by, args=[region]) for region in REGIONS]
@@ -103,13 +182,20 @@ def longest_wait(cluster: Cluster, command: Command) -> float:
         ("hash", ["HGETALL big", "DEL big"]),
         ("set", ["SMEMBERS big", "PEXPIRE big 1"]),
         ("sorted set", ["ZRANGE big 0 -1", "SET big value"]),
+        ("list", ["LREM big 0 absent", "LSET big 500000 x", "SORT big ALPHA LIMIT 0 100000 STORE copy"]),
+        ("list", ["RENAME big copy", "LPOP copy 100000", "LTRIM copy 0 449999"]),
+        ("hash", ["HINCRBY big 0 1", "COPY big copy", "DEL big"]),
+        ("set", ["COPY big copy", "SPOP copy 200000", "SDIFFSTORE popped big copy"]),
+        ("sorted set", ["ZRANGESTORE copy big 0 199999", "ZREMRANGEBYRANK big 0 199999", "ZPOPMIN big 200000"]),
+        ("keys", ["FLUSHALL"]),
+        ("keys", ["SET db1:other 1", "FLUSHDB"]),
         ("stream", ["XINFO STREAM big", "XTRIM big MAXLEN 10"]),
     ],
 )
 def test_a_million_elements_delay_no_other_client(
     start_cluster: Callable[..., Cluster], kind: str, commands: list[str]
 ) -> None:
-    """The limit is wide, because the machine may be busy. Each of these removals takes seconds element by element."""
+    """The limit is wide, because the machine may be busy. Each of these writes would block for a second or more."""
     cluster = start_cluster(regions=REGIONS)
     fill(cluster, kind, 1_000_000)
     for command in commands:

@@ -21,6 +21,31 @@ use crate::{Address, BulkRows, Kind, RangeCounts, Sibling};
 #[error("record rows: {0}")]
 pub struct RowError(pub String);
 
+impl RowError {
+    /// The row's key is locked by a long write. The command can be repeated once that write has been applied.
+    pub fn locked() -> RowError {
+        RowError(LOCKED.to_owned())
+    }
+
+    /// The command has used up its work budget. It can be repeated on a snapshot.
+    pub fn over_budget() -> RowError {
+        RowError(OVER_BUDGET.to_owned())
+    }
+
+    /// Whether this is [`RowError::locked`].
+    pub fn is_locked(&self) -> bool {
+        self.0 == LOCKED
+    }
+
+    /// Whether this is [`RowError::over_budget`].
+    pub fn is_over_budget(&self) -> bool {
+        self.0 == OVER_BUDGET
+    }
+}
+
+const LOCKED: &str = "a long write has locked a key; the command was not executed, retry shortly";
+const OVER_BUDGET: &str = "the command continues on a snapshot";
+
 impl From<lc_core::wire::Malformed> for RowError {
     fn from(malformed: lc_core::wire::Malformed) -> RowError {
         RowError(malformed.to_string())
@@ -80,6 +105,15 @@ pub trait Rows {
     fn range_counts(&self) -> Option<&RangeCounts> {
         None
     }
+
+    /// Whether a long command is stopped with [`RowError::over_budget`], and repeated on a snapshot.
+    fn has_budget(&self) -> bool {
+        false
+    }
+
+    /// Declares that the following accesses depend only on the keys of these databases (one bit each), whichever rows
+    /// they visit. `None` ends the declaration. A write that runs on a snapshot locks these databases instead of keys.
+    fn declare_scope(&mut self, _databases: Option<u16>) {}
 
     /// Tells watchers that `key` has changed or is about to; `None`: every key.
     fn touched(&mut self, key: Option<&[u8]>);

@@ -234,24 +234,32 @@ fn flush(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         return Err(Error::Syntax);
     }
     let of_database = number_of(args[0]);
-    if of_database == 0 && txn.part().is_none() && !has_other_databases(txn)? {
+    if of_database == 0 && txn.part().is_none() && !txn.in_scope(0, |txn| has_other_databases(txn))? {
+        // The other databases have to stay empty until the write is committed.
+        txn.in_scope(!1, |_| ());
         txn.clear()?;
         return Ok(Reply::OK);
     }
+    txn.in_scope(1 << of_database, |txn| delete_keys(txn, of_database))
+}
+
+fn delete_keys(txn: &mut Txn<'_>, of_database: u8) -> Result<Reply, Error> {
     let from = if let Some(Part::From(from)) = txn.part() { from } else { 0 };
     let (mut keys, mut bytes, mut last, mut next) = (Vec::new(), 0, from, None);
-    let room = txn.bounds().copy_entry_bytes;
+    let (room, length_max) = (txn.bounds().copy_entry_bytes, txn.part_length_max());
     txn.view().each_key(from, &mut |hash, key, _| {
+        // No entry begins at another database's key. An empty last entry would not wait for acknowledgements.
+        if number_of(key) != of_database {
+            return true;
+        }
         // The next entry begins with a hash, so keys with equal ones stay together.
-        if bytes > room && hash != last {
+        if (bytes > room || keys.len() >= length_max) && hash != last {
             next = Some(Part::From(hash));
             return false;
         }
         last = hash;
-        if number_of(key) == of_database {
-            bytes += key.len() + DELETE_BYTES;
-            keys.push(Bytes::copy_from_slice(key));
-        }
+        bytes += key.len() + DELETE_BYTES;
+        keys.push(Bytes::copy_from_slice(key));
         true
     })?;
     for key in keys {

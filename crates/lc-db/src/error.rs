@@ -172,6 +172,16 @@ impl Error {
         Error::Caller(text.into())
     }
 
+    /// Whether the command has met a key that a long write has locked. It can be executed again later.
+    pub fn is_locked(&self) -> bool {
+        matches!(self, Error::Rows(error) if error.is_locked())
+    }
+
+    /// Whether the command was stopped because it is long. It can be executed again on a snapshot.
+    pub fn is_over_budget(&self) -> bool {
+        matches!(self, Error::Rows(error) if error.is_over_budget())
+    }
+
     /// The error code before the text in RESP.
     pub fn code(&self) -> &'static str {
         match self {
@@ -194,6 +204,7 @@ impl Error {
             Error::Unknown(_) => "UNKNOWN",
             Error::CrossHome(_) => "CROSSHOME",
             Error::Elsewhere { .. } => "ELSEWHERE",
+            Error::Rows(_) if self.is_locked() => "UNAVAILABLE",
             Error::Rows(_) => "CORRUPT",
             Error::TooLarge { .. } | Error::ReplyTooLarge { .. } => "TOOLARGE",
             Error::Syntax
@@ -231,6 +242,7 @@ impl Error {
             | Error::NoQuorum { .. } => Fault::Unavailable,
             Error::Later | Error::NoHome(_) | Error::Stale(_) | Error::Behind(_) => Fault::Retry,
             Error::Conflict(_) => Fault::Conflict,
+            Error::Rows(_) if self.is_locked() => Fault::Unavailable,
             Error::Rows(_) => Fault::Stop,
             Error::ExecAbort
             | Error::WrongType

@@ -447,6 +447,24 @@ impl<'a> Txn<'a> {
 
     /// Removes every key.
     pub fn clear(&mut self) -> Result<(), Error> {
+        // The op removes whatever exists when it is committed, so no key has to stay as it is until then.
+        self.in_scope(0, Txn::emit_clear)
+    }
+
+    /// The number of the database that a key belongs to, as in [`Rows::declare_scope`].
+    pub fn database_of(key: &[u8]) -> u8 {
+        crate::databases::number_of(key)
+    }
+
+    /// Runs accesses that depend only on the keys of these databases; see [`Rows::declare_scope`].
+    pub(crate) fn in_scope<T>(&mut self, databases: u16, run: impl FnOnce(&mut Self) -> T) -> T {
+        self.rows.declare_scope(Some(databases));
+        let outcome = run(self);
+        self.rows.declare_scope(None);
+        outcome
+    }
+
+    fn emit_clear(&mut self) -> Result<(), Error> {
         let mut keys = Vec::new();
         let (from, to) = head_span(0);
         self.rows.scan(&from, &to, &mut |row, bytes| {

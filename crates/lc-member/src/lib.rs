@@ -34,6 +34,10 @@ pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;
 pub use member::forwarding::TransactionCounters;
 pub use member::reads::long_reads::LongRead;
+pub use member::slices::SliceSettings;
+pub use member::slices::batches::EntryBatch;
+pub use member::slices::jobs::LongJob;
+pub use member::slices::long_write::{Attempts, Begun, LongWrite};
 pub use member::storage::salvage::open_records;
 pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,

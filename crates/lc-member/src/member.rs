@@ -42,6 +42,7 @@ mod opening;
 pub(crate) mod reads;
 mod residency;
 mod restoring;
+pub(crate) mod slices;
 mod stamps;
 mod state_transfer;
 mod status;
@@ -77,6 +78,8 @@ use forwarding::Forwarding;
 use forwarding::reply_cache::ReplyCache;
 use reads::answers::Answers;
 use reads::requests::Requests;
+use slices::batches::EntryBatch;
+use slices::key_set::first_of_each_key;
 use state_transfer::StateTransfer;
 use storage::disk_repair;
 use storage::disk_repair::DiskRepair;
@@ -103,6 +106,7 @@ pub struct Member {
     /// Whether an entry that replication counts as applied is not in the rows, or only in part.
     broken: bool,
     write_path: WritePath,
+    slices: slices::Slices,
     exchange: Exchange,
     state_transfer: StateTransfer,
     failover: FailoverState,
@@ -396,9 +400,7 @@ impl Member {
                 self.advance_all(now, out);
             }
             wire::Frame::Entries { entries, urgent } => {
-                let arrivals = self.arrivals(peer, wall_ms, entries)?;
-                self.replicate(now, Input::Entries { peer, arrivals, urgent }, out);
-                self.advance_all(now, out);
+                self.entries(now, wall_ms, peer, EntryBatch::decode(entries, urgent)?, out);
             }
             wire::Frame::Lease(pulse) => self.on_lease(now, peer, &pulse),
             wire::Frame::Commit(report) => self.on_commit_report(now, peer, report, out),
@@ -420,17 +422,11 @@ impl Member {
         self.replicator.is_hurried() || self.exchange.forwarding.waits_for_journal()
     }
 
-    /// Decodes entries and refuses, without a trace, those from the future and from strangers: they are sent again.
-    fn arrivals(
-        &mut self,
-        from: NodeId,
-        wall_ms: u64,
-        entries: Vec<Bytes>,
-    ) -> Result<Vec<Arrival<(Entry, Bytes)>>, FrameError> {
+    /// Refuses, without a trace, entries from the future and from strangers: they are sent again.
+    fn arrivals(&mut self, from: NodeId, wall_ms: u64, entries: Vec<(Entry, Bytes)>) -> Vec<Arrival<(Entry, Bytes)>> {
         let room = self.settings.journal.pending_bytes_max.saturating_sub(self.write_path.journal.pending_bytes());
         let (mut arrivals, mut taken, mut waits) = (Vec::with_capacity(entries.len()), 0, false);
-        for mut bytes in entries {
-            let mut entry = Entry::decode(bytes.clone())?;
+        for (mut entry, mut bytes) in entries {
             taken += bytes.len() + RECORD_OVERHEAD_BYTES;
             let origin = entry.dot.replica.node();
             if !self.knows(origin) {
@@ -442,6 +438,7 @@ impl Member {
                 || self.health.writable().is_err()
                 || self.upkeep.room.is_used_up()
                 || taken > room
+                || self.backlog_refuses(&entry)
             {
                 self.counters.entries_put_off += 1;
                 break;
@@ -475,7 +472,7 @@ impl Member {
                 payload: (entry, bytes),
             });
         }
-        Ok(arrivals)
+        arrivals
     }
 
     /// Time passed; call about every 10 ms.
@@ -483,6 +480,7 @@ impl Member {
         // Peers judge this node's clock by the time that it shows. Everything done here goes by the corrected time.
         let (hlc, digests) = (self.write_path.clock.last(), self.digests());
         self.replicator.set_ended(self.clocks.ended_ms());
+        self.tick_slices();
         self.note_standing(now);
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
         self.look_at_write_health(now);
@@ -492,6 +490,7 @@ impl Member {
         self.expire_holds(now);
         self.tick_wait_queues(now);
         self.tick_forwarding(now, wall_ms, out);
+        self.resume_parked((now, wall_ms), out);
         self.advance_all(now, out);
         self.advance_transactions(now, out);
         self.look_at_disk(now);
@@ -500,7 +499,9 @@ impl Member {
         self.check_for_corruption(now);
         self.fill(now, out);
         self.note_stranded(wall_ms);
-        if self.counters.entries_decided == decided {
+        // The passes over all keys pause while some cannot be read.
+        let is_unlocked = self.records.locked.is_empty();
+        if self.counters.entries_decided == decided && is_unlocked {
             self.remove_expired(now, wall_ms);
         }
         self.forget_old_conflicts(right_ms);
@@ -508,7 +509,7 @@ impl Member {
             self.records.enable_bulk_removal(self.settings.bulk_removal_rows_min, self.replicator.applied());
         }
         // Both read all rows, and during disk repair some are missing.
-        if !self.is_rebuilding() && self.records.missing.is_empty() {
+        if !self.is_rebuilding() && self.records.missing.is_empty() && self.records.locked.is_empty() {
             self.walk_placements();
             self.records.search_increments();
             self.tick_scrub(now);
@@ -519,6 +520,7 @@ impl Member {
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
         let waits = waits || self.commits.has_waiting_replies();
+        let waits = waits || self.has_locked_keys() || self.has_long_requests();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments();
@@ -557,7 +559,7 @@ impl Member {
                         if matches!(message, Message::Entries { .. }) { Label::Entries } else { Label::Metadata };
                     out.push(Outgoing { to, frame: encoded_once(message, &mut last), label });
                 }
-                Output::Apply(arrival) => self.apply_arrival(now, &arrival.payload),
+                Output::Apply(arrival) => self.apply_arrival(now, arrival.payload),
                 Output::Alarm(alarm) => self.on_alarm(alarm),
                 Output::Agreed { peer } => self.on_agreed(peer),
                 Output::Clock { peer, wall_ms, way_max } => self.clocks.heard(now, peer, wall_ms, way_max),
@@ -571,32 +573,32 @@ impl Member {
         }
     }
 
-    fn apply_arrival(&mut self, now: Time, (entry, bytes): &(Entry, Bytes)) {
+    fn apply_arrival(&mut self, now: Time, arrived: (Entry, Bytes)) {
         // Entries after a failed one must not reach the journal either: the next start would take the failed one for applied.
         if self.broken {
             return;
         }
-        let held = self.as_held_here(entry);
-        let (entry, bytes) = held.as_ref().map_or((entry, bytes), |(entry, bytes)| (entry, bytes));
-        let counts = self.as_it_counts(entry);
-        let (entry, bytes) = counts.as_ref().map_or((entry, bytes), |(entry, bytes)| (entry, bytes));
-        let ended = self.ended_before(entry);
-        self.look_for_popped_twice();
+        let held = self.as_held_here(&arrived.0).unwrap_or(arrived);
+        let counts = self.as_it_counts(&held.0).unwrap_or(held);
+        let (entry, bytes) = (&counts.0, &counts.1);
+        // A long write of this node may have locked a key. The entry is concurrent with that write, and does not wait.
+        self.records.ignores_locks = true;
+        let is_deferred = self.goes_to_backlog(entry);
+        let ended = if is_deferred { Vec::new() } else { self.ended_before(entry) };
         // Replication counts it as applied from here on, so a failure must stop this member for good.
-        self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
-        let applied = disk_repair::apply_readable(&mut self.records, &self.state_transfer.ranges, entry)
-            .map_err(|error| error.to_string());
-        self.records.set_writer(None);
+        let applied = if is_deferred { Ok(()) } else { self.apply_whole(now, entry) };
         if self.tables.has_primaries() {
-            let keys = entry.ops.iter().filter_map(lc_crdt::Op::key);
+            self.overtake_long_writes(&entry.ops);
+            let keys = first_of_each_key(&entry.ops).filter_map(lc_crdt::Op::key);
             keys.for_each(|key| self.exchange.recently.changed(key_hash(key), entry.dot));
             let now = self.last_time();
             self.exchange.answered.applied(now, entry);
         }
         self.note_uncommitted(entry);
-        self.count_popped_twice(entry);
-        self.note_fresh(now, entry);
-        self.note_notices(entry, &ended);
+        if !is_deferred {
+            self.note_notices(entry, &ended);
+        }
+        self.records.ignores_locks = false;
         self.state_transfer.ranges.applied(entry, bytes.len());
         self.note_conflicts();
         let appended = applied.and_then(|()| {
@@ -607,12 +609,25 @@ impl Member {
                 self.write_path.unsynced.appended(self.write_path.journal.appended(), entry.dot);
                 self.counters.entries_applied += 1;
                 self.note_traced(entry.dot, entry.hlc, bytes.len());
+                if is_deferred {
+                    self.add_to_backlog(counts.0, counts.1.len());
+                }
             }
             Err(error) => {
                 self.broken = true;
                 self.health.fail(format!("apply {}: {error}", entry.dot));
             }
         }
+    }
+
+    fn apply_whole(&mut self, now: Time, entry: &Entry) -> Result<(), String> {
+        self.look_for_popped_twice();
+        self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
+        let applied = disk_repair::apply_readable(&mut self.records, &self.state_transfer.ranges, entry);
+        self.records.set_writer(None);
+        self.count_popped_twice(entry);
+        self.note_fresh(now, &entry.ops);
+        applied.map_err(|error| error.to_string())
     }
 }
 

@@ -243,6 +243,11 @@ impl Request {
         member.note_time(now);
         let before = member.last_dot();
         let ((outcome, wait), touched) = member.observe(run);
+        if outcome.as_ref().is_err_and(|error| error.is_over_budget() || error.is_locked()) {
+            // The same write runs again, on a snapshot or later.
+            self.ack_requirement = ack_requirement;
+            return outcome;
+        }
         if matches!(outcome, Err(Error::JournalFull { .. })) {
             return outcome;
         }
@@ -353,6 +358,11 @@ impl Request {
     /// The command was refused, perhaps before any read or write began: nothing of it was done.
     pub fn refused(&mut self) {
         (self.step, self.last) = (Step::Ready, Last::default());
+    }
+
+    /// The command waits for a locked key. It states its requirements again when it is executed again.
+    pub fn waits_for_key(&mut self) {
+        (self.ack_requirement, self.journal_full_since) = (None, None);
     }
 
     /// Makes the reply to the next write wait until this many regions hold it.

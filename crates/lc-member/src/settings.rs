@@ -28,6 +28,9 @@ pub struct Settings {
     pub dirty_bytes_max: usize,
     /// A deletion of at least this many rows takes effect at once, and the next flush frees them.
     pub bulk_removal_rows_min: u64,
+    /// `None`: every write and every entry is applied in one step. Otherwise the caller has to wait for locked keys,
+    /// apply slices and run jobs, as `lc-node` does.
+    pub slices: Option<crate::SliceSettings>,
     /// The row table's own settings.
     pub table: lc_store::TableOptions,
     /// How much of the disk is left alone, and how much the journal may have.
@@ -52,6 +55,7 @@ impl Settings {
             max_offset_ms: 60_000,
             dirty_bytes_max: 256 << 20,
             bulk_removal_rows_min: BULK_REMOVAL_ROWS_MIN,
+            slices: None,
             table: lc_store::TableOptions::default(),
             disk: DiskBounds::default(),
             journal: lc_journal::Options::default(),

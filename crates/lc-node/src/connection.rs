@@ -22,6 +22,8 @@ use crate::waiting::{Awaited, Hold};
 use crate::write_queue::Slot;
 use crate::{ClientExcess, ClientInfo, Node, Wait};
 
+mod long_commands;
+
 /// An `lc_db::Engine` on a node: takes the lock and does the waiting. [`Request`] decides what a command needs and when it runs again. Dropping
 /// the connection unregisters the client.
 pub struct Connection {
@@ -37,6 +39,7 @@ pub struct Connection {
     ahead: VecDeque<Awaited>,
     /// The client's place among those that wait for elements.
     line: Option<Line>,
+    long: long_commands::LongCommand,
     /// When the requests began to be executed whose replies have not been sent yet.
     began: Duration,
 }
@@ -55,6 +58,7 @@ impl Connection {
             hold: None,
             ahead: VecDeque::new(),
             line: None,
+            long: long_commands::LongCommand::default(),
         }
     }
 
@@ -82,6 +86,9 @@ impl Connection {
     /// Returns once the last command can be executed again: the answers or the journal room it waited for are there, or cannot be had. If the future
     /// is dropped, the next call goes on waiting for another node's answer.
     pub async fn settle(&mut self) {
+        if self.pending.is_none() && self.long.is_waiting() {
+            return self.long.wait().await;
+        }
         if self.pending.is_none()
             && let Some(slot) = &mut self.slot
         {
@@ -202,7 +209,6 @@ impl Connection {
         &mut self,
         run: impl FnOnce(&mut Member, u64, u64) -> (Result<T, Error>, Option<Wait>),
     ) -> Result<T, Error> {
-        let (wall_ms, seed) = (self.node.wall_ms(), self.node.seed());
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
         self.hold = None;
         if self.slot.is_none() && self.node.write_queue.waiting() > 0 {
@@ -210,6 +216,15 @@ impl Connection {
             let pending_bytes_max = self.node.config.queues.journal_pending_bytes_max;
             return Err(self.join_wait_queue(&Error::JournalFull { pending_bytes_max }, None));
         }
+        self.decide_now(run)
+    }
+
+    /// Like [`Connection::decide`], ahead of the writers that wait for room in the journal.
+    fn decide_now<T>(
+        &mut self,
+        run: impl FnOnce(&mut Member, u64, u64) -> (Result<T, Error>, Option<Wait>),
+    ) -> Result<T, Error> {
+        let (wall_ms, seed) = (self.node.wall_ms(), self.node.seed());
         let mut member = self.node.member.write();
         let now = self.node.now();
         let outcome = self.request.write(&mut member, now, |member| run(member, wall_ms, seed));
@@ -304,7 +319,7 @@ impl Engine for Connection {
             let mut member = self.node.member.write();
             self.hold = hold_read(&self.node, &mut member, &mut self.request);
         }
-        outcome
+        self.wait_if_locked(outcome)
     }
 
     fn publish(&mut self, message: lc_db::Message) -> usize {
@@ -340,7 +355,8 @@ impl Engine for Connection {
         };
         self.hold = hold_read(&self.node, &mut member, &mut self.request);
         drop(member);
-        finish_long_read(again, run)
+        let outcome = finish_long_read(again, run);
+        self.wait_if_locked(outcome)
     }
 
     fn list_only(&mut self, pattern: Option<&[u8]>) {
@@ -353,7 +369,7 @@ impl Engine for Connection {
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
-        self.decide(|member, wall_ms, seed| member.write(wall_ms, seed, run))
+        self.write_of_any_length(&[], run).map(|reply| reply.unwrap_or(Reply::Nil))
     }
 
     fn write_if_unchanged(
@@ -361,7 +377,7 @@ impl Engine for Connection {
         watched: &[(Bytes, WatchStamp)],
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
     ) -> Result<Option<Reply>, Error> {
-        self.decide(|member, wall_ms, seed| member.write_if_unchanged(wall_ms, seed, watched, run))
+        self.write_of_any_length(watched, run)
     }
 
     fn watch(&mut self, key: &[u8]) -> WatchStamp {
@@ -405,7 +421,8 @@ impl Engine for Connection {
     }
 
     fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
-        self.node.member.read().key_state(self.node.wall_ms(), key)
+        let state = self.node.member.read().key_state(self.node.wall_ms(), key);
+        self.wait_if_locked(state)
     }
 
     fn applied(&self) -> VersionVector {
@@ -516,6 +533,7 @@ impl Engine for Connection {
 
     fn refused(&mut self) {
         self.request.refused();
+        self.long = long_commands::LongCommand::default();
     }
 
     fn session_token(&mut self, seen: &VersionVector) -> Result<String, Error> {

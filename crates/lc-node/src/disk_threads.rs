@@ -13,7 +13,7 @@ use crate::disk_repair_log::DiskRepairLog;
 use crate::durable::Waits;
 use crate::reclaiming::Reclaiming;
 
-/// Tells the syncing thread that there is work.
+/// Tells a thread that there is work.
 #[derive(Default)]
 pub(crate) struct Wakeup {
     wanted: Mutex<Wanted>,
@@ -50,7 +50,7 @@ impl Wakeup {
     }
 
     /// Waits for work. Work that is wanted `Soon` waits a little longer, to share a sync.
-    fn wait(&self) {
+    pub(crate) fn wait(&self) {
         let mut current = self.wanted.lock();
         if *current == Wanted::Nothing {
             self.changed.wait_for(&mut current, IDLE);
@@ -63,10 +63,11 @@ impl Wakeup {
 }
 
 pub(crate) fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
-    let (syncer, flusher) = (node.clone(), node.clone());
+    let (syncer, flusher, slicer) = (node.clone(), node.clone(), node.clone());
     vec![
         lc_env::spawn_thread("journal-sync", move || sync_loop(&syncer)),
         lc_env::spawn_thread("row-flush", move || flush_loop(&flusher)),
+        lc_env::spawn_thread("slices", move || crate::slices::run(&slicer)),
     ]
 }
 
@@ -165,6 +166,7 @@ fn flush_loop(node: &Node) {
         if flush_once(node, even_if_small) {
             reclaiming.flushed();
         }
+        node.store.refresh();
         reclaiming.look(node);
         said.look(node);
         truncate_once(node);

@@ -39,6 +39,7 @@ mod reclaiming;
 mod relayed_commands;
 mod reports;
 mod restored;
+mod slices;
 mod status;
 mod traces;
 mod waiting;

@@ -6,7 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::NodeId;
+use lc_member::{EntryBatch, Member, Outgoing};
 use lc_net::{Address, Identity, LinkEvent, LinkShape, Links, WanEmulation};
+use parking_lot::RwLockWriteGuard;
 use tokio::sync::mpsc;
 
 use crate::divergence_log::DivergenceLog;
@@ -194,6 +196,17 @@ fn on_event(node: &Node, event: LinkEvent) {
         control_plane::on_frame(node, *peer, frame);
         return;
     }
+    if let LinkEvent::Frame { peer, frame, .. } = &event
+        && frame.len() >= LONG_FRAME_BYTES
+        && let Some(batches) = EntryBatch::split(frame)
+    {
+        for batch in batches {
+            let (mut member, mut frames) = (node.member.write(), Vec::new());
+            member.entries(node.now(), node.wall_ms(), NodeId(*peer), batch, &mut frames);
+            after_event(node, member, frames);
+        }
+        return;
+    }
     let mut frames = Vec::new();
     let mut member = node.member.write();
     match event {
@@ -214,6 +227,11 @@ fn on_event(node: &Node, event: LinkEvent) {
             }
         }
     }
+    after_event(node, member, frames);
+}
+
+/// Sends the member's frames, releases it, and wakes the tasks and threads that have work now.
+fn after_event(node: &Node, mut member: RwLockWriteGuard<'_, Member>, frames: Vec<Outgoing>) {
     node.send(frames);
     node.deliver_settled(&mut member);
     let (wants_sync, hurried) = (member.wants_sync(), member.is_hurried());

@@ -33,6 +33,7 @@ pub struct Node {
     pub(crate) clients: Clients,
     pub(crate) links: std::sync::OnceLock<Wired>,
     pub(crate) wakeup: Wakeup,
+    pub(crate) slices: crate::slices::Slices,
     pub(crate) activity: Activity,
     pub(crate) durable: watch::Sender<Durable>,
     pub(crate) stopping: AtomicBool,
@@ -107,6 +108,7 @@ impl Node {
             clients: Clients::new(config.cluster_enabled),
             links: std::sync::OnceLock::new(),
             wakeup: Wakeup::default(),
+            slices: crate::slices::Slices::default(),
             activity: Activity::default(),
             durable: watch::Sender::new(durable),
             stopping: AtomicBool::new(false),
@@ -230,6 +232,7 @@ impl Node {
     pub async fn stop(&self) {
         self.stopping.store(true, Ordering::SeqCst);
         self.wakeup.urgent();
+        self.slices.wakeup.urgent();
         self.control_plane.stop().await;
         if let Some(wired) = self.links.get() {
             wired.links.close().await;
@@ -353,6 +356,7 @@ fn settings(config: &Config, known: &Known) -> Settings {
         max_offset_ms: config.max_offset_ms,
         dirty_bytes_max: config.dirty_bytes_max,
         bulk_removal_rows_min: lc_member::BULK_REMOVAL_ROWS_MIN,
+        slices: Some(lc_member::SliceSettings::default()),
         disk: lc_member::DiskBounds {
             reserve_bytes: config.disk_reserve_bytes,
             journal_truncate: config.journal_truncate,

@@ -85,6 +85,7 @@ impl Node {
     /// Tells all waiting tasks whose requests the member has settled.
     pub(crate) fn deliver_settled(&self, member: &mut Member) {
         self.note_traced(member, None);
+        self.slices.notify(member);
         let settled = member.take_settled();
         if !settled.is_empty() {
             self.waiting.tell(settled);

@@ -14,7 +14,12 @@ impl View<'_> {
     pub fn read_briefly(&self, run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Option<Result<Reply, Error>> {
         let rows = Budgeted { rows: self.rows, left: Cell::new(BUDGET) };
         let outcome = run(&View { rows: &rows, beyond: self.beyond.clone(), ..self.leaving_out(self.unlisted) });
-        (rows.left.get() > 0).then_some(outcome)
+        (rows.left.get() > 0 && !outcome.as_ref().is_err_and(Error::is_over_budget)).then_some(outcome)
+    }
+
+    /// Whether a long command is stopped, and repeated on a snapshot.
+    pub(crate) fn has_budget(&self) -> bool {
+        self.rows.has_budget()
     }
 }
 
@@ -31,7 +36,7 @@ impl Budgeted<'_> {
     }
 
     fn check(&self, cost: u32) -> Result<(), RowError> {
-        if self.spend(cost) { Ok(()) } else { Err(RowError("the read continues on a snapshot".to_owned())) }
+        if self.spend(cost) { Ok(()) } else { Err(RowError::over_budget()) }
     }
 }
 
@@ -57,6 +62,10 @@ impl Rows for Budgeted<'_> {
 
     fn key_count(&self) -> Option<u64> {
         self.rows.key_count()
+    }
+
+    fn has_budget(&self) -> bool {
+        true
     }
 
     fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {

@@ -67,7 +67,7 @@ impl Member {
     /// removes the key; another one only after a while, in case the first is away.
     pub(super) fn remove_expired(&mut self, now: Time, wall_ms: u64) {
         let rested = self.upkeep.expiring.looked_at.is_none_or(|at| now.saturating_sub(at) >= LOOK_EVERY || now < at);
-        if !rested && !self.upkeep.expiring.hurry {
+        if !rested && !self.upkeep.expiring.hurry || self.is_removing_expired() {
             return;
         }
         let now_ms = self.clocks.right(wall_ms);
@@ -90,10 +90,17 @@ impl Member {
         }
         let early = due.iter().filter(|due| due.early).count() as u64;
         self.exchange.notifier.removes_ended = true;
-        let outcome = self.decide(wall_ms, 0, &mut |txn| {
+        let remove = &mut |txn: &mut lc_db::Txn<'_>| {
             due.iter().try_for_each(|due| txn.remove_due(&due.key))?;
             Ok(Reply::OK)
-        });
+        };
+        let mut outcome = self.within_budget(|member| member.decide(wall_ms, 0, remove));
+        if outcome.as_ref().is_err_and(lc_db::Error::is_over_budget) {
+            self.upkeep.expiring.hurry = false;
+            if !self.remove_expired_later(wall_ms, due.iter().map(|due| due.key.clone()).collect(), early) {
+                outcome = self.decide(wall_ms, 0, remove);
+            }
+        }
         self.exchange.notifier.removes_ended = false;
         // Keys that this write removes are counted below, whatever they held.
         self.records.ended.replaced = 0;
@@ -181,7 +188,11 @@ impl Member {
         let may = (end_ms <= bounds.others_ms || is_own)
             && (!early || end_ms.saturating_add(patience_ms) <= bounds.anyway_ms);
         // Where one node decides, only that one removes.
-        (may && self.executes_writes(key)).then(|| Due { key: Bytes::copy_from_slice(key), early, rows })
+        (may && self.executes_writes(key) && !self.is_write_locked(key)).then(|| Due {
+            key: Bytes::copy_from_slice(key),
+            early,
+            rows,
+        })
     }
 }
 

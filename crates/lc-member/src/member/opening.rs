@@ -74,6 +74,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         counters: counters(&disk_repair, entries_replayed, recovery.cut_bytes),
         disk,
         broken: false,
+        slices: Default::default(),
         write_path: WritePath {
             journal,
             clock: HlcClock::resume(standing.hlc),

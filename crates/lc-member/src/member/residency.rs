@@ -65,6 +65,12 @@ impl Member {
         }
     }
 
+    /// Whether the digest does not match the applied vector for the moment, after a bulk removal or during a large
+    /// entry.
+    pub fn is_digest_pending(&self) -> bool {
+        self.records.is_digest_pending() || self.has_backlog()
+    }
+
     /// Digests to compare with peers, each over the rows that the peer may have, too.
     pub(super) fn digests(&self) -> Digests {
         let (all, shares) = (self.records.digest, &self.records.shares);
@@ -73,7 +79,7 @@ impl Member {
         {
             return Digests::default();
         }
-        if self.records.is_digest_pending() {
+        if self.is_digest_pending() {
             return Digests::default();
         }
         if self.tables.restricted().is_empty() {

@@ -297,7 +297,7 @@ impl Member {
 
     /// The version vector of the rows of these keys, if it is the same for all of them. Quorum reads need it to join rows.
     pub(super) fn covered_of<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<VersionVector> {
-        if self.are_rolled_back(keys) {
+        if self.are_rolled_back(keys) || self.are_locked(keys) {
             return None;
         }
         let applied = self.state_transfer.standing(self.replicator.applied());
@@ -389,9 +389,11 @@ impl Member {
             self.look_at_missed(now);
             self.look_for_gaps(now);
         }
-        let mut todo = Vec::new();
-        let outcome = self.lend(|ranges, here| ranges.tick(now, here, &mut todo));
-        self.carry_out(todo, outcome, out);
+        if !self.state_transfer.ranges.is_idle() {
+            let mut todo = Vec::new();
+            let outcome = self.lend(|ranges, here| ranges.tick(now, here, &mut todo));
+            self.carry_out(todo, outcome, out);
+        }
         self.note_conflicts();
     }
 
@@ -656,6 +658,7 @@ impl Member {
 
     /// Lends this member's records to the sending and the receiving side of the protocol.
     fn lend<T>(&mut self, run: impl FnOnce(&mut Ranges, &mut Here<'_>) -> T) -> T {
+        self.finish_backlog();
         let Member { state_transfer, records, replicator, write_path, tables, settings, .. } = self;
         let adopted = &state_transfer.adopted;
         // The adopted vector counts while its flush is still in progress, because the rows already include it.

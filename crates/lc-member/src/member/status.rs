@@ -347,7 +347,7 @@ impl Member {
             applied: self.replicator.applied().clone(),
             durable: self.replicator.durable().clone(),
             digest: self.records.digest.0,
-            digest_pending: self.records.is_digest_pending(),
+            digest_pending: self.is_digest_pending(),
             keys: self.key_count(),
             keys_ended: self.ended_key_count(),
             hlc: self.write_path.clock.last(),

@@ -8,6 +8,7 @@ use lc_journal::{Journal, Position, SyncDone, SyncJob};
 use lc_policy::Tables;
 use lc_repl::{Input, Time};
 
+use super::slices::key_set::Keys;
 use super::{Member, Outgoing};
 use crate::Error;
 use crate::unsynced::Unsynced;
@@ -76,7 +77,9 @@ impl Member {
     /// Whether none of these watched keys has changed here.
     pub fn is_unchanged(&self, wall_ms: u64, watched: &[(Bytes, WatchStamp)]) -> bool {
         let now_ms = self.clocks.right(wall_ms);
-        watched.iter().all(|(key, since)| self.records.watches.unchanged(key, *since, now_ms))
+        watched.iter().all(|(key, since)| {
+            self.records.watches.unchanged(key, *since, now_ms) && !self.records.locked.has_any(Keys::One(key))
+        })
     }
 
     /// Records the last own entry before a table's primary changes. From now on the member executes no write of that table.
@@ -112,11 +115,12 @@ impl Member {
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
     ) -> Result<(Reply, Option<Position>), lc_db::Error> {
         loop {
-            let mut next = None;
+            let (mut next, has_budget) = (None, self.records.budget.is_limited());
             let outcome = self.execute_stamped(HlcClock::next, wall_ms, seed, &mut |txn| {
                 let reply = run(txn)?;
                 next = txn.next_part();
-                Ok(reply)
+                // A budget must not run out after the first entry.
+                if next.is_some() && has_budget { Err(lc_crdt::RowError::over_budget().into()) } else { Ok(reply) }
             });
             self.write_path.part = next.filter(|_| outcome.is_ok());
             if self.write_path.part.is_none() {
@@ -132,10 +136,7 @@ impl Member {
         seed: u64,
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
     ) -> Result<(Reply, Option<Position>), lc_db::Error> {
-        self.health.may_execute().map_err(lc_db::Error::Unavailable)?;
-        self.check_merges_durable()?;
-        self.check_space()?;
-        self.upkeep.rollback.check_skipped()?;
+        self.check_may_write()?;
         let dot = Dot::new(self.me, self.write_path.next_seq);
         let wall_ms = self.clocks.right(wall_ms);
         let hlc = stamp(&mut self.write_path.clock, wall_ms);
@@ -150,6 +151,10 @@ impl Member {
             let mut txn = txn.in_region(&self.settings.region).resume(part);
             let outcome = run(&mut txn);
             let ops = txn.into_ops();
+            let is_over_budget = self.records.budget.is_exceeded();
+            let outcome = if is_over_budget { Err(lc_crdt::RowError::over_budget().into()) } else { outcome };
+            // The member's own reads of rows are not part of the command's work.
+            self.records.budget.set(None);
             let reply = match outcome {
                 Err(error) => {
                     self.records.undo();
@@ -167,8 +172,8 @@ impl Member {
                 deps = claim;
                 continue;
             }
-            let checked = self.check_residency(&ops).and_then(|()| self.check_primary_at_end(&ops));
-            if let Err(error) = checked.and_then(|()| self.check_space_for(&ops)) {
+            let checked = self.check_ops(&ops).and_then(|()| self.check_space_for(&ops));
+            if let Err(error) = checked.and_then(|()| self.check_write_locks(None, &ops)) {
                 self.records.undo();
                 return Err(error);
             }
@@ -176,6 +181,19 @@ impl Member {
             return self.append_own(&entry).map(|end| (reply, Some(end)));
         }
         unreachable!("the last attempt claims the least of all and is kept")
+    }
+
+    /// The conditions for any write.
+    pub(super) fn check_may_write(&mut self) -> Result<(), lc_db::Error> {
+        self.health.may_execute().map_err(lc_db::Error::Unavailable)?;
+        self.check_merges_durable()?;
+        self.check_space()?;
+        self.upkeep.rollback.check_skipped()
+    }
+
+    /// The conditions on the keys that a write has changed. A long write passes only one op for each key.
+    pub(super) fn check_ops(&self, ops: &[lc_crdt::Op]) -> Result<(), lc_db::Error> {
+        self.check_residency(ops).and_then(|()| self.check_primary_at_end(ops))
     }
 
     /// Checks the lease after a write was executed, which may have taken seconds.
@@ -191,6 +209,13 @@ impl Member {
 
     /// Appends a decided entry, or undoes what it changed.
     pub(super) fn append_own(&mut self, entry: &Entry) -> Result<Position, lc_db::Error> {
+        let end = self.append_entry(entry)?;
+        self.note_notices(entry, &[]);
+        Ok(end)
+    }
+
+    /// Like [`Member::append_own`], but the rows need not have the entry yet.
+    pub(super) fn append_entry(&mut self, entry: &Entry) -> Result<Position, lc_db::Error> {
         self.write_path.scratch.clear();
         entry.encode(&mut self.write_path.scratch);
         let bytes = self.write_path.scratch.len();
@@ -215,7 +240,6 @@ impl Member {
         self.note_uncommitted(entry);
         self.call_waiters();
         self.note_conflicts();
-        self.note_notices(entry, &[]);
         self.state_transfer.ranges.applied(entry, bytes);
         if let Some(heard) = &mut self.write_path.heard {
             heard.push((entry.dot, Bytes::copy_from_slice(&self.write_path.scratch)));

@@ -15,6 +15,7 @@ mod full_inbox;
 mod golden;
 mod handovers;
 mod homes;
+mod long_writes;
 mod moves;
 mod neighbours;
 mod newcomer;

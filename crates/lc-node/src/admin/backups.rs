@@ -16,6 +16,8 @@ use serde_json::{Value, json};
 use super::{Refusal, RefusalKind};
 use crate::{Node, control_plane};
 
+const DIGEST_WAIT_MAX: Duration = Duration::from_secs(20);
+
 /// The one backup that is under way, if any.
 #[derive(Default)]
 pub(crate) struct Backups {
@@ -70,13 +72,7 @@ impl Node {
     /// Fixes the end of the backup at the current state of the records. Returns once everything up to there is durable.
     pub async fn end_backup(&self, id: &str) -> Result<Value, Refusal> {
         let running = self.running(id)?;
-        let end = {
-            let mut state = running.state.lock();
-            if state.end.is_none() {
-                state.end = Some(self.end_moment(&running)?);
-            }
-            state.end.clone().expect("it was just set")
-        };
+        let end = self.fix_end(&running).await?;
         self.wakeup.urgent();
         self.durable(end.position).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
         let mut end = moment(&end);
@@ -174,12 +170,30 @@ impl Node {
         Ok((Running { id, rows, begin, position, placement_version, rows_removed, state }, why_full))
     }
 
-    fn end_moment(&self, running: &Running) -> Result<BackupMoment, Refusal> {
+    /// A restore checks the digest of the end, so this waits for a moment at which the digest is not pending.
+    async fn fix_end(&self, running: &Running) -> Result<BackupMoment, Refusal> {
+        let until = self.now() + DIGEST_WAIT_MAX;
+        while self.now() < until {
+            {
+                let mut state = running.state.lock();
+                if state.end.is_none() {
+                    state.end = self.end_moment(running)?;
+                }
+                if let Some(end) = &state.end {
+                    return Ok(end.clone());
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        Err(Refusal::unavailable("the node is still applying large writes or deletions; retry the backup".to_owned()))
+    }
+
+    fn end_moment(&self, running: &Running) -> Result<Option<BackupMoment>, Refusal> {
         let member = self.member.read();
         refuse_while_filled(&member)?;
         let same = member.placement_settled() == Some(running.placement_version)
             && member.snapshot().counters.rows_removed_elsewhere == running.rows_removed;
-        if same { Ok(member.backup_moment()) } else { Err(moving()) }
+        if same { Ok((!member.is_digest_pending()).then(|| member.backup_moment())) } else { Err(moving()) }
     }
 
     fn running(&self, id: &str) -> Result<Arc<Running>, Refusal> {

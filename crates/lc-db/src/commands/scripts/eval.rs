@@ -1,6 +1,9 @@
 //! `EVAL` and its kind: a script runs as one write or one read, and other regions get what it did, not its text.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use lc_crdt::RowError;
 use lc_script::{Failure, Limits, Script, Value, library};
 
 use super::fcall::{FCALL_IN, FCALL_RO_IN};
@@ -120,7 +123,8 @@ pub(crate) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
     txn.run_together();
     // After such an error the records are half changed, so the script must not go on, whatever it catches.
     let (mut fatal, mut lookups) = (None, Lookups::default());
-    let outcome = run(&text, &shown_keys(keys, database), arguments, &mut |words| {
+    let has_budget = txn.view().has_budget();
+    let outcome = run(&text, (&shown_keys(keys, database), arguments), has_budget, &mut |words| {
         if let Some(error) = &fatal {
             return Err(Error::clone(error));
         }
@@ -166,7 +170,7 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, database
     let (named, mut selected) = (named_keys(keys, database), database);
     // A script that catches a temporary failure would answer as if the record were something else.
     let mut fatal = None;
-    let outcome = run(&text, &shown_keys(keys, database), arguments, &mut |words| {
+    let outcome = run(&text, (&shown_keys(keys, database), arguments), view.has_budget(), &mut |words| {
         let reply = call_in(words, &mut selected, &mut |command, args| {
             let used = commands::keys_of(command, args);
             check_unnamed(view, &used, &named)?;
@@ -264,9 +268,24 @@ fn not_from_script(name: &str) -> Error {
 /// Runs one command for a script.
 type Call<'a> = dyn FnMut(&[&[u8]]) -> Result<Reply, Error> + 'a;
 
-fn run(text: &[u8], keys: Args<'_>, arguments: Args<'_>, call: &mut Call<'_>) -> Result<Reply, Error> {
-    let limits = Limits::default();
+/// The processor time after which a script that holds the node's lock is stopped, and repeated on a snapshot.
+const BUDGET: Duration = Duration::from_millis(15);
+
+fn run(
+    text: &[u8],
+    (keys, arguments): (Args<'_>, Args<'_>),
+    has_budget: bool,
+    call: &mut Call<'_>,
+) -> Result<Reply, Error> {
+    let mut limits = Limits::default();
+    let has_budget = has_budget && limits.time > BUDGET;
+    if has_budget {
+        limits.time = BUDGET;
+    }
     let outcome = lc_script::run(&Script { text, keys, arguments }, limits, &mut |words| value_of(call(words).into()));
+    if has_budget && matches!(outcome, Err(Failure::TimeUp)) {
+        return Err(RowError::over_budget().into());
+    }
     if !matches!(outcome, Err(Failure::Compile(_))) {
         library::remember(text);
     }

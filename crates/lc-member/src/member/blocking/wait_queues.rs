@@ -1,6 +1,6 @@
 //! The member's entry points to the wait queues of blocked clients: see `waiters.rs`.
 
-use lc_crdt::{Entry, Kind, Op, StoredHead};
+use lc_crdt::{Kind, Op, StoredHead};
 use lc_policy::Primary;
 use lc_repl::Time;
 
@@ -21,12 +21,12 @@ impl Member {
     }
 
     /// Holds back the elements that another node's entry adds, and forgets those that it pops.
-    pub(crate) fn note_fresh(&mut self, now: Time, entry: &Entry) {
+    pub(crate) fn note_fresh(&mut self, now: Time, ops: &[Op]) {
         let waiters = &mut self.exchange.waiters;
         if !waiters.listens(now) {
             return;
         }
-        for op in &entry.ops {
+        for op in ops {
             let (Op::Put { at, .. } | Op::Remove { at, .. }) = op else { continue };
             if !matches!(at.kind, Kind::List | Kind::Sorted) || self.tables.primary(&at.key) != Ok(Primary::Anybody) {
                 continue;

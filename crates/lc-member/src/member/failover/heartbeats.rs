@@ -88,6 +88,8 @@ struct State {
     rows_at: Time,
     script_at: Time,
     blocked_at: Option<Time>,
+    /// True while forwarded writes wait for a long write here.
+    is_busy: bool,
     peers: BTreeMap<NodeId, Peer>,
     delays: Delays,
 }
@@ -163,7 +165,13 @@ impl Heartbeats {
     pub(crate) fn tick(&self, now: Time, out: &mut Vec<Outgoing>) {
         let mut state = self.0.state.lock();
         state.ticked_at = Some(now);
-        state.send(now, false, out);
+        let is_busy = state.is_busy;
+        state.send(now, is_busy, out);
+    }
+
+    /// While this is set, heartbeats say that the node is blocked, so that the timeouts of forwarded writes do not run.
+    pub(crate) fn set_busy(&self, is_busy: bool) {
+        self.0.state.lock().is_busy = is_busy;
     }
 
     /// Stops making promises to a peer, if the last one has expired and `may_fence` agrees. Returns true if the member may now fence the peer.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
-use lc_db::{Again, Error, Message, Reply};
+use lc_db::{Again, Error, Message, Reply, Txn};
 use lc_journal::Position;
 use lc_repl::Time;
 
@@ -22,6 +22,8 @@ use crate::unsynced::key_hash;
 use crate::wire::{self, Answer, ForwardOutcome, Forwarding, Intent, Target, WriteRequest};
 use crate::{Label, MAX_FRAME_BYTES, Outgoing};
 
+mod long_requests;
+
 /// The writes that this node executes for other nodes.
 #[derive(Default)]
 pub(super) struct Primary {
@@ -31,6 +33,7 @@ pub(super) struct Primary {
     unanswered: Vec<(Origin, Executed)>,
     pub(super) blocked: Blocked,
     pub(super) large_replies: LargeReplies,
+    long: long_requests::LongRequests,
     /// Messages that the current forwarded script has published.
     messages: Vec<Message>,
     /// Nodes to which `process` has been sent.
@@ -73,6 +76,34 @@ pub(super) struct Executed {
     wait: Option<Position>,
     pub ticket: Option<Ticket>,
     held_by: u16,
+}
+
+/// What the commands of a forwarded write need beside the request, and their results beside the reply.
+struct Execution {
+    seed: u64,
+    /// The key under which the reply is stored, if every node can read that.
+    mark: Option<Bytes>,
+    attempt: Option<lc_db::AttemptId>,
+    /// The room for a large reply.
+    free_bytes: usize,
+    messages: Vec<Message>,
+    /// The size of the reply, if it is too large for the reply cache.
+    large_bytes: Option<usize>,
+}
+
+impl Execution {
+    fn run(&mut self, txn: &mut Txn<'_>, request: &WriteRequest, again: Option<&Again>) -> Result<Reply, Error> {
+        txn.set_attempt(self.attempt);
+        let reply = request.write.answer(txn, self.mark.as_deref(), again)?;
+        let bytes = reply.encoded_bytes(PAYLOAD_BYTES_MAX)?;
+        // A sender of an earlier release never reports that a reply has arrived.
+        self.large_bytes = (bytes > CACHED_BYTES_MAX && request.target.is_some()).then_some(bytes);
+        if self.large_bytes.is_some_and(|bytes| bytes > self.free_bytes) {
+            return Err(Error::NoHome("the primary is busy delivering other large replies".to_owned()));
+        }
+        self.messages = txn.take_messages();
+        Ok(reply)
+    }
 }
 
 /// An earlier attempt may have been executed, and its reply is lost.
@@ -119,6 +150,13 @@ impl Primary {
 
     pub(super) fn process(&self) -> u64 {
         self.process
+    }
+
+    /// The request is running on a snapshot or is parked, and is handled like a new one afterwards.
+    fn forget_state(&mut self, origin: &Origin) {
+        if let Some(sender) = self.senders.get_mut(&(origin.route.node, origin.asker)) {
+            sender.requests.remove(&origin.id);
+        }
     }
 
     fn set_state(&mut self, origin: &Origin, state: State) {
@@ -188,7 +226,7 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) {
         self.note_time(now);
-        if self.defer(now, route, id, request) {
+        if self.waits_for_long_request(route, id, request) || self.defer(now, route, id, request) {
             return;
         }
         let primary = &mut self.exchange.forwarding.primary;
@@ -279,9 +317,10 @@ impl Member {
         let must_confirm = request.write.has_waited && request.target.is_some();
         let was_executed = again.as_ref().is_some_and(|again| again.reply.is_some());
         let outcome = match !was_executed && (must_confirm || request.intent == Intent::Cancel) {
-            true => Ok(Executed::without_write(Reply::NilArray)),
-            false => self.execute((now, wall_ms), &origin, request, again.as_ref()),
+            true => Some(Ok(Executed::without_write(Reply::NilArray))),
+            false => self.execute_or_continue_later((now, wall_ms), &origin, request, again.as_ref()),
         };
+        let Some(outcome) = outcome else { return };
         match outcome {
             Ok(executed)
                 if request.intent != Intent::Cancel
@@ -404,6 +443,19 @@ impl Member {
         }
     }
 
+    fn execution_of(&self, origin: &Origin, request: &WriteRequest) -> Execution {
+        let is_noted = request.is_noted || self.tables.level() >= Level::ANSWERS;
+        let primary = &self.exchange.forwarding.primary;
+        Execution {
+            seed: origin.id ^ primary.process,
+            mark: is_noted.then(|| self.mark_of(&request.write.keys(), request.asker, origin.id)),
+            attempt: self.executing_attempt().copied(),
+            free_bytes: primary.large_replies.free_bytes(),
+            messages: Vec::new(),
+            large_bytes: None,
+        }
+    }
+
     /// Runs the write's commands as one entry, and rolls them back if their reply cannot be delivered.
     fn run_forwarded(
         &mut self,
@@ -412,29 +464,13 @@ impl Member {
         request: &WriteRequest,
         again: Option<&Again>,
     ) -> Result<(Reply, Option<Position>), Error> {
-        let write = &request.write;
-        let mark = self.mark_of(&write.keys(), request.asker, origin.id);
-        let is_noted = request.is_noted || self.tables.level() >= Level::ANSWERS;
-        let primary = &self.exchange.forwarding.primary;
-        let (seed, free_bytes) = (origin.id ^ primary.process, primary.large_replies.free_bytes());
-        // A sender of an earlier release never reports that a reply has arrived.
-        let is_large = |bytes: usize| bytes > CACHED_BYTES_MAX && request.target.is_some();
-        let (mut messages, mut bytes, attempt) = (Vec::new(), 0, self.executing_attempt().copied());
-        let (outcome, wait) = self.write(wall_ms, seed, &mut |txn| {
-            txn.set_attempt(attempt);
-            let reply = write.answer(txn, Some(&*mark).filter(|_| is_noted), again)?;
-            bytes = reply.encoded_bytes(PAYLOAD_BYTES_MAX)?;
-            if is_large(bytes) && bytes > free_bytes {
-                return Err(Error::NoHome("the primary is busy delivering other large replies".to_owned()));
-            }
-            messages = txn.take_messages();
-            Ok(reply)
-        });
+        let mut execution = self.execution_of(origin, request);
+        let (outcome, wait) = self.write_forwarded(wall_ms, &mut execution, (request, again));
         let primary = &mut self.exchange.forwarding.primary;
         match outcome {
             Ok(reply) => {
-                primary.messages.extend(messages);
-                if is_large(bytes) {
+                primary.messages.extend(execution.messages);
+                if let Some(bytes) = execution.large_bytes {
                     primary.large_replies.reserve(now, (origin.route.node, origin.asker, origin.id), bytes);
                 }
                 Ok((reply, wait))
@@ -442,6 +478,7 @@ impl Member {
             Err(error @ (Error::JournalFull { .. } | Error::NoHome(_))) => Err(error),
             // A script accessed an undeclared key whose record is still being fetched.
             Err(error @ Error::Rows(_)) if self.awaits_records() => Err(error),
+            Err(error) if error.is_locked() || error.is_over_budget() => Err(error),
             Err(error) => Ok((Reply::Error(error), wait)),
         }
     }

@@ -198,7 +198,11 @@ impl Member {
 
     fn answer_rows(&self, keys: &[Bytes]) -> (Answer, Option<Position>) {
         let Some(applied) = self.covered_of(keys) else {
-            return (Answer::Refused { why: "it is still copying these records from another region".to_owned() }, None);
+            let why = match self.are_locked(keys) {
+                true => "it is still applying a long write to these keys",
+                false => "it is still copying these records from another region",
+            };
+            return (Answer::Refused { why: why.to_owned() }, None);
         };
         let rows = self.rows_of(keys);
         let refs: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
@@ -216,10 +220,11 @@ impl Member {
     /// both may arrive at any moment.
     fn can_judge(&self, ask: &Ask) -> bool {
         match ask {
-            Ask::Rows { .. } | Ask::Write(_) | Ask::Unheld { .. } => true,
+            Ask::Rows { keys } => !self.are_locked(keys),
+            Ask::Write(_) | Ask::Unheld { .. } => true,
             Ask::Read { work, covers, fresh_ms, placement } => {
                 let knows_holders = fresh_ms.is_none() || *placement <= self.tables.placement_version();
-                knows_holders && self.has_had(&work.keys(), covers)
+                knows_holders && self.has_had(&work.keys(), covers) && !self.are_locked(&work.keys())
             }
         }
     }

@@ -8,6 +8,8 @@ use lc_db::{Beyond, Reply, View};
 use lc_policy::Tables;
 
 use crate::member::Member;
+use crate::member::slices::key_set::Keys;
+use crate::member::storage::records::locked_keys::LockedKeys;
 
 /// The state that a read needs, as it was at one moment.
 pub struct LongRead {
@@ -32,7 +34,8 @@ impl Member {
         if !self.records.missing.is_empty() || !self.records.table.can_add_layer() {
             return None;
         }
-        let rows = SnapshotRows { snapshot: self.records.table.snapshot().ok()?, keys: self.records.living_keys() };
+        let (snapshot, locked) = (self.records.table.snapshot().ok()?, self.records.locked.clone());
+        let rows = SnapshotRows { snapshot, locked, keys: self.records.living_keys() };
         let (now_ms, beyond) = (self.clocks.right(wall_ms), self.beyond(keys));
         Some(LongRead { rows, tables: self.tables.clone(), now_ms, seed, beyond })
     }
@@ -40,24 +43,34 @@ impl Member {
 
 struct SnapshotRows {
     snapshot: lc_store::Snapshot,
+    locked: LockedKeys,
     keys: u64,
+}
+
+impl SnapshotRows {
+    fn check_unlocked(&self, keys: Option<Keys<'_>>) -> Result<(), RowError> {
+        if keys.is_some_and(|keys| self.locked.has_any(keys)) { Err(RowError::locked()) } else { Ok(()) }
+    }
 }
 
 impl Rows for SnapshotRows {
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
+        self.check_unlocked(lc_crdt::key_of_row(row).map(Keys::One))?;
         self.snapshot.get(row).map_err(|error| RowError(error.to_string()))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
+        self.check_unlocked(Keys::of_scan(from))?;
         self.snapshot.visit(from, to, false, visit).map_err(|error| RowError(error.to_string()))
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
+        self.check_unlocked(Keys::of_scan(from))?;
         self.snapshot.visit(from, to, true, visit).map_err(|error| RowError(error.to_string()))
     }
 
     fn key_count(&self) -> Option<u64> {
-        Some(self.keys)
+        self.locked.is_empty().then_some(self.keys)
     }
 
     fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {

@@ -40,7 +40,9 @@ impl Member {
             self.upkeep.flushes.under_way = true;
             return Some((job, self.upkeep.retention.flushing()));
         }
-        if !(again || wanted) || self.upkeep.disk_repair.blocks_flush {
+        // A repeated flush has only rows from before the backlog.
+        let waits = self.backlog_delays_flush(wanted && !again) || self.upkeep.disk_repair.blocks_flush;
+        if !(again || wanted) || waits {
             return None;
         }
         let standing = self.standing();

@@ -17,20 +17,25 @@ use super::missing::Missing;
 use super::scrub_pass::ScrubPass;
 use crate::member::commit::touched::Touched;
 use crate::member::failover::heartbeats::Progress;
+use crate::member::slices::key_set::Keys;
 use crate::shares::Shares;
 use crate::unsynced::key_hash;
 use crate::watches::{Change, Watches};
 
+mod budget;
 mod bulk_removal;
 mod ended;
 mod ends;
+pub(crate) mod locked_keys;
 mod plain_collections;
 mod recent_rows;
 
+use budget::Budget;
 use bulk_removal::BulkRemoval;
 pub(crate) use ended::life_of;
 use ended::{Ended, general_head, has_parts, life};
 pub(crate) use ends::Ends;
+use locked_keys::LockedKeys;
 use plain_collections::PlainCollections;
 
 /// The checkpoint of the rows. It is written in the same batch, so that a restart knows where to resume.
@@ -92,6 +97,10 @@ pub(crate) struct Records {
     pub shares: Shares,
     /// Keys whose rows are unreadable or were rolled back.
     pub missing: Missing,
+    /// Keys that a long write or a large entry has changed only in part. Reading them fails, unless `ignores_locks`.
+    pub locked: LockedKeys,
+    pub ignores_locks: bool,
+    pub budget: Budget,
     /// How often keys were found missing.
     pub misses: u64,
     /// Whether keys are missing only because of a rollback.
@@ -180,6 +189,9 @@ impl Records {
         let records = Records {
             table,
             missing,
+            locked: LockedKeys::default(),
+            ignores_locks: false,
+            budget: Budget::default(),
             misses: 0,
             rolled_back: false,
             may_have_locks: true,
@@ -276,7 +288,18 @@ impl Records {
         }
     }
 
+    /// Refuses an access to locked keys, and one beyond the budget.
+    #[inline]
+    fn admit<'a>(&self, keys: impl FnOnce() -> Option<Keys<'a>>) -> Result<(), RowError> {
+        let has_locks = !self.locked.is_empty() && !self.ignores_locks && !self.filling;
+        if has_locks && keys().is_some_and(|keys| self.locked.has_any(keys)) {
+            return Err(RowError::locked());
+        }
+        self.budget.check(1)
+    }
+
     fn guard(&self, row: &[u8]) -> Result<(), RowError> {
+        self.admit(|| lc_crdt::key_of_row(row).map(Keys::One))?;
         if self.missing.is_empty() || self.filling || !self.missing.has_row(row) {
             return Ok(());
         }
@@ -293,12 +316,14 @@ impl Records {
         self.note_touched(|touched, _| touched.scan(from));
         let rows = self.table.visit(from, to, down, &mut |row, value| {
             self.progress.note();
-            visit(row, value)
+            self.budget.spend(1) && visit(row, value)
         });
-        rows.map_err(|error| unread(error, self.why_missing()))
+        rows.map_err(|error| unread(error, self.why_missing()))?;
+        self.budget.check(0)
     }
 
     fn guard_all(&self, from: &[u8], to: &[u8]) -> Result<(), RowError> {
+        self.admit(|| Keys::of_scan(from))?;
         if self.missing.is_empty() || self.filling || !self.missing.hides(from..to) {
             return Ok(());
         }
@@ -445,6 +470,7 @@ impl Records {
 
     fn replace_row(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         self.progress.note();
+        self.budget.spend(Budget::CHANGE_COST);
         self.tell_watchers(row, old, new);
         self.range_counts.replace(row, old, new);
         let kind = RowKind::of(row);
@@ -525,7 +551,7 @@ impl Rows for Records {
 
     fn key_count(&self) -> Option<u64> {
         self.note_touched(|touched, _| touched.is_all = true);
-        Some(self.living_keys())
+        self.locked.is_empty().then(|| self.living_keys())
     }
 
     fn bring(&mut self, row: Bytes, new: Bytes) {
@@ -538,6 +564,10 @@ impl Rows for Records {
 
     fn may_have_locks(&self) -> bool {
         self.may_have_locks
+    }
+
+    fn has_budget(&self) -> bool {
+        self.budget.is_limited()
     }
 
     fn bulk(&mut self) -> Option<&mut dyn BulkRows> {

@@ -18,6 +18,7 @@ const WAY_MS: u64 = 20;
 pub struct Cluster {
     pub members: Vec<Member>,
     tables: Arc<Tables>,
+    adjust: Adjust,
     stores: Vec<MemoryStore>,
     disks: Vec<MemoryDisk>,
     cut: BTreeSet<(usize, usize)>,
@@ -25,16 +26,23 @@ pub struct Cluster {
     wire: VecDeque<(u64, usize, usize, Bytes)>,
 }
 
+/// Changes the settings of the member with an index.
+type Adjust = fn(usize, &mut Settings);
+
 impl Cluster {
     pub fn of(count: usize) -> Cluster {
         Cluster::under(count, Arc::default())
     }
 
     pub fn under(count: usize, tables: Arc<Tables>) -> Cluster {
+        Cluster::with_settings(count, tables, |_, _| {})
+    }
+
+    pub fn with_settings(count: usize, tables: Arc<Tables>, adjust: Adjust) -> Cluster {
         let (stores, disks): (Vec<_>, Vec<_>) = (0..count).map(|_| (MemoryStore::new(), MemoryDisk::new())).unzip();
-        let members = (0..count).map(|at| member(at, count, &tables, (&disks[at], &stores[at]))).collect();
+        let members = (0..count).map(|at| member(at, count, (&tables, adjust), (&disks[at], &stores[at]))).collect();
         let (cut, wire) = (BTreeSet::new(), VecDeque::new());
-        let mut cluster = Cluster { tables, members, stores, disks, cut, now_ms: 0, wire };
+        let mut cluster = Cluster { tables, adjust, members, stores, disks, cut, now_ms: 0, wire };
         (0..count).for_each(|at| cluster.link(at));
         cluster
     }
@@ -55,10 +63,20 @@ impl Cluster {
         self.sync(at);
         self.flush(at);
         self.members[at].close().unwrap();
-        self.wire.retain(|(_, from, to, _)| *from != at && *to != at);
         alter(&self.stores[at]);
+        self.start(at);
+    }
+
+    /// Kills the process, and starts it again. All that was not durable is lost.
+    pub fn crash(&mut self, at: usize) {
+        self.disks[at].crash(|_, _| 0);
+        self.start(at);
+    }
+
+    fn start(&mut self, at: usize) {
+        self.wire.retain(|(_, from, to, _)| *from != at && *to != at);
         let (disk, store) = (self.disks[at].reopen(), self.stores[at].clone());
-        self.members[at] = member(at, self.members.len(), &self.tables, (&disk, &store));
+        self.members[at] = member(at, self.members.len(), (&self.tables, self.adjust), (&disk, &store));
         self.disks[at] = disk;
         let now = self.now();
         for other in (0..self.members.len()).filter(|&other| other != at) {
@@ -97,6 +115,7 @@ impl Cluster {
             }
             for at in 0..self.members.len() {
                 let (now, wall_ms, mut out) = (self.now(), self.wall_ms(), Vec::new());
+                self.members[at].apply_slice();
                 self.members[at].tick(now, wall_ms, &mut out);
                 self.send(at, out);
                 self.sync(at);
@@ -222,9 +241,14 @@ pub fn node(at: usize) -> NodeId {
     NodeId(at as u16 + 1)
 }
 
-fn member(at: usize, count: usize, tables: &Arc<Tables>, (disk, store): (&MemoryDisk, &MemoryStore)) -> Member {
+fn member(
+    at: usize,
+    count: usize,
+    (tables, adjust): (&Arc<Tables>, Adjust),
+    (disk, store): (&MemoryDisk, &MemoryStore),
+) -> Member {
     let peer = |other: usize| Peer { node: node(other), region: format!("region-{other}"), zone: None };
-    let settings = Settings {
+    let mut settings = Settings {
         peers: (0..count).filter(|&other| other != at).map(peer).collect(),
         tables: tables.clone(),
         max_offset_ms: 500,
@@ -233,5 +257,6 @@ fn member(at: usize, count: usize, tables: &Arc<Tables>, (disk, store): (&Memory
         disk: DiskBounds { recount_rows_per_second: 5_000, ..DiskBounds::default() },
         ..Settings::new("test", node(at), &format!("region-{at}"))
     };
+    adjust(at, &mut settings);
     Member::open(settings, Arc::new(disk.clone()), Arc::new(store.clone())).unwrap()
 }

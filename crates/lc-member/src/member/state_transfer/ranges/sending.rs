@@ -50,7 +50,7 @@ pub(super) const ANSWERS_AT_ONCE: usize = 16;
 pub(super) const COMMANDS_HALVING: u64 = 2;
 
 impl Ranges {
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.work.is_none() && self.serving.is_idle()
     }
 

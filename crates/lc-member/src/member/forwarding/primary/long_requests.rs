@@ -1,0 +1,270 @@
+//! Forwarded writes that the primary cannot execute at once: they are long, or they wait for a locked key.
+//!
+//! A long request runs on a snapshot like a local client's. A parked request has not been executed, and is handled
+//! again when keys are unlocked; to the rest of the protocol that is a delay of the network. Meanwhile the primary's
+//! heartbeats say that it is blocked, so that the senders' timeouts do not run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lc_core::NodeId;
+use lc_db::{Again, Error, Reply, Txn};
+use lc_journal::Position;
+use lc_repl::Time;
+use parking_lot::Mutex;
+
+use super::{Executed, Execution, Origin};
+use crate::Outgoing;
+use crate::member::Member;
+use crate::member::forwarding::routes::Route;
+use crate::member::forwarding::sender::request_bytes;
+use crate::member::slices::jobs::Task;
+use crate::member::slices::key_set::Keys;
+use crate::member::slices::long_write::{Attempts, Begun, LongWrite};
+use crate::wire::WriteRequest;
+
+/// The sending node, its process, and the request's number, which gives the order of a pipeline.
+type RequestId = (NodeId, u64, u64);
+
+#[derive(Default)]
+pub(super) struct LongRequests {
+    running: BTreeSet<RequestId>,
+    parked: BTreeMap<RequestId, Parked>,
+    parked_bytes: usize,
+    /// The member's unlock count and the time when the last pass over the parked requests began.
+    passed: (u64, Time),
+    /// The request at which an unfinished pass continues.
+    next: Option<RequestId>,
+    /// The earlier attempts of the parked request that is being handled.
+    attempts: Option<Attempts>,
+    mode: Mode,
+}
+
+/// How [`Member::write_forwarded`] executes the current request.
+#[derive(Default)]
+enum Mode {
+    #[default]
+    Blocking,
+    Budgeted,
+    /// It has run on a snapshot, and is committed. The mutex only keeps the member `Sync`.
+    Commit(Mutex<Box<LongWrite>>, Execution),
+}
+
+struct Parked {
+    route: Route,
+    request: WriteRequest,
+    bytes: usize,
+    attempts: Option<Attempts>,
+}
+
+/// A forwarded write that runs on a snapshot.
+struct LongRequest {
+    origin: Origin,
+    request: WriteRequest,
+    again: Option<Again>,
+    execution: Execution,
+}
+
+impl Task for LongRequest {
+    fn run(&mut self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
+        self.execution.run(txn, &self.request, self.again.as_ref())
+    }
+
+    fn finish(
+        self: Box<Self>,
+        member: &mut Member,
+        moment: (Time, u64),
+        write: Box<LongWrite>,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<Box<LongWrite>> {
+        member.finish_long_request(moment, write, *self, out)
+    }
+}
+
+impl LongRequests {
+    pub(super) fn is_empty(&self) -> bool {
+        self.running.is_empty() && self.parked.is_empty()
+    }
+
+    fn has(&self, id: &RequestId) -> bool {
+        self.running.contains(id) || self.parked.contains_key(id)
+    }
+
+    /// False if there is no room.
+    fn park(&mut self, route: Route, id: u64, request: &WriteRequest, attempts: Option<Attempts>) -> bool {
+        let bytes = request_bytes(&request.write) + size_of::<Parked>();
+        let fits = self.parked_bytes + bytes <= PARKED_BYTES_MAX;
+        if fits {
+            self.parked_bytes += bytes;
+            self.parked
+                .insert((route.node, request.asker, id), Parked { route, request: request.clone(), bytes, attempts });
+        }
+        fits
+    }
+}
+
+impl Member {
+    /// Whether forwarded writes run on a snapshot, or wait for locked keys.
+    pub(in crate::member) fn has_long_requests(&self) -> bool {
+        !self.exchange.forwarding.primary.long.is_empty()
+    }
+
+    /// Takes a retry of a running or parked request, or a request that has to follow one. Returns whether it was taken.
+    pub(super) fn waits_for_long_request(&mut self, route: Route, id: u64, request: &WriteRequest) -> bool {
+        let (long, of_sender) = (&mut self.exchange.forwarding.primary.long, |id| (route.node, request.asker, id));
+        if long.is_empty() {
+            return false;
+        }
+        if let Some(parked) = long.parked.get_mut(&of_sender(id)) {
+            // The later attempt may cancel a blocking command.
+            if request.attempt > parked.request.attempt {
+                (parked.route, parked.request) = (route, request.clone());
+            }
+            return true;
+        }
+        let follows = request.after.is_some_and(|after| long.has(&of_sender(after)));
+        long.running.contains(&of_sender(id)) || follows && long.park(route, id, request, None)
+    }
+
+    /// Like [`Member::execute`]. `None`: the request is running on a snapshot, or is parked.
+    pub(super) fn execute_or_continue_later(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        origin: &Origin,
+        request: &WriteRequest,
+        again: Option<&Again>,
+    ) -> Option<Result<Executed, Error>> {
+        let attempts = self.exchange.forwarding.primary.long.attempts.take();
+        if self.is_committing() {
+            // The locks of a transaction over several primaries are known to be held only during this call.
+            return Some(self.execute((now, wall_ms), origin, request, again));
+        }
+        let is_locked = |(key, _): &(bytes::Bytes, u128)| self.records.locked.has_any(Keys::One(key));
+        if request.write.watched.iter().any(is_locked) {
+            return self.park_or_refuse(origin, request, attempts);
+        }
+        self.exchange.forwarding.primary.long.mode = Mode::Budgeted;
+        let outcome = self.execute((now, wall_ms), origin, request, again);
+        self.exchange.forwarding.primary.long.mode = Mode::Blocking;
+        match outcome {
+            Err(error) if error.is_locked() => return self.park_or_refuse(origin, request, attempts),
+            Err(error) if error.is_over_budget() => {}
+            outcome => return Some(outcome),
+        }
+        let (attempts, execution) = (attempts.unwrap_or_default(), self.execution_of(origin, request));
+        match self.begin_long_write((wall_ms, execution.seed), &attempts, !request.write.is_read()) {
+            Begun::Long(write) => {
+                self.exchange.forwarding.primary.forget_state(origin);
+                self.exchange.forwarding.primary.long.running.insert((origin.route.node, origin.asker, origin.id));
+                let request =
+                    LongRequest { origin: origin.clone(), request: request.clone(), again: again.cloned(), execution };
+                self.add_long_job(write, Box::new(request));
+                None
+            }
+            Begun::Wait => self.park_or_refuse(origin, request, Some(attempts)),
+            Begun::Blocking => Some(self.execute((now, wall_ms), origin, request, again)),
+        }
+    }
+
+    fn park_or_refuse(
+        &mut self,
+        origin: &Origin,
+        request: &WriteRequest,
+        attempts: Option<Attempts>,
+    ) -> Option<Result<Executed, Error>> {
+        let is_parked = self.exchange.forwarding.primary.long.park(origin.route, origin.id, request, attempts);
+        if is_parked {
+            self.exchange.forwarding.primary.forget_state(origin);
+        }
+        (!is_parked).then(|| Err(lc_crdt::RowError::locked().into()))
+    }
+
+    /// Like [`Member::write`], for a forwarded write.
+    pub(super) fn write_forwarded(
+        &mut self,
+        wall_ms: u64,
+        execution: &mut Execution,
+        (request, again): (&WriteRequest, Option<&Again>),
+    ) -> (Result<Reply, Error>, Option<Position>) {
+        let seed = execution.seed;
+        match std::mem::take(&mut self.exchange.forwarding.primary.long.mode) {
+            Mode::Blocking => self.write(wall_ms, seed, &mut |txn| execution.run(txn, request, again)),
+            Mode::Budgeted => {
+                self.within_budget(|member| member.write(wall_ms, seed, &mut |txn| execution.run(txn, request, again)))
+            }
+            Mode::Commit(mut write, mut finished) => {
+                std::mem::swap(execution, &mut finished);
+                let (outcome, wait) = self.commit_long_write(wall_ms, write.get_mut(), &[]);
+                self.exchange.forwarding.primary.long.mode = Mode::Commit(write, finished);
+                (outcome.map(|reply| reply.unwrap_or(Reply::NilArray)), wait)
+            }
+        }
+    }
+
+    /// Commits and answers a request that has run on a snapshot. All conditions for executing it are checked again.
+    fn finish_long_request(
+        &mut self,
+        moment: (Time, u64),
+        write: Box<LongWrite>,
+        LongRequest { origin, request, again, execution }: LongRequest,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<Box<LongWrite>> {
+        self.exchange.forwarding.primary.long.running.remove(&(origin.route.node, origin.asker, origin.id));
+        self.exchange.forwarding.primary.long.mode = Mode::Commit(Mutex::new(write), execution);
+        let outcome = self.execute(moment, &origin, &request, again.as_ref());
+        let Mode::Commit(write, _) = std::mem::take(&mut self.exchange.forwarding.primary.long.mode) else {
+            return None;
+        };
+        let mut write = write.into_inner();
+        self.end_long_write(&write);
+        let outcome = match outcome {
+            Err(error) if write.is_partly_committed() => {
+                Some(Ok(Executed::without_write(Reply::Error(LongWrite::interrupted(&error)))))
+            }
+            Err(error) if error.is_locked() => self.park_or_refuse(&origin, &request, Some(write.take_attempts())),
+            outcome => Some(outcome),
+        };
+        match outcome {
+            Some(Ok(executed)) => self.exchange.forwarding.primary.finish(origin, executed),
+            Some(Err(why)) => self.refuse(&origin, &request, &why.to_string(), out),
+            None => {}
+        }
+        self.send_outcomes(out);
+        self.resume_parked(moment, out);
+        Some(write)
+    }
+
+    /// Handles the parked requests again, in order, if keys have been unlocked or some time has passed.
+    pub(in crate::member) fn resume_parked(&mut self, (now, wall_ms): (Time, u64), out: &mut Vec<Outgoing>) {
+        let (unlocks, long) = (self.unlock_count(), &mut self.exchange.forwarding.primary.long);
+        self.failover.leases.set_busy(!long.is_empty());
+        let is_due = long.passed.0 != unlocks || now >= long.passed.1 + PASS_INTERVAL;
+        if long.parked.is_empty() || long.next.is_none() && !is_due {
+            return;
+        }
+        let from = long.next.take().unwrap_or_else(|| {
+            long.passed = (unlocks, now);
+            (NodeId(0), 0, 0)
+        });
+        let mut ids: Vec<RequestId> = long.parked.range(from..).map(|(id, _)| *id).take(RESUMED_AT_ONCE + 1).collect();
+        long.next = ids.get(RESUMED_AT_ONCE).copied();
+        ids.truncate(RESUMED_AT_ONCE);
+        for id in ids {
+            let attempts =
+                self.exchange.forwarding.primary.long.parked.get(&id).and_then(|parked| parked.attempts.as_ref());
+            if attempts.is_some_and(|attempts| self.must_wait_to_begin(attempts)) {
+                continue;
+            }
+            let long = &mut self.exchange.forwarding.primary.long;
+            let Some(Parked { route, request, bytes, attempts }) = long.parked.remove(&id) else { continue };
+            (long.parked_bytes, long.attempts) = (long.parked_bytes - bytes, attempts);
+            self.on_request((now, wall_ms), route, id.2, &request, out);
+            self.exchange.forwarding.primary.long.attempts = None;
+        }
+    }
+}
+
+/// Further requests are refused, and their senders retry them.
+const PARKED_BYTES_MAX: usize = 16 << 20;
+/// A few milliseconds.
+const RESUMED_AT_ONCE: usize = 512;
+const PASS_INTERVAL: Time = Time::from_millis(100);

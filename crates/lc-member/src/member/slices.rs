@@ -1,0 +1,134 @@
+//! Long writes, which must not block the node's other clients.
+//!
+//! ```text
+//! run under the lock ── over budget ──► undo, and run on a snapshot ──► append the entry ──► apply it in slices
+//!                                       writers of its keys wait                             readers wait, too
+//! ```
+//!
+//! A large entry of another node takes only the last two steps. `docs/internals/long-writes.md` gives the reasons.
+//!
+//! Start at [`Member::within_budget`], then read `long_write.rs` and `backlog.rs`.
+
+mod backlog;
+pub(crate) mod batches;
+pub(crate) mod jobs;
+pub(crate) mod key_set;
+pub(crate) mod long_write;
+mod overlay;
+mod write_locks;
+
+use lc_crdt::Op;
+use lc_policy::Primary;
+use parking_lot::Mutex;
+
+use super::Member;
+use backlog::Backlog;
+use jobs::LongJob;
+use write_locks::WriteLocks;
+
+/// How much work may be done in one hold of the member.
+#[derive(Clone, Copy, Debug)]
+pub struct SliceSettings {
+    /// The work after which a write is repeated on a snapshot. Reading a row counts 1, and changing one counts 3.
+    pub write_budget: u32,
+    /// An entry of another node that changes more rows than this is applied in slices.
+    pub entry_rows_max: u64,
+    /// The rows that one slice changes.
+    pub slice_rows: u64,
+}
+
+impl Default for SliceSettings {
+    /// About 20 ms, 10 ms and 2 ms.
+    fn default() -> SliceSettings {
+        SliceSettings { write_budget: 64_000, entry_rows_max: 4096, slice_rows: 512 }
+    }
+}
+
+/// A member's long writes, and the entries that it applies in slices.
+#[derive(Default)]
+pub(super) struct Slices {
+    backlog: Backlog,
+    locks: WriteLocks,
+    /// The long writes that have begun and not ended, and how many of them take locks.
+    running: usize,
+    locking: usize,
+    last_id: u64,
+    /// Long writes without a local client, until the node takes them. A job is not `Sync`, and the member has to be.
+    jobs: Mutex<Vec<LongJob>>,
+    /// Whether one of them removes expired keys.
+    is_expiring: bool,
+    /// How often keys were unlocked, and the count at the last [`Member::take_unlocked`].
+    unlocks: u64,
+    unlocks_taken: u64,
+}
+
+impl Member {
+    /// Runs writes under the work budget. One that exceeds it is undone, and fails with an error for which
+    /// [`lc_db::Error::is_over_budget`] holds. The caller continues with [`Member::begin_long_write`].
+    pub fn within_budget<T>(&mut self, run: impl FnOnce(&mut Member) -> T) -> T {
+        self.records.budget.set(self.settings.slices.map(|slices| slices.write_budget));
+        let outcome = run(self);
+        self.records.budget.set(None);
+        outcome
+    }
+
+    /// Whether keys were unlocked since the last call. Commands that have met a locked key should run again then.
+    pub fn take_unlocked(&mut self) -> bool {
+        std::mem::replace(&mut self.slices.unlocks_taken, self.slices.unlocks) != self.slices.unlocks
+    }
+
+    /// Whether any key is locked, or may become locked.
+    pub fn has_locked_keys(&self) -> bool {
+        self.slices.running > 0 || !self.records.locked.is_empty()
+    }
+
+    /// Whether [`Member::apply_slice`] or [`Member::take_long_jobs`] has work.
+    pub fn has_slices(&self) -> bool {
+        self.has_backlog() || !self.slices.jobs.lock().is_empty()
+    }
+
+    /// Changes whenever keys are unlocked.
+    pub(super) fn unlock_count(&self) -> u64 {
+        self.slices.unlocks
+    }
+
+    /// Refuses a local write of keys that another long write than `own` has locked. Otherwise the long writes learn
+    /// that their snapshots of these keys are outdated.
+    pub(super) fn check_write_locks(&self, own: Option<u64>, ops: &[Op]) -> Result<(), lc_db::Error> {
+        match self.slices.locking == 0 || self.slices.locks.admit(own, ops) {
+            true => Ok(()),
+            false => Err(lc_crdt::RowError::locked().into()),
+        }
+    }
+
+    /// Makes long writes repeat if another node's entry changes their keys although this node is the primary, as a
+    /// transaction over several primaries does.
+    pub(super) fn overtake_long_writes(&self, ops: &[Op]) {
+        if self.slices.locking == 0 {
+            return;
+        }
+        let is_mine =
+            |key: &[u8]| matches!(self.tables.primary(key), Ok(Primary::Node(node, _)) if node == self.settings.node);
+        let keys = key_set::first_of_each_key(ops).filter_map(Op::key);
+        keys.filter(|key| !lc_policy::is_mark(key) && is_mine(key)).for_each(|key| self.slices.locks.overtake(key));
+    }
+
+    /// Whether a long write has locked this key against local writes.
+    pub(super) fn is_write_locked(&self, key: &[u8]) -> bool {
+        self.slices.locking > 0 && self.slices.locks.is_locked(key)
+    }
+
+    /// Whether any of these keys cannot be read until a long write or a large entry has been applied.
+    pub(super) fn are_locked<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
+        keys.iter().any(|key| self.records.locked.has_any(key_set::Keys::One(key.as_ref())))
+    }
+
+    /// Call with each tick, after the expiry watermark is set.
+    pub(super) fn tick_slices(&mut self) {
+        // Peers must not remove expired keys while a long write runs. It goes by the time at which it began, and a key
+        // that it writes in several parts looks expired until the last one.
+        if self.slices.locking > 0 {
+            self.replicator.suspend_ended();
+        }
+    }
+}

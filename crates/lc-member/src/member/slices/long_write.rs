@@ -1,0 +1,315 @@
+//! A write that runs on a snapshot, without the member.
+//!
+//! ```text
+//! begin_long_write ─► run ─► commit_part ─► run ─► ... ─► commit_long_write ─► end_long_write
+//! ```
+//!
+//! The entry has the timestamp and the dependencies of the snapshot, so entries that arrive meanwhile are concurrent
+//! with it. Local writes continue, so it gets its sequence number only when it is committed.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_core::{Dot, Fault, Hlc, VersionVector};
+use lc_crdt::{ElementReset, Entry, Op, Reset, RowError, Rows, Stamp};
+use lc_db::{Error, Part, Reply, Txn, WatchStamp};
+use lc_journal::Position;
+use lc_policy::Tables;
+use lc_repl::Time;
+
+use super::key_set::{KeySet, Keys, first_of_each_key};
+use super::overlay::Overlay;
+use crate::member::Member;
+
+/// A long write between [`Member::begin_long_write`] and [`Member::end_long_write`].
+#[must_use = "its keys stay locked until it is ended"]
+pub struct LongWrite {
+    id: u64,
+    takes_locks: bool,
+    rows: Overlay,
+    tables: Arc<Tables>,
+    region: String,
+    /// The dot under which it runs. Its ops are renumbered when they are committed.
+    dot: Dot,
+    hlc: Hlc,
+    deps: VersionVector,
+    now_ms: u64,
+    seed: u64,
+    /// `Records::misses` at the snapshot.
+    misses: u64,
+    /// The part that runs or has run last; `None`: the first.
+    part: Option<Part>,
+    outcome: Result<Executed, Error>,
+    /// How often it had to be repeated before.
+    conflicts: u32,
+}
+
+/// The result of running one part.
+struct Executed {
+    reply: Reply,
+    ops: Vec<Op>,
+    /// One op for each key, for the checks that depend only on keys.
+    samples: Vec<Op>,
+    next: Option<Part>,
+}
+
+/// What the earlier attempts of a long write have found out.
+#[derive(Default)]
+pub struct Attempts {
+    /// The keys that they have used. The next attempt locks them before it takes its snapshot.
+    keys: KeySet,
+    conflicts: u32,
+}
+
+/// How a write that is over its budget continues.
+pub enum Begun {
+    /// On a snapshot.
+    Long(Box<LongWrite>),
+    /// Later, once keys have been unlocked.
+    Wait,
+    /// Without a budget, holding the member, because no snapshot can be used now.
+    Blocking,
+}
+
+impl LongWrite {
+    /// Runs the write, or its next part.
+    pub fn run(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) {
+        if self.part.is_some() {
+            self.rows.begin_next_part();
+        }
+        let stamp = Stamp { dot: self.dot, hlc: self.hlc, deps: &self.deps };
+        let txn = Txn::new(&mut self.rows, stamp, self.now_ms, self.seed).under(&self.tables);
+        let mut txn = txn.in_region(&self.region).resume(self.part);
+        let outcome = run(&mut txn);
+        let (next, ops) = (txn.next_part(), txn.into_ops());
+        // A command that changes nothing has read one moment, whatever has happened since.
+        let is_outdated = self.rows.is_outdated.get() && outcome.is_ok() && !ops.is_empty();
+        self.outcome = match self.rows.must_wait.get() || is_outdated {
+            true => Err(RowError::locked().into()),
+            false => {
+                outcome.map(|reply| Executed { reply, samples: first_of_each_key(&ops).cloned().collect(), ops, next })
+            }
+        };
+    }
+
+    /// Whether the part that has run is not the last one. It goes to [`Member::commit_part`] then.
+    pub fn has_next_part(&self) -> bool {
+        self.outcome.as_ref().is_ok_and(|executed| executed.next.is_some())
+    }
+
+    /// Whether some of its entries have been committed.
+    pub(crate) fn is_partly_committed(&self) -> bool {
+        self.part.is_some()
+    }
+
+    /// The error for a write that has failed after some of its entries were committed.
+    pub(crate) fn interrupted(cause: &Error) -> Error {
+        let cause = match cause {
+            Error::NoHome(_) => "the primary has changed, or has lost its lease".to_owned(),
+            cause if cause.is_locked() => "its records have changed or are being transferred".to_owned(),
+            cause => cause.code().to_owned(),
+        };
+        Error::Unknown(format!(
+            "a write of several entries was interrupted ({cause}): it may have been applied in part"
+        ))
+    }
+
+    /// The state for another attempt, after this one has met a locked or changed key.
+    pub fn take_attempts(&mut self) -> Attempts {
+        let conflicts = self.conflicts + u32::from(!self.rows.must_wait.get());
+        let mut keys = self.rows.take_used();
+        if conflicts >= CONFLICTS_BEFORE_LOCKING_ALL {
+            keys.insert(Keys::ALL);
+        }
+        Attempts { keys, conflicts }
+    }
+}
+
+impl Member {
+    /// Takes the snapshot for a write that has exceeded its budget. A command that only reads needs no locks.
+    pub fn begin_long_write(&mut self, (wall_ms, seed): (u64, u64), attempts: &Attempts, takes_locks: bool) -> Begun {
+        if self.must_wait_to_begin(attempts) {
+            return Begun::Wait;
+        }
+        let is_possible =
+            self.has_exact_rows() && self.records.table.can_add_layer() && attempts.conflicts < CONFLICTS_MAX;
+        let Some(snapshot) = is_possible.then(|| self.records.table.snapshot().ok()).flatten() else {
+            // A blocking write of several entries must not meet a locked key after its first entry.
+            return if self.slices.running > 0 { Begun::Wait } else { Begun::Blocking };
+        };
+        self.slices.last_id += 1;
+        let id = self.slices.last_id;
+        if takes_locks && !self.slices.locks.begin(id, &attempts.keys) {
+            return Begun::Wait;
+        }
+        self.slices.running += 1;
+        self.slices.locking += usize::from(takes_locks);
+        let locks = takes_locks.then(|| (self.slices.locks.clone(), id));
+        let now_ms = self.clocks.right(wall_ms);
+        Begun::Long(Box::new(LongWrite {
+            id,
+            takes_locks,
+            rows: Overlay::new((snapshot, &self.records), self.settings.table.hash_seed, locks, attempts.keys.clone()),
+            tables: self.tables.clone(),
+            region: self.settings.region.clone(),
+            dot: Dot::new(self.me, self.write_path.next_seq),
+            hlc: self.write_path.clock.next(now_ms),
+            deps: self.of_others(self.replicator.applied()),
+            now_ms,
+            seed,
+            misses: self.records.misses,
+            part: None,
+            outcome: Err(RowError::locked().into()),
+            conflicts: attempts.conflicts,
+        }))
+    }
+
+    /// Whether [`Member::begin_long_write`] is certain to return [`Begun::Wait`].
+    pub(crate) fn must_wait_to_begin(&self, attempts: &Attempts) -> bool {
+        self.slices.running >= RUNNING_MAX
+            || self.is_backlog_full()
+            || self.is_flush_overdue()
+            || self.records.locked.overlaps(&attempts.keys)
+            || self.slices.locks.overlaps(&attempts.keys)
+    }
+
+    /// Commits a part that is not the last one. Returns whether the next part should run; otherwise
+    /// [`Member::commit_long_write`] reports the error.
+    pub fn commit_part(&mut self, now: Time, write: &mut LongWrite) -> bool {
+        self.note_time(now);
+        let next = write.outcome.as_ref().ok().and_then(|executed| executed.next);
+        match self.commit_executed(write) {
+            Ok(_) => (write.part, write.hlc) = (next, Hlc(write.hlc.0 + 1)),
+            Err(error) => {
+                write.outcome = Err(error);
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Whether the next part of a long write can be committed without piling up changed rows in memory.
+    pub fn has_room_for_part(&self) -> bool {
+        !self.is_flush_behind() && !self.has_own_backlog() && !self.is_flush_waiting()
+    }
+
+    /// Commits a long write, or its last part. The result is that of [`Member::write_if_unchanged`]. After an error for
+    /// which [`Error::is_locked`] holds, the write can be tried again with [`LongWrite::take_attempts`].
+    pub fn commit_long_write(
+        &mut self,
+        wall_ms: u64,
+        write: &mut LongWrite,
+        watched: &[(Bytes, WatchStamp)],
+    ) -> (Result<Option<Reply>, Error>, Option<Position>) {
+        let seen = self.write_path.unsynced.wait_for(&[]);
+        self.records.note_touched(|touched, tables| {
+            let observed = write.rows.observed.take();
+            touched.is_all |= observed.is_all;
+            touched.keys.extend(observed.keys);
+            watched.iter().for_each(|(key, _)| touched.key(tables, key));
+        });
+        if !self.is_unchanged(wall_ms, watched) {
+            return (Ok(None), seen);
+        }
+        match self.commit_executed(write) {
+            Ok((reply, end)) => (Ok(Some(reply)), end.or(seen)),
+            Err(error) if write.is_partly_committed() => (Err(LongWrite::interrupted(&error)), None),
+            // An error such as WRONGTYPE says something about the rows too.
+            Err(error) if error.fault() == Fault::Caller => (Err(error), seen),
+            Err(error) => (Err(error), None),
+        }
+    }
+
+    /// Releases the locks of a long write, whatever its outcome. The keys that it has changed stay locked until its
+    /// last entry is applied. The write takes a while to drop, so drop it without holding the member.
+    pub fn end_long_write(&mut self, write: &LongWrite) {
+        self.slices.locks.end(write.id);
+        self.records.locked.write_ended(write.id);
+        self.slices.running -= 1;
+        self.slices.locking -= usize::from(write.takes_locks);
+        self.slices.unlocks += 1;
+    }
+
+    fn commit_executed(&mut self, write: &mut LongWrite) -> Result<(Reply, Option<Position>), Error> {
+        // A failover may have discarded writes that the snapshot has, or other nodes may have been the primary
+        // meanwhile. Later parts rely on the check of the lease at each part.
+        if write.part.is_none() && write.tables.version != self.tables.version || self.records.misses != write.misses {
+            return Err(RowError::locked().into());
+        }
+        // The ops stay in `write` after a refusal, so that they are dropped without the member.
+        let executed = write.outcome.as_ref().map_err(Error::clone)?;
+        if !executed.ops.is_empty() {
+            self.check_may_write()?;
+            if !self.has_exact_rows() || write.dot.replica != self.me || self.slices.locks.is_overtaken(write.id) {
+                return Err(RowError::locked().into());
+            }
+            self.check_ops(&executed.samples)?;
+            self.check_space_for(&executed.ops)?;
+            self.check_write_locks(Some(write.id), &executed.ops)?;
+        }
+        let Executed { reply, mut ops, samples, next } =
+            std::mem::replace(&mut write.outcome, Err(RowError::locked().into()))?;
+        if ops.is_empty() {
+            return Ok((reply, None));
+        }
+        let dot = Dot::new(self.me, self.write_path.next_seq);
+        ops.iter_mut().for_each(|op| renumber(op, write.dot, dot.seq));
+        self.reset_later_increments(write.id, &mut ops)?;
+        let entry = Entry { dot, prev_seq: self.write_path.last_seq, hlc: write.hlc, deps: write.deps.clone(), ops };
+        self.write_path.clock.recover(entry.hlc);
+        self.records.begin();
+        Keys::of_ops(&samples)
+            .for_each(|keys| self.records.touched(if let Keys::One(key) = keys { Some(key) } else { None }));
+        self.write_path.part = write.part;
+        let appended = self.append_entry(&entry);
+        self.write_path.part = None;
+        let end = appended?;
+        if next.is_some() {
+            let databases = Keys::Databases(write.rows.locked_databases());
+            self.records.locked.part_added(write.id, [databases].into_iter().chain(Keys::of_ops(&samples)));
+        }
+        self.add_to_backlog(entry, self.write_path.scratch.len());
+        Ok((reply, Some(end)))
+    }
+
+    /// A `FLUSHALL` locks no key while it looks for increments, and removes all that this node has written before its
+    /// entry. So it also has to name the counters that were incremented since its snapshot.
+    fn reset_later_increments(&self, id: u64, ops: &mut [Op]) -> Result<(), Error> {
+        let Some(Op::Clear { resets }) = ops.iter_mut().find(|op| matches!(op, Op::Clear { .. })) else {
+            return Ok(());
+        };
+        let incremented = self.slices.locks.take_incremented(id).ok_or_else(RowError::locked)?;
+        let (replica, seq) = (self.me, self.write_path.last_seq);
+        resets.extend(
+            incremented.into_iter().map(|(at, total)| ElementReset { at, reset: Reset { replica, seq, total } }),
+        );
+        Ok(())
+    }
+}
+
+/// Gives the entry's sequence number to an op that refers to an earlier op of the same entry.
+fn renumber(op: &mut Op, tentative: Dot, seq: u64) {
+    let of_reset = |reset: &mut Reset| {
+        if Dot::new(reset.replica, reset.seq) == tentative {
+            reset.seq = seq;
+        }
+    };
+    match op {
+        Op::Put { resets, .. } | Op::Collapse { resets, .. } | Op::Remove { resets, .. } => {
+            resets.iter_mut().for_each(of_reset);
+        }
+        Op::Delete { resets, .. } | Op::Clear { resets } => {
+            resets.iter_mut().for_each(|cell| of_reset(&mut cell.reset))
+        }
+        Op::Add { added, .. } if added.before_seq == tentative.seq => added.before_seq = seq,
+        Op::PutOver { over, .. } => over.iter_mut().filter(|dot| **dot == tentative).for_each(|dot| dot.seq = seq),
+        _ => {}
+    }
+}
+
+/// Each long write takes a thread, and memory for its ops. Further ones wait.
+const RUNNING_MAX: usize = 8;
+/// A script may use other keys each time. After this many conflicts it locks all keys against writes.
+const CONFLICTS_BEFORE_LOCKING_ALL: u32 = 3;
+/// After this many, it holds the member.
+const CONFLICTS_MAX: u32 = 5;

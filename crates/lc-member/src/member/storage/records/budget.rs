@@ -1,0 +1,50 @@
+//! The work that a write may still do while it holds the member.
+
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use lc_crdt::RowError;
+
+/// An atomic only because readers share the rows. They never have a budget, so they do not change it.
+pub(crate) struct Budget(AtomicI64);
+
+impl Default for Budget {
+    fn default() -> Budget {
+        Budget(AtomicI64::new(UNLIMITED))
+    }
+}
+
+impl Budget {
+    /// Reading a row costs 1.
+    pub(crate) const CHANGE_COST: i64 = 3;
+
+    pub(crate) fn set(&mut self, work: Option<u32>) {
+        *self.0.get_mut() = work.map_or(UNLIMITED, i64::from);
+    }
+
+    pub(crate) fn is_limited(&self) -> bool {
+        self.0.load(Relaxed) != UNLIMITED
+    }
+
+    /// Whether some work was not covered. A command may have turned the error into another one.
+    pub(crate) fn is_exceeded(&self) -> bool {
+        self.0.load(Relaxed) < 0
+    }
+
+    /// Returns whether the budget has covered the cost.
+    #[inline]
+    pub(crate) fn spend(&self, cost: i64) -> bool {
+        let left = self.0.load(Relaxed);
+        if left != UNLIMITED {
+            self.0.store(left - cost, Relaxed);
+        }
+        left >= cost
+    }
+
+    #[inline]
+    pub(crate) fn check(&self, cost: i64) -> Result<(), RowError> {
+        if self.spend(cost) { Ok(()) } else { Err(RowError::over_budget()) }
+    }
+}
+
+const UNLIMITED: i64 = i64::MAX;

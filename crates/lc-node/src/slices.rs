@@ -1,0 +1,98 @@
+//! The threads of long writes: one applies the backlog in slices, and each job of the member gets its own.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use lc_member::{LongJob, LongWrite, Member};
+use parking_lot::RwLockWriteGuard;
+use tokio::sync::watch;
+
+use crate::Node;
+use crate::disk_threads::Wakeup;
+
+/// The signals between the member, the thread that applies slices, and the commands that wait for locked keys.
+#[derive(Default)]
+pub(crate) struct Slices {
+    pub wakeup: Wakeup,
+    /// Changes whenever keys have been unlocked.
+    pub unlocked: watch::Sender<()>,
+}
+
+impl Slices {
+    /// Call after the member has been changed.
+    pub(crate) fn notify(&self, member: &mut Member) {
+        if member.take_unlocked() {
+            self.unlocked.send_replace(());
+        }
+        if member.has_slices() {
+            self.wakeup.urgent();
+        }
+    }
+}
+
+/// Applies the backlog and starts jobs, until the node stops.
+pub(crate) fn run(node: &Arc<Node>) {
+    while !node.stopping.load(Ordering::SeqCst) {
+        node.slices.wakeup.wait();
+        while !node.stopping.load(Ordering::SeqCst) && node.member.read().has_slices() {
+            let mut member = node.member.write();
+            let (complete, jobs) = (member.apply_slice(), member.take_long_jobs());
+            node.release_after_slice(member);
+            drop(complete);
+            for job in jobs {
+                let node = node.clone();
+                // The member limits how many run at once. A job that outlives the node is refused when it commits.
+                drop(lc_env::spawn_thread("long-write", move || run_job(&node, job)));
+            }
+            lc_env::pause(SLICE_PAUSE);
+        }
+    }
+}
+
+fn run_job(node: &Node, mut job: LongJob) {
+    job.run();
+    while node.commit_part(&mut job.write) {
+        job.run();
+    }
+    let (mut member, mut frames) = (node.member.write(), Vec::new());
+    let ended = member.finish_long_job((node.now(), node.wall_ms()), job, &mut frames);
+    node.send(frames);
+    node.release_after_slice(member);
+    node.wakeup.urgent();
+    drop(ended);
+}
+
+impl Node {
+    /// Commits the part of a long write that has just run, unless it is the last one. Returns whether another part has
+    /// to run. Blocks while the previous part is applied, and while flushes are behind.
+    pub(crate) fn commit_part(&self, write: &mut LongWrite) -> bool {
+        if !write.has_next_part() {
+            return false;
+        }
+        let until = self.now() + PART_WAIT_MAX;
+        while !self.member.read().has_room_for_part() && self.now() < until && !self.stopping.load(Ordering::SeqCst) {
+            lc_env::pause(PART_POLL);
+        }
+        let mut member = self.member.write();
+        let continues = member.commit_part(self.now(), write);
+        self.release_after_slice(member);
+        self.wakeup.urgent();
+        continues
+    }
+
+    /// Wakes the tasks that a slice or a commit has affected, and passes the member to the thread that has waited
+    /// longest.
+    pub(crate) fn release_after_slice(&self, mut member: RwLockWriteGuard<'_, Member>) {
+        self.deliver_settled(&mut member);
+        RwLockWriteGuard::unlock_fair(member);
+        self.deliver_late();
+        self.activity.stir(self.now());
+    }
+}
+
+/// Leaves other clients a fifth of the member's time or more.
+const SLICE_PAUSE: Duration = Duration::from_micros(400);
+const PART_POLL: Duration = Duration::from_millis(2);
+/// A disk that is full or has stalled makes the commit fail by then.
+const PART_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -65,7 +65,7 @@ type Action = fn(&Node<'_>, usize) -> Option<State>;
 const REQUEST_ACTIONS: [(&str, Action); 2] =
     [("start request", coordinator::start), ("answer request", coordinator::answer)];
 
-const ATTEMPT_ACTIONS: [(&str, Action); 8] = [
+const ATTEMPT_ACTIONS: [(&str, Action); 9] = [
     ("lock for attempt", participant::lock),
     ("grant to attempt", participant::grant),
     ("execute attempt", coordinator::execute),
@@ -73,6 +73,7 @@ const ATTEMPT_ACTIONS: [(&str, Action); 8] = [
     ("refuse the younger attempt", participant::refuse),
     ("release orphan of attempt", coordinator::release_orphan),
     ("unlock attempt", participant::unlock),
+    ("unlock after the commit of attempt", participant::unlock_committed),
     ("unlock without the coordinator of attempt", participant::unlock_alone),
 ];
 

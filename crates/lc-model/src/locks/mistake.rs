@@ -33,6 +33,8 @@ pub enum Mistake {
     DiscardedByTable,
     /// T5: the coordinator releases the lock before its entry is committed
     ReleaseBeforeCommit,
+    /// T5: the participant unlocks as soon as it has the commit entry
+    UnlockBeforeCommit,
     /// T5: the participant unlocks before it has applied the commit entry
     CommitEntryNotAwaited,
     /// T5: the participant unlocks with an older catalogue than the coordinator had
@@ -86,6 +88,7 @@ impl Weakening for Mistake {
             | Self::InheritedLockIgnored
             | Self::DiscardedByTable
             | Self::ReleaseBeforeCommit
+            | Self::UnlockBeforeCommit
             | Self::CoordinatorAwaited
             | Self::OlderCatalogueTrusted
             | Self::FloorNotAwaited => "requests=XY,y",

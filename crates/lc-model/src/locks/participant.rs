@@ -51,6 +51,14 @@ pub fn unlock(node: &Node<'_>, id: usize) -> Option<State> {
     append_unlock(node, attempt, is_released)
 }
 
+/// T5: unlocks before the release, because this node knows that the attempt's entry is committed.
+pub fn unlock_committed(node: &Node<'_>, id: usize) -> Option<State> {
+    let (attempt, key) = addressed_here(node, id).filter(|(attempt, _)| attempt.phase == Phase::Committing)?;
+    let (dot, _) = node.entries(key).find(|(_, op)| *op == Op::Commit { request: attempt.request })?;
+    let next = append_unlock(node, attempt, true)?;
+    if node.makes(Mistake::UnlockBeforeCommit) { Some(next) } else { next.commit(dot) }
+}
+
 /// T6: unlocks because the catalogue shows that the attempt can no longer commit.
 pub fn unlock_alone(node: &Node<'_>, id: usize) -> Option<State> {
     let (attempt, _) = addressed_here(node, id)?;

@@ -78,6 +78,13 @@ impl Network {
         }
     }
 
+    /// Divides every link's delay and jitter.
+    pub(crate) fn speed_up(&mut self, divisor: u32) {
+        for weather in self.weather.values_mut() {
+            (weather.one_way, weather.jitter) = (weather.one_way / divisor, weather.jitter / divisor);
+        }
+    }
+
     pub(crate) fn weather(&self, from: usize, to: usize) -> Weather {
         self.weather[&(from, to)]
     }

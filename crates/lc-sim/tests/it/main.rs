@@ -3,3 +3,4 @@
 mod alarms;
 mod failover;
 mod placement;
+mod transactions;

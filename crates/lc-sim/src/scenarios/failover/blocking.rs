@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::FailoverScenario;
+use super::{FailoverScenario, TransactionBug};
 use crate::cluster::Links;
 use crate::settings::node;
 
@@ -22,9 +22,11 @@ impl FailoverScenario {
     pub(super) fn block(&mut self, index: usize) {
         let (lasts, is_stuck) = (self.sim.rng.between(Duration::ZERO, BLOCKED_MAX), self.sim.rng.chance(25.0));
         let is_paused = self.transactions.is_some() && self.sim.rng.chance(70.0);
+        let stops_clock = is_paused && self.transaction_bug() == Some(TransactionBug::PauseStopsClock);
         let place = &mut self.places[index];
         if place.machine.member.is_some() && place.block.is_none() {
             place.block = Some(Block { until: self.sim.now + lasts, is_stuck, is_paused, backlog: Vec::new() });
+            place.clock_stops.extend(stops_clock.then(|| self.sim.now..self.sim.now + lasts));
             self.report.blocks += 1;
             self.sim.note(format_args!("{index} is blocked for {lasts:?}, stuck: {is_stuck}"));
             if is_paused {
@@ -39,7 +41,7 @@ impl FailoverScenario {
         if let Some(ended) = place.block.take_if(|block| block.until <= self.sim.now || !self.sim.is_busy()) {
             if ended.is_paused && self.sim.is_busy() {
                 // The clients' threads may wake up first.
-                (0..3).for_each(|_| self.on_transaction_request(index));
+                (0..2).for_each(|_| self.on_transaction_request(index));
             }
             for (from, frame) in ended.backlog {
                 let out = self.deliver(from, index, frame);

@@ -187,4 +187,4 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// The bytes between the key and the field in the row of a hash's field.
-const FIELD_HASH_BYTES: usize = 4;
+pub(super) const FIELD_HASH_BYTES: usize = 4;

@@ -32,6 +32,7 @@ impl Frames for FailoverScenario {
 
 impl FailoverScenario {
     pub(super) fn deliver(&mut self, from: usize, to: usize, frame: Bytes) -> Vec<Outgoing> {
+        let frame = self.transaction_bug().and_then(|bug| bug.falsified(&frame)).unwrap_or(frame);
         let machine = &mut self.places[to].machine;
         let Some(member) = &mut machine.member else { return Vec::new() };
         let frame = self.bug.and_then(|bug| bug.falsified(&frame, member, &machine.in_use)).unwrap_or(frame);

@@ -1,5 +1,6 @@
 //! One region of a world of lost homes: a member when it is alive, its disk always.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,6 +41,8 @@ pub(super) struct Place {
     /// True once a stopping node has closed its clients' connections.
     pub is_closed: bool,
     pub block: Option<super::blocking::Block>,
+    /// The times during which a seeded bug stops the monotonic clock.
+    pub clock_stops: Vec<Range<Duration>>,
     disk: SimDisk,
     store: MemoryStore,
     skew_ms: i64,
@@ -64,6 +67,7 @@ impl Place {
             disk_fault: None,
             is_closed: false,
             block: None,
+            clock_stops: Vec::new(),
             disk: SimDisk::new(rng.u64()),
             store: MemoryStore::default(),
             skew_ms: rng.below(400) as i64 - 200,
@@ -137,6 +141,8 @@ impl Place {
 
     /// The time that the monotonic clock shows.
     pub(super) fn time(&self, now: Duration) -> Duration {
+        let stopped = self.clock_stops.iter().map(|stop| now.min(stop.end).saturating_sub(stop.start));
+        let now = now.saturating_sub(stopped.sum());
         let gained = now.as_nanos() as i64 / 1_000_000 * self.fast_ppm;
         let shown = Duration::from_nanos((now.as_nanos() as u64).saturating_add_signed(gained));
         shown + Duration::from_secs(1000 * self.index as u64 + 77 * self.machine.life)

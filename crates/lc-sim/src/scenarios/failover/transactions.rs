@@ -8,8 +8,10 @@ mod bug;
 
 use std::time::Duration;
 
+use lc_crdt::{Kind, element_row};
 use lc_db::{Error, Reply};
 
+use super::checkers::FIELD_HASH_BYTES;
 use super::control::{Dials, FAR, NEAR, tagged_key};
 use super::workload::About;
 use super::writes::was_not_applied;
@@ -58,12 +60,16 @@ impl FailoverScenario {
     pub fn run_transactions(seed: u64, options: FailoverOptions, bug: Option<TransactionBug>) -> FailoverReport {
         let transactions = Transactions { bug, ..Transactions::default() };
         let mut run = FailoverScenario::new(seed, FailoverOptions { blocks: true, ..options }, Some(transactions));
+        // On slow links, few transactions finish between two faults.
+        run.sim.network.speed_up([1, 4, 10][run.sim.rng.below(3) as usize]);
+        run.transactions().appends.slots = 1 << run.sim.rng.below(3);
         run.begin_life();
         run.advance_to(BUSY);
         run.heal();
         if run.recover() && run.settle() {
             run.check_unlocked();
             if run.settle() {
+                run.check_lock_rows();
                 run.check_balances();
                 run.check_equal();
             }
@@ -80,18 +86,23 @@ impl FailoverScenario {
         self.transactions.as_ref()?.bug
     }
 
-    /// A client of this node sends a request, unless many wait already.
+    /// Up to three clients of this node send a request at once.
     pub(super) fn on_transaction_request(&mut self, index: usize) {
+        (0..=self.sim.rng.below(3)).for_each(|_| self.send_transaction_request(index));
+    }
+
+    /// A client sends a request, unless many wait already.
+    fn send_transaction_request(&mut self, index: usize) {
         if !self.accepts_clients(index) {
             return;
         }
         let is_recent = |call: &&Call<About>| self.sim.now < call.asked_at + CLIENT_PATIENCE;
         let calls_max = CLIENTS.div_ceil(self.places.len());
         match self.sim.rng.below(20) {
-            0..3 => self.send_audit(index, true),
+            0..2 => self.send_audit(index, true),
             _ if self.sim.calls[index].iter().filter(is_recent).count() >= calls_max => {}
-            3 => self.send_audit(index, false),
-            4..8 => self.send_transfer(index),
+            2 => self.send_audit(index, false),
+            3..7 => self.send_transfer(index),
             _ => self.send_appends(index),
         }
     }
@@ -102,6 +113,24 @@ impl FailoverScenario {
             Purpose::Transfer => self.report.transfers += u64::from(matches!(outcome(&call), Outcome::Done(_))),
             Purpose::WatchedTransfer { from, to } => self.continue_transfer(index, [from, to], call),
             Purpose::Audit { is_local } => self.on_audit_answer(index, is_local, &call),
+        }
+    }
+
+    /// No node of the settled cluster stores a lock, or has a request in its lock queue.
+    fn check_lock_rows(&mut self) {
+        let prefix = |table| {
+            let mut row = element_row(&self.control.last().named(table)?.locks_key(), Kind::Hash, b"");
+            row.truncate(row.len() - FIELD_HASH_BYTES);
+            Some(row)
+        };
+        let prefixes: Vec<Vec<u8>> = [NEAR, FAR].into_iter().filter_map(prefix).collect();
+        for index in 0..self.places.len() {
+            let Some(member) = &self.places[index].machine.member else { continue };
+            let (counters, mut rows) = (member.transaction_counters(), 0);
+            let read = member.each_row(&mut |row, _| rows += prefixes.iter().filter(|it| row.starts_with(it)).count());
+            if read.is_err() || rows > 0 || counters.locked_keys > 0 || counters.waiting > 0 {
+                self.sim.violation("lock rows", format!("{index} has {rows} lock rows ({read:?}) and {counters:?}"));
+            }
         }
     }
 
@@ -118,7 +147,7 @@ impl FailoverScenario {
 }
 
 impl Transactions {
-    /// The dials of the two tables. `near` usually has several primaries, and `far` has one.
+    /// The dials of the two tables. `near` usually has several primaries, and `far` has one. Some are `global`.
     pub(super) fn dials(&self, rng: &Rng, table: &str, regions: usize) -> Dials {
         let home = match table {
             NEAR if rng.chance(70.0) => "segment(2)".to_owned(),
@@ -127,7 +156,10 @@ impl Transactions {
         };
         let failback = if rng.chance(30.0) { "auto" } else { "manual" };
         let read = if self.bug == Some(TransactionBug::ReadServedLocally) { "eventual" } else { "strong" };
-        vec![("writers", format!("consensus({home})")), ("failback", failback.to_owned()), ("read", read.to_owned())]
+        let ack = if rng.chance(if table == FAR { 50.0 } else { 15.0 }) { "leases" } else { "majority" };
+        let fixed =
+            [("failback", failback), ("read", read), ("ack", ack)].map(|(dial, value)| (dial, value.to_owned()));
+        [("writers", format!("consensus({home})"))].into_iter().chain(fixed).collect()
     }
 }
 

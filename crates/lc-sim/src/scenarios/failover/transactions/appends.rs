@@ -17,6 +17,8 @@ use crate::scenarios::failover::workload::{About, number_of};
 
 #[derive(Default)]
 pub(super) struct Appends {
+    /// The keys of a group that are in use at one time. Even slots have strings, and odd ones lists.
+    pub slots: u64,
     sent: Vec<Transaction>,
     /// For each group and slot, the appends so far. They determine the slot's current key.
     appended: BTreeMap<(usize, u64), u64>,
@@ -132,10 +134,10 @@ impl Appends {
         let writes_percent = if form == Form::Mget || rng.chance(20.0) { 0.0 } else { 60.0 };
         let step = |position| {
             let group = if is_spread { rng.below(GROUPS as u64) } else { first_group } as usize;
-            let slot = rng.below(if form == Form::Mget { STRING_SLOTS } else { SLOTS });
+            let slot = rng.below(self.slots) & if form == Form::Mget { !1 } else { !0 };
             let appends = rng.chance(writes_percent) && (form, position) != (Form::Watch, 0);
             let appended = self.appended.entry((group, slot)).or_default();
-            let kind = if slot < STRING_SLOTS { "string" } else { "list" };
+            let kind = if slot.is_multiple_of(2) { "string" } else { "list" };
             let key = key_in(group, &format!("{slot}.{}.{kind}", *appended / APPENDS_PER_KEY));
             *appended += u64::from(appends);
             Step { key, element: appends.then(|| self.next_element()) }
@@ -240,9 +242,6 @@ fn elements_of(reply: &Reply) -> Option<Vec<i64>> {
     }
 }
 
-/// The keys of a group that are in use at one time.
-const SLOTS: u64 = 4;
-const STRING_SLOTS: u64 = 2;
 const APPENDS_PER_KEY: u64 = 12;
 
 /// The argument 0 stands for a read.

@@ -1,7 +1,10 @@
 //! Seeded bugs of the transaction workload.
 
-use lc_db::AckRequirement;
-use lc_member::Settled;
+use bytes::Bytes;
+use lc_core::VersionVector;
+use lc_db::{AckRequirement, LockMode};
+use lc_member::wire::{self, Ask, Forwarding};
+use lc_member::{Frame, Settled};
 use lc_policy::Copies;
 
 use crate::cluster::client::Mistake;
@@ -18,16 +21,49 @@ pub enum TransactionBug {
     WriteWithoutMajority,
     /// A transfer is two writes instead of one transaction.
     TransferInTwoWrites,
+    /// A participant grants a shared lock instead of an exclusive one.
+    LocksAreShared,
+    /// A participant unlocks without waiting for the transaction's entry.
+    UnlockBeforeEntry,
+    /// A participant keeps the locks of some attempts for ever.
+    ReleaseIgnored,
+    /// The monotonic clock stands still while a process is paused, so that its leases do not expire.
+    PauseStopsClock,
 }
 
 impl TransactionBug {
     /// All of them.
-    pub const ALL: [TransactionBug; 4] = [
+    pub const ALL: [TransactionBug; 8] = [
         TransactionBug::ReadServedLocally,
         TransactionBug::ReplyBeforeCommit,
         TransactionBug::WriteWithoutMajority,
         TransactionBug::TransferInTwoWrites,
+        TransactionBug::LocksAreShared,
+        TransactionBug::UnlockBeforeEntry,
+        TransactionBug::ReleaseIgnored,
+        TransactionBug::PauseStopsClock,
     ];
+
+    /// A frame, changed so that its receiver acts as if it had this bug; `None`: the frame stays as it is.
+    pub(in crate::scenarios::failover) fn falsified(self, frame: &Bytes) -> Option<Bytes> {
+        match (self, wire::decode(frame.clone()).ok()?) {
+            (TransactionBug::LocksAreShared, Frame::Ask { id, ask: Ask::Write(mut request) }) => {
+                request.write.lock.as_mut()?.keys.iter_mut().for_each(|(_, mode)| *mode = LockMode::Shared);
+                Some(wire::encode_ask(id, &Ask::Write(request)))
+            }
+            (_, Frame::Forwarding(mut message)) => {
+                let Forwarding::LockRelease { number, covers, .. } = &mut message else { return None };
+                match self {
+                    TransactionBug::UnlockBeforeEntry => *covers = VersionVector::new(),
+                    // The release of one attempt in twenty names an attempt that does not exist.
+                    TransactionBug::ReleaseIgnored if number.is_multiple_of(20) => *number = 0,
+                    _ => return None,
+                }
+                Some(wire::encode_forwarding(&message))
+            }
+            _ => None,
+        }
+    }
 }
 
 impl Mistake for (Option<FailoverBug>, Option<TransactionBug>) {

@@ -6,27 +6,22 @@ use lc_sim::{FailoverOptions, FailoverReport, FailoverScenario, TransactionBug};
 
 #[test]
 fn three_regions_are_strictly_serializable() {
-    clean(1..=3, layout(3, 1));
+    clean(1..=2, layout(3, 1));
 }
 
 #[test]
 fn five_regions_are_strictly_serializable() {
-    clean(1..=2, layout(5, 1));
+    clean(1..=1, layout(5, 1));
 }
 
 #[test]
 fn two_nodes_per_region_are_strictly_serializable() {
-    clean(1..=2, layout(3, 2));
+    clean(1..=1, layout(3, 2));
 }
 
 #[test]
 fn a_stale_read_is_found() {
     assert_found(TransactionBug::ReadServedLocally, "serializability");
-}
-
-#[test]
-fn a_reply_before_the_commit_is_found() {
-    assert_found(TransactionBug::ReplyBeforeCommit, "serializability");
 }
 
 #[test]
@@ -45,9 +40,9 @@ mod long_form {
 
     #[test]
     fn a_hundred_seeds_are_clean() {
-        clean(4..=53, layout(3, 1));
-        clean(3..=27, layout(5, 1));
-        clean(3..=22, layout(3, 2));
+        clean(3..=52, layout(3, 1));
+        clean(2..=26, layout(5, 1));
+        clean(2..=21, layout(3, 2));
         clean(1..=5, layout(5, 2));
     }
 

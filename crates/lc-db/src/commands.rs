@@ -4,6 +4,7 @@ use crate::Error;
 use crate::arguments::{Args, shown};
 use crate::command_spec::Command;
 use crate::databases::INTERNAL;
+use crate::session::FLUSH_SHARES;
 use blocking::blpop;
 use connection::{auth, client, echo, hello, ping, quit, readonly, reset, select};
 use consistency::{delex, receipt, resolve, session, siblings, with};
@@ -324,7 +325,7 @@ const NAME_BYTES_MAX: usize = 24;
 type Index = hashbrown::HashMap<&'static [u8], &'static Command, foldhash::fast::FixedState>;
 
 static INDEX: std::sync::LazyLock<Index> = std::sync::LazyLock::new(|| {
-    COMMANDS.iter().chain(INTERNAL).map(|&command| (command.name.as_bytes(), command)).collect()
+    COMMANDS.iter().chain(INTERNAL).chain(&[&FLUSH_SHARES]).map(|&command| (command.name.as_bytes(), command)).collect()
 });
 
 /// Redis commands that are not offered, with the reason; also printed on the compatibility page.

@@ -43,6 +43,9 @@ pub struct ReadRequirement {
     pub among: Among,
     /// The work, if another region may do it; `None` if it must be done here.
     pub work: Option<Work>,
+    /// Instead of all the above: this node's writes to the tables of `keys` must be acknowledged. For a command that makes
+    /// several writes in turn.
+    pub acknowledged: Option<Box<AckRequirement>>,
 }
 
 /// Work that one region can do for another.

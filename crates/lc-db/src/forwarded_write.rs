@@ -369,8 +369,8 @@ pub fn check_clears(tables: &Tables) -> Result<(), Error> {
     match tables.has_primaries() {
         false => Ok(()),
         true => Err(Error::CrossHome(
-            "the cluster has tables with a home, and one write cannot delete keys that have different primaries; \
-                delete them with SCAN and UNLINK"
+            "the cluster has tables with a home, so a flush takes several writes; send it outside of a transaction or \
+                script, once every node runs a release with format level 13"
                 .to_owned(),
         )),
     }

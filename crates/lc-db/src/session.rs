@@ -1,6 +1,7 @@
 //! The state of one client connection, and the dispatch of its commands: run at once, queued by `MULTI`, or refused.
 
 mod engine;
+mod flushing;
 mod forwarding;
 mod tally;
 mod transaction;
@@ -24,6 +25,7 @@ use crate::forwarded_write::{ForwardedWrite, check_clears, run_once};
 use forwarding::{forwardable, forwarded};
 
 pub use engine::{Engine, Host, Turn, WatchStamp};
+pub(crate) use flushing::FLUSH_SHARES;
 pub use tally::{Outcome, Tally};
 pub use transaction::Queued;
 pub(crate) use transaction::{run_one, run_queue};
@@ -87,6 +89,8 @@ pub struct Session {
     routing: Routing,
     /// The command waits for an element.
     waiting: Option<Waiting>,
+    /// The command is a flush that takes several writes.
+    flush: Option<Box<flushing::Flush>>,
     /// The selected database.
     database: u8,
     /// The database whose keys the next command names: within `MULTI` one that a queued `SELECT` will select.
@@ -173,6 +177,9 @@ impl Session {
         }
         if !self.admitted {
             self.check_admitted(command, engine)?;
+        }
+        if matches!(command.name, "flushall" | "flushdb") && self.flushes_in_steps(engine) {
+            return self.flush(command, args, engine);
         }
         if self.names_in == 0 && !databases::names_another(command) {
             return self.run_command(command, args, engine);

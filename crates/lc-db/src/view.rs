@@ -495,10 +495,28 @@ impl<'a> View<'a> {
     /// Visits keys that exist and have not expired, in the order of their hashes, from `cursor` (0: all), until `visit`
     /// returns false. Passes (hash, key, head).
     pub fn each_key(&self, cursor: u32, visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool) -> Result<(), Error> {
+        self.each_key_except(is_mark, cursor, visit)
+    }
+
+    /// Like [`View::each_key`], and also visits the hidden keys that store clients' request ids.
+    pub(crate) fn each_key_or_id(
+        &self,
+        cursor: u32,
+        visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool,
+    ) -> Result<(), Error> {
+        self.each_key_except(|key| is_mark(key) && lc_policy::id_of_mark(key).is_none(), cursor, visit)
+    }
+
+    fn each_key_except(
+        &self,
+        is_hidden: impl Fn(&[u8]) -> bool,
+        cursor: u32,
+        visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool,
+    ) -> Result<(), Error> {
         let (from, to) = head_span(cursor);
         let mut bad = None;
         self.rows.scan(&from, &to, &mut |row, bytes| match Head::decode(bytes.clone()) {
-            Ok(head) if head.exists() && !head.expired(self.now_ms) && !is_mark(head_of(row)) => {
+            Ok(head) if head.exists() && !head.expired(self.now_ms) && !is_hidden(head_of(row)) => {
                 let hash = row.get(1..5).and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_be_bytes);
                 visit(hash, head_of(row), &head)
             }

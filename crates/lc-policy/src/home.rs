@@ -1,5 +1,7 @@
 //! Which region is a record's home, and so decides its writes.
 
+mod shares;
+
 use std::fmt;
 
 use lc_core::Slot;
@@ -34,11 +36,13 @@ impl Home {
                 // The segment may close a leading hash tag, as in `{users:eu-west}:42`.
                 Some(segment.strip_suffix(b"}").filter(|_| key.starts_with(b"{")).unwrap_or(segment))
             }
-            Home::Hash(names) => {
-                let place = usize::from(Slot::of(key).number()) * names.len() / usize::from(Slot::COUNT);
-                names.get(place).map(|name| name.as_bytes())
-            }
+            Home::Hash(names) => names.get(Home::position(key, names.len())).map(|name| name.as_bytes()),
         }
+    }
+
+    /// The position of a key's home in a `hash` rule over `count` regions.
+    pub(crate) fn position(key: &[u8], count: usize) -> usize {
+        usize::from(Slot::of(key).number()) * count / usize::from(Slot::COUNT)
     }
 
     /// The regions that the rule names.

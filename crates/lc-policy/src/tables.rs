@@ -437,7 +437,7 @@ pub fn id_of_mark(key: &[u8]) -> Option<&[u8]> {
 }
 
 /// The record beside which a note stands; any other key as it is.
-fn without_mark(key: &[u8]) -> &[u8] {
+pub(crate) fn without_mark(key: &[u8]) -> &[u8] {
     // Hardly any key has a zero byte.
     let zeros = key.iter().enumerate().filter(|(_, byte)| **byte == 0);
     let mark = zeros.map(|(at, _)| at).find(|&at| key[at..].starts_with(MARK));

@@ -94,7 +94,8 @@ impl Session {
             return self.pass_write_ahead(command, args, engine);
         }
         // The replies of these name a key, and a reply that was asked for ahead reaches the client as it is.
-        !matches!(command.name, "lmpop" | "zmpop")
+        // A flush may take several writes.
+        !matches!(command.name, "lmpop" | "zmpop" | "flushdb")
             && named(command, args, self.names_in)
                 .is_ok_and(|named| self.pass_write_ahead(named.command, &refs(&named.args), engine))
     }

@@ -9,7 +9,7 @@ pub(crate) static FLUSHALL: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "[ASYNC | SYNC]",
-    summary: "Removes every key, in all regions. Refused while a table has a home. ASYNC and SYNC are accepted and ignored.",
+    summary: "Removes every key, in all regions. While a table has a home it takes several writes, so it is not atomic, and is refused in a transaction or script. ASYNC and SYNC are accepted and ignored.",
     concurrent: "As DEL of every key: concurrent writes from other regions survive.",
     run: Run::Write(run),
 };

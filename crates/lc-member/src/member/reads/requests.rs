@@ -152,6 +152,12 @@ impl Member {
             self.advance_transactions(now, out);
             return Some(ticket);
         }
+        if let Some(ack) = requirement.acknowledged {
+            let keys: Vec<&[u8]> = requirement.keys.iter().map(AsRef::as_ref).collect();
+            let (dependency, lacking) =
+                (self.dependency_on_tables(&keys), Some(*ack).filter(|ack| !self.has_copies(ack)));
+            return self.hold_reply(now, (dependency, self.last_dot()), lacking);
+        }
         let here = requirement.quorum.is_none() && self.holds_here(now, &requirement);
         if here {
             return None;

@@ -1,0 +1,178 @@
+//! `FLUSHALL` and `FLUSHDB` when tables have a home: a series of ordinary writes, each at the primary of its keys.
+//!
+//! Each write deletes a bounded number of keys, and is acknowledged as its tables require before the next one begins. The
+//! primary finds the keys, so the series also deletes those that have not replicated to the client's node yet.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use lc_core::Level;
+use lc_policy::{Primary, Table, Tables};
+
+use super::{Engine, Session, refs};
+use crate::arguments::{Args, database, int, is};
+use crate::databases::{number_of, prefix};
+use crate::{Arity, Command, Error, Group, KeySpec, ReadRequirement, Reply, Run, Txn, held_here};
+
+/// Deletes the next keys of the shares that its keys stand for. The reply is the next cursor, or 0 at the end.
+pub(crate) static FLUSH_SHARES: Command = Command {
+    name: "db:flushshares",
+    arity: Arity::AtLeast(3),
+    group: Group::Keys,
+    keys: KeySpec { first: 3, last: -1, step: 1 },
+    syntax: "database|* cursor key [key ...]",
+    summary: "",
+    concurrent: "",
+    run: Run::Write(delete_next),
+};
+
+/// The progress of one `FLUSHALL` or `FLUSHDB`.
+pub(super) struct Flush {
+    /// `None`: all databases.
+    database: Option<u8>,
+    /// A key of every share, to notice a change of the tables.
+    shares: Vec<Vec<u8>>,
+    /// The shares that are not empty yet, grouped by primary and dials. The last group is in progress.
+    groups: Vec<Vec<Bytes>>,
+    cursor: i64,
+    /// Set while the last write, which this node executed, waits for its acknowledgements.
+    unacknowledged: Option<ReadRequirement>,
+}
+
+impl Session {
+    /// Whether the current flush command takes several writes.
+    pub(super) fn flushes_in_steps(&self, engine: &dyn Engine) -> bool {
+        let has_homes = |tables: &Tables| tables.has_primaries() && tables.level() >= Level::CONSENSUS;
+        let begins = || self.queue.is_none() && !self.routing.may_have_run() && has_homes(&engine.tables());
+        self.flush.is_some() || begins()
+    }
+
+    /// Begins or continues the flush.
+    pub(super) fn flush(&mut self, command: &Command, args: Args<'_>, engine: &mut dyn Engine) -> Result<Reply, Error> {
+        self.tally.begins(command, args, false);
+        let mut flush = match self.flush.take() {
+            Some(flush) => flush,
+            None => Box::new(self.plan_flush(command, args, engine)?),
+        };
+        let partly = |why: String| format!("{} may have deleted only some keys: {why}", command.name.to_uppercase());
+        match self.continue_flush(&mut flush, engine) {
+            Ok(()) if share_keys(&engine.tables(), flush.database) == flush.shares => Ok(Reply::OK),
+            Ok(()) => Err(Error::Unavailable(partly("a table changed meanwhile; retry".to_owned()))),
+            Err(Error::Later) => {
+                self.flush = Some(flush);
+                Err(Error::Later)
+            }
+            Err(Error::NoHome(why)) => Err(Error::NoHome(partly(why))),
+            Err(Error::CrossHome(_)) => {
+                Err(Error::Unavailable(partly("a primary changed meanwhile; retry".to_owned())))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Makes every check that can refuse the flush before it deletes anything.
+    fn plan_flush(&self, command: &Command, args: Args<'_>, engine: &dyn Engine) -> Result<Flush, Error> {
+        if args.len() > 1 || args.iter().any(|word| !is(word, "async") && !is(word, "sync")) {
+            return Err(Error::Syntax);
+        }
+        if self.request_id.is_some() {
+            return Err(Error::caller("a flush is several writes while a table has a home, so it cannot have an ID"));
+        }
+        let (tables, database) = (engine.tables(), (command.name == "flushdb").then_some(self.database));
+        let shares = share_keys(&tables, database);
+        let mut groups: Vec<Vec<Bytes>> = Vec::new();
+        for key in &shares {
+            held_here(&tables, engine.region(), &[key])?;
+            self.dials(engine, &[key])?.ack_requirement(engine.region(), engine.zone_count())?;
+            match groups.iter_mut().find(|group| are_alike(&tables, &group[0], key)) {
+                Some(group) => group.push(Bytes::copy_from_slice(key)),
+                None => groups.push(vec![Bytes::copy_from_slice(key)]),
+            }
+        }
+        // Tables without a home go first: they do not depend on another region.
+        groups.sort_by_key(|group| tables.primary(&group[0]) == Ok(Primary::Anybody));
+        Ok(Flush { database, shares, groups, cursor: 0, unacknowledged: None })
+    }
+
+    fn continue_flush(&mut self, flush: &mut Flush, engine: &mut dyn Engine) -> Result<(), Error> {
+        loop {
+            if let Some(requirement) = &flush.unacknowledged {
+                engine.require(requirement.clone())?;
+                flush.unacknowledged = None;
+            }
+            let Some(group) = flush.groups.last() else { return Ok(()) };
+            let database = flush.database.map_or("*".to_owned(), |number| number.to_string());
+            let args = [&[database.into(), flush.cursor.to_string().into()], group.as_slice()].concat();
+            flush.cursor = match self.run_by_dials(&FLUSH_SHARES, &refs(&args), engine)? {
+                Reply::Int(cursor) => cursor,
+                Reply::Error(error) => return Err(error),
+                _ => return Err(Error::Unknown("the primary sent an unexpected reply to a flush".to_owned())),
+            };
+            // The next write is a new one for forwarding, although the client's command is the same.
+            self.routing.end(false);
+            let (tables, keys) = (engine.tables(), refs(group));
+            // A reply from another primary has already waited there.
+            if !matches!(tables.primary(keys[0]), Ok(Primary::Node(node, _)) if node != engine.node()) {
+                let ack = self.dials(engine, &keys)?.ack_requirement(engine.region(), engine.zone_count())?;
+                flush.unacknowledged = ack.map(|ack| ReadRequirement {
+                    acknowledged: Some(Box::new(ack)),
+                    keys: group.clone(),
+                    ..ReadRequirement::default()
+                });
+            }
+            if flush.cursor == 0 {
+                flush.groups.pop();
+            }
+        }
+    }
+}
+
+/// A key of every share that can have keys of the database.
+fn share_keys(tables: &Tables, database: Option<u8>) -> Vec<Vec<u8>> {
+    let has_keys = |table: &Table| match database {
+        None => true,
+        Some(0) => number_of(format!("{}:", table.name).as_bytes()) == 0 || table.policy.hash_tags,
+        Some(number) => tables.of_key(prefix(number)).name == table.name,
+    };
+    tables.iter().filter(|table| has_keys(table)).flat_map(|table| tables.share_keys(table)).collect()
+}
+
+/// Whether one write can delete the keys of both shares, with the acknowledgements that each requires.
+fn are_alike(tables: &Tables, one: &[u8], other: &[u8]) -> bool {
+    let [(primary, policy), (other_primary, other_policy)] =
+        [one, other].map(|key| (tables.primary(key), &tables.of_key(key).policy));
+    primary == other_primary
+        && primary != Ok(Primary::Changing)
+        && (policy.ack, &policy.placement) == (other_policy.ack, &other_policy.placement)
+}
+
+fn delete_next(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+    let database = if args[0] == b"*" { None } else { Some(database(args[0])?) };
+    let from = u32::try_from(int(args[1])?).map_err(|_| Error::Syntax)?;
+    let tables = txn.tables().ok_or(Error::Syntax)?;
+    let shares: BTreeSet<_> = args[2..].iter().map(|key| tables.share_of(key)).collect();
+    let (mut keys, mut bytes, mut examined, mut last, mut next) = (Vec::new(), 0, 0, from, 0);
+    txn.view().each_key_or_id(from, &mut |hash, key, _| {
+        // A cursor is a hash, so keys with equal hashes stay together.
+        if hash != last && (keys.len() >= DELETED_MAX || examined >= EXAMINED_MAX || bytes >= KEY_BYTES_MAX) {
+            next = hash;
+            return false;
+        }
+        (last, examined) = (hash, examined + 1);
+        if database.is_none_or(|database| number_of(key) == database) && shares.contains(&tables.share_of(key)) {
+            bytes += key.len();
+            keys.push(Bytes::copy_from_slice(key));
+        }
+        true
+    })?;
+    for key in keys {
+        txn.delete(&key)?;
+    }
+    Ok(Reply::Int(i64::from(next)))
+}
+
+/// Each write costs a round trip, and holds up the primary's other clients while it runs.
+const DELETED_MAX: usize = 8192;
+const EXAMINED_MAX: usize = 65_536;
+/// Keeps the entry far below its limit when keys are long.
+const KEY_BYTES_MAX: usize = 1 << 20;

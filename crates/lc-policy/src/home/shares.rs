@@ -1,0 +1,94 @@
+//! Shares: the parts of a table whose keys always have the same primary, whatever fails over.
+
+use std::collections::BTreeSet;
+
+use crate::tables::without_mark;
+use crate::{DEFAULT_TABLE, Home, Table, Tables, Writers};
+
+/// A whole table, or the keys of one of its homes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Share<'a> {
+    table: &'a str,
+    /// The position of the home in a `hash` rule.
+    position: usize,
+    /// The home that the keys name under a `segment` rule.
+    segment: Option<&'a [u8]>,
+}
+
+impl Tables {
+    /// The share of a key. A note about a request is in the share of its record.
+    pub fn share_of<'a>(&'a self, key: &'a [u8]) -> Share<'a> {
+        let (table, key) = (self.of_key(key), without_mark(key));
+        let whole = Share { table: &table.name, position: 0, segment: None };
+        match &table.policy.writers {
+            Writers::Home(Home::Hash(names)) => Share { position: Home::position(key, names.len()), ..whole },
+            Writers::Home(home @ Home::Segment(_)) => Share { segment: home.of_key(key), ..whole },
+            Writers::Home(Home::Region(_) | Home::Unsaid) | Writers::Any => whole,
+        }
+    }
+
+    /// One key in each share of a table that has a primary or needs none. The keys need not exist.
+    pub fn share_keys(&self, table: &Table) -> Vec<Vec<u8>> {
+        let name = if table.name == DEFAULT_TABLE { "" } else { &table.name };
+        let keys: Vec<String> = match &table.policy.writers {
+            Writers::Home(Home::Hash(names)) => {
+                let mut positions = BTreeSet::new();
+                let is_new = |key: &String| positions.insert(Home::position(key.as_bytes(), names.len()));
+                (0..=u32::MAX).map(|number| format!("{name}:{number}")).filter(is_new).take(names.len()).collect()
+            }
+            Writers::Home(Home::Segment(number)) => {
+                let heirs = self.homes().heirs.get(&table.name).into_iter().flat_map(|heirs| heirs.keys());
+                let regions: BTreeSet<&String> = self.homes().nodes.keys().chain(heirs).collect();
+                let naming = |region: &String| match usize::from(*number) {
+                    // The first segment is also the name of the table.
+                    0 | 1 if name.is_empty() => region.clone(),
+                    0 | 1 => format!("{region}:"),
+                    number => format!("{name}{}{region}", ":".repeat(number - 1)),
+                };
+                regions.into_iter().map(naming).collect()
+            }
+            Writers::Home(Home::Region(_) | Home::Unsaid) | Writers::Any => vec![format!("{name}:")],
+        };
+        let is_valid = |key: &Vec<u8>| self.of_key(key).name == table.name && self.primary(key).is_ok();
+        keys.into_iter().map(String::into_bytes).filter(is_valid).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use lc_core::NodeId;
+
+    use crate::{Homes, Policy, Table, Tables, mark_of};
+
+    #[test]
+    fn every_key_with_a_home_is_in_exactly_one_listed_share_and_has_its_primary() {
+        let nodes = BTreeMap::from([("oslo", 1), ("rome", 2)].map(|(region, id)| (region.to_owned(), NodeId(id))));
+        let rules = [
+            "any",
+            "home(oslo)",
+            "home(hash(oslo, rome, oslo))",
+            "home(segment(1))",
+            "home(segment(2))",
+            "home(segment(3))",
+        ];
+        for (name, rule) in ["t", "oslo", "default"].into_iter().flat_map(|name| rules.map(|rule| (name, rule))) {
+            let policy = Policy::from_words([("writers", rule), ("hash_tags", "on")]).expect("valid");
+            let table = Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None };
+            let heirs = BTreeMap::from([(name.to_owned(), BTreeMap::from([("gone".to_owned(), "rome".to_owned())]))]);
+            let homes = Homes { nodes: nodes.clone(), heirs, ..Homes::default() };
+            let tables = Tables::new(1, vec![table.clone()]).decided_by(homes);
+            let listed = tables.share_keys(&table);
+            for home in ["oslo", "rome", "gone", "1", "2", "3", "4"] {
+                let keys = [format!("{name}:{home}:{home}"), format!("{{{name}:{home}}}:{home}"), format!("{home}:x")];
+                let keys = keys.into_iter().flat_map(|key| [mark_of(key.as_bytes(), b"a:b"), key.into_bytes()]);
+                for key in keys.filter(|key| tables.of_key(key).name == name && tables.primary(key).is_ok()) {
+                    let same = listed.iter().filter(|other| tables.share_of(other) == tables.share_of(&key));
+                    let primaries: Vec<_> = same.map(|other| tables.primary(other)).collect();
+                    assert_eq!(primaries, [tables.primary(&key)], "{rule}: {}", key.escape_ascii());
+                }
+            }
+        }
+    }
+}

@@ -111,11 +111,15 @@ impl Member {
     /// The dependency of a notification about an entry.
     pub(crate) fn dependency_on_entry(&self, entry: &Entry) -> Dependency {
         let mut dependency = Dependency::default();
+        let guard = |table: &str| self.commits.guards.get_key_value(table).map(|(table, _)| table);
         for key in entry.ops.iter().filter_map(Op::key).filter(|_| !self.commits.guards.is_empty()) {
-            let (table, key) = (&self.tables.of_key(key).name, crate::unsynced::key_hash(key));
-            let writes = self.commits.uncommitted.last_writes(table, Some(key));
-            writes.filter(|(_, dot)| *dot == entry.dot).for_each(|(table, dot)| dependency.add(table, dot));
+            if let Some(table) = entry.anchor().and_then(guard).or_else(|| guard(&self.tables.of_key(key).name)) {
+                dependency.add(table, entry.dot);
+            }
         }
+        // A large entry's notifications follow its last slice, and a failover may have come first.
+        let is_discarded = |(table, dot): &(Arc<str>, Dot)| self.commit_state(table, *dot) == CommitState::Discarded;
+        dependency.is_discarded = dependency.writes.iter().any(is_discarded);
         self.under_present_tables(dependency)
     }
 

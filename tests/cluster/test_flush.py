@@ -48,9 +48,7 @@ def test_a_flush_deletes_the_keys_of_every_primary(cluster: Cluster, count: int)
 
 @pytest.mark.long
 def test_a_flush_that_cannot_reach_every_table_reports_it(cluster: Cluster) -> None:
-    cluster.create_table(
-        "safe", "--home", "us-east", "--ack", "all", "--ack-timeout-ms", "500"
-    )
+    cluster.create_table("safe", "--home", "us-east", "--ack", "all", "--ack-timeout-ms", "500")
     cluster.create_table("own", "--placement", "us-east,eu-west")
     near = cluster.redis("us-east")
     wait_until(
@@ -59,9 +57,7 @@ def test_a_flush_that_cannot_reach_every_table_reports_it(cluster: Cluster) -> N
     )
     with pytest.raises(redis.ResponseError, match="ELSEWHERE"):
         cluster.redis("ap-northeast").flushall()
-    assert (near.get("safe:1"), near.get("plain")) == ("1", "1"), (
-        "a refused flush deletes nothing"
-    )
+    assert (near.get("safe:1"), near.get("plain")) == ("1", "1"), "a refused flush deletes nothing"
     cluster.fault("kill", "ap-northeast")
     with pytest.raises(redis.ResponseError, match="^NOACK"):
         near.flushall()

@@ -101,3 +101,16 @@ fn a_fence_that_no_majority_will_join_is_lifted_although_the_link_stays_cut() {
     assert!(matches!(steps_after(500)[..], [FailoverStep::Fence { .. }]));
     assert!(steps_after(2100).contains(&FailoverStep::Reopen { of: NodeId(1), round: 0 }));
 }
+
+#[test]
+fn a_key_is_as_stale_as_its_previous_primary_until_the_move_is_complete() {
+    let mut cluster = started();
+    cluster.cut_off = Some(OLD);
+    [NEW, THIRD].into_iter().for_each(|index| learn_move(&mut cluster, index));
+    cluster.pass(700);
+    let staleness = |cluster: &Cluster| cluster.members[THIRD].staleness_of_keys(cluster.now(THIRD), &["orders:1"]);
+    assert!(staleness(&cluster).unwrap().as_millis() >= 700);
+    [NEW, THIRD].into_iter().for_each(|index| cluster.members[index].set_tables(tables(4, NEW, false)));
+    cluster.pass(300);
+    assert!(staleness(&cluster).unwrap().as_millis() < 300);
+}

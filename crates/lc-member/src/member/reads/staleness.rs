@@ -140,7 +140,11 @@ impl Member {
         // The previous primary of an unfinished move may still be writing.
         let primary = primary.filter(|_| !self.tables.homes().moving.contains_key(&shard.table.name));
         let of_primary = primary.and_then(|node| self.replicator.staleness_of_primary(now, node));
-        of_holders.into_iter().chain(of_primary).min()
+        // Until a move is complete, the previous primary may still be writing.
+        let previous = self.tables.homes().moving.get(&shard.table.name).map(|moving| NodeId(moving.from));
+        let of_previous = previous.filter(|node| *node != self.settings.node).map(|node| self.staleness_of(now, node));
+        let of_primaries = worst([of_primary].into_iter().chain(of_previous));
+        of_holders.into_iter().chain(of_primaries).min()
     }
 
     fn holders_of<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = &'a Peer> {

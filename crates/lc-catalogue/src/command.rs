@@ -246,11 +246,15 @@ impl Change {
         };
         match self {
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
-                if policy.consensus || policy.ack == Ack::Leases =>
+                if policy.rehome.window().is_some() || policy.consensus || policy.ack == Ack::Leases =>
             {
                 Level::CONSENSUS
             }
-            Change::AlterTable { alteration: Alteration::Change(change), .. } if change.consensus => Level::CONSENSUS,
+            Change::AlterTable { alteration: Alteration::Change(change), .. }
+                if change.consensus || change.rehome.is_some() =>
+            {
+                Level::CONSENSUS
+            }
             Change::AlterTable { alteration: Alteration::Change(change), .. } if change.ack == Some(Ack::Leases) => {
                 Level::CONSENSUS
             }

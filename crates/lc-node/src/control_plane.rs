@@ -15,12 +15,13 @@ mod level;
 mod newcomer;
 mod quorum_recovery;
 mod readiness;
+mod rehoming;
 mod removal;
 mod stuck_leader;
 mod voters;
 mod whereabouts;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -128,6 +129,8 @@ pub(crate) struct ControlPlane {
     /// Peers that reported that they know of no cluster either.
     unfounded: Mutex<BTreeSet<u16>>,
     pub(crate) removal: Removal,
+    /// For each table with `rehome=auto` of which this node is the primary, the trend of its writes in words.
+    rehoming: Mutex<BTreeMap<String, String>>,
     whereabouts: Whereabouts,
     newcomer: Newcomer,
     disk: Arc<dyn Disk>,
@@ -160,6 +163,7 @@ impl ControlPlane {
             turned_away: AtomicBool::new(false),
             unfounded: Mutex::default(),
             removal,
+            rehoming: Mutex::default(),
             whereabouts: Whereabouts::default(),
             newcomer,
             disk,
@@ -298,6 +302,7 @@ pub(crate) fn follow(node: &Arc<Node>) {
     tokio::spawn(readiness::tell(node.clone()));
     tokio::spawn(failover::follow(node.clone()));
     tokio::spawn(handovers::follow(node.clone()));
+    tokio::spawn(rehoming::follow(node.clone()));
     tokio::spawn(stuck_leader::watch(node.clone()));
     tokio::spawn(level::raise(node.clone()));
 }

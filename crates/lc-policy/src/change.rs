@@ -10,7 +10,7 @@ use toml::Spanned;
 
 use crate::given::Given;
 use crate::{
-    Ack, Dial, Drain, Error, Failback, Failover, Home, Placement, Policy, Read, Writers, hash_tags, merge_text,
+    Ack, Dial, Drain, Error, Failback, Failover, Home, Placement, Policy, Read, Rehome, Writers, hash_tags, merge_text,
 };
 
 /// The dials to turn; `None` leaves one as it is. As JSON or TOML: an object of the dials that it names.
@@ -42,6 +42,8 @@ pub struct PolicyChange {
     pub failback: Option<Failback>,
     /// Whether the table has the keys that begin with `{name}:` or `{name:`.
     pub hash_tags: Option<bool>,
+    /// Whether the home follows the writes.
+    pub rehome: Option<Rehome>,
 }
 
 impl PolicyChange {
@@ -99,7 +101,9 @@ impl PolicyChange {
         // Without a home there is none to be lost.
         let has_home = matches!(writers, Writers::Home(_));
         let kept = || if has_home { to.failover.clone() } else { Failover::Manual };
+        let has_one_home = matches!(writers, Writers::Home(Home::Region(_) | Home::Unsaid));
         Policy {
+            rehome: self.rehome.unwrap_or(if has_one_home { to.rehome } else { Rehome::Manual }),
             failover: self.failover.clone().unwrap_or_else(kept),
             failback: self.failback.unwrap_or(if has_home { to.failback } else { Failback::Manual }),
             hash_tags: self.hash_tags.unwrap_or(to.hash_tags),
@@ -152,6 +156,7 @@ impl PolicyChange {
             Dial::Failover => self.failover.is_some(),
             Dial::Failback => self.failback.is_some(),
             Dial::HashTags => self.hash_tags.is_some(),
+            Dial::Rehome => self.rehome.is_some(),
         }
     }
 
@@ -182,6 +187,7 @@ impl PolicyChange {
             Dial::WaitMs => self.wait_ms = Some(number(&given)?),
             Dial::Failover => self.failover = Some(given.text(dial)?.parse()?),
             Dial::Failback => self.failback = Some(given.text(dial)?.parse()?),
+            Dial::Rehome => self.rehome = Some(given.text(dial)?.parse()?),
             Dial::HashTags => self.hash_tags = Some(hash_tags::parse(given.text(dial)?)?),
         }
         Ok(())
@@ -235,6 +241,7 @@ pub(crate) fn bounds(dial: Dial) -> (u64, u64) {
         | Dial::Read
         | Dial::Failover
         | Dial::Failback
+        | Dial::Rehome
         | Dial::HashTags => (0, 0),
     }
 }

@@ -7,7 +7,9 @@ use crate::explanation::latencies::{light_to_all, read_floor_ms, write_floor_ms}
 use crate::read::BOUND_MS_MAX;
 use crate::suggestion::{nearest_name, suggestion};
 use crate::text::clipped;
-use crate::{Ack, Dial, Failback, Failover, Home, Placement, Policy, Read, Topology, Why, Writers, change, consensus};
+use crate::{
+    Ack, Dial, Failback, Failover, Home, Placement, Policy, Read, Rehome, Topology, Why, Writers, change, consensus,
+};
 
 /// A rule that a policy breaks.
 pub(crate) struct Problem {
@@ -47,6 +49,7 @@ const RULES: &[Rule] = &[
     a_failover_needs_a_majority,
     successors_hold_the_table,
     failback_needs_a_home,
+    rehome_needs_one_home,
     a_write_waits_long_enough,
     a_read_waits_long_enough,
 ];
@@ -159,6 +162,7 @@ fn a_bound_is_in_range(policy: &Policy, _: &Topology) -> Option<Problem> {
         | Dial::Read
         | Dial::Failover
         | Dial::Failback
+        | Dial::Rehome
         | Dial::HashTags => {
             return None;
         }
@@ -285,6 +289,14 @@ fn failback_needs_a_home(policy: &Policy, _: &Topology) -> Option<Problem> {
     }
     let reason = "only a table with a home can fail back: set one with --home".to_owned();
     contradiction(Dial::Failback, reason, Policy { failback: Failback::Manual, ..policy.clone() })
+}
+
+fn rehome_needs_one_home(policy: &Policy, _: &Topology) -> Option<Problem> {
+    if policy.rehome == Rehome::Manual || matches!(policy.writers, Writers::Home(Home::Region(_) | Home::Unsaid)) {
+        return None;
+    }
+    let reason = "only a table with one home region can follow its writes: name a region with --home".to_owned();
+    contradiction(Dial::Rehome, reason, Policy { rehome: Rehome::Manual, ..policy.clone() })
 }
 
 fn successors_hold_the_table(policy: &Policy, topology: &Topology) -> Option<Problem> {

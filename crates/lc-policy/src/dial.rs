@@ -36,11 +36,13 @@ pub enum Dial {
     Failback,
     /// Whether the table has the keys that begin with `{name}:` or `{name:`.
     HashTags,
+    /// Whether the home follows the writes.
+    Rehome,
 }
 
 impl Dial {
     /// The five dials, then what goes with them.
-    pub const ALL: [Dial; 12] = [
+    pub const ALL: [Dial; 13] = [
         Dial::Writers,
         Dial::Ack,
         Dial::Merge,
@@ -53,6 +55,7 @@ impl Dial {
         Dial::Failover,
         Dial::Failback,
         Dial::HashTags,
+        Dial::Rehome,
     ];
 
     /// The name as it is written in a policy.
@@ -70,6 +73,7 @@ impl Dial {
             Dial::Failover => "failover",
             Dial::Failback => "failback",
             Dial::HashTags => "hash_tags",
+            Dial::Rehome => "rehome",
         }
     }
 
@@ -120,7 +124,7 @@ mod tests {
         assert_eq!(
             error,
             "unknown dial 'wirters'; did you mean 'writers'? dials: writers, ack, merge, placement, read, \
-             ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback, hash_tags"
+             ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback, hash_tags, rehome"
         );
         let error = "shards".parse::<Dial>().expect_err("unknown").to_string();
         assert!(error.starts_with("unknown dial 'shards'; dials: writers, "), "{error}");

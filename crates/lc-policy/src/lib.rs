@@ -27,6 +27,7 @@ mod preset;
 mod primaries;
 mod read;
 mod refusal;
+mod rehome;
 mod suggestion;
 mod tables;
 mod text;
@@ -52,6 +53,8 @@ pub use preset::{Offer, Preset};
 pub use primaries::{Cause, Excluded, Handover, Move, Moving, PrimaryStep, Report, TemporaryPrimary, Witnesses};
 pub use read::Read;
 pub use refusal::{Refusal, Why};
+pub use rehome::Rehome;
+pub use rehome::trend::{Trend, Verdict, WriteCounts};
 pub use suggestion::suggestion;
 pub use tables::{
     DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, is_locks, is_mark, is_stranded, mark_of,

@@ -7,8 +7,8 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    Ack, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_FOR_FAILOVER, Read, Region, Topology,
-    Writers, hash_tags, merge_text,
+    Ack, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_FOR_FAILOVER, Read, Region, Rehome,
+    Topology, Writers, hash_tags, merge_text,
 };
 
 /// One setting of each dial, and limits for the data kept beside the records.
@@ -40,6 +40,8 @@ pub struct Policy {
     pub failback: Failback,
     /// Whether the table has the keys that begin with `{name}:` or `{name:`.
     pub hash_tags: bool,
+    /// Whether the home follows the writes.
+    pub rehome: Rehome,
 }
 
 impl Default for Policy {
@@ -58,6 +60,7 @@ impl Default for Policy {
             failover: Failover::default(),
             failback: Failback::default(),
             hash_tags: false,
+            rehome: Rehome::default(),
         }
     }
 }
@@ -102,6 +105,7 @@ impl Policy {
             Dial::WaitMs => self.wait_ms.to_string(),
             Dial::Failover => self.failover.to_string(),
             Dial::Failback => self.failback.to_string(),
+            Dial::Rehome => self.rehome.to_string(),
             Dial::HashTags => hash_tags::print(self.hash_tags).to_owned(),
         }
     }
@@ -112,6 +116,7 @@ impl Policy {
             Dial::Failover => self.failover != Failover::Manual || self.consensus,
             Dial::Failback => self.failback != Failback::Manual,
             Dial::HashTags => self.hash_tags,
+            Dial::Rehome => self.rehome != Rehome::Manual,
             _ => true,
         }
     }
@@ -173,6 +178,7 @@ impl Policy {
             | Dial::Read
             | Dial::Failover
             | Dial::Failback
+            | Dial::Rehome
             | Dial::HashTags => None,
         }
     }

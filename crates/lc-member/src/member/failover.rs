@@ -12,3 +12,4 @@ pub(crate) mod rollback;
 pub(crate) mod rpo;
 pub(crate) mod witnesses;
 pub(crate) mod write_health;
+pub(crate) mod write_origins;

@@ -249,6 +249,7 @@ impl Member {
         self.counters.entries_decided += 1;
         self.counters.entry_bytes_decided += bytes as u64;
         self.write_path.traffic.note(&self.tables, &entry.ops, bytes);
+        self.count_own_write(&entry.ops, self.exchange.notifier.removes_ended);
         self.note_traced(entry.dot, entry.hlc, bytes);
         self.replicator.decided(entry.dot);
         Ok(end)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lc_catalogue::{Alteration, Answer, Catalogue, Change, Command};
 use lc_core::NodeId;
-use lc_policy::{Home, Moving, PolicyChange, Writers};
+use lc_policy::{Home, Moving, Policy, PolicyChange, Rehome, Writers};
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
@@ -64,6 +64,17 @@ impl Node {
                  and no other move, failover or upgrade is in progress; retry, or move them one by one",
             )),
         }
+    }
+
+    /// Gives a table that is to follow its writes a home to begin with: this region, if the placement allows.
+    pub(super) fn add_first_home(&self, dials: &mut PolicyChange, base: &Policy) {
+        if dials.rehome.and_then(Rehome::window).is_none() || dials.writers.is_some() || base.writers != Writers::Any {
+            return;
+        }
+        let (placement, topology) = (dials.placement.as_ref().unwrap_or(&base.placement), self.topology());
+        let mut regions = [&self.config.region].into_iter().chain(topology.regions.iter().map(|region| &region.name));
+        let home = regions.find(|region| placement.holds(region));
+        dials.writers = home.map(|region| Writers::Home(Home::Region(region.clone())));
     }
 
     /// The moves that a change would begin; `None` if the catalogue would refuse it or stay the same.

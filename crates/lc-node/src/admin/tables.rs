@@ -45,6 +45,9 @@ impl Node {
         let table = tables.named(name).ok_or_else(|| no_such_table(name, &self.tables()))?;
         let mut shown = self.shown(name, table.version, &table.policy, &Standing::of(table));
         shown["temporary_primaries"] = json!(temporary_primaries(&tables, Some(name)));
+        if let Some(rehoming) = self.rehoming_of(table) {
+            shown["rehoming"] = json!(rehoming);
+        }
         if table.policy.writers != Writers::Any {
             let locks = self.member.read().table_locks(table);
             shown["measured"]["locked_keys"] = json!(locks.locked_keys);
@@ -107,11 +110,12 @@ impl Node {
         let note = body.text("note")?.unwrap_or_default();
         let collapse = body.flag("collapse")?;
         let restored = body.flag("restored")?;
-        let dials = body.change()?;
+        let mut dials = body.change()?;
         let base = match preset {
             Some(preset) => self.preset(&preset, dials.placement.as_ref(), &dials)?,
             None => Policy::default(),
         };
+        self.add_first_home(&mut dials, &base);
         // A restored table has the keys that it had in the backup.
         let base = Policy { hash_tags: self.reaches_level(Level::HANDOVER).await && !restored, ..base };
         let topology = self.topology();
@@ -239,6 +243,7 @@ impl Node {
 
     /// Applies `dials` to `base`, and adds the home and the failover mode to `dials` where the request leaves them open.
     fn completed(&self, dials: &mut PolicyChange, base: &Policy, current: &Policy, topology: &Topology) -> Policy {
+        self.add_first_home(dials, base);
         if dials.writers == Some(Writers::Home(Home::Unsaid)) && !dials.consensus && !base.consensus {
             // The region that is asked is meant.
             dials.writers = Some(Writers::Home(Home::Region(self.config.region.clone())));

@@ -19,6 +19,7 @@ use super::heartbeats::{Heartbeats, Progress, Terms};
 use super::leases::{LeaseHeartbeat, Leases};
 use super::moves::Moves;
 use super::write_health::WriteHealth;
+use super::write_origins::WriteOrigins;
 use crate::Readiness;
 use crate::member::{Member, Outgoing};
 
@@ -28,6 +29,7 @@ pub(crate) struct FailoverState {
     pub(crate) health: WriteHealth,
     pub(crate) handovers: Handovers,
     pub(crate) moves: Moves,
+    pub(crate) write_origins: WriteOrigins,
     fences: Fences,
     /// The latest time that was passed to the member.
     now: Time,
@@ -91,6 +93,7 @@ impl FailoverState {
             enough_since,
             back_since,
             moves: Moves::default(),
+            write_origins: WriteOrigins::new(),
             vouched_since: BTreeMap::new(),
             is_alert: false,
             refused: Vec::new(),

@@ -511,6 +511,9 @@ impl Member {
         };
         let ready: Vec<_> = self.exchange.forwarding.primary.unanswered.extract_if(.., is_ready).collect();
         for (origin, Executed { reply, entry, held_by, .. }) in ready {
+            if !entry.is_empty() {
+                self.count_forwarded_write(origin.route.node, &origin.label);
+            }
             let primary = &mut self.exchange.forwarding.primary;
             let frame = primary.frame(origin.id, ForwardOutcome::Reply { reply, entry, held_by });
             let request = (origin.route.node, origin.asker, origin.id);

@@ -13,7 +13,7 @@ use crate::server::config::syntax_error;
 /// The five dials, in the order in which they are explained.
 pub const DIALS: [&str; 5] = ["writers", "ack", "merge", "placement", "read"];
 /// Dials that a table shows only if they differ from the default.
-pub const OPTIONAL: [&str; 3] = ["failover", "failback", "hash_tags"];
+pub const OPTIONAL: [&str; 4] = ["failover", "failback", "rehome", "hash_tags"];
 /// Bounds that accompany the dials.
 pub const BOUNDS: [&str; 4] = ["ledger_bytes_max", "ledger_age_max_s", "ack_timeout_ms", "wait_ms"];
 
@@ -33,6 +33,7 @@ impl Policy {
             ("read", &options.read),
             ("failover", &options.failover),
             ("failback", &options.failback),
+            ("rehome", &options.rehome),
             ("hash_tags", &options.hash_tags),
         ];
         for (name, text) in texts {
@@ -50,7 +51,15 @@ impl Policy {
             // A policy file may ask for consensus, too.
             let given = policy.get("writers").and_then(Value::as_str);
             let kind = if given.is_some_and(|given| given.starts_with("consensus")) { "consensus" } else { &kind };
-            policy.insert("writers".to_owned(), json!(format!("{kind}({home})")));
+            if home != "auto" && !home.starts_with("auto(") {
+                policy.insert("writers".to_owned(), json!(format!("{kind}({home})")));
+            } else if options.rehome.is_some() {
+                return Err(Error::Usage(format!("--home {home} sets --rehome {home}: pass only one of them")));
+            } else {
+                // The table keeps its home, or the node chooses the first one.
+                policy.retain(|dial, setting| dial != "writers" || setting != "home");
+                policy.insert("rehome".to_owned(), json!(home));
+            }
         }
         if let Some(names) = &options.successors {
             policy.insert("failover".to_owned(), json!(format!("auto({names})")));

@@ -22,7 +22,8 @@ pub fn text(table: &Value, bold: bool) -> String {
     let dials = of_answer(table);
     let dialled = DIALS.into_iter().chain(OPTIONAL).chain(BOUNDS).filter(|name| !dials[name].is_null());
     let facts = dialled.map(|name| (spoken(name), dial(name, &dials[name])));
-    page.facts(1, &facts.chain(moving(table)).collect::<Vec<_>>());
+    let rehoming = table.get("rehoming").map(|trend| ("write trend".to_owned(), shown(trend)));
+    page.facts(1, &facts.chain(rehoming).chain(moving(table)).collect::<Vec<_>>());
     for (name, heading) in SECTIONS {
         if let Some(value) = table.get(name) {
             page.text.push('\n');

@@ -85,7 +85,7 @@ pub struct DialOptions {
     #[arg(long, value_name = "WHO")]
     pub writers: Option<String>,
     /// The home region: a region name for the whole table, 'segment(2)' for the region named in each key (as in
-    /// users:eu-west:42), or hash to spread keys over all regions.
+    /// users:eu-west:42), hash to spread keys over all regions, or auto, which is short for --rehome auto.
     #[arg(long, value_name = "REGION")]
     pub home: Option<String>,
     /// Where a write must be durable before it is acknowledged: local, zones(N), regions(N), majority, all or leases.
@@ -110,6 +110,10 @@ pub struct DialOptions {
     /// Whether the table returns to its home after a failover: auto, once the node there is healthy and has caught up, or manual.
     #[arg(long, value_name = "HOW")]
     pub failback: Option<String>,
+    /// Whether the home follows the writes: auto moves it to a region that has had most writes for 5 minutes, or for
+    /// the time in 'auto(20m)'; manual keeps it where it is.
+    #[arg(long, value_name = "HOW")]
+    pub rehome: Option<String>,
     /// Whether keys that begin with `{NAME}:` or `{NAME:` belong to the table: on, the default for a new table, or off.
     #[arg(long, value_name = "HOW")]
     pub hash_tags: Option<String>,

@@ -1,0 +1,56 @@
+//! Counts the writes of tables with `rehome=auto` by the regions of their clients.
+
+use std::collections::BTreeMap;
+
+use lc_core::NodeId;
+use lc_crdt::Op;
+use lc_policy::{Rehome, Table, WriteCounts, Writers, is_mark};
+
+use crate::Label;
+use crate::member::Member;
+
+/// The counts since they were last taken, for the tables that are being watched.
+pub(crate) type WriteOrigins = BTreeMap<String, WriteCounts>;
+
+impl Member {
+    /// Takes a table's counts. Counting begins with the first call.
+    pub fn take_write_counts(&mut self, table: &str) -> WriteCounts {
+        let is_followed = |name: &str| self.tables.named(name).is_some_and(|it| it.policy.rehome != Rehome::Manual);
+        self.failover.write_origins.retain(|name, _| is_followed(name));
+        self.failover.write_origins.insert(table.to_owned(), WriteCounts::default()).unwrap_or_default()
+    }
+
+    /// Counts an own entry, unless it was forwarded or only removes expired keys.
+    #[inline]
+    pub(crate) fn count_own_write(&mut self, ops: &[Op], is_expiry: bool) {
+        if !self.failover.write_origins.is_empty() && !is_expiry {
+            // Only a forwarded write stores its reply.
+            let origin = Some(self.settings.node).filter(|_| !ops.iter().any(|op| matches!(op, Op::Answered { .. })));
+            self.count_write(origin, ops.iter().filter_map(Op::key).map(AsRef::as_ref));
+        }
+    }
+
+    /// Counts a forwarded write that has changed records.
+    pub(crate) fn count_forwarded_write(&mut self, sender: NodeId, label: &Label) {
+        if let Label::Keys(keys) = label
+            && !self.failover.write_origins.is_empty()
+        {
+            self.count_write(Some(sender), keys.iter().map(AsRef::as_ref));
+        }
+    }
+
+    fn count_write<'a>(&mut self, origin: Option<NodeId>, keys: impl Iterator<Item = &'a [u8]>) {
+        let mut tables: Vec<&Table> = Vec::new();
+        for table in keys.filter(|key| !is_mark(key)).map(|key| self.tables.of_key(key)) {
+            if table.policy.writers != Writers::Any && tables.iter().all(|other| other.name != table.name) {
+                tables.push(table);
+            }
+        }
+        let region = origin.map(|node| self.region_of(node).to_owned());
+        for table in &tables {
+            let Some(counts) = self.failover.write_origins.get_mut(&table.name) else { continue };
+            region.iter().for_each(|region| *counts.by_region.entry(region.clone()).or_default() += 1);
+            counts.partners.extend(tables.iter().map(|other| &other.name).filter(|name| **name != table.name).cloned());
+        }
+    }
+}

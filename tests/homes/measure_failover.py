@@ -107,6 +107,7 @@ def test_pause_of_a_move(cluster: Cluster) -> None:
 def test_time_of_a_failover(cluster: Cluster, request: pytest.FixtureRequest) -> None:
     """From the kill until a write has succeeded in both other regions. Every second primary is the Raft leader too."""
     times: dict[tuple[str, bool], list[float]] = {key: [] for key in itertools.product(TABLES, (True, False))}
+    first: dict[str, list[float]] = {table: [] for table in TABLES}
     for kill in range(request.config.getoption("kills")):
         leader = wait_until(lambda: cluster.http("GET", "/status")[1]["control_plane"]["leader"], "a leader")
         home = leader if kill % 2 == 0 else [region for region in REGIONS if region != leader][kill // 2 % 2]
@@ -119,7 +120,9 @@ def test_time_of_a_failover(cluster: Cluster, request: pytest.FixtureRequest) ->
             wait_until(lambda killed=killed: all(it.writes[-1][1] > killed + 0.6 for it in writers), "writes resume")
         cluster.fault("start", home)
         for table in TABLES:
-            times[table, home == leader].append(max(it.slowest()[1] for it in writers if it.table == table) - killed)
+            resumed = [it.slowest()[1] - killed for it in writers if it.table == table]
+            times[table, home == leader].append(max(resumed))
+            first[table].append(min(resumed))
         print(f"\n{home} killed, leader {leader}:", *(f"ack={it} {times[it, home == leader][-1]:.2f} s" for it in TABLES), end="")
         acknowledged = sum(len(it.writes) for it in writers if it.table == "majority")
         after = wait_until(lambda home=home: call(cluster, home, "INCR", "majority:n"), f"{home} is back")
@@ -128,3 +131,4 @@ def test_time_of_a_failover(cluster: Cluster, request: pytest.FixtureRequest) ->
     for table in TABLES:
         print(f"failover, ack={table}: {summary(times[table, True] + times[table, False])}")
         print(f"  with the Raft leader: {summary(times[table, True])}")
+        print(f"  until the first region writes: {summary(first[table])}")

@@ -39,7 +39,7 @@ const CASES: &[Case] = &[
             "DEL big",
         ],
     ),
-    ("database", "MSET", "key:# #", &["KEYS none*", "EVAL for\ti=1,1e8\tdo\tend 0", "FLUSHALL"]),
+    ("database", "MSET", "key:# #", &["KEYS none*", "EVAL for\ti=1,1e7\tdo\tend 0", "FLUSHALL"]),
     ("second database", "MSET", "key:# #", &["SET db1:other 1", "FLUSHDB"]),
 ];
 

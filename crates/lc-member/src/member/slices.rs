@@ -29,7 +29,7 @@ use write_locks::WriteLocks;
 /// How much work may be done in one hold of the member.
 #[derive(Clone, Copy, Debug)]
 pub struct SliceSettings {
-    /// The work after which a write is repeated on a snapshot. Reading a row counts 1, and changing one counts 3.
+    /// The work after which a write is repeated on a snapshot. A scanned row counts 2, a lookup or a change 3.
     pub write_budget: u32,
     /// An entry of another node that changes more rows than this is applied in slices.
     pub entry_rows_max: u64,

@@ -16,7 +16,7 @@ fn cluster(members: usize) -> Cluster {
         members,
         Arc::new(Tables::default().at_level(Level::NEWEST)),
         |at, settings: &mut Settings| {
-            settings.slices = (at != 1).then_some(SliceSettings { write_budget: 40, entry_rows_max: 6, slice_rows: 3 });
+            settings.slices = (at != 1).then_some(SliceSettings { write_budget: 90, entry_rows_max: 6, slice_rows: 3 });
         },
     )
 }
@@ -325,6 +325,30 @@ fn flushall_locks_nothing_while_it_scans_and_removes_what_was_written_meanwhile(
     assert!(client.step(&mut cluster, 0).is_some(), "it is not repeated");
     cluster.pass(2000);
     (0..2).for_each(|at| assert_eq!(cluster.stored_rows(at, b"eh"), []));
+}
+
+#[test]
+fn flushdb_locks_its_database_and_spares_a_first_key_of_another_one() {
+    let mut cluster = cluster(1);
+    let fill = |cluster: &mut Cluster| write(cluster, 0, &format!("MSET{}", numbers(120))).unwrap();
+    fill(&mut cluster);
+    // The argument is any key of database 0. The write has its snapshot, and has not locked anything yet.
+    let mut client = Client::new("db:flush 0");
+    (0..2).for_each(|_| assert_eq!(client.step(&mut cluster, 0), None));
+    write(&mut cluster, 0, "SET db1:first 1").unwrap();
+    client.finish(&mut cluster).unwrap();
+    cluster.pass(1000);
+    assert_eq!(read(&cluster, 0, "KEYS *"), Ok(Reply::Array(vec![Reply::bulk(b"db1:first")])));
+    fill(&mut cluster);
+    let mut client = Client::running(&mut cluster, "db:flush 0");
+    assert!(is_locked(write(&mut cluster, 0, "SET new 1")));
+    assert_eq!(client.step(&mut cluster, 0), None);
+    cluster.pass(1000);
+    assert!((0..60).all(|key| is_locked(read(&cluster, 0, &format!("GET {}", 2 * key)))), "between two parts");
+    write(&mut cluster, 0, "INCR db1:first").unwrap();
+    client.finish(&mut cluster).unwrap();
+    cluster.pass(1000);
+    assert_eq!((cluster.members[0].key_count(), cluster.get(0, "db1:first")), (1, Some("2".to_owned())));
 }
 
 #[test]

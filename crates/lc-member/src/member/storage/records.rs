@@ -295,7 +295,7 @@ impl Records {
         if has_locks && keys().is_some_and(|keys| self.locked.has_any(keys)) {
             return Err(RowError::locked());
         }
-        self.budget.check(1)
+        self.budget.check(Budget::LOOKUP_COST)
     }
 
     fn guard(&self, row: &[u8]) -> Result<(), RowError> {
@@ -316,7 +316,7 @@ impl Records {
         self.note_touched(|touched, _| touched.scan(from));
         let rows = self.table.visit(from, to, down, &mut |row, value| {
             self.progress.note();
-            self.budget.spend(1) && visit(row, value)
+            self.budget.spend(Budget::SCANNED_ROW_COST) && visit(row, value)
         });
         rows.map_err(|error| unread(error, self.why_missing()))?;
         self.budget.check(0)

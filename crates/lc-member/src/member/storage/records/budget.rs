@@ -15,7 +15,8 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// Reading a row costs 1.
+    pub(crate) const SCANNED_ROW_COST: i64 = 2;
+    pub(crate) const LOOKUP_COST: i64 = 3;
     pub(crate) const CHANGE_COST: i64 = 3;
 
     pub(crate) fn set(&mut self, work: Option<u32>) {

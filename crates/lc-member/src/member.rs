@@ -610,6 +610,8 @@ impl Member {
                 self.counters.entries_applied += 1;
                 self.note_traced(entry.dot, entry.hlc, bytes.len());
                 if is_deferred {
+                    // The entry may lock keys before its rows show that.
+                    self.records.may_have_locks = true;
                     self.add_to_backlog(counts.0, counts.1.len());
                 }
             }

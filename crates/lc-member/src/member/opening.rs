@@ -75,19 +75,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         disk,
         broken: false,
         slices: Default::default(),
-        write_path: WritePath {
-            journal,
-            clock: HlcClock::resume(standing.hlc),
-            unsynced: Unsynced::default(),
-            last_seq,
-            next_seq,
-            scratch: Vec::new(),
-            part: None,
-            fence: None,
-            heard: None,
-            traffic: super::traffic::ByTable::default(),
-            tracing: None,
-        },
+        write_path: write_path(journal, standing.hlc, (last_seq, next_seq)),
         exchange: exchange(recently, settings.table.hash_seed),
         state_transfer,
         failover,
@@ -97,6 +85,22 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
     };
     begin(&mut member, &recovery.damage, &held);
     Ok(member)
+}
+
+fn write_path(journal: Journal, hlc: lc_core::Hlc, (last_seq, next_seq): (u64, u64)) -> WritePath {
+    WritePath {
+        journal,
+        clock: HlcClock::resume(hlc),
+        unsynced: Unsynced::default(),
+        last_seq,
+        next_seq,
+        scratch: Vec::new(),
+        part: None,
+        fence: None,
+        heard: None,
+        traffic: super::traffic::ByTable::default(),
+        tracing: None,
+    }
 }
 
 fn exchange(recently: RecentWrites, random: u64) -> super::Exchange {

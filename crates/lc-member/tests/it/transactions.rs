@@ -123,6 +123,12 @@ fn a_transfer_commits_from_every_region_and_leaves_no_lock() {
 }
 
 #[test]
+fn a_transfer_at_its_coordinator_takes_two_round_trips() {
+    // A round trip takes 40 ms, and each sync 10 ms.
+    assert_eq!(reply(&mut three_regions(), 0, transfer(ANN, BOB), 110).map(|it| it.0), Ok(ints(&[-1, 1])));
+}
+
+#[test]
 fn conflicting_transfers_all_commit_and_no_region_shows_half_of_one() {
     let (mut cluster, keys, mut open) = (three_regions(), [ANN, BOB, EVE], 0);
     for round in 0..4 {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
 use lc_db::{Again, Error, Message, Reply, Txn};
 use lc_journal::Position;
-use lc_repl::Time;
+use lc_repl::{Input, Time};
 
 use super::blocked::Blocked;
 use super::large_replies::LargeReplies;
@@ -412,9 +412,13 @@ impl Member {
             member.run_forwarded((now, wall_ms), origin, request, again)
         });
         let ((reply, wait), dot) = (outcome?, self.last_dot());
-        // A lock is granted only when it is committed, and so are all earlier writes to its keys.
-        let dependency =
-            if write.lock.is_some() { self.dependency_on_tables(&keys) } else { self.dependency_of(&touched) };
+        if write.lock.is_some() {
+            // The coordinator waits for the commit of this entry itself, which saves a round trip.
+            self.replicate(now, Input::Hurry { seq: dot.seq }, &mut Vec::new());
+            let entry = [(dot.replica, dot.seq)].into_iter().collect();
+            return Ok(Executed { entry, wait, ..Executed::without_write(reply) });
+        }
+        let dependency = self.dependency_of(&touched);
         let messages = std::mem::take(&mut self.exchange.forwarding.primary.messages);
         self.publish_after(&dependency, messages);
         // A request may ask for more copies of the data that it reads, or of the write that it repeats, than the table does.

@@ -2,8 +2,9 @@
 //!
 //! ```text
 //! coordinator                          participant
-//!     │── lock request ─────────────────────►│ appends a lock entry, and waits for its acknowledgements
-//!     │◄──────────────────────────── grant ──│
+//!     │── lock request ─────────────────────►│ appends a lock entry
+//!     │◄───────────────────── entry, grant ──│
+//!     │ once the lock entry is committed,    │
 //!     │ runs the commands as one entry       │
 //!     │── entry, release ───────────────────►│ appends an unlock entry once that entry is applied and committed
 //!     │ replies once the entry is committed  │

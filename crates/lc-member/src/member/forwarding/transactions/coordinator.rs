@@ -9,6 +9,7 @@ use lc_db::{AttemptId, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply,
 use lc_policy::{Primary, Writers};
 use lc_repl::Time;
 
+use super::Transactions;
 use super::queue::{Keys, Next, Position, Waiter};
 use crate::member::commit::CommitState;
 use crate::member::{Member, Settled, Ticket};
@@ -22,6 +23,8 @@ pub(super) struct Coordinator {
     running: BTreeSet<AttemptId>,
     /// The unanswered lock requests, with their transactions.
     requests: BTreeMap<Ticket, Position>,
+    /// The lock entries whose commit wakes a transaction.
+    uncommitted_grants: Vec<(Position, (String, Dot))>,
     /// For each anchor table, the attempts that end when an entry of this node is committed, in the order of the entries.
     uncommitted: BTreeMap<String, VecDeque<(Dot, Release)>>,
     /// The attempt that is being executed, and the keys that it has locked.
@@ -36,7 +39,10 @@ pub(super) struct Attempt {
     /// The keys that it locks: all with a home, except this node's in the anchor's table.
     locked: Keys,
     participants: BTreeSet<NodeId>,
-    unanswered: BTreeSet<Ticket>,
+    /// The unanswered lock requests, each with the tables of its keys.
+    unanswered: BTreeMap<Ticket, BTreeSet<String>>,
+    /// The lock entries, which must be committed in these tables before the attempt executes.
+    grants: Vec<(String, Dot)>,
     /// The catalogue version of the latest failover that a participant knew of.
     failover_version: u64,
     granted_at: Time,
@@ -137,17 +143,19 @@ impl Member {
             started_at: tables.version,
             locked: groups.values().flatten().cloned().collect(),
             participants: groups.keys().copied().collect(),
-            unanswered: BTreeSet::new(),
+            unanswered: BTreeMap::new(),
+            grants: Vec::new(),
             failover_version: 0,
             granted_at: now,
             is_aborted: false,
         };
         for keys in groups.into_values() {
+            let names = keys.iter().map(|(key, _)| tables.of_key(key).name.clone()).collect();
             let lock = LockRequest { holder: holder.clone(), keys, is_sole: attempt.participants.len() == 1 };
             let write = ForwardedWrite { lock: Some(Box::new(lock)), ..ForwardedWrite::default() };
             let ticket = self.forward(now, (write, anchor.policy.ack_timeout_ms), None, out);
             self.coordinator().requests.insert(ticket, waiter.position);
-            attempt.unanswered.insert(ticket);
+            attempt.unanswered.insert(ticket, names);
         }
         self.coordinator().running.insert(id);
         waiter.attempt = Some(attempt);
@@ -159,24 +167,39 @@ impl Member {
             .has_settled(|ticket| self.exchange.forwarding.transactions.coordinator.requests.contains_key(&ticket))
     }
 
-    /// Takes the answers to lock requests.
+    /// Takes the answers to lock requests, and wakes the transactions whose lock entries have been committed.
     pub(super) fn collect_grants(&mut self, now: Time) {
         let coordinator = &self.exchange.forwarding.transactions.coordinator;
         for (ticket, settled) in self.exchange.requests.take_all(|ticket| coordinator.requests.contains_key(&ticket)) {
             let Some(position) = self.coordinator().requests.remove(&ticket) else { continue };
-            let queue = &mut self.exchange.forwarding.transactions.queue;
+            let Transactions { queue, coordinator, .. } = &mut self.exchange.forwarding.transactions;
             queue.wake(position);
             let Some(attempt) = queue.get_mut(position).and_then(|waiter| waiter.attempt.as_mut()) else { continue };
-            attempt.unanswered.remove(&ticket);
+            let tables = attempt.unanswered.remove(&ticket).unwrap_or_default();
             match settled {
                 Settled::Answered(Reply::Int(version), delivered) => {
                     attempt.failover_version = attempt.failover_version.max(version as u64);
                     attempt.participants.extend(delivered.regions);
                     attempt.granted_at = now;
+                    for (replica, seq) in delivered.seen.iter() {
+                        let grants = tables.iter().map(|table| (table.clone(), Dot::new(replica, seq)));
+                        attempt.grants.extend(grants.clone());
+                        coordinator.uncommitted_grants.extend(grants.map(|grant| (position, grant)));
+                    }
                 }
                 _ => attempt.is_aborted = true,
             }
         }
+        let mut grants = std::mem::take(&mut self.coordinator().uncommitted_grants);
+        grants.retain(|(position, (table, dot))| {
+            let is_pending = self.commit_state(table, *dot) == CommitState::Pending;
+            let queue = &mut self.exchange.forwarding.transactions.queue;
+            if !is_pending {
+                queue.wake(*position);
+            }
+            is_pending && queue.get_mut(*position).is_some()
+        });
+        self.coordinator().uncommitted_grants = grants;
     }
 
     fn may_commit(&self, now: Time, waiter: &Waiter, attempt: &Attempt) -> Next {
@@ -185,7 +208,11 @@ impl Member {
         if attempt.is_aborted || !self.exchange.forwarding.terms.is_current(&self.tables, &anchor, attempt.started_at) {
             return Next::Abort;
         }
-        if !attempt.unanswered.is_empty() {
+        let has_grant = |state| attempt.grants.iter().any(|(table, dot)| self.commit_state(table, *dot) == state);
+        if has_grant(CommitState::Discarded) {
+            return Next::Abort;
+        }
+        if !attempt.unanswered.is_empty() || has_grant(CommitState::Pending) {
             return Next::Wait;
         }
         if !self.has_locked_records(attempt) {
@@ -248,7 +275,7 @@ impl Member {
     /// Ends the current attempt of a waiter, if it has one, without a write.
     pub(super) fn abort_attempt(&mut self, now: Time, waiter: &mut Waiter, out: &mut Vec<Outgoing>) {
         let Some(attempt) = waiter.attempt.take() else { return };
-        for ticket in &attempt.unanswered {
+        for ticket in attempt.unanswered.keys() {
             self.coordinator().requests.remove(ticket);
             self.exchange.forwarding.forget(*ticket);
         }

@@ -161,7 +161,7 @@ impl Group {
     /// [`Error::Stopped`].
     pub async fn replace_leader(&self, is_second: bool) -> Result<(), Error> {
         let Member { core, settings, stands, .. } = &*self.member;
-        let vote = core.metrics().borrow_watched().vote.clone();
+        let vote = core.metrics().borrow_watched().vote;
         if !stands.load(Ordering::Relaxed) || !self.status().is_voter || !vote.committed {
             return Ok(());
         }

@@ -597,7 +597,7 @@ mod tests {
             lc_env::spawn_thread("reader", move || {
                 let values = [6, 7, 8, 100].map(|number| reader.get(&row(number).0).unwrap());
                 let scanned = reader.scan_with_tombstones(b"", None, false).filter_map(|row| row.unwrap().1).count();
-                sender.send((values, scanned))
+                sender.send((values, scanned)).is_ok()
             });
             let read = read.recv_timeout(std::time::Duration::from_secs(60));
             drop(lock);

@@ -73,9 +73,11 @@ impl Catalogue {
 
     /// Ends the moves that began at `version`: the previous primary's last entries become part of the tables' floors.
     pub(super) fn release(&mut self, from: u16, version: u64, last: &[(u16, u64)]) -> bool {
-        let is_released = |_: &String, moving: &mut Moving| (moving.from, moving.version) == (from, version);
-        let tables: Vec<String> = self.primaries.moving.extract_if(.., is_released).map(|(table, _)| table).collect();
+        let released =
+            self.primaries.moving.iter().filter(|(_, moving)| (moving.from, moving.version) == (from, version));
+        let tables: Vec<String> = released.map(|(table, _)| table.clone()).collect();
         for table in &tables {
+            self.primaries.moving.remove(table);
             let floor = self.primaries.floors.entry(table.clone()).or_default();
             floor.retain(|(replica, _)| last.iter().all(|(own, _)| own != replica));
             floor.extend(last);

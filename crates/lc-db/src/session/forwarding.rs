@@ -180,13 +180,13 @@ impl Session {
         let seen = if watched.is_empty() { VersionVector::new() } else { self.watched_since.clone() };
         let queue = queue.iter().filter(|queued| is_of_records(queued));
         let commands = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
-        Ok(Some(Elsewhere::Write(ForwardedWrite {
+        Ok(Some(Elsewhere::Write(Box::new(ForwardedWrite {
             commands,
             is_transaction: true,
             seen,
             watched,
             ..ForwardedWrite::default()
-        })))
+        }))))
     }
 
     /// The reply of `EXEC` from the replies of the commands that another node ran.
@@ -217,7 +217,7 @@ fn has_latest(engine: &mut dyn Engine, keys: &[&[u8]]) -> Result<bool, Error> {
 
 /// A transaction that another node decides.
 pub(super) enum Elsewhere {
-    Write(ForwardedWrite),
+    Write(Box<ForwardedWrite>),
     /// A watched key has changed already.
     Changed,
 }

@@ -242,7 +242,7 @@ impl Session {
             Some(Elsewhere::Changed) => Some(Reply::NilArray),
             Some(Elsewhere::Write(write)) => {
                 let reply = match self.routing.earlier() {
-                    None => self.forward(engine, write.clone(), dials.ack_timeout_ms)?,
+                    None => self.forward(engine, (*write).clone(), dials.ack_timeout_ms)?,
                     Some(_) => None,
                 };
                 match self.routing.earlier() {

@@ -10,11 +10,14 @@ use lc_repl::{Input, Time};
 use super::{CommitState, Dependency};
 use crate::member::{Delivered, Member, Settled, Ticket};
 
+/// Items by sequence number and arrival.
+type Queue = BTreeMap<(u64, u64), Item>;
+
 /// Each item is queued for one of its uncommitted writes, so a commit looks only at the items that it concerns.
 #[derive(Default)]
 pub(super) struct Waiting {
-    /// By table and replica, and then by sequence number and arrival.
-    queues: BTreeMap<(Arc<str>, ReplicaId), BTreeMap<(u64, u64), Item>>,
+    /// By table and replica.
+    queues: BTreeMap<(Arc<str>, ReplicaId), Queue>,
     arrivals: u64,
     replies: usize,
     /// No reply times out before this.

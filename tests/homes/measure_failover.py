@@ -91,11 +91,12 @@ def test_pause_of_a_move(cluster: Cluster) -> None:
     move(cluster, tour[0])
     for old, new in itertools.pairwise(tour):
         with writing(cluster, REGIONS, clients=4) as writers:
+            began = time.monotonic()
             move(cluster, new)
             moved = time.monotonic()
             wait_until(lambda moved=moved: all(len(it.latencies_after(moved)) >= 3 for it in writers), "writes continue")
         for table, times in pauses.items():
-            beyond = (max(it.latencies_after(0)) - statistics.median(it.latencies_after(moved)) for it in writers if it.table == table)
+            beyond = (max(it.latencies_after(began)) - statistics.median(it.latencies_after(moved)) for it in writers if it.table == table)
             times.append(max(beyond))
         print(f"\n{old} to {new}:", *(f"ack={table} {times[-1] * 1000:.0f} ms" for table, times in pauses.items()), end="")
     rtt_ms = max(peer["rtt_ms"] for region in REGIONS for peer in cluster.http("GET", "/status", node=region)[1]["peers"])

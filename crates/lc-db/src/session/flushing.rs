@@ -152,7 +152,7 @@ fn delete_next(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let tables = txn.tables().ok_or(Error::Syntax)?;
     let shares: BTreeSet<_> = args[2..].iter().map(|key| tables.share_of(key)).collect();
     let (mut keys, mut bytes, mut examined, mut last, mut next) = (Vec::new(), 0, 0, from, 0);
-    txn.view().each_key_or_id(from, &mut |hash, key, _| {
+    let mut collect = |hash: u32, key: &[u8], _: &lc_crdt::Head| {
         // A cursor is a hash, so keys with equal hashes stay together.
         if hash != last && (keys.len() >= DELETED_MAX || examined >= EXAMINED_MAX || bytes >= KEY_BYTES_MAX) {
             next = hash;
@@ -164,14 +164,16 @@ fn delete_next(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
             keys.push(Bytes::copy_from_slice(key));
         }
         true
-    })?;
+    };
+    // A key that is created meanwhile may stay, as between two steps. So the scan locks nothing in a long write.
+    txn.in_scope(0, |txn| txn.view().each_key_or_id(from, &mut collect))?;
     for key in keys {
         txn.delete(&key)?;
     }
     Ok(Reply::Int(i64::from(next)))
 }
 
-/// Each write costs a round trip, and holds up the primary's other clients while it runs.
+/// Each write costs a round trip, and locks the keys that it deletes.
 const DELETED_MAX: usize = 8192;
 const EXAMINED_MAX: usize = 65_536;
 /// Keeps the entry far below its limit when keys are long.

@@ -94,7 +94,7 @@ SPIN = """redis.call('INCR', KEYS[1]) for i = 1, 5000000 do end
 STAND_BY = "redis.call('INCR', KEYS[2]) return {redis.call('EXISTS', KEYS[1]), redis.call('TIME')}"
 
 
-@pytest.mark.parametrize("region", REGIONS, ids=["at the primary", "forwarded"])
+@pytest.mark.parametrize("region", [pytest.param("us-east", marks=pytest.mark.long), "eu-west"])
 def test_a_long_script_holds_up_only_writes_of_its_keys(cluster: Cluster, region: str) -> None:
     create(cluster, "jobs", "us-east")
     commands: list[Command] = [["EVAL", SPIN, 1, "jobs:count"], ["INCRBY", "jobs:count", 10]]
@@ -115,6 +115,7 @@ def test_a_long_script_holds_up_only_writes_of_its_keys(cluster: Cluster, region
         assert bystander.get("jobs:count") == str(14 + written)
 
 
+@pytest.mark.long
 def test_a_long_push_serves_blocked_clients_and_a_long_rename_is_forwarded(cluster: Cluster) -> None:
     create(cluster, "queue", "us-east")
     clients = [cluster.redis(region, socket_timeout=60) for region in REGIONS]

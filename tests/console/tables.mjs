@@ -10,7 +10,7 @@ export async function dialsAreTurned(page, world) {
   await page.getByRole("link", { name: "New table" }).click();
   await page.getByRole("textbox", { name: "Name" }).fill("orders");
   await page.getByRole("button", { name: "Preview guarantees" }).click();
-  await page.getByText("A write waits for").waitFor();
+  await page.getByText("A write waits for", { exact: true }).waitFor();
   hold((await world.ask("us-east", "GET", "/v1/tables/orders")) === null, "a dry run declares nothing");
   await page.getByRole("button", { name: "Create orders" }).click();
   await page.getByRole("heading", { name: "orders", exact: true }).waitFor();

@@ -25,10 +25,10 @@ pub(crate) struct History {
     pub counters_told: BTreeMap<(usize, Vec<u8>), i64>,
     /// Highest value of each pure counter that any client was ever told.
     pub counters_max: BTreeMap<Vec<u8>, i64>,
-    /// Counters of the home table with the values to which increments have brought them, as clients were told.
-    pub homed: BTreeSet<(Vec<u8>, i64)>,
-    /// Whether a client removed every key, counters too.
-    pub flushed: bool,
+    /// How often an increment of each home table's key has returned each value.
+    pub homed: BTreeMap<(Vec<u8>, i64), u64>,
+    /// How many times clients have sent `FLUSHALL`.
+    pub flushes: u64,
     /// Whether records of two regions were merged that could not get each other's entries. Then increments that one of them had
     /// seen reset may count again.
     pub merged: bool,

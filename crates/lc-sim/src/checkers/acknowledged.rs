@@ -47,7 +47,7 @@ fn check_counters(region: &Region, history: &History, violations: &mut Vec<Viola
     if let Err(error) = outcome {
         violations.push(Violation { checker: "acknowledged", what: format!("{}: {error}", region.node) });
     }
-    for (key, told) in history.counters_max.iter().filter(|_| !history.flushed) {
+    for (key, told) in history.counters_max.iter().filter(|_| history.flushes == 0) {
         let value = values.get(key).copied().unwrap_or(0);
         if value < *told {
             let what =

@@ -58,7 +58,7 @@ impl Workload for ReplicationScenario {
             }
             false => {
                 let request = clients::request(&self.sim.rng, self.habits, serial, wall_ms);
-                self.history.flushed |= request.iter().any(|words| words[0] == b"FLUSHALL");
+                self.history.flushes += request.iter().filter(|words| words[0] == b"FLUSHALL").count() as u64;
                 (Purpose::Crowd, as_transaction(request))
             }
         };
@@ -159,17 +159,19 @@ impl ReplicationScenario {
         let most = self.history.counters_max.entry(key.clone()).or_default();
         *most = value.max(*most);
         let told = self.history.counters_told.entry((index, key.clone())).or_default();
-        if value < *told && !self.history.flushed {
+        if value < *told && self.history.flushes == 0 {
             let what = format!("region {index}: {} went from {told} back to {value}", String::from_utf8_lossy(&key));
             self.sim.violation("counters", what);
         }
         *told = value.max(*told);
     }
 
-    /// One node decides the increments of a home table, so no two clients are told the same number.
+    /// One node executes the increments of a home table, so a number is returned once, and once more after each flush.
     fn check_homed(&mut self, key: Vec<u8>, value: i64) {
         self.report.passed_on += 1;
-        if !self.history.homed.insert((key.clone(), value)) {
+        let count = self.history.homed.entry((key.clone(), value)).or_default();
+        *count += 1;
+        if *count > 1 + self.history.flushes {
             let what = format!("two increments of {} both made it {value}", String::from_utf8_lossy(&key));
             self.sim.violation("homes", what);
         }

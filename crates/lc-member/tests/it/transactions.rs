@@ -168,6 +168,19 @@ fn writes_and_strong_reads_of_a_locked_key_wait_for_the_transaction() {
 }
 
 #[test]
+fn transactions_do_not_starve_a_script_that_uses_their_key_without_declaring_it() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    let script = forwarded(&format!("EVAL return(redis.call('incr','{BOB}')) 1 bank:region-1:other"));
+    let ticket = ask(&mut cluster, 2, script).unwrap();
+    cluster.pass(30);
+    assert_eq!(cluster.members[1].transaction_counters().waiting, 1);
+    (0..20).for_each(|_| _ = ask(&mut cluster, 0, transfer(ANN, BOB)));
+    cluster.pass(500);
+    assert_eq!(answers(&mut cluster, 2), [(ticket, Reply::Int(2))], "it runs right after the first transfer");
+}
+
+#[test]
 fn a_failover_of_the_coordinator_discards_its_entry_in_every_table() {
     let mut cluster = Cluster::of(5);
     adopt(&mut cluster, in_five_regions(tables(2, "region-1", Homes::default())));

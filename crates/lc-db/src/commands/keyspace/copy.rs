@@ -111,6 +111,10 @@ impl Transfer<'_> {
         if bytes > COPY_BYTES_MAX || deletions > COPY_ENTRY_BYTES {
             return Err(Error::TooLarge { what: "copied value", bytes, max: COPY_BYTES_MAX });
         }
+        let is_consensus = txn.tables().is_some_and(|tables| tables.of_key(self.destination).policy.consensus);
+        if is_consensus && txn.view().exists(self.destination)? {
+            return Err(Error::caller(NO_REPLACEMENT));
+        }
         txn.go_on_with(Part::From(0))?;
         txn.hide(self.destination)?;
         txn.check_elements(self.destination, kind, [])
@@ -222,6 +226,9 @@ fn total_bytes(view: &View<'_>, key: &[u8], kind: Kind) -> Result<usize, Error> 
 /// More than an element takes in an entry beside its key, field and value.
 const ELEMENT_BYTES: usize = 16;
 const ORDERED_PARTS: usize = 16;
+/// The first entry deletes the destination, so a failover before the last one would leave half a write.
+const NO_REPLACEMENT: &str = "the value is too large for one entry, so it cannot replace a key of a consensus table \
+    atomically; delete the destination first";
 
 #[cfg(test)]
 mod tests {
@@ -336,6 +343,24 @@ mod tests {
             assert!(paris.run(line).starts_with("TOOLARGE copied value of 75497"), "{line}");
             assert_eq!((paris.run("HLEN album"), paris.run("EXISTS other")), ("11".into(), "0".into()));
         }
+    }
+
+    #[test]
+    fn a_value_of_several_entries_replaces_no_key_of_a_consensus_table() {
+        let policy = lc_policy::Policy::from_words([("writers", "consensus(paris)")]).expect("valid");
+        let table = lc_policy::Table { name: "default".into(), version: 1, policy, placement_version: 0, target: None };
+        let homes = lc_policy::Homes { nodes: [("paris".into(), lc_core::NodeId(1))].into(), ..Default::default() };
+        let mut paris = album();
+        paris.run("SET other old");
+        let plain =
+            std::mem::replace(&mut paris.tables, lc_policy::Tables::new(1, vec![table]).decided_by(homes).into());
+        for line in ["COPY album other REPLACE", "RENAME album other"] {
+            let reply = paris.run(line);
+            assert!(reply.contains("delete the destination first"), "{line}: {reply}");
+        }
+        assert_eq!(paris.run("COPY album new"), "1");
+        paris.tables = plain;
+        assert_eq!(paris.run("STRLEN other"), "3");
     }
 
     #[test]

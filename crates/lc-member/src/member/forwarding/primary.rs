@@ -279,7 +279,7 @@ impl Member {
         } else if !self.must_queue(&request.write) {
             self.execute_request((now, wall_ms), origin, request, out);
         } else if self.check_term(&origin, request, out) {
-            self.enqueue((now, wall_ms), origin, request, out);
+            self.enqueue((now, wall_ms), origin, (request, Vec::new()), out);
         }
     }
 
@@ -333,7 +333,11 @@ impl Member {
                 self.exchange.forwarding.primary.finish(origin, executed);
                 self.send_outcomes(out);
             }
-            Err(why) => self.refuse(&origin, request, &why.to_string(), out),
+            // A script or a flush may have met a lock on a key that it has not declared.
+            Err(why) => match self.locked_keys_beside(&request.write) {
+                locked if locked.is_empty() => self.refuse(&origin, request, &why.to_string(), out),
+                locked => self.enqueue((now, wall_ms), origin, (request, locked), out),
+            },
         }
     }
 

@@ -94,7 +94,7 @@ impl Member {
         let Transactions { queue, participant, counters, clock, .. } = &self.exchange.forwarding.transactions;
         let age_ms = |since: Time| clock.0.saturating_sub(since).as_millis() as u64;
         TransactionCounters {
-            locked_keys: participant.key_count() as u64,
+            locked_keys: participant.keys().count() as u64,
             waiting: queue.len() as u64,
             oldest_lock_ms: participant.oldest_since().map_or(0, age_ms),
             ..*counters

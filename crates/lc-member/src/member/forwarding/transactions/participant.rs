@@ -51,8 +51,9 @@ impl Participant {
         !self.is_idle()
     }
 
-    pub(super) fn key_count(&self) -> usize {
-        self.holders.values().map(|holder| holder.keys.len()).sum()
+    /// The locked keys, once for each holder.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.holders.values().flat_map(|holder| &holder.keys).map(|(key, _)| key)
     }
 
     pub(super) fn key_count_of(&self, table: &Table) -> usize {

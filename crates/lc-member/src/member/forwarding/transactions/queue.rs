@@ -128,15 +128,30 @@ impl Member {
             || self.records.may_have_locks && write.lock_modes().into_iter().any(is_locked)
     }
 
-    /// Adds a request to the lock queue, which [`Member::advance_transactions`] serves.
+    /// The keys that are locked here in the tables of a write that holds no locks. If it waited for only one of them,
+    /// transactions on the others could starve it.
+    pub(in crate::member::forwarding) fn locked_keys_beside(&self, write: &ForwardedWrite) -> Vec<Bytes> {
+        if write.anchor.is_some() || write.lock.is_some() {
+            return Vec::new();
+        }
+        let tables: BTreeSet<&String> = write.keys().iter().map(|key| &self.tables.of_key(key).name).collect();
+        let is_locked = |key: &&Bytes| {
+            tables.contains(&self.tables.of_key(key).name) && self.check_unlocked(&[key], LockMode::Exclusive).is_err()
+        };
+        self.exchange.forwarding.transactions.participant.keys().filter(is_locked).cloned().collect()
+    }
+
+    /// Adds a request to the lock queue, which [`Member::advance_transactions`] serves. It also waits for the `undeclared` keys.
     pub(in crate::member::forwarding) fn enqueue(
         &mut self,
         (now, wall_ms): (Time, u64),
         origin: Origin,
-        request: &WriteRequest,
+        (request, undeclared): (&WriteRequest, Vec<Bytes>),
         out: &mut Vec<Outgoing>,
     ) {
-        let (keys, bytes) = (request.write.lock_modes(), request_bytes(&request.write) + WAITER_BYTES);
+        let bytes = request_bytes(&request.write) + undeclared.iter().map(Bytes::len).sum::<usize>() + WAITER_BYTES;
+        let mut keys = request.write.lock_modes();
+        keys.extend(undeclared.into_iter().map(|key| (key, LockMode::Exclusive)));
         if self.exchange.forwarding.transactions.queue.bytes + bytes > BYTES_MAX {
             return self.refuse(&origin, request, "too many commands are waiting for locks", out);
         }

@@ -94,7 +94,8 @@ impl Member {
     /// The last own entry that may have changed the table whose primary is changing, once that entry is durable.
     pub fn decided_before(&self, version: u64) -> Option<Dot> {
         let (_, seq) = self.write_path.fence.filter(|(fenced, _)| *fenced == version)?;
-        (self.replicator.durable().get(self.me) >= seq).then_some(Dot::new(self.me, seq))
+        let is_final = self.replicator.durable().get(self.me) >= seq && self.outlasts_failover(seq, |_| true);
+        is_final.then_some(Dot::new(self.me, seq))
     }
 
     /// The last write decided here.

@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lc_core::{Level, NodeId};
+use lc_core::{Dot, Level, NodeId};
 use lc_policy::{Cause, Handover, Move, PrimaryStep, Table, TemporaryPrimary};
 use lc_repl::{PeerView, Time};
 
 use crate::member::Member;
-use crate::{Peer, Readiness};
+use crate::{CommitState, Peer, Readiness};
 
 /// The handover in progress, and the history that keeps tables from moving back and forth.
 #[derive(Debug, Default)]
@@ -86,6 +86,14 @@ impl Member {
         self.tables.iter().filter(|table| homes.is_primary(&table.name, &table.policy, &settings.region, settings.node))
     }
 
+    /// Whether no failover of the chosen tables can discard this node's entries up to `seq`. A table that leaves this node
+    /// keeps them, so an entry that changed both it and a table that stays could otherwise be kept in part.
+    pub(crate) fn outlasts_failover(&self, seq: u64, is_chosen: impl Fn(&str) -> bool) -> bool {
+        let is_pending =
+            |table: &Arc<Table>| self.commit_state(&table.name, Dot::new(self.me, seq)) == CommitState::Pending;
+        !self.primary_tables().any(|table| is_chosen(&table.name) && is_pending(table))
+    }
+
     fn begin_handover(&mut self, now: Time) -> Option<PrimaryStep> {
         self.failover.handovers.running = None;
         let has_lasted = self.faulty_for(now).is_some_and(|lasted| lasted >= FAULT_LASTS);
@@ -128,7 +136,9 @@ impl Member {
         };
         // A node that has lost its data does not know its last entry.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();
-        if knows_last && self.replicator.durable().get(self.me) >= last && targets().all(can_begin) {
+        let stays = |table: &str| handover.moves.iter().all(|step| step.table != table);
+        let is_final = self.replicator.durable().get(self.me) >= last && self.outlasts_failover(last, stays);
+        if knows_last && is_final && targets().all(can_begin) {
             return Some(PrimaryStep::FinishHandover { from, version, last: (self.me.0, last) });
         }
         (now.saturating_sub(since) >= CANCEL_AFTER).then_some(PrimaryStep::CancelHandover { from, version })

@@ -83,7 +83,9 @@ impl Member {
 
     fn durable_releases(&self) -> impl Iterator<Item = (u64, &VersionVector)> {
         let released = self.failover.moves.released.iter().map(|(version, last)| (*version, last));
-        released.filter(|(_, last)| self.replicator.durable().covers_all(last))
+        released.filter(|(_, last)| {
+            self.replicator.durable().covers_all(last) && self.outlasts_failover(last.get(self.me), |_| true)
+        })
     }
 
     /// Handles the last entries of a previous primary. They may arrive before this node's catalogue shows the move.

@@ -26,7 +26,7 @@ def main() -> int:
         print(f"in neither list of redis_py_files.py: {', '.join(strangers)}")
         return 1
     allowed, listed = redis_py_list.read()
-    outcomes = {protocol: run(options, protocol, listed) for protocol in (2, 3)}
+    outcomes = {protocol: run(options, protocol, listed) for protocol in ([3] if options.short else [2, 3])}
     if options.propose:
         propose(outcomes, listed)
         return 0
@@ -44,7 +44,9 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--sources", type=lambda path: Path(path).resolve(), required=True, help="the unpacked source distribution of redis-py")
     parser.add_argument("--port", type=int, required=True, help="where the region listens")
-    parser.add_argument("--propose", action="store_true", help="write the list anew from what fails now")
+    which = parser.add_mutually_exclusive_group()
+    which.add_argument("--short", action="store_true", help="only under RESP3")
+    which.add_argument("--propose", action="store_true", help="write the list anew from what fails now")
     parser.add_argument("--only", metavar="WORDS", help="only tests that match, as pytest's -k; judges nothing, shows all")
     return parser.parse_args()
 

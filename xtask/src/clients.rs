@@ -29,11 +29,14 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     if tally.failed == 0 { Ok(()) } else { Err(Failure::new(format!("{} failed", tally.failed))) }
 }
 
-/// All clients; the short form goes without redis-benchmark, which speaks what redis-cli does.
+/// All clients. The short form leaves out redis-benchmark, and runs redis-py's tests under RESP3 only.
 pub fn check(form: Form) -> Result<Tally, Failure> {
+    if form == Form::Long {
+        return try_all(&[], &[]);
+    }
     let all = CLIENTS.iter().map(|(name, _)| (*name).to_owned());
-    let chosen: Vec<String> = all.filter(|name| form == Form::Long || name != "redis-benchmark").collect();
-    try_all(&chosen, &[])
+    let others: Vec<String> = all.filter(|name| name != "redis-benchmark" && name != "redis-py").collect();
+    Ok(try_all(&others, &[])?.and(&try_all(&["redis-py".to_owned()], &["--short".to_owned()])?))
 }
 
 fn split(arguments: &[String]) -> (&[String], &[String]) {

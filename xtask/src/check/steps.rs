@@ -75,8 +75,8 @@ pub const STEPS: &[Step] = &[
     Step { name: "build", purpose: "build the programs that later steps run", long: Long::Same, run: |_| build() },
     Step {
         name: "sim",
-        purpose: "160 simulator runs",
-        long: Long::More("260 runs, plus 130 with new seeds each day"),
+        purpose: "125 simulator runs",
+        long: Long::More("510 runs, plus 130 with new seeds each day"),
         run: simulate,
     },
     Step {
@@ -107,7 +107,7 @@ pub const STEPS: &[Step] = &[
         name: "presets",
         purpose: "check every preset's guarantees through a partition and a crash, and compare `table show` with \
             measured times",
-        long: Long::Same,
+        long: Long::Only,
         run: |form| stories::check("presets", form),
     },
     Step {
@@ -154,7 +154,7 @@ pub const STEPS: &[Step] = &[
         name: "disk",
         purpose: "a node with a full disk rejects writes, loses nothing and recovers automatically; the journal stays \
             small",
-        long: Long::More("also delete all keys on a full disk"),
+        long: Long::Only,
         run: |form| stories::check("disk", form),
     },
     Step {
@@ -216,7 +216,7 @@ pub const STEPS: &[Step] = &[
     Step {
         name: "clients",
         purpose: "redis-py's own tests, Node clients, redis-cli",
-        long: Long::More("redis-benchmark"),
+        long: Long::More("redis-benchmark, and redis-py's tests under RESP2 too"),
         run: clients::check,
     },
     Step {
@@ -291,8 +291,8 @@ fn build() -> Result<Tally, Failure> {
 /// Always the same worlds, so that a run that fails does so again. The long form adds some that nobody has seen yet; one that fails prints its seed.
 fn simulate(form: Form) -> Result<Tally, Failure> {
     if form == Form::Short {
-        let usual = worlds(&["--seeds", "120"])?.and(&worlds(&["--placement", "--seeds", "40"])?);
-        return Ok(usual.and(&worlds(&["--homes", "--seeds", "45"])?));
+        let usual = worlds(&["--seeds", "70"])?.and(&worlds(&["--placement", "--seeds", "25"])?);
+        return Ok(usual.and(&worlds(&["--homes", "--seeds", "30"])?));
     }
     let days = SystemTime::now().duration_since(UNIX_EPOCH).during("read the clock")?.as_secs() / 86_400;
     let new = (days * 1000).to_string();

@@ -22,13 +22,14 @@ pub use crate::commands::region::options::{RegionAction, RegionOptions};
 pub use crate::commands::repair::options::RepairOptions;
 pub use crate::commands::rpo::options::RpoOptions;
 pub use crate::commands::session::options::{SessionAction, SessionOptions};
+pub use crate::commands::shell_help::{CompletionsOptions, ManOptions};
 pub use crate::commands::stamps::options::{StampsAction, StampsOptions};
 pub use crate::commands::stranded::options::{StrandedAction, StrandedOptions};
 pub use crate::commands::table::options::{DialOptions, TableAction, TableOptions};
 
 /// Lightcone: a multi-region, Redis-compatible database.
 #[derive(Parser, Debug)]
-#[command(name = "lightcone", version, about)]
+#[command(name = "lightcone", version, long_version = LONG_VERSION, about)]
 pub struct Cli {
     /// The command.
     #[command(subcommand)]
@@ -106,6 +107,10 @@ pub enum Command {
     RestoreTables(RestoreTablesOptions),
     /// Validate node.toml, or print an example or the reference of its settings.
     Config(ConfigOptions),
+    /// Print a shell's completion script.
+    Completions(CompletionsOptions),
+    /// Print the man page, or write the man pages of all commands to a directory.
+    Man(ManOptions),
 }
 
 /// `lightcone server`.
@@ -261,6 +266,8 @@ pub enum ConfigAction {
     },
 }
 
+/// What `--version` prints after the name. The version stays the second word of a single line, and `-V` omits the commit.
+const LONG_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("LIGHTCONE_COMMIT"), ")");
 /// The default control port of `lightcone dev`.
 const CONTROL_PORT: u16 = 8000;
 
@@ -273,6 +280,13 @@ mod tests {
     #[test]
     fn the_command_line_holds_together() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_long_version_only_appends_the_commit() {
+        let (short, long) = (Cli::command().render_version(), Cli::command().render_long_version());
+        assert_eq!(short, concat!("lightcone ", env!("CARGO_PKG_VERSION"), "\n"));
+        assert_eq!(long, format!("{} ({})\n", short.trim_end(), env!("LIGHTCONE_COMMIT")));
     }
 
     #[test]

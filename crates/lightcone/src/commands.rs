@@ -18,6 +18,7 @@ pub(crate) mod repair;
 pub(crate) mod restore;
 pub(crate) mod rpo;
 pub(crate) mod session;
+pub(crate) mod shell_help;
 pub(crate) mod stamps;
 pub(crate) mod status;
 pub(crate) mod stranded;

@@ -30,7 +30,7 @@ use crate::cli::{Cli, Command, ConfigAction};
 pub use crate::error::Error;
 use commands::{
     alarms, backup, certificate, cluster, conflicts, cost, dashboards, drill, home, join, plan, region, repair,
-    restore, rpo, session, stamps, status, stranded, table, top,
+    restore, rpo, session, shell_help, stamps, status, stranded, table, top,
 };
 use dev::fault;
 use server::config;
@@ -75,6 +75,8 @@ fn run(command: Command) -> Result<(), Error> {
         Command::RestoreTables(options) => on(Builder::new_current_thread(), restore::declare_tables(options)),
         Command::Join(options) => on(Builder::new_current_thread(), join::run(options)),
         Command::Config(options) => config_action(&options.action),
+        Command::Completions(options) => shell_help::completions(&options),
+        Command::Man(options) => shell_help::man(&options),
     }
 }
 

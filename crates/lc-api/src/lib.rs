@@ -19,6 +19,7 @@
 pub mod alarms;
 pub mod cost;
 pub mod stranded;
+pub mod table_sizes;
 pub mod transactions;
 
 use serde::Serialize;

@@ -29,6 +29,7 @@ use storage::records::Records;
 mod ack_waiters;
 mod backup;
 pub(crate) mod blocking;
+mod census;
 pub(crate) mod clock_watch;
 mod clocks;
 pub(crate) mod commit;

@@ -16,6 +16,7 @@ mod repairs;
 mod rpo;
 mod stamps;
 pub(crate) mod stranded;
+pub(crate) mod table_sizes;
 mod tables;
 
 pub(crate) use backups::Backups;

@@ -59,6 +59,7 @@ pub struct Node {
     pub(crate) traces: crate::traces::Traces,
     pub(crate) reports: crate::reports::Reports,
     pub(crate) glances: crate::overview::Glances,
+    pub(crate) size_count: crate::admin::table_sizes::SizeCount,
     pub(crate) errands: crate::relayed_commands::Errands,
     seeds: AtomicU64,
     /// Frames that the placement check has dropped.
@@ -129,6 +130,7 @@ impl Node {
             traces: crate::traces::Traces::default(),
             reports: crate::reports::Reports::default(),
             glances: crate::overview::Glances::default(),
+            size_count: crate::admin::table_sizes::SizeCount::default(),
             errands: crate::relayed_commands::Errands::default(),
             seeds: AtomicU64::new(RealRandom.u64()),
             frames_withheld: AtomicU64::new(0),

@@ -26,8 +26,8 @@ pub enum Home {
 }
 
 impl Home {
-    /// The name of the key's home region; `Err`: the key has no such part. The name may be of no region.
-    pub(crate) fn of_key<'a>(&'a self, key: &'a [u8]) -> Option<&'a [u8]> {
+    /// The name of the key's home region; `None`: the key has no such part. The name may be of no region.
+    pub fn of_key<'a>(&'a self, key: &'a [u8]) -> Option<&'a [u8]> {
         match self {
             Home::Unsaid => None,
             Home::Region(name) => Some(name.as_bytes()),

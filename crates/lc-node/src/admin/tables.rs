@@ -1,6 +1,7 @@
 //! Tables and their dials: listing, declaring, changing and dropping them.
 
 mod holders;
+mod home_rule;
 
 use std::sync::atomic::Ordering;
 
@@ -126,7 +127,11 @@ impl Node {
         let change = Change::CreateTable { name: name.clone(), policy: policy.clone(), note };
         let foreseen = self.preview(&change)?;
         // Keys may exist before their table is declared; they have the default table's dials until then.
-        let from = Standing::of(self.tables().of_key(b""));
+        let source = self.tables().of_key(b"").clone();
+        if !restored {
+            self.check_home_rule(&name, &policy, &source).await?;
+        }
+        let from = Standing::of(&source);
         let to = from.towards(&policy.placement, &topology);
         let moved = Move { table: &name, from: &from, to: &to };
         // Records from a backup were written under these dials, so there is nothing to collapse.
@@ -200,6 +205,7 @@ impl Node {
         // Turning `hash_tags` on moves keys out of the default table.
         let source =
             if policy.hash_tags == current.hash_tags { table.clone() } else { self.tables().of_key(b"").clone() };
+        self.check_home_rule(name, &policy, &source).await?;
         let moved = Move { table: name, from: &Standing::of(&source), to: &to };
         let drains = PolicyChange::drain(&source.policy, &policy).is_some();
         let mut counts = Collapse::default();

@@ -166,7 +166,7 @@ requests that address it as `localhost` or by IP address, and refuses requests f
 **Cluster name.** The response to a change of tables, regions, nodes or keys names the changed cluster in `cluster`.
 
 **Limits.** A value is limited to 8 MiB, and a JSON body to 16 MiB. A collection of up to 10,000 elements is returned
-whole. Read larger collections a page at a time. Bodies in flight share 256 MiB of memory. When that memory is
+whole. Read larger collections in pages, with `limit` and `cursor`. Bodies in flight share 256 MiB of memory. When that memory is
 exhausted, a request gets the error `busy`.
 
 **Connections.** An idle connection stays open for 11 minutes, which is longer than load balancers keep theirs (AWS 60

@@ -44,7 +44,8 @@ pub(crate) fn pattern(table: &str, of_keys: &str) -> Bytes {
     format!("{pattern}:{of_keys}").into()
 }
 
-fn of_table(database: &dyn Database, table: &str, key: Bytes) -> Result<Bytes, Problem> {
+/// The full key of a table's record.
+pub(crate) fn of_table(database: &dyn Database, table: &str, key: Bytes) -> Result<Bytes, Problem> {
     if table != DEFAULT_TABLE {
         let known = database.has_table(table);
         return known

@@ -15,10 +15,12 @@ use crate::route::{self, Guard, Route};
 
 mod actions;
 mod backups;
+mod collections;
 mod conflicts;
 mod fields;
 mod homes;
 mod increment;
+mod key_pages;
 mod members;
 mod operations;
 mod parameters;

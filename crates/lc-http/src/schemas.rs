@@ -145,9 +145,11 @@ fn records() -> Value {
         "Keys": object(&["keys", "next"], json!({ "keys": list_of(reference("Value")), "next": next() })),
         "Record": object(&["key", "type", "value", "ttl_ms"], json!({
             "key": reference("Value"),
-            "type": { "enum": ["string", "hash", "list", "set", "zset"] },
+            "type": { "enum": ["string", "hash", "list", "set", "zset", "stream"] },
+            "length": { "type": "integer", "description": "With `limit` or `cursor`: the number of elements in the whole collection." },
+            "next": next(),
             "value": {
-                "description": "A string's value; a hash's fields; a set's members; a sorted set's members with scores.",
+                "description": "A string's value; a hash's fields; a list's elements; a set's members; a sorted set's members with scores; a stream's entries, each with `id` and `fields`, a list of pairs.",
                 "oneOf": [
                     reference("Value"),
                     { "type": "object" },
@@ -281,6 +283,15 @@ fn tables() -> Value {
     let objects = || list_of(json!({ "type": "object" }));
     json!({
         "Table": table(),
+        "TableSizes": object(&["counted_ms", "counting", "tables"], json!({
+            "counted_ms": { "type": ["integer", "null"], "description": "When the last count ended; null until the first count ends." },
+            "counting": { "type": "boolean", "description": "Whether a count is running." },
+            "tables": list_of(object(&["table", "records", "bytes"], json!({
+                "table": { "type": "string" },
+                "records": { "type": "integer" },
+                "bytes": { "type": "integer", "description": "Keys, values and their metadata, before compression and without indexes." },
+            }))),
+        })),
         "Tables": object(&["tables"], json!({ "tables": list_of(reference("Table")) })),
         "NewTable": object(&["name"], dials_and(json!({
             "name": { "type": "string" },

@@ -8,10 +8,12 @@ use lc_db::Reply;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::collections::Collection;
 use super::increment::{Increment, answer_sum};
+use super::key_pages;
 use super::parameters::{
-    ACK, CURSOR, IDEMPOTENCY_KEY, IF_MATCH, IF_NONE_MATCH, LIMIT, LIMIT_DEFAULT, LIMIT_MAX, MATCH, RAW, READS,
-    READS_RECORD, SESSION, WRITES,
+    ACK, CURSOR, IDEMPOTENCY_KEY, IF_MATCH, IF_NONE_MATCH, LIMIT_DEFAULT, LIMIT_MAX, RAW, READS, READS_RECORD, SESSION,
+    WRITES,
 };
 use crate::Problem;
 use crate::asked::{Asked, OCTETS, said, word, words};
@@ -30,7 +32,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/v1/tables/{table}/records",
         group: Group::Records,
         summary: "Lists a table's keys, a page at a time. A key that exists during the whole scan is returned once.",
-        query: &[CURSOR, MATCH, LIMIT, TYPE],
+        query: &[CURSOR, KEY_MATCH, KEY_LIMIT, TYPE],
         headers: READS,
         takes: Takes::Nothing,
         gives: &[Gives { status: 200, meaning: "A page of keys.", body: Body::Json("Keys") }],
@@ -42,7 +44,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/v1/tables/{table}/records/{key}",
         group: Group::Records,
         summary: "Reads a record of any type. For a string, also returns its context and its concurrent values.",
-        query: &[RAW],
+        query: &[RAW, ELEMENT_LIMIT, CURSOR],
         headers: READS_RECORD,
         takes: Takes::Nothing,
         gives: &[
@@ -139,18 +141,9 @@ pub(super) static ROUTES: &[Route] = &[
 
 async fn list(asked: &mut Asked) -> Result<Response, Problem> {
     let table = record_key::table(asked)?;
-    let pattern = record_key::pattern(&table, asked.parameter("match").unwrap_or("*"));
-    let count = asked.number("limit", 1, LIMIT_MAX)?.unwrap_or(LIMIT_DEFAULT);
-    let cursor = said(asked.parameter("cursor").unwrap_or("0"));
-    let mut arguments = vec![cursor, word("MATCH"), pattern, word("COUNT"), said(count)];
-    if let Some(kind) = asked.parameter("type") {
-        arguments.extend([word("TYPE"), said(kind)]);
-    }
-    let (next, found) = reply_shape::page(asked.call("SCAN", arguments).await?)?;
-    let database = asked.exchange.database()?;
-    let keys = reply_shape::bytes_list(found)?;
-    let within = keys.iter().filter_map(|key| record_key::within(&*database, &table, key));
-    let keys: Value = within.map(|key| json_bytes::show(&key)).collect();
+    let limit = asked.number("limit", 1, LIMIT_MAX)?.unwrap_or(LIMIT_DEFAULT);
+    let (keys, next) = key_pages::page(asked, &table, limit).await?;
+    let keys: Value = keys.iter().map(|key| json_bytes::show(key)).collect();
     asked.answer(StatusCode::OK, &json!({ "keys": keys, "next": next }))
 }
 
@@ -205,59 +198,27 @@ async fn show_collection(asked: &mut Asked, key: &Bytes) -> Result<Response, Pro
         true => Problem::new(Kind::RETRY, "the record's type changed while it was being read"),
         false => problem,
     };
-    let (kind, value) = match kind.as_str() {
-        "hash" => ("hash", hash(asked, key).await.map_err(passing)?),
-        "list" => ("list", elements(asked, key).await.map_err(passing)?),
-        "set" => ("set", set(asked, key).await.map_err(passing)?),
-        "zset" => ("zset", sorted_set(asked, key).await.map_err(passing)?),
-        "none" => return Err(no_such_record(asked)),
-        _ => return Err(passing(Problem::new(Kind::WRONG_TYPE, ""))),
+    let collection = match Collection::named(&kind) {
+        Some(collection) => collection,
+        None if kind == "none" => return Err(no_such_record(asked)),
+        None => return Err(passing(Problem::new(Kind::WRONG_TYPE, ""))),
     };
-    let mut record = record(asked, kind, value);
+    let length = collection.length(asked, key).await.map_err(passing)?;
+    let limit = asked.number("limit", 1, LIMIT_MAX)?.or(asked.parameter("cursor").map(|_| LIMIT_DEFAULT));
+    let mut record = match limit {
+        None => {
+            let value = collection.whole(asked, key, length).await.map_err(passing)?;
+            record(asked, &kind, value)
+        }
+        Some(limit) => {
+            let (value, next) = collection.page(asked, key, limit).await.map_err(passing)?;
+            let mut record = record(asked, &kind, value);
+            (record["length"], record["next"]) = (length.into(), next.into());
+            record
+        }
+    };
     record["ttl_ms"] = ttl_ms(asked, key).await?;
     asked.answer(StatusCode::OK, &record)
-}
-
-async fn hash(asked: &mut Asked, key: &Bytes) -> Result<Value, Problem> {
-    check_length(asked, "HLEN", key, "fields").await?;
-    Ok(json_bytes::show_named(&reply_shape::named(asked.call("HGETALL", [key.clone()]).await?)?))
-}
-
-async fn elements(asked: &mut Asked, key: &Bytes) -> Result<Value, Problem> {
-    let length = reply_shape::int(asked.call("LLEN", [key.clone()]).await?)?;
-    if length > ELEMENTS_MAX {
-        let detail = format!(
-            "the list has {length} elements, and one response holds at most {ELEMENTS_MAX}; read it in parts \
-             with LRANGE"
-        );
-        return Err(Problem::new(Kind::TOO_LARGE, detail));
-    }
-    let all = [key.clone(), word("0"), word("-1")];
-    let elements = reply_shape::bytes_list(asked.call("LRANGE", all).await?)?;
-    Ok(elements.iter().map(|element| json_bytes::show(element)).collect())
-}
-
-async fn set(asked: &mut Asked, key: &Bytes) -> Result<Value, Problem> {
-    check_length(asked, "SCARD", key, "members").await?;
-    let members = reply_shape::bytes_list(asked.call("SMEMBERS", [key.clone()]).await?)?;
-    Ok(members.iter().map(|member| json_bytes::show(member)).collect())
-}
-
-async fn sorted_set(asked: &mut Asked, key: &Bytes) -> Result<Value, Problem> {
-    check_length(asked, "ZCARD", key, "scores").await?;
-    let all = [key.clone(), word("0"), word("-1"), word("WITHSCORES")];
-    super::scores::show_all(asked.call("ZRANGE", all).await?)
-}
-
-async fn check_length(asked: &mut Asked, name: &'static str, key: &Bytes, part: &str) -> Result<(), Problem> {
-    let length = reply_shape::int(asked.call(name, [key.clone()]).await?)?;
-    if length <= ELEMENTS_MAX {
-        return Ok(());
-    }
-    let detail = format!(
-        "the record has {length} {part}, and one response holds at most {ELEMENTS_MAX}; page through .../{part}"
-    );
-    Err(Problem::new(Kind::TOO_LARGE, detail))
 }
 
 /// Milliseconds until a record expires; null if it does not.
@@ -445,12 +406,25 @@ async fn persist(asked: &mut Asked) -> Result<Response, Problem> {
 const TYPE: Parameter = Parameter {
     name: "type",
     kind: ParameterKind::Text,
-    meaning: "Only records of this type: `string`, `hash`, `list`, `set` or `zset`.",
+    meaning: "Only records of this type: `string`, `hash`, `list`, `set`, `zset` or `stream`.",
 };
 const TTL: Parameter = Parameter {
     name: "ttl_ms",
     kind: ParameterKind::Whole,
     meaning: "For a body of raw bytes: the record expires after this many milliseconds. Default: no expiry.",
 };
-/// The largest collection that is returned whole: 10,000 elements of 100 bytes are a megabyte of JSON.
-const ELEMENTS_MAX: i64 = 10_000;
+const KEY_MATCH: Parameter = Parameter {
+    name: "match",
+    kind: ParameterKind::Text,
+    meaning: "Only keys that match this pattern (`*`, `?`, `[a-z]`). A pattern without wildcards is looked up directly.",
+};
+const KEY_LIMIT: Parameter = Parameter {
+    name: "limit",
+    kind: ParameterKind::Whole,
+    meaning: "Keys in a page, 1 to 1000. Default: 100. A page ends early after 1 MiB, or after the node has examined 250,000 keys of all tables.",
+};
+const ELEMENT_LIMIT: Parameter = Parameter {
+    name: "limit",
+    kind: ParameterKind::Whole,
+    meaning: "Returns one page of a collection, with about this many elements, 1 to 1000, and at most about 1 MiB. Required above 10,000 elements. Lists and sorted sets are paged by index, so concurrent writes can shift elements between pages.",
+};

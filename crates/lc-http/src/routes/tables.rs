@@ -97,6 +97,18 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         verb: Verb::Get,
+        path: "/v1/table-sizes",
+        group: Group::Tables,
+        summary: "Shows the records and bytes of each table that this region stores. If the last count is old, starts a new one in the background and waits up to 2 s for it.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The sizes from the last count.", body: Body::Json("TableSizes") }],
+        problems: &[],
+        answer: |asked| Box::pin(sizes(asked)),
+    },
+    Route {
+        verb: Verb::Get,
         path: "/v1/presets",
         group: Group::Tables,
         summary: "Lists presets, each with its dials.",
@@ -138,6 +150,10 @@ async fn remove(asked: &mut Asked) -> Result<Response, Problem> {
 async fn history(asked: &mut Asked) -> Result<Response, Problem> {
     let name = asked.place_text("table")?;
     look(asked, async move |node| node.table_history(&name)).await
+}
+
+async fn sizes(asked: &mut Asked) -> Result<Response, Problem> {
+    look(asked, async |node| node.table_sizes().await).await
 }
 
 async fn presets(asked: &mut Asked) -> Result<Response, Problem> {

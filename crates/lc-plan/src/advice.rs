@@ -1,6 +1,6 @@
 //! The recommendation for a table: its preset, the dials that come of it, their promises and costs, and the command that declares it.
 
-use lc_policy::{DEFAULT_TABLE, Dial, Explanation, Measured, Policy, Preset, Topology, Why, Writers, explain};
+use lc_policy::{DEFAULT_TABLE, Dial, Explanation, Home, Measured, Policy, Preset, Topology, Why, Writers, explain};
 use serde::Serialize;
 
 use crate::answers::{Answer, answers};
@@ -10,20 +10,20 @@ use crate::distances::Distances;
 use crate::failover::{Failover, failover};
 use crate::latency::{Expected, expected};
 use crate::money::entry_bytes;
-use crate::{Plan, Table};
+use crate::{Plan, Table, running};
 
 /// The recommendation for one table.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Advice {
     /// The table.
     pub table: String,
-    /// The preset.
+    /// The preset; `custom` for a running table whose dials match none.
     pub preset: &'static str,
     /// The region that decides for the whole table, if one does.
     pub home: Option<String>,
     /// The reasons, the most important one first.
     pub why: Vec<String>,
-    /// The command that declares the table, or alters one that the running cluster has.
+    /// The command that creates the table or strengthens a running one, or a shell comment if there is nothing to do.
     pub create: String,
     /// Whether everything that was wished for is to be expected.
     pub fits: bool,
@@ -58,20 +58,37 @@ pub struct NotYet {
 
 /// The recommendation for a table of the plan.
 pub(crate) fn advice(plan: &Plan, table: &Table, distances: &Distances) -> Advice {
-    let (choice, not_yet) = kept(plan, table, distances);
-    let policy = Policy { hash_tags: has_hash_tags(plan, &table.name), ..choice.policy(distances) };
+    let (choice, mut not_yet) = kept(plan, table, distances);
+    // The default table has no hash tags, and a new table has them.
+    let mut policy = Policy { hash_tags: table.name != DEFAULT_TABLE, ..choice.policy(distances) };
+    let (mut preset, mut create, mut why) = (choice.preset.name, create(&table.name, &choice), choice.why);
+    let declared = running::declared(plan, &table.name);
+    match declared.map(|declared| (declared, running::region_outside(plan, declared))) {
+        None => {}
+        Some((_, Some(region))) => {
+            create = format!("# {} keeps its dials; add {region} to the plan to forecast it as it runs", table.name);
+        }
+        Some((declared, None)) => {
+            let running = running::advise(table, declared, &policy, distances);
+            (policy, preset, why, create) = (running.policy, running.preset, running.why, running.command);
+            not_yet.clear();
+        }
+    }
     let measured = Measured { entry_bytes: Some(entry_bytes(plan, table).round() as u64), ..Measured::default() };
     let explanation = explain(&policy, &distances.measured, &measured);
     let latencies = expected(plan, &policy, distances);
     let failover = failover(plan, table, &policy, &explanation, distances);
-    let answers = answers(plan, table, &latencies, &failover);
+    let mut answers = answers(plan, table, &latencies, &failover);
+    if declared.is_some() {
+        answers.extend(running::unmet(plan, table, &policy, explanation.sees_every_write));
+    }
     let writes_per_s = plan.regions.iter().map(|region| table.writes_per_s(region)).sum::<f64>() * growth(plan);
     Advice {
         table: table.name.clone(),
-        preset: choice.preset.name,
-        home: choice.home().map(str::to_owned),
-        create: create(plan, &table.name, &choice),
-        why: choice.why,
+        preset,
+        home: if let Writers::Home(Home::Region(home)) = &policy.writers { Some(home.clone()) } else { None },
+        create,
+        why,
         fits: answers.iter().all(|answer| answer.is_met),
         answers,
         not_yet,
@@ -115,17 +132,10 @@ fn nearest(asked: &'static Preset, topology: &Topology) -> &'static Preset {
         .expect("full-geode has no needs")
 }
 
-/// A preset keeps the `hash_tags` of an existing table, and a new table has them.
-fn has_hash_tags(plan: &Plan, table: &str) -> bool {
-    let mut declared = plan.cluster.iter().flat_map(|cluster| &cluster.tables);
-    declared.find(|(name, _)| name == table).map_or(table != DEFAULT_TABLE, |(_, policy)| policy.hash_tags)
-}
-
 /// The command that declares the table. Brackets are quoted for the shell.
-fn create(plan: &Plan, table: &str, choice: &Choice) -> String {
-    let is_declared = plan.cluster.as_ref().is_some_and(|cluster| cluster.tables.iter().any(|(name, _)| name == table));
+fn create(table: &str, choice: &Choice) -> String {
     // The default table is there from the beginning.
-    let action = if is_declared || table == DEFAULT_TABLE { "alter" } else { "create" };
+    let action = if table == DEFAULT_TABLE { "alter" } else { "create" };
     let mut command = format!("lightcone table {action} {table} --preset {}", choice.preset.name);
     for dial in choice.dials.dials() {
         let setting = choice.dials.apply(&Policy::default()).setting(dial);

@@ -4,7 +4,8 @@ use serde::Serialize;
 
 use crate::distances::Distances;
 use crate::figures::{count, plain, tenths};
-use crate::{Plan, Region};
+use crate::sizing::{Machines, Storage, storage};
+use crate::{Advice, Plan, Region, Table};
 
 /// A region's load in the worst single loss of another one.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -25,18 +26,24 @@ pub struct Capacity {
     pub missing_per_s: Option<f64>,
     /// Machines for all of it.
     pub machines: f64,
+    /// Each machine's speed, as a multiple of the reference machine.
+    pub machine_size: f64,
+    /// Writes of all regions that each node applies, with growth.
+    pub applied_writes_per_s: f64,
+    /// Each node's disk and memory; `None`: the plan lacks the number of records of a table.
+    pub storage: Option<Storage>,
     /// The sum in words.
     pub arithmetic: String,
 }
 
 /// The need of every region.
-pub(crate) fn capacities(plan: &Plan, distances: &Distances) -> Vec<Capacity> {
+pub(crate) fn capacities(plan: &Plan, distances: &Distances, advice: &[Advice]) -> Vec<Capacity> {
     let losses: Vec<(&str, Vec<(String, f64)>)> =
         plan.regions.iter().map(|lost| (lost.name.as_str(), taken_over(plan, lost, distances))).collect();
-    plan.regions.iter().map(|region| capacity(plan, region, &losses)).collect()
+    plan.regions.iter().map(|region| capacity(plan, region, &losses, advice)).collect()
 }
 
-fn capacity(plan: &Plan, region: &Region, losses: &[(&str, Vec<(String, f64)>)]) -> Capacity {
+fn capacity(plan: &Plan, region: &Region, losses: &[(&str, Vec<(String, f64)>)], advice: &[Advice]) -> Capacity {
     let taken = losses.iter().flat_map(|(lost, takers)| {
         takers.iter().filter(|(taker, _)| *taker == region.name).map(move |(_, load)| (*lost, *load))
     });
@@ -50,6 +57,11 @@ fn capacity(plan: &Plan, region: &Region, losses: &[(&str, Vec<(String, f64)>)])
         Some(_) => format!("({} own + {} of {lost}){grown}", count(region.requests_per_s), count(taken_per_s)),
         None => format!("{} own{grown}", count(region.requests_per_s)),
     };
+    let held = plan.tables.iter().zip(advice).filter(|(_, advice)| advice.policy.placement.holds(&region.name));
+    let tables: Vec<&Table> = held.clone().map(|(table, _)| table).collect();
+    let applied_writes_per_s = held.fold(0.0, |sum, (_, advice)| sum + advice.writes_per_s);
+    let machines = Machines::for_load(plan, needed_per_s, applied_writes_per_s);
+    let arithmetic = format!("{arithmetic}; {} writes of all regions{grown}", count(applied_writes_per_s / growth));
     Capacity {
         region: region.name.clone(),
         own_per_s: tenths(region.requests_per_s),
@@ -58,14 +70,12 @@ fn capacity(plan: &Plan, region: &Region, losses: &[(&str, Vec<(String, f64)>)])
         needed_per_s: tenths(needed_per_s),
         capacity_per_s: region.capacity_per_s,
         missing_per_s: region.capacity_per_s.map(missing),
-        machines: machines(plan, needed_per_s),
+        machines: machines.count,
+        machine_size: machines.size,
+        applied_writes_per_s: tenths(applied_writes_per_s),
+        storage: storage(plan, &tables),
         arithmetic,
     }
-}
-
-/// Machines for a load; a region has at least one.
-pub(crate) fn machines(plan: &Plan, requests_per_s: f64) -> f64 {
-    (requests_per_s / plan.figures.machine_requests_per_s).ceil().max(1.0)
 }
 
 /// The factor by which all loads grow.
@@ -103,13 +113,12 @@ fn room(plan: &Plan, region: &Region) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{Capacity, capacities};
-    use crate::Plan;
-    use crate::distances::Distances;
+    use super::Capacity;
+    use crate::{Plan, forecast};
 
     fn needs(text: &str) -> Vec<Capacity> {
         let plan = Plan::parse(&format!("[figures]\ngrowth_percent = 0\n{text}")).expect("a right plan");
-        capacities(&plan, &Distances::of(&plan))
+        forecast(&plan).capacities
     }
 
     #[test]
@@ -123,8 +132,9 @@ mod tests {
         );
         let needed: Vec<f64> = needs.iter().map(|each| each.needed_per_s).collect();
         assert_eq!(needed, [80_000.0, 60_000.0, 40_000.0]);
-        assert_eq!(needs[1].arithmetic, "(30,000 own + 30,000 of us-east)");
-        assert_eq!((needs[1].worst_loss.as_deref(), needs[1].machines), (Some("us-east"), 6.0));
+        assert_eq!(needs[1].arithmetic, "(30,000 own + 30,000 of us-east); 10,000 writes of all regions");
+        // Replicated writes take a third of each machine: (6 - 6,000 own writes / 30,000) / (2 / 3) = 8.7.
+        assert_eq!((needs[1].worst_loss.as_deref(), needs[1].machines), (Some("us-east"), 9.0));
     }
 
     fn three_equal(capacity: u32) -> Vec<Capacity> {

@@ -1,6 +1,6 @@
 //! Which pattern suits a table, by its load and its wishes: a preset, and the dials that differ from it.
 
-use lc_policy::{Ack, Home, Placement, Policy, PolicyChange, Preset, REGIONS_FOR_FAILOVER, Read, Writers};
+use lc_policy::{Ack, Home, Merge, Placement, Policy, PolicyChange, Preset, REGIONS_FOR_FAILOVER, Read, Writers};
 
 use crate::center::center_within;
 use crate::distances::Distances;
@@ -132,7 +132,11 @@ fn suggested(plan: &Plan, table: &Table, distances: &Distances) -> Choice {
             latest(table, Choice::of("home-region", why))
         }
         WrittenFrom::Everywhere if table.read_latest => {
-            Choice::of("leaderless", "every region writes, and every read must see the latest acknowledged write")
+            let why = "every region writes, and every read must see the latest acknowledged write";
+            let mut choice = Choice::of("leaderless", why);
+            choice.dials.merge = Some(Merge::Typed);
+            choice.why.push("merge=typed: concurrent increments add up".to_owned());
+            choice
         }
         WrittenFrom::Everywhere => merged(table),
     }
@@ -183,8 +187,9 @@ fn latest(table: &Table, mut choice: Choice) -> Choice {
 fn merged(table: &Table) -> Choice {
     match table.conflicts_percent {
         Some(percent) if percent < RARE_PERCENT => {
-            let why = "the newest concurrent write wins, and `lightcone conflicts list` shows the losing writes";
-            Choice::of("full-geode", format!("{} % of writes conflict: {why}", plain(percent)))
+            let why =
+                "increments add up, the newest string wins, and `lightcone conflicts list` shows the losing writes";
+            Choice::of("crdt", format!("{} % of writes conflict: {why}", plain(percent)))
         }
         Some(percent) if percent > OFTEN_PERCENT => {
             let why =

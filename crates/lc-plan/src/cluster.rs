@@ -29,6 +29,8 @@ pub struct Cluster {
     pub entry_bytes: Option<f64>,
     /// The share of bytes that compression saves; `None`: too little was sent.
     pub compression_percent: Option<f64>,
+    /// The number of records and their bytes, for each table that the node has measured.
+    pub sizes: BTreeMap<String, (u64, u64)>,
 }
 
 /// A node's answers: `GET /status` twice, `GET /v1/regions` and `GET /v1/tables`, as JSON.
@@ -114,6 +116,7 @@ impl Cluster {
                 .then(|| (counters.entry_bytes_decided as f64 / counters.entries_decided as f64).round()),
             compression_percent: (counters.entries_decided >= FEW && raw > 0.0)
                 .then(|| ((1.0 - compressed / raw) * 100.0).clamp(0.0, 100.0).round()),
+            sizes: BTreeMap::new(),
             asked: after.region,
             regions: regions.regions,
             tables: tables.tables.into_iter().map(|table| (table.name, table.policy)).collect(),

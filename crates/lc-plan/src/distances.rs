@@ -116,7 +116,8 @@ fn round_trip(plan: &Plan, from: &crate::Region, to: &crate::Region) -> RoundTri
     let floor_ms = here.floor_rtt_ms(&there).unwrap_or_default();
     let of_cluster = plan.cluster.as_ref().and_then(|cluster| cluster.rtt_ms(&from.name, &to.name));
     let of_cloud = from.place.as_ref().zip(to.place.as_ref()).and_then(|(from, to)| from.rtt_ms(to).ok());
-    let (ms, source) = match (of_cluster, of_cloud) {
+    // A round trip that is borrowed from places nearby can be shorter than light needs between the regions themselves.
+    let (ms, source) = match (of_cluster, of_cloud.filter(|ms| *ms >= floor_ms)) {
         (Some(ms), _) => (ms, Source::Cluster),
         (None, Some(ms)) => (ms, Source::Cloud),
         (None, None) => (estimate_ms(floor_ms), Source::Estimate),
@@ -126,7 +127,7 @@ fn round_trip(plan: &Plan, from: &crate::Region, to: &crate::Region) -> RoundTri
 }
 
 /// Real routes are 1.2 to 2 times as long as the way over the globe; zones of one city are a millisecond apart.
-fn estimate_ms(floor_ms: f64) -> f64 {
+pub(crate) fn estimate_ms(floor_ms: f64) -> f64 {
     (floor_ms * ROUTE_FACTOR).max(1.0)
 }
 

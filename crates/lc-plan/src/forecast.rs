@@ -36,6 +36,8 @@ pub struct Forecast {
     pub capacities: Vec<Capacity>,
     /// The cost of the load under each pattern.
     pub patterns: Vec<Pattern>,
+    /// Whether the patterns' prices include machines: false if the plan has no `machine_per_month`.
+    pub prices_include_machines: bool,
     /// Whether more than one region pays for itself; `None`: nobody said the price of an outage.
     pub outage: Option<Outage>,
     /// Figures that were reckoned with.
@@ -57,7 +59,7 @@ pub struct Figure {
 pub fn forecast(plan: &Plan) -> Forecast {
     let distances = Distances::of(plan);
     let tables: Vec<Advice> = plan.tables.iter().map(|table| advice(plan, table, &distances)).collect();
-    let capacities = capacities(plan, &distances);
+    let capacities = capacities(plan, &distances, &tables);
     let patterns = patterns(plan, &distances, &tables, &capacities);
     let budget = budget(plan.figures.request_ms, plan.figures.steps);
     let settings = settings(&distances);
@@ -68,6 +70,7 @@ pub fn forecast(plan: &Plan) -> Forecast {
         settings,
         quorums: choices(plan.regions.len()),
         lags: lags(plan, &distances),
+        prices_include_machines: plan.prices.machine_per_month.is_some(),
         outage: outage(plan, &patterns),
         figures: crate::reckoned::figures(plan),
         round_trips: distances.round_trips,

@@ -29,6 +29,8 @@ mod places;
 mod plan;
 mod quorum;
 mod reckoned;
+mod running;
+mod sizing;
 mod wishes;
 
 pub use advice::{Advice, NotYet};
@@ -48,6 +50,7 @@ pub use pattern::Pattern;
 pub use places::{Place, region_names};
 pub use plan::{Figures, Plan, Prices, Region, Table, Wishes, WrittenFrom};
 pub use quorum::Quorum;
+pub use sizing::Storage;
 
 /// A plan to begin with, explained line by line.
 pub const EXAMPLE: &str = include_str!("example.toml");

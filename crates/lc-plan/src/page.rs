@@ -40,7 +40,13 @@ impl Forecast {
         let mut page = vec![recommendation::tables(self), recommendation::wishes(self)];
         page.extend([recommendation::not_yet(self), regions::comparison(self)]);
         page.extend([regions::latency(self), regions::round_trips(self), regions::quorums(self), regions::lags(self)]);
-        page.extend([load::capacity(self), load::failover(self), load::patterns(self), load::figures(self)]);
+        page.extend([
+            load::capacity(self),
+            load::storage(self),
+            load::failover(self),
+            load::patterns(self),
+            load::figures(self),
+        ]);
         page.retain(|section| !section.rows.is_empty() || !section.intro.is_empty());
         page
     }

@@ -3,12 +3,13 @@
 use serde::Serialize;
 
 use crate::advice::Advice;
-use crate::capacity::{self, Capacity, growth, machines};
+use crate::capacity::{Capacity, growth};
 use crate::center::{center, two_centers};
 use crate::distances::Distances;
 use crate::figures::tenths;
 use crate::latency::DISK_MS;
 use crate::money::{compressed, entry_bytes, per_month, wan_price};
+use crate::sizing::{Machines, write_share};
 use crate::{Plan, Region};
 
 /// A pattern, and its cost for the load of the plan.
@@ -20,7 +21,7 @@ pub struct Pattern {
     pub wan_bytes_per_month: f64,
     /// The sum in words, in bytes per second.
     pub arithmetic: &'static str,
-    /// Machines in all regions.
+    /// Machines in all regions. A machine of twice the reference size counts twice.
     pub machines: f64,
     /// Dollars for bytes and machines in a month: the least and the most.
     pub dollars_per_month: (f64, f64),
@@ -58,7 +59,7 @@ struct Outline {
 /// Every pattern that the regions allow, the recommended mixture first.
 pub(crate) fn patterns(plan: &Plan, distances: &Distances, advice: &[Advice], capacities: &[Capacity]) -> Vec<Pattern> {
     let loads: Vec<Load<'_>> = plan.regions.iter().map(|region| load(plan, region)).collect();
-    let for_losses = capacities.iter().map(|each| each.machines).sum();
+    let for_losses = capacities.iter().map(|each| each.machines * each.machine_size).sum();
     let mut outlines = vec![recommended(plan, distances, advice, for_losses), one_region(plan, distances, &loads)];
     if loads.len() > 1 {
         outlines.push(full_replication(&loads, for_losses));
@@ -82,6 +83,15 @@ fn load<'a>(plan: &Plan, region: &'a Region) -> Load<'a> {
         read_bytes: sum(&|table| table.reads_per_s(region) * table.value_bytes),
         entry_bytes: sum(&|table| table.writes_per_s(region) * entry_bytes(plan, table)) * compressed(plan),
     }
+}
+
+/// The machines of one region for today's requests and writes, after growth.
+fn machines_of(plan: &Plan, requests_per_s: f64, writes_per_s: f64) -> f64 {
+    Machines::for_load(plan, requests_per_s * growth(plan), writes_per_s * growth(plan)).units()
+}
+
+fn all_writes(plan: &Plan) -> f64 {
+    plan.requests_per_s() * write_share(plan)
 }
 
 fn priced(plan: &Plan, outline: Outline) -> Pattern {
@@ -125,7 +135,7 @@ fn recommended(plan: &Plan, distances: &Distances, advice: &[Advice], machines: 
     let lost_with_region = "see each table";
     // Machines are bought for the loss of a region, unless only one has anything.
     let is_alone = advice.iter().all(|advice| advice.explanation.regions == 1);
-    let alone = || capacity::machines(plan, plan.requests_per_s() * growth(plan));
+    let alone = || machines_of(plan, plan.requests_per_s(), all_writes(plan));
     let machines = if is_alone && distances.expected.regions.len() > 1 { alone() } else { machines };
     let (read_ms, write_ms) = (read.value(), write.value());
     Outline { name: "as recommended", arithmetic, bytes_per_s, machines, read_ms, write_ms, lost_with_region }
@@ -145,7 +155,7 @@ fn one_region(plan: &Plan, distances: &Distances, loads: &[Load<'_>]) -> Outline
         name: "one region",
         arithmetic: "remote requests x value",
         bytes_per_s,
-        machines: machines(plan, plan.requests_per_s() * growth(plan)),
+        machines: machines_of(plan, plan.requests_per_s(), all_writes(plan)),
         read_ms: read.value(),
         write_ms: write.value(),
         lost_with_region: "everything",
@@ -185,7 +195,7 @@ fn home_regions(plan: &Plan, distances: &Distances, loads: &[Load<'_>], machines
 fn partitioned(plan: &Plan, distances: &Distances, loads: &[Load<'_>]) -> Outline {
     let away = plan.figures.away_percent / 100.0;
     // A region's records are nowhere else, so no other one could serve its users.
-    let machines = loads.iter().map(|load| machines(plan, load.requests * growth(plan))).sum();
+    let machines = loads.iter().map(|load| machines_of(plan, load.requests, load.writes)).sum();
     Outline {
         name: "partitioned data",
         arithmetic: "forwarded requests x value",
@@ -214,14 +224,14 @@ fn edge_caches(plan: &Plan, distances: &Distances, loads: &[Load<'_>]) -> Outlin
         } else {
             bytes_per_s += load.write_bytes + load.read_bytes * misses;
             for_mains += load.writes + load.reads * misses;
-            for_caches += machines(plan, load.reads * growth(plan));
+            for_caches += machines_of(plan, load.reads, 0.0);
         }
     }
     Outline {
         name: "edge caches, two regions",
         arithmetic: "writes x entry + writes and read misses at caches x value",
         bytes_per_s,
-        machines: mains.len() as f64 * machines(plan, for_mains * growth(plan)) + for_caches,
+        machines: mains.len() as f64 * machines_of(plan, for_mains, all_writes(plan)) + for_caches,
         read_ms: read.value(),
         write_ms: write.value(),
         lost_with_region: "the last writes",

@@ -1,5 +1,7 @@
 //! The places of known regions, and the round trips that were measured between them.
 
+mod clouds;
+
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -13,7 +15,7 @@ use crate::Error;
 pub struct Place {
     /// The region's name, as given by the user.
     pub region: String,
-    /// The place's name in the table.
+    /// The place's name in the table, or the region's own location if no measured place is near it.
     pub measured_at: String,
     /// Degrees north.
     pub latitude: f64,
@@ -22,11 +24,15 @@ pub struct Place {
 }
 
 impl Place {
-    /// The place of a region, by a short name, or by a name of the table in lower case with dashes.
+    /// The place of a region, by its name at AWS, Google Cloud or Azure, or by a short name such as `eu-west`.
     pub fn of_region(region: &str) -> Result<Place, Error> {
+        if let Some(place) = Place::of_cloud_region(region) {
+            return Ok(place);
+        }
         let short = SHORT_NAMES.iter().find(|(name, _)| *name == region).map(|(_, place)| *place);
         let known =
             COORDINATES.values().find(|place| Some(place.name.as_str()) == short || dashed(&place.name) == region);
+        let known = known.or_else(|| COORDINATES.get(region));
         match known {
             Some(place) if MEASURED.knows(&place.name) => Ok(Place {
                 region: region.to_owned(),
@@ -37,9 +43,28 @@ impl Place {
             _ => {
                 let names = region_names();
                 let suggestion = suggestion(region, names.iter().map(String::as_str));
-                Err(Error::UnknownRegion { name: region.to_owned(), suggestion, names: names.join(", ") })
+                Err(Error::UnknownRegion { name: region.to_owned(), suggestion, names: listed_names() })
             }
         }
+    }
+
+    /// A region of AWS or Google Cloud borrows the round trips of the nearest measured place, if one is close.
+    fn of_cloud_region(region: &str) -> Option<Place> {
+        let &(location, latitude, longitude, _) =
+            clouds::LOCATIONS.iter().find(|(.., names)| names.contains(&region))?;
+        let here = Region::at(region, latitude, longitude);
+        let measured = COORDINATES.values().filter(|place| MEASURED.knows(&place.name));
+        let distances = measured
+            .filter_map(|place| Some((here.distance_km(&Region::at("", place.latitude, place.longitude))?, place)));
+        let nearest =
+            distances.filter(|(km, _)| *km < BORROWS_WITHIN_KM).min_by(|one, other| one.0.total_cmp(&other.0));
+        let measured_at = nearest.map_or(location, |(_, place)| &place.name).to_owned();
+        Some(Place { region: region.to_owned(), measured_at, latitude, longitude })
+    }
+
+    /// The measured round trip to another place, or else an estimate from the distance, ms.
+    pub fn expected_rtt_ms(&self, other: &Place) -> f64 {
+        self.rtt_ms(other).unwrap_or_else(|_| crate::distances::estimate_ms(self.floor_ms(other)))
     }
 
     /// The measured round trip to another place, ms; the average of both directions.
@@ -59,12 +84,26 @@ impl Place {
     }
 }
 
-/// All names that [`Place::of_region`] accepts, the short ones first.
+/// The names of regions, the short ones first.
 pub fn region_names() -> Vec<String> {
     let table =
         COORDINATES.values().map(|place| &place.name).filter(|name| MEASURED.knows(name)).map(|name| dashed(name));
-    SHORT_NAMES.iter().map(|(name, _)| (*name).to_owned()).chain(table).collect()
+    SHORT_NAMES
+        .iter()
+        .map(|(name, _)| (*name).to_owned())
+        .chain(table)
+        .chain(clouds::names().map(str::to_owned))
+        .collect()
 }
+
+/// The known names, for a message.
+pub(crate) fn listed_names() -> String {
+    let short: Vec<&str> = SHORT_NAMES.iter().map(|(name, _)| *name).collect();
+    format!("{}, or a region of AWS (eu-west-1), Google Cloud (europe-west4) or Azure (westeurope)", short.join(", "))
+}
+
+/// This distance changes a round trip by about 5 ms.
+const BORROWS_WITHIN_KM: f64 = 300.0;
 
 fn dashed(name: &str) -> String {
     name.to_ascii_lowercase().replace(' ', "-")
@@ -124,12 +163,10 @@ static COORDINATES: LazyLock<BTreeMap<String, Coordinates>> = LazyLock::new(|| {
 /// Short names, by continent; the names in the table work as well.
 const SHORT_NAMES: &[(&str, &str)] = &[
     ("us-east", "East US"),
-    ("us-east-2", "East US 2"),
     ("us-central", "Central US"),
     ("us-north", "North Central US"),
     ("us-south", "South Central US"),
     ("us-west", "West US"),
-    ("us-west-2", "West US 2"),
     ("us-west-3", "West US 3"),
     ("ca-central", "Canada Central"),
     ("mx-central", "Mexico Central"),
@@ -180,6 +217,23 @@ mod tests {
         assert_eq!(place("west-us-2").measured_at, "West US 2");
         let error = Place::of_region("us-aest").expect_err("a slip").to_string();
         assert!(error.starts_with("no region 'us-aest'; did you mean 'us-east'?\nregions: us-east, "), "{error}");
+    }
+
+    #[test]
+    fn cloud_regions_have_their_own_location_and_the_round_trips_of_a_place_nearby() {
+        for (region, measured_at) in
+            [("eu-west-1", "North Europe"), ("asia-northeast1", "Japan East"), ("westeurope", "West Europe")]
+        {
+            assert_eq!(place(region).measured_at, measured_at);
+        }
+        let (virginia, calgary) = (place("us-east-1"), place("ca-west-1"));
+        assert!((60.0..90.0).contains(&virginia.rtt_ms(&place("eu-west-1")).expect("measured")));
+        // No measured place is near Calgary, which is 3,100 km away.
+        assert!(virginia.rtt_ms(&calgary).is_err() && (45.0..55.0).contains(&virginia.expected_rtt_ms(&calgary)));
+        let names = region_names();
+        for name in super::clouds::names() {
+            assert_eq!(names.iter().filter(|other| *other == name).count(), 1, "{name} has one meaning");
+        }
     }
 
     #[test]

@@ -54,6 +54,8 @@ pub struct Table {
     pub writes_percent: f64,
     /// A key with its value, on average.
     pub value_bytes: f64,
+    /// The number of records; `None`: unknown.
+    pub records: Option<f64>,
     /// Where one record is written from.
     pub written_from: WrittenFrom,
     /// Whether nothing may be decided twice: money, stock, unique names.
@@ -109,6 +111,10 @@ pub struct Figures {
     pub compression_percent: f64,
     /// Requests that one machine answers.
     pub machine_requests_per_s: f64,
+    /// Writes of other nodes that one machine applies, if it does nothing else.
+    pub machine_replicated_writes_per_s: f64,
+    /// The share of the records that should fit in a node's cache.
+    pub cached_percent: f64,
     /// Requests of one user who is active.
     pub requests_per_user_per_s: f64,
     /// The share of requests that come from another region than the record's own.
@@ -134,6 +140,9 @@ impl Default for Figures {
             compression_percent: 50.0,
             // A third of the durable writes that two cores took, see docs/reference/benchmarks.md.
             machine_requests_per_s: 10_000.0,
+            // On the same page, applying a replicated write takes a third of the processor time of executing it.
+            machine_replicated_writes_per_s: 30_000.0,
+            cached_percent: 20.0,
             requests_per_user_per_s: 0.1,
             away_percent: 10.0,
             cache_misses_percent: 10.0,

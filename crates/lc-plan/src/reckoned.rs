@@ -12,6 +12,12 @@ pub(crate) fn figures(plan: &Plan) -> Vec<Figure> {
         number("growth_percent", given.growth_percent, usual.growth_percent),
         compression(plan, usual.compression_percent),
         number("machine_requests_per_s", given.machine_requests_per_s, usual.machine_requests_per_s),
+        number(
+            "machine_replicated_writes_per_s",
+            given.machine_replicated_writes_per_s,
+            usual.machine_replicated_writes_per_s,
+        ),
+        number("cached_percent", given.cached_percent, usual.cached_percent),
         number("requests_per_user_per_s", given.requests_per_user_per_s, usual.requests_per_user_per_s),
         number("away_percent", given.away_percent, usual.away_percent),
         number("cache_misses_percent", given.cache_misses_percent, usual.cache_misses_percent),

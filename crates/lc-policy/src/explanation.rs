@@ -355,6 +355,12 @@ fn warnings(
     if matches!(target.unwrap_or(&policy.placement), Placement::Regions(_)) {
         warnings.push("the placement lists its regions, so a new region does not get the table".to_owned());
     }
+    if policy.merge == crate::Merge::Lww && policy.writers == Writers::Any && counts.regions > 1 {
+        warnings.push(
+            "with merge=lww, concurrent increments overwrite each other; use merge=typed for counters and stock"
+                .to_owned(),
+        );
+    }
     warnings.extend(too_few_zones(policy, topology));
     warnings.extend(placeless(policy, topology));
     warnings.extend(topology.impossible().into_iter().map(|each| {

@@ -47,6 +47,7 @@ pub use failover::Failover;
 pub use hash_tags::tagged_table_of;
 pub use home::Home;
 pub use homes::{DiscardedRange, Homes, Round};
+pub use lc_crdt::Merge;
 pub use placement::Placement;
 pub use policy::Policy;
 pub use preset::{Offer, Preset};

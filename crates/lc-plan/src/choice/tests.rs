@@ -20,7 +20,7 @@ fn chosen(regions: &str, table: &str) -> String {
 fn each_need_has_its_pattern() {
     for (table, expected) in [
         ("", "crdt"),
-        ("conflicts_percent = 0.05", "full-geode"),
+        ("conflicts_percent = 0.05", "crdt"),
         ("conflicts_percent = 8", "crdt"),
         ("written_from = \"Own Region\"", "home-region"),
         ("written_from = \"own-region\"\nback_within_s = 60", "home-region"),
@@ -32,7 +32,7 @@ fn each_need_has_its_pattern() {
             "active-passive writers=home(us-east) ack=majority placement=[eu-west, us-east]",
         ),
         ("exact = true\nhome = \"eu-west\"\nread_latest = true", "external writers=home(eu-west)"),
-        ("read_latest = true", "leaderless"),
+        ("read_latest = true", "leaderless merge=typed"),
         ("read_latest = true\nwrites_percent = 1", "global writers=home(us-east)"),
         ("stays_in = \"EU\"", "partitioned writers=home(eu-west) placement=[eu-west]"),
         ("stays_in = [\"eu\", \"us\"]", "crdt placement=[eu-west, us-east]"),
@@ -51,7 +51,7 @@ fn ack_follows_from_what_may_be_lost() {
         // The preset asks for a majority, which a budget of 20 ms does not pay, and a second may be lost.
         ("may_lose_s = 1\nwrite_ms = 20\nwritten_from = \"own-region\"", "home-region ack=local"),
         ("may_lose_s = 0\nwritten_from = \"one-region\"", "active-passive writers=home(us-east) ack=regions(2)"),
-        ("may_lose_s = 0\nread_latest = true", "leaderless"),
+        ("may_lose_s = 0\nread_latest = true", "leaderless merge=typed"),
     ] {
         assert_eq!(chosen(REGIONS, table), expected, "{table}");
     }

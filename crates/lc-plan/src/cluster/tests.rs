@@ -59,8 +59,7 @@ fn its_plan_can_be_read_and_measurements_replace_the_reference_figures() {
     assert_eq!(row("round trip us-east - eu-west").1, "90 ms");
     assert_eq!(row("lag us-east - eu-west").1, "at most 130 ms");
     assert_eq!(row("cross-region bytes per write"), ("540".to_owned(), "300".to_owned()));
-    // Only three regions can replace a lost home, so the recommendation says manual.
-    assert_eq!(row("dials of orders"), ("failover=manual".to_owned(), "failover=auto".to_owned()));
+    assert_eq!(row("dials of orders").1, "the same");
 }
 
 #[test]

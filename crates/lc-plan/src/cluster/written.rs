@@ -31,11 +31,22 @@ impl Cluster {
                 let _ = writeln!(text, "jurisdictions = {:?}", region.jurisdictions);
             }
         }
-        for (name, policy) in self.tables.iter().filter(|(name, _)| self.tables.len() == 1 || name != DEFAULT_TABLE) {
-            let _ = write!(text, "\n[tables.{name}]\n{}", wishes(policy, self.regions.len()));
+        let is_used =
+            |name: &str| name != DEFAULT_TABLE || self.sizes.get(name).is_some_and(|(records, _)| *records > 0);
+        for (name, policy) in self.tables.iter().filter(|(name, _)| self.tables.len() == 1 || is_used(name)) {
+            let _ = write!(text, "\n[tables.{}]\n{}", toml_key(name), wishes(policy, self.regions.len()));
+            if let Some(&(records, bytes)) = self.sizes.get(name) {
+                let _ = writeln!(text, "records = {records}");
+                text.extend(bytes.checked_div(records).map(|each| format!("value_bytes = {}\n", each.max(1))));
+            }
         }
         Ok(text)
     }
+}
+
+/// A dot in a bare key would start a nested section.
+fn toml_key(name: &str) -> String {
+    if name.contains('.') { format!("{name:?}") } else { name.to_owned() }
 }
 
 /// Coordinates, unless the region's name says them.
@@ -58,7 +69,8 @@ fn wishes(policy: &Policy, regions: usize) -> String {
     let mut text = String::new();
     let home = match &policy.writers {
         Writers::Home(Home::Region(home)) => format!("written_from = \"one-region\"\nhome = \"{home}\"\n"),
-        Writers::Home(_) => "written_from = \"own-region\"\n".to_owned(),
+        Writers::Home(Home::Segment(_)) => "written_from = \"own-region\"\n".to_owned(),
+        Writers::Home(_) => "written_from = \"one-region\"\n".to_owned(),
         Writers::Any => String::new(),
     };
     text += &home;
@@ -69,10 +81,12 @@ fn wishes(policy: &Policy, regions: usize) -> String {
         // Writing to a String cannot fail.
         let _ = writeln!(text, "stays_in = {names:?}");
     }
-    if matches!(policy.read, Read::Strong | Read::Quorum(2..)) {
+    let holders = if let Placement::Regions(names) = &policy.placement { names.len() } else { regions };
+    let overlaps =
+        matches!(policy.read, Read::Quorum(2..)) && policy.ack.needed(holders) + policy.read.answers() > holders;
+    if policy.read == Read::Strong || overlaps {
         text += "read_latest = true\n";
     }
-    let holders = if let Placement::Regions(names) = &policy.placement { names.len() } else { regions };
     // Records that lie in several regions are to outlive one of them.
     match (holders, policy.ack.needed(holders)) {
         (0 | 1, _) => {}

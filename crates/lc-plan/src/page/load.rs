@@ -7,8 +7,10 @@ use crate::figures::{bytes, count, dollars, ms, span};
 /// The need of each region while another one is lost.
 pub(super) fn capacity(forecast: &Forecast) -> Section {
     let title = "Capacity with any one region down";
-    let mut section =
-        Section::new(title, ["region", "required requests/s", "has", "missing", "machines", "arithmetic"]);
+    let mut section = Section::new(
+        title,
+        ["region", "required requests/s", "has", "missing", "writes/s on each node", "machines", "arithmetic"],
+    );
     for each in &forecast.capacities {
         let known = |number: Option<f64>| number.map_or("-".to_owned(), count);
         section.row([
@@ -16,12 +18,46 @@ pub(super) fn capacity(forecast: &Forecast) -> Section {
             count(each.needed_per_s),
             known(each.capacity_per_s),
             known(each.missing_per_s.filter(|missing| *missing > 0.0)),
-            count(each.machines),
+            count(each.applied_writes_per_s),
+            match each.machine_size > 1.0 {
+                true => format!("{} of size {}", count(each.machines), count(each.machine_size)),
+                false => count(each.machines),
+            },
             each.arithmetic.clone(),
         ]);
     }
+    if forecast.capacities.iter().any(|each| each.machine_size > 1.0) {
+        section.notes.push(LARGE_MACHINES.to_owned());
+    }
+    if forecast.capacities.iter().map(|each| each.machines).sum::<f64>() > NODES_MAX {
+        section
+            .notes
+            .push(format!("a cluster has at most {NODES_MAX} nodes: use faster machines, or several clusters"));
+    }
     section
 }
+
+/// Each node's disk and memory.
+pub(super) fn storage(forecast: &Forecast) -> Section {
+    let mut section = Section::new("Disk and memory of each node", ["region", "records", "data", "disk", "memory"]);
+    for each in &forecast.capacities {
+        let [records, data, disk, memory] = match each.storage {
+            Some(it) => [count(it.records), bytes(it.data_bytes), bytes(it.disk_bytes), bytes(it.memory_bytes)],
+            None => ["unknown"; 4].map(str::to_owned),
+        };
+        section.row([each.region.clone(), records, data, disk, memory]);
+    }
+    let note = match forecast.capacities.iter().all(|each| each.storage.is_some()) {
+        true => "disk = 3 x data + 4.8 GB of journal and reserve; memory holds cached_percent of the records",
+        false => "set `records` for every table, such as records = 1_000_000",
+    };
+    section.notes.push(note.to_owned());
+    section
+}
+
+const LARGE_MACHINES: &str = "every node applies every write, so more nodes do not help here. Size N is a machine N times \
+    as fast as the reference; measure yours, because a node applies writes on one core. A placement also reduces the writes";
+const NODES_MAX: f64 = 63.0;
 
 /// The phases of each table's way back, and its loss.
 pub(super) fn failover(forecast: &Forecast) -> Section {
@@ -57,6 +93,11 @@ pub(super) fn patterns(forecast: &Forecast) -> Section {
             pattern.lost_with_region.to_owned(),
             pattern.arithmetic.to_owned(),
         ]);
+    }
+    if !forecast.prices_include_machines {
+        section.notes.push(
+            "the prices cover WAN traffic only; to include machines, set machine_per_month in [prices]".to_owned(),
+        );
     }
     if let Some(outage) = &forecast.outage {
         let verdict = if outage.pays {

@@ -61,7 +61,13 @@ fn location(section: &Section) -> Result<(Option<Place>, f64, f64), Error> {
     let latitude = section.number("latitude", Range::Between(-90.0, 90.0))?;
     let longitude = section.number("longitude", Range::Between(-180.0, 180.0))?;
     match (latitude, longitude) {
-        (Some(latitude), Some(longitude)) => Ok((None, latitude.value, longitude.value)),
+        (Some(latitude), Some(longitude)) => {
+            // The known place's own coordinates, as the console writes them, keep its measured round trips.
+            let is_there = |place: &Place| {
+                (place.latitude - latitude.value).abs() < 0.1 && (place.longitude - longitude.value).abs() < 0.1
+            };
+            Ok((Place::of_region(&section.name).ok().filter(is_there), latitude.value, longitude.value))
+        }
         (Some(half), None) => Err(Error::at(half.line, "latitude requires longitude")),
         (None, Some(half)) => Err(Error::at(half.line, "longitude requires latitude")),
         (None, None) => {
@@ -78,7 +84,7 @@ fn unknown(section: &Section) -> Error {
     let what = format!(
         "the location of region '{}' is unknown{near}\nadd latitude and longitude, or use one of: {}",
         section.name,
-        names.join(", ")
+        crate::places::listed_names()
     );
     Error::at(section.line, what)
 }

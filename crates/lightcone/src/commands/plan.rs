@@ -5,6 +5,7 @@ pub(crate) mod options;
 use std::path::Path;
 use std::time::Duration;
 
+use lc_api::table_sizes::TableSizes;
 use lc_env::{Clock, RealClock};
 use lc_plan::{Answers, Cluster, Plan, Section};
 
@@ -43,6 +44,9 @@ async fn measured(options: &PlanOptions) -> Result<Cluster, Error> {
     let door = NodeDoor::open(&options.door)?;
     let regions = door.ask("GET", "/v1/regions", None, &[]).await?.text;
     let tables = door.ask("GET", "/v1/tables", None, &[]).await?.text;
+    // This starts a count, which may end during the sample. Earlier releases do not have the route.
+    let sizes = async || door.ask("GET", "/v1/table-sizes", None, &[]).await?.parse::<TableSizes>();
+    let first_sizes = sizes().await.unwrap_or_default();
     let clock = RealClock::default();
     let (began, before) = (clock.monotonic(), door.ask("GET", "/status", None, &[]).await?.text);
     tokio::time::sleep(Duration::from_secs(options.sample_s)).await;
@@ -55,7 +59,10 @@ async fn measured(options: &PlanOptions) -> Result<Cluster, Error> {
         tables: &tables,
     };
     // The node is at fault here, not the command line.
-    Cluster::of(answers).map_err(|error| Error::Asked(error.to_string()))
+    let cluster = Cluster::of(answers).map_err(|error| Error::Asked(error.to_string()))?;
+    let sizes = if first_sizes.counting { sizes().await? } else { first_sizes };
+    let sizes = sizes.tables.into_iter().map(|size| (size.table, (size.records, size.bytes))).collect();
+    Ok(Cluster { sizes, ..cluster })
 }
 
 /// A plan that cannot be read is bad input, whatever the cause.

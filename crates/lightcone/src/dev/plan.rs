@@ -124,7 +124,7 @@ impl Plan {
         for (b, to) in self.members.iter().enumerate() {
             let far = |(_, from): &(usize, &Member)| from.place.region != to.place.region;
             for (a, from) in self.members[..b].iter().enumerate().filter(far) {
-                rtt_ms.insert((a, b), from.place.rtt_ms(&to.place)? * options.rtt_scale);
+                rtt_ms.insert((a, b), from.place.expected_rtt_ms(&to.place) * options.rtt_scale);
             }
         }
         Ok(Faults::new(self.members.len(), weather(options)?, rtt_ms))

@@ -36,6 +36,15 @@ impl Node {
         }
     }
 
+    /// The latency histogram of all commands since the start: upper bounds in seconds, with the commands up to each.
+    pub fn latency_buckets(&self) -> Vec<(f64, u64)> {
+        let histograms = self.latencies.shown().into_iter().map(|(_, _, buckets)| buckets.up_to);
+        let add = |sum: Vec<(f64, u64)>, more: Vec<(f64, u64)>| {
+            sum.into_iter().zip(more).map(|((bound, one), (_, other))| (bound, one + other)).collect()
+        };
+        histograms.reduce(add).unwrap_or_default()
+    }
+
     /// The traffic of every table that was written here.
     pub fn traffic(&self) -> Vec<TableTraffic> {
         let (tables, topology) = (self.tables(), self.control_plane.catalogue().topology());

@@ -52,7 +52,25 @@ pub const FIGURES: &[Figure] = &[
     Figure { name: "clients", unit: "", of: |_, now, _| Some(now.clients as f64) },
     Figure { name: "resident_bytes", unit: "B", of: |_, now, _| Some(now.resident_bytes? as f64) },
     Figure { name: "disk_free_bytes", unit: "B", of: |_, now, _| Some(now.disk_free_bytes? as f64) },
+    Figure { name: "latency_p50_seconds", unit: "s", of: |before, now, _| latency_s(before, now, 0.5) },
+    Figure { name: "latency_p99_seconds", unit: "s", of: |before, now, _| latency_s(before, now, 0.99) },
 ];
+
+/// A quantile of the latencies between two readings, interpolated within its bucket; `None` without commands.
+fn latency_s(before: &Reading, now: &Reading, quantile: f64) -> Option<f64> {
+    let earlier = |at: usize| before.latency_buckets.get(at).map_or(0, |(_, count)| *count);
+    let buckets = now.latency_buckets.iter().enumerate();
+    let buckets = buckets.map(|(at, (bound, count))| (*bound, count.saturating_sub(earlier(at)) as f64));
+    let rank = buckets.clone().next_back().map(|(_, all)| all * quantile).filter(|rank| *rank > 0.0)?;
+    let (mut lower, mut below) = (0.0, 0.0);
+    for (bound, count) in buckets.filter(|(bound, _)| bound.is_finite()) {
+        if count >= rank {
+            return Some(lower + (bound - lower) * (rank - below) / (count - below));
+        }
+        (lower, below) = (bound, count);
+    }
+    Some(lower)
+}
 
 /// The rows of the last 24 hours.
 pub struct Figures {
@@ -165,6 +183,18 @@ mod tests {
     fn reading(minute: u64, commands: u64) -> Reading {
         let peer = Peer { node: 63, region: "oslo".to_owned(), is_neighbour: false, is_up: true, lag_ms: Some(1500) };
         Reading { now_ms: minute * 60_000, commands, keys: 7, peers: vec![peer], ..Reading::default() }
+    }
+
+    #[test]
+    fn a_latency_quantile_covers_only_the_commands_between_two_readings() {
+        let reading = |counts: [u64; 3]| Reading {
+            latency_buckets: [1.0, 3.0, f64::INFINITY].into_iter().zip(counts).collect(),
+            ..Reading::default()
+        };
+        let (before, now) = (reading([1000, 1000, 1000]), reading([1000, 1080, 1100]));
+        assert_eq!([0.4, 0.99].map(|quantile| super::latency_s(&before, &now, quantile)), [Some(2.0), Some(3.0)]);
+        assert_eq!(super::latency_s(&now, &now, 0.5), None);
+        assert_eq!(super::latency_s(&Reading::default(), &before, 0.5), Some(0.5));
     }
 
     #[test]

@@ -13,6 +13,8 @@ pub struct Reading {
     pub peers: Vec<Peer>,
     /// Commands since start.
     pub commands: u64,
+    /// The latencies of commands since start: upper bounds in seconds, with the commands up to each.
+    pub latency_buckets: Vec<(f64, u64)>,
     /// Writes decided here since start.
     pub writes: u64,
     /// Writes since start that failed without their client's fault.

@@ -1,6 +1,7 @@
 //! Watches the node while it runs: alarms, the last day of each figure, and what each table has sent this month.
 
 mod answers;
+mod locations;
 mod month;
 mod reading;
 mod webhook;

@@ -14,6 +14,7 @@ pub async fn answer(operated: &Operated, request: WatchRequest) -> Result<Value,
     match request {
         WatchRequest::Overview => {
             let mut overview = operated.node.overview();
+            super::locations::add_known(&mut overview);
             overview["alarms"] = to_json(&watcher.alarms().alarms);
             Ok(overview)
         }

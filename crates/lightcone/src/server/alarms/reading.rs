@@ -23,6 +23,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         uptime_s: status.uptime_s,
         peers: peers(&status),
         commands: commands.all,
+        latency_buckets: node.latency_buckets(),
         writes: status.counters.entries_decided,
         writes_failed: commands.writes_failed,
         conflicts: status.counters.conflicts,

@@ -44,18 +44,22 @@ fn text(cost: &Cost, price: f64, bold: bool) -> String {
             budget.map_or_else(|| "-".to_owned(), |budget| format!("{:.0} %", 100.0 * sent / budget.max(1.0))),
         ]);
     }
+    let total: u64 = cost.tables.iter().map(|table| table.bytes).sum();
     let mut links = TextTable::new(["to", "node", "sent since startup"]);
     for link in &cost.links {
         links.row([printable(&link.to), link.node.to_string(), bytes(&link.bytes.into())]);
     }
     format!(
         "{} (node {}) in {}, at {price} per GB. Bytes per table are estimates before compression.\n\n\
-         {}\nOn the wire, after compression:\n\
+         {}\nTotal for this month so far: {}, which costs {}. Each node counts only its own traffic.\n\n\
+         On the wire, after compression:\n\
          {}",
         printable(&cost.region),
         cost.node,
         printable(&cost.month),
         tables.text(bold),
+        bytes(&total.into()),
+        money(total as f64),
         links.text(bold)
     )
 }
@@ -82,6 +86,8 @@ oslo (node 1) in 2026-12, at 0.05 per GB. Bytes per table are estimates before c
 table    writes  sent     per write  cost  per million writes  budget used
 orders  1000000  2.0 GB      2000 B   0.10                0.10  50 %
 users        10  1.0 kB       100 B   0.00                0.01  -
+
+Total for this month so far: 2.0 GB, which costs 0.10. Each node counts only its own traffic.
 
 On the wire, after compression:
 to    node  sent since startup

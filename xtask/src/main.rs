@@ -21,6 +21,7 @@ mod graph;
 mod house;
 mod kept;
 mod manual;
+mod package;
 mod process;
 mod runnable_docs;
 mod setup;
@@ -60,6 +61,12 @@ const COMMANDS: &[Chore] = &[
         "console",
         "rebuild the embedded web console from console/; --pictures also updates the screenshots in docs/images",
         console::run,
+    ),
+    (
+        "package",
+        "build the tarball, Debian package, container image, Helm chart and Compose file in target/packages; \
+         --binary FILE packages a built program, --only KIND,… some kinds, --out DIR elsewhere",
+        package::run,
     ),
     ("manual", "build the manual as a searchable site under target/manual", manual::run),
     ("docs", "run the marked command blocks of README.md and docs/", runnable_docs::run),

@@ -3,6 +3,7 @@
 
 pub mod cargo_deny;
 pub mod debian;
+pub mod kubernetes;
 pub mod mdbook;
 pub mod node;
 pub mod python;

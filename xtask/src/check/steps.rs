@@ -202,6 +202,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("machines", form),
     },
     Step {
+        name: "packages",
+        purpose: "build the packages, install each outside the checkout, and run a cluster from it",
+        long: Long::Only,
+        run: |_| crate::package::check(),
+    },
+    Step {
         name: "upgrade",
         purpose: "open data directories written by earlier releases, and verify their contents",
         long: Long::More("build each earlier release, upgrade it to this release under load, and roll back"),

@@ -28,28 +28,43 @@ pub fn promtool() -> Result<PathBuf, Failure> {
     if process::on_path("promtool") {
         return Ok(PathBuf::from("promtool"));
     }
-    let directory = workspace::target().join("tools/prometheus");
-    let program = directory.join("usr/bin/promtool");
-    if program.exists() {
-        return Ok(program);
+    Ok(unpacked("prometheus")?.join("usr/bin/promtool"))
+}
+
+/// The files of a Debian package, which is unpacked under the target directory instead of installed.
+pub fn unpacked(name: &str) -> Result<PathBuf, Failure> {
+    let directory = workspace::target().join("tools").join(name);
+    if directory.join("usr").exists() {
+        return Ok(directory);
     }
-    println!("setup: promtool, from Debian's package prometheus");
-    std::fs::create_dir_all(&directory).during("create a directory for promtool")?;
-    let download = || {
-        process::output(
-            process::command("apt-get").args(["--quiet=2", "download", "prometheus"]).current_dir(&directory),
-        )
-    };
+    println!("setup: unpack Debian's package {name}");
+    std::fs::create_dir_all(&directory).during(format!("create a directory for {name}"))?;
+    let download =
+        || process::output(process::command("apt-get").args(["--quiet=2", "download", name]).current_dir(&directory));
     if download().is_err() {
         process::output(process::command("apt-get").args(["--quiet=2", "update"]))?;
         download()?;
     }
-    let files = std::fs::read_dir(&directory).during("read the folder of promtool")?.flatten();
+    let files = std::fs::read_dir(&directory).during(format!("read the folder of {name}"))?.flatten();
     let package = files.map(|file| file.path()).find(|path| path.extension().is_some_and(|kind| kind == "deb"));
     let package = package.ok_or_else(|| Failure::new("apt-get download left no package".to_owned()))?;
     process::output(process::command("dpkg").arg("--extract").arg(&package).arg(&directory))?;
     let _ = std::fs::remove_file(package);
-    Ok(program)
+    Ok(directory)
+}
+
+/// `dpkg-shlibdeps`, which finds the dependencies of the Debian package.
+pub fn dpkg_dev() -> Result<(), Failure> {
+    if process::on_path("dpkg-shlibdeps") { Ok(()) } else { install(&["dpkg-dev"]) }
+}
+
+/// The programs that `tests/packages` needs from Debian. etcd is not started.
+pub fn package_test_tools() -> Result<(), Failure> {
+    if ["skopeo", "etcd", "man", "systemd-analyze", "curl"].into_iter().all(process::on_path) {
+        return Ok(());
+    }
+    let _no_services = NoServices::declared()?;
+    install(&["skopeo", "etcd-server", "man-db", "systemd", "curl"])
 }
 
 /// `valgrind` and `callgrind_control`.

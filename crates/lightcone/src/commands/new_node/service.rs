@@ -92,6 +92,18 @@ mod tests {
     }
 
     #[test]
+    fn the_debian_package_has_the_same_unit() {
+        let member = Member { node_id: 1, region: "oslo", cluster: "shop", joined: false, from: "", peers: Vec::new() };
+        let unit = text(Path::new("/var/lib/lightcone/node"), Path::new("/usr/bin/lightcone"), "lightcone", &member);
+        let packaged = include_str!("../../../../../packaging/debian/lightcone.service");
+        let may_differ =
+            |line: &&str| ["#", "Description=", "ReadWritePaths="].iter().any(|start| line.starts_with(start));
+        for line in unit.lines().filter(|line| !may_differ(line)) {
+            assert!(packaged.lines().any(|found| found == line), "packaging/debian/lightcone.service lacks {line}");
+        }
+    }
+
+    #[test]
     fn a_user_is_named_if_the_system_names_it() {
         let users = "root:x:0:0:root:/root:/bin/bash\nlightcone:x:998:997::/var/lib/lightcone:/usr/sbin/nologin\n";
         assert_eq!((user(998, users).as_str(), user(7, users).as_str(), user(0, "").as_str()), ("lightcone", "7", "0"));

@@ -1,0 +1,7 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "lightcone.labels" . | nindent 4 }}
+data:
+  extra.toml: {{ .Values.extraConfig | quote }}

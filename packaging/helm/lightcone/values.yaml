@@ -1,0 +1,50 @@
+# One release is one node. The values from `region` to `ports` apply when the volume is empty.
+
+# The node's region, such as eu-west-1. Required.
+region: ""
+# The DNS name at which nodes in other regions reach the service RELEASE-peers. Required.
+host: ""
+# The first node's HTTP API, such as https://db1.example.org:8379. If empty, this node creates the cluster.
+join: ""
+# The name of a new cluster. Default: a generated name.
+cluster: ""
+zone: ""
+jurisdictions: []
+ports:
+  resp: 6379
+  link: 7379
+  http: 8379
+
+# The secret with the first node's authority.pem, tokens and resp.password. A node needs it to join.
+secretName: lightcone-cluster
+
+# Further sections of node.toml, such as [storage] or [alarms].
+extraConfig: ""
+
+image:
+  repository: lightcone
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+storage:
+  size: 20Gi
+  # Default: the cluster's default class.
+  className: ""
+
+# The node sizes its caches by the memory limit.
+resources:
+  requests: { cpu: "1", memory: 2Gi }
+  limits: { memory: 2Gi }
+
+# The service for other nodes: links over UDP, and joins over HTTPS. Make it internal with your cloud's annotation.
+peerService:
+  type: LoadBalancer
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}

@@ -1,0 +1,129 @@
+"""The Helm chart, installed by the manual's commands on a real API server. `containers.py` stands in for the kubelet."""
+
+import base64
+import json
+import os
+import shutil
+import ssl
+import subprocess
+import urllib.request
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from containers import Container, Mount, Runtime, tls_client
+from harness import wait_until
+from manual import blocks
+
+Shell = Callable[[str], subprocess.CompletedProcess[str]]
+
+
+@pytest.fixture
+def shell(kubernetes_tools: Path, packages: Path, tmp_path: Path) -> Iterator[Shell]:
+    """Runs commands in a directory with the chart, against a new API server."""
+    shutil.copy(next(packages.glob("*.tgz")), tmp_path)
+    environment = {"PATH": f"{kubernetes_tools}:{os.environ['PATH']}", "HOME": str(tmp_path)}
+
+    def run(command: str) -> subprocess.CompletedProcess[str]:
+        options = {"cwd": tmp_path, "env": environment, "capture_output": True, "text": True, "timeout": 120}
+        return subprocess.run(["bash", "-ec", command], check=False, **options)
+
+    must(
+        run,
+        """openssl genrsa -out accounts.key 2048
+        echo test,admin,1,system:masters > tokens.csv
+        kubectl config set-cluster test --server https://127.0.0.1:6443 --certificate-authority tls/apiserver.crt
+        kubectl config set-credentials admin --token test
+        kubectl config set-context test --cluster test --user admin
+        kubectl config use-context test""",
+    )
+    commands = [
+        ("etcd --data-dir etcd --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 "
+        "--listen-peer-urls http://127.0.0.1:2380"),
+        ("kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 127.0.0.1 "
+        "--endpoint-reconciler-type none --cert-dir tls --token-auth-file tokens.csv --service-account-issuer test "
+        "--service-account-key-file accounts.key --service-account-signing-key-file accounts.key "
+        "--service-cluster-ip-range 10.0.0.0/24"),
+    ]
+    with (tmp_path / "kubernetes.log").open("w") as log:
+        servers = [subprocess.Popen(it.split(), cwd=tmp_path, env=environment, stdout=log, stderr=log) for it in commands]
+    try:
+        label = "kubectl label --overwrite namespace default pod-security.kubernetes.io/warn=restricted"
+        wait_until(lambda: run(f"sleep 1; kubectl get --raw /readyz; {label}").returncode == 0, "the API server", 120)
+        yield run
+    finally:
+        for server in servers:
+            server.kill()
+            server.wait()
+
+
+def must(shell: Shell, command: str) -> str:
+    done = shell(command)
+    assert done.returncode == 0 and "PodSecurity" not in done.stderr, f"{command}\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def start_pod(shell: Shell, runtime: Runtime, release: str) -> Container:
+    """Runs a StatefulSet's pod with its variables and volumes, and waits for its readiness probe."""
+
+    def get(kind: str, name: str) -> Any:
+        return json.loads(must(shell, f"kubectl get --ignore-not-found -o json {kind} {name}") or "{}")
+
+    pod = get("statefulset", release)["spec"]["template"]["spec"]
+    (spec,), security = pod["containers"], pod["securityContext"]
+    assert f"{security['runAsUser']}:{security['runAsGroup']}" == runtime.config["User"]
+    mounts = []
+    for mount in spec["volumeMounts"]:
+        directory = runtime.directory / f"{release}-{mount['name']}"
+        directory.mkdir(exist_ok=True)
+        volume = next((it for it in pod["volumes"] if it["name"] == mount["name"]), {})
+        if "secret" in volume:
+            for name, data in get("secret", volume["secret"]["secretName"]).get("data", {}).items():
+                (directory / name).write_bytes(base64.b64decode(data))
+                (directory / name).chmod(volume["secret"]["defaultMode"])
+        if "configMap" in volume:
+            for name, text in get("configmap", volume["configMap"]["name"])["data"].items():
+                (directory / name).write_text(text)
+        # This is what fsGroup does to a volume.
+        must(shell, f"chgrp -R {security['fsGroup']} {directory}; chmod -R g+rwX {directory}")
+        mounts.append(Mount(directory, mount["mountPath"], mount.get("readOnly", False)))
+    container = runtime.run(release, {it["name"]: it.get("value", "") for it in spec["env"]}, mounts)
+    probe = spec["readinessProbe"]["httpGet"]
+    port = next(it["containerPort"] for it in spec["ports"] if it["name"] == probe["port"])
+
+    def is_ready() -> bool:
+        assert container.process.poll() is None, container.log()
+        # Like the kubelet, the probe does not verify the certificate.
+        with urllib.request.urlopen(f"https://127.0.0.1:{port}{probe['path']}", context=ssl._create_unverified_context()):
+            return True
+
+    wait_until(is_ready, f"{release} is ready", timeout_s=60)
+    return container
+
+
+def test_two_releases_form_a_cluster(shell: Shell, runtime: Runtime, tmp_path: Path) -> None:
+    install_first, create_secret, install_second = (block.rstrip() for block in blocks("containers.md", "helm"))
+    for wrong, named in [("region=US_East", "region"), ("regoin=us-east", "regoin"), ("join=db1:8379", "join")]:
+        refused = shell(f"{install_first} --set {wrong}")
+        assert refused.returncode != 0 and named in refused.stderr
+    must(shell, "helm lint --strict lightcone-*.tgz --set region=us-east --set host=db1.example.org")
+    runtime.resolve(["db1.example.org", "db2.example.org", "us-east", "eu-west"])
+    must(shell, install_first)
+    first = start_pod(shell, runtime, "us-east")
+    for name in ("authority.pem", "http.token", "metrics.token", "resp.password"):
+        (tmp_path / name).write_text(first.exec("cat", f"/var/lib/lightcone/node/{name}").stdout)
+    must(shell, create_secret)
+    # The pods share one network here, so the second needs other ports.
+    ports = "--set ports.resp=6479 --set ports.link=7479 --set ports.http=8479"
+    must(shell, f"{install_second} {ports} --set zone=b --set extraConfig=$'[limits]\\nvalue_bytes_max = 1024'")
+    second = start_pod(shell, runtime, "eu-west")
+    assert second.exec("lightcone", "region", "list").stdout.count("active") == 2
+    assert tls_client(6379, tmp_path).set("greeting", "hello")
+    wait_until(lambda: tls_client(6479, tmp_path).get("greeting") == "hello", "the write is replicated")
+    with pytest.raises(Exception, match="1024"):
+        tls_client(6479, tmp_path).set("large", "x" * 2000)
+
+    assert first.stop() == 0
+    start_pod(shell, runtime, "us-east")
+    assert tls_client(6379, tmp_path).get("greeting") == "hello"

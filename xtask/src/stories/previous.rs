@@ -18,6 +18,8 @@ pub(super) fn tell(arguments: &[String], story: &mut Command) -> Result<(), Fail
         let program = previous.prebuilt().map_or_else(|| previous.built(), Ok)?;
         story.arg("--previous").arg(program).args(["--called", &previous.name]);
     }
+    // The releases have shared their compiled dependencies.
+    let _ = std::fs::remove_dir_all(workspace::target().join("upgrade/target"));
     Ok(())
 }
 
@@ -77,19 +79,23 @@ impl Previous {
             std::fs::create_dir_all(&folder).during(format!("make {}", workspace::shown(&folder)))?;
             // Moved at last: a copy that was interrupted would be taken for the program.
             std::fs::rename(built?, &program).during(format!("move its program to {}", workspace::shown(&program)))?;
-            let _ = std::fs::remove_dir_all(target);
             Ok(())
         })?;
         Ok(program)
     }
 }
 
-/// Its own lock file decides which versions it is built with.
+/// Builds with the release's own lock file, and without optimisation: that takes a tenth of the time, and the tests
+/// measure no speed. Assertions stay off, as in a release build.
 fn build(source: &Path, target: &Path) -> Result<PathBuf, Failure> {
     let mut cargo = process::cargo();
-    cargo.current_dir(source).env("CARGO_TARGET_DIR", target);
-    process::run(cargo.args(["build", "--release", "--locked", "--package", "lightcone", "--bin", "lightcone"]))?;
-    Ok(target.join("release/lightcone"))
+    cargo.current_dir(source).env("CARGO_TARGET_DIR", target).env("CARGO_INCREMENTAL", "0");
+    cargo.args(["build", "--locked", "--package", "lightcone", "--bin", "lightcone"]);
+    for setting in ["debug=false", "debug-assertions=false", "overflow-checks=false", r#"package."*".opt-level=0"#] {
+        cargo.arg("--config").arg(format!("profile.dev.{setting}"));
+    }
+    process::run(&mut cargo)?;
+    Ok(target.join("debug/lightcone"))
 }
 
 /// Removes a work tree, whether git knows it or not.

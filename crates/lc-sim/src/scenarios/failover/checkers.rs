@@ -176,7 +176,10 @@ impl FailoverScenario {
             .iter()
             .map(|place| place.machine.member.as_ref().map(|member| member.snapshot().digest))
             .collect();
-        if digests.iter().any(|digest| *digest != digests[0]) {
+        let holders = self.holders_of(FAR);
+        let are_alike = |one: &usize, other: &usize| holders.contains(one) == holders.contains(other);
+        let differs = |one: usize| (0..one).any(|other| are_alike(&one, &other) && digests[one] != digests[other]);
+        if (0..digests.len()).any(differs) {
             self.sim.violation("digests", format!("{digests:x?}"));
         }
     }

@@ -13,6 +13,9 @@ impl Faults for FailoverScenario {
         if self.blocks && self.sim.rng.chance(if self.transactions.is_some() { 20.0 } else { 60.0 }) {
             self.block(if self.sim.rng.chance(50.0) { self.a_home() } else { self.any() });
         }
+        if self.transactions.is_some() && self.sim.rng.chance(15.0) {
+            self.spoil_clock(self.a_home());
+        }
         // Most further faults would only keep a failback from completing.
         if self.failback.is_some() && self.sim.rng.chance(85.0) {
             return;
@@ -63,6 +66,21 @@ impl FailoverScenario {
     /// The primary of a table by the latest version of the catalogue.
     pub(super) fn primary_of(&self, table: &str) -> Option<usize> {
         primary_in(self.control.last(), table)
+    }
+
+    /// The nodes that store a table.
+    pub(super) fn holders_of(&self, table: &str) -> Vec<usize> {
+        let table = self.control.last().named(table).expect("a table of this scenario");
+        (0..self.places.len()).filter(|index| table.is_held_in(&self.sim.layout.region_name_of(*index))).collect()
+    }
+
+    /// A node's wall clock jumps by up to 8 s, in either direction, and jumps back later.
+    fn spoil_clock(&mut self, index: usize) {
+        if self.places.iter().all(|place| place.jump_ms == 0) {
+            self.places[index].jump_ms = self.sim.rng.below(16_000) as i64 - 8000;
+            self.sim.note(format_args!("the clock of {index} jumps by {} ms", self.places[index].jump_ms));
+            self.sim.after(self.sim.rng.between(ms(100), ms(7000)), Event::ClockRight { region: index });
+        }
     }
 
     /// A random node outside the region of this one.

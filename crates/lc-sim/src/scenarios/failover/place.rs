@@ -43,6 +43,8 @@ pub(super) struct Place {
     pub block: Option<super::blocking::Block>,
     /// The times during which a seeded bug stops the monotonic clock.
     pub clock_stops: Vec<Range<Duration>>,
+    /// How far a fault has set the wall clock off.
+    pub jump_ms: i64,
     disk: SimDisk,
     store: MemoryStore,
     skew_ms: i64,
@@ -68,6 +70,7 @@ impl Place {
             is_closed: false,
             block: None,
             clock_stops: Vec::new(),
+            jump_ms: 0,
             disk: SimDisk::new(rng.u64()),
             store: MemoryStore::default(),
             skew_ms: rng.below(400) as i64 - 200,
@@ -149,7 +152,7 @@ impl Place {
     }
 
     pub(super) fn wall_ms(&self, now: Duration) -> u64 {
-        (EPOCH_MS + now.as_millis() as u64).saturating_add_signed(self.skew_ms)
+        (EPOCH_MS + now.as_millis() as u64).saturating_add_signed(self.skew_ms + self.jump_ms)
     }
 }
 

@@ -20,6 +20,9 @@ impl FailoverScenario {
         let first = self.writes.len();
         for &region in nodes {
             for table in [NEAR, FAR] {
+                if !self.holders_of(table).contains(&region) {
+                    continue;
+                }
                 let write = self.new_write(table, Some(region));
                 self.sim.after(self.sim.rng.between(ms(1), ms(100)), Event::Repeat { region, write });
             }

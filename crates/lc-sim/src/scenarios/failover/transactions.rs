@@ -148,6 +148,7 @@ impl FailoverScenario {
 
 impl Transactions {
     /// The dials of the two tables. `near` usually has several primaries, and `far` has one. Some are `global`.
+    /// In five regions, `far` may be placed in three.
     pub(super) fn dials(&self, rng: &Rng, table: &str, regions: usize) -> Dials {
         let home = match table {
             NEAR if rng.chance(70.0) => "segment(2)".to_owned(),
@@ -159,7 +160,11 @@ impl Transactions {
         let ack = if rng.chance(if table == FAR { 50.0 } else { 15.0 }) { "leases" } else { "majority" };
         let fixed =
             [("failback", failback), ("read", read), ("ack", ack)].map(|(dial, value)| (dial, value.to_owned()));
-        [("writers", format!("consensus({home})"))].into_iter().chain(fixed).collect()
+        let placement = (table == FAR && regions > 3 && rng.chance(50.0)).then(|| {
+            let first = (0..regions).position(|region| region_name(region) == home).unwrap_or(0);
+            ("placement", [0, 1, 2].map(|next| region_name((first + next) % regions)).join(","))
+        });
+        [("writers", format!("consensus({home})"))].into_iter().chain(fixed).chain(placement).collect()
     }
 }
 
@@ -180,9 +185,8 @@ fn eval(script: &str, keys: &[&str], arguments: &str) -> Words {
 fn outcome(call: &Call<About>) -> Outcome {
     let is_exec = call.steps.last().is_some_and(|words| words[0] == b"EXEC");
     match call.refused.clone().map(Reply::Error).or(call.replies.last().cloned()) {
-        Some(Reply::Error(error)) if was_not_applied(&error) || matches!(error, Error::ExecAbort) => {
-            Outcome::NotApplied
-        }
+        Some(Reply::Error(Error::ExecAbort | Error::Elsewhere { .. })) => Outcome::NotApplied,
+        Some(Reply::Error(error)) if was_not_applied(&error) => Outcome::NotApplied,
         Some(Reply::Nil | Reply::NilArray) if is_exec => Outcome::NotApplied,
         Some(Reply::Error(_)) | None => Outcome::Unknown,
         Some(reply) => Outcome::Done(reply),

@@ -13,6 +13,7 @@ use crate::clients::{Words, words};
 use crate::cluster::call::Call;
 use crate::rng::Rng;
 use crate::scenarios::failover::FailoverScenario;
+use crate::scenarios::failover::control::FAR;
 use crate::scenarios::failover::workload::{About, number_of};
 
 #[derive(Default)]
@@ -98,7 +99,9 @@ impl FailoverScenario {
         for key in keys {
             let element = Some(self.transactions().appends.next_element());
             let steps = vec![Step { key: key.clone(), element: None }, Step { key, element }];
-            self.send_history_transaction(self.any(), Transaction::new(steps, Form::Multi));
+            let holders = self.holders_of(FAR);
+            let index = holders[self.sim.rng.below(holders.len() as u64) as usize];
+            self.send_history_transaction(index, Transaction::new(steps, Form::Multi));
         }
         self.await_answers();
         let blocked = self.transactions().appends.sent[first..].iter().filter(|sent| !sent.is_done);

@@ -9,6 +9,7 @@ use super::{GROUPS, Outcome, Purpose, TransactionBug, eval, key_in, multi, outco
 use crate::clients::words;
 use crate::cluster::call::Call;
 use crate::scenarios::failover::FailoverScenario;
+use crate::scenarios::failover::control::FAR;
 use crate::scenarios::failover::workload::{About, number_of};
 
 impl FailoverScenario {
@@ -65,12 +66,12 @@ impl FailoverScenario {
         }
     }
 
-    /// Every node of the settled cluster answers an audit.
+    /// Every node that stores all accounts answers an audit.
     pub(super) fn check_balances(&mut self) {
-        let (before, nodes) = (self.report.audits, self.places.len());
-        (0..nodes).for_each(|index| self.send_audit(index, true));
+        let (before, nodes) = (self.report.audits, self.holders_of(FAR));
+        nodes.iter().for_each(|index| self.send_audit(*index, true));
         self.await_answers();
-        if self.report.audits - before != nodes as u64 {
+        if self.report.audits - before != nodes.len() as u64 {
             self.sim.violation("bank", "a node of a healthy cluster cannot read the accounts".to_owned());
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_core::{NodeId, VersionVector};
-use lc_member::{Kept, Snapshot};
+use lc_member::{Kept, Snapshot, TransactionCounters};
 use lc_repl::{Alarm, PeerView};
 use serde::Serialize;
 
@@ -12,12 +12,10 @@ use crate::memory::{MemoryStatus, PressureStatus};
 
 mod filling;
 mod primaries;
-mod transactions;
 
 pub use filling::{DivergenceStatus, FillingStatus, RepairStatus};
 pub use primaries::TemporaryPrimaryStatus;
 pub(crate) use primaries::temporary_primaries;
-pub use transactions::TransactionsStatus;
 
 /// A node's state at one moment.
 #[derive(Clone, Debug, Serialize)]
@@ -121,7 +119,7 @@ pub struct HomesStatus {
     /// The failed peers that this node no longer counts, so that a failover of this node need not wait for them.
     pub excluded: Vec<u16>,
     /// Transactions over several primaries, and their locks.
-    pub transactions: TransactionsStatus,
+    pub transactions: TransactionCounters,
 }
 
 /// Link connections refused since start: strangers, wrong certificates, second processes of a node.
@@ -379,7 +377,7 @@ impl Node {
         let homes = tables.homes();
         let lost = homes.rounds.iter().filter(|(_, round)| !round.fenced.is_empty());
         let excluded = homes.witnesses.get(&NodeId(self.config.node_id)).into_iter().flat_map(|own| &own.excluded);
-        let transactions = self.member.read().transaction_counters().into();
+        let transactions = self.member.read().transaction_counters();
         Some(HomesStatus {
             transactions,
             may_decide,

@@ -1,7 +1,9 @@
 //! The metrics of transactions over several primaries.
 
+use lc_member::TransactionCounters;
+
 use super::{Metric, Section, Severity, counter, gauge};
-use crate::status::{Status, TransactionsStatus};
+use crate::status::Status;
 
 /// They exist while a table has a home.
 pub(super) const METRICS: &[Metric] = &[
@@ -64,6 +66,6 @@ pub(super) const METRICS: &[Metric] = &[
     ),
 ];
 
-fn of(status: &Status, number: fn(&TransactionsStatus) -> u64) -> Option<f64> {
+fn of(status: &Status, number: fn(&TransactionCounters) -> u64) -> Option<f64> {
     status.homes.as_ref().map(|homes| number(&homes.transactions) as f64)
 }

@@ -23,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lc_core::NodeId;
 use lc_policy::Table;
 use lc_repl::Time;
+use serde::Serialize;
 
 use super::routes::Route;
 use crate::Outgoing;
@@ -45,7 +46,7 @@ pub(super) struct Transactions {
 }
 
 /// The transactions over several primaries and the lock waits of one node, since it started.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct TransactionCounters {
     /// Transactions and strong reads that this node has coordinated and executed.
     pub executed: u64,

@@ -68,6 +68,7 @@ def test_after_a_crash_a_table_returns_by_its_dial_or_is_reported(cluster: Clust
     assert "nothing was changed" in cluster.cli("home", "move", "users", "--to", "segment(2)")
     cluster.cli("table", "alter", "users", "--failback", "auto")
     assert "failback default -> auto" in cluster.cli("table", "history", "users")
+    assert "--to 'segment(2)'" in cluster.run("home", "move", "users", "--to", "us-east").stderr
     assert "one of ap-northeast, eu-west, us-east" in cluster.cli("home", "move", "orders", "--to", "hash")
 
 

@@ -62,9 +62,9 @@ impl Session {
                 self.flush = Some(flush);
                 Err(Error::Later)
             }
-            Err(Error::NoHome(why)) => Err(Error::NoHome(partly(
-                why.replace("the command was not executed", "its last step was not executed"),
-            ))),
+            Err(Error::NoHome(why)) => {
+                Err(Error::NoHome(partly(format!("it runs as several commands, and one of them failed ({why})"))))
+            }
             Err(Error::CrossHome(_)) => {
                 Err(Error::Unavailable(partly("a primary changed meanwhile; retry".to_owned())))
             }

@@ -32,6 +32,16 @@ impl RowError {
         RowError(OVER_BUDGET.to_owned())
     }
 
+    /// A failover has discarded a write of the row's key, and the node is fetching the key from another node.
+    pub fn rolled_back() -> RowError {
+        RowError(ROLLED_BACK.to_owned())
+    }
+
+    /// Whether the row is intact, and can be read again soon.
+    pub fn is_temporary(&self) -> bool {
+        self.is_locked() || self.0 == ROLLED_BACK
+    }
+
     /// Whether this is [`RowError::locked`].
     pub fn is_locked(&self) -> bool {
         self.0 == LOCKED
@@ -44,6 +54,8 @@ impl RowError {
 }
 
 const LOCKED: &str = "a long write has locked a key; the command was not executed, retry shortly";
+const ROLLED_BACK: &str = "a failover discarded a write, and this node is fetching the current record; use another \
+    region, or retry shortly";
 const OVER_BUDGET: &str = "the command continues on a snapshot";
 
 impl From<lc_core::wire::Malformed> for RowError {

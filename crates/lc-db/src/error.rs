@@ -204,7 +204,7 @@ impl Error {
             Error::Unknown(_) => "UNKNOWN",
             Error::CrossHome(_) => "CROSSHOME",
             Error::Elsewhere { .. } => "ELSEWHERE",
-            Error::Rows(_) if self.is_locked() => "UNAVAILABLE",
+            Error::Rows(error) if error.is_temporary() => "UNAVAILABLE",
             Error::Rows(_) => "CORRUPT",
             Error::TooLarge { .. } | Error::ReplyTooLarge { .. } => "TOOLARGE",
             Error::Syntax
@@ -242,7 +242,7 @@ impl Error {
             | Error::NoQuorum { .. } => Fault::Unavailable,
             Error::Later | Error::NoHome(_) | Error::Stale(_) | Error::Behind(_) => Fault::Retry,
             Error::Conflict(_) => Fault::Conflict,
-            Error::Rows(_) if self.is_locked() => Fault::Unavailable,
+            Error::Rows(error) if error.is_temporary() => Fault::Unavailable,
             Error::Rows(_) => Fault::Stop,
             Error::ExecAbort
             | Error::WrongType

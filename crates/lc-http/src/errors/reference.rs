@@ -85,7 +85,7 @@ fn cluster_errors() -> Vec<RespError> {
         ),
         row(
             Error::Rows(RowError(text())),
-            "The record cannot be read: it is corrupt, or the node is fetching it after a disk repair or a failover.",
+            "The record cannot be read: it is corrupt, or the node is fetching it after a disk repair.",
             "no",
             "Retry shortly, or use another region. If no other region has the record, restore a backup.",
         ),

@@ -280,12 +280,12 @@ impl Records {
         }
     }
 
-    fn why_missing(&self) -> &'static str {
-        match (self.rolled_back, self.alone) {
-            (true, _) => GIVEN_BACK,
-            (false, true) => MISSING_ALONE,
-            (false, false) => MISSING,
-        }
+    fn why_unreadable(&self) -> &'static str {
+        if self.alone { MISSING_ALONE } else { MISSING }
+    }
+
+    fn why_missing(&self) -> RowError {
+        if self.rolled_back { RowError::rolled_back() } else { RowError(self.why_unreadable().to_owned()) }
     }
 
     /// Refuses an access to locked keys, and one beyond the budget.
@@ -303,7 +303,7 @@ impl Records {
         if self.missing.is_empty() || self.filling || !self.missing.has_row(row) {
             return Ok(());
         }
-        Err(RowError(self.why_missing().to_owned()))
+        Err(self.why_missing())
     }
 
     fn visit(
@@ -318,7 +318,7 @@ impl Records {
             self.progress.note();
             self.budget.spend(Budget::SCANNED_ROW_COST) && visit(row, value)
         });
-        rows.map_err(|error| unread(error, self.why_missing()))?;
+        rows.map_err(|error| unread(error, self.why_unreadable()))?;
         self.budget.check(0)
     }
 
@@ -327,7 +327,7 @@ impl Records {
         if self.missing.is_empty() || self.filling || !self.missing.hides(from..to) {
             return Ok(());
         }
-        Err(RowError(self.why_missing().to_owned()))
+        Err(self.why_missing())
     }
 
     /// Adopts the digest and the key count that a scrub found.
@@ -449,7 +449,16 @@ impl Records {
 
     /// The number of keys, possibly including some that have just expired.
     pub(crate) fn living_keys(&self) -> u64 {
-        self.keys.saturating_sub(self.ended.keys)
+        self.keys.saturating_sub(self.ended.keys + self.hidden_hashes())
+    }
+
+    /// The number of hashes that store a table's locks or stranded writes.
+    fn hidden_hashes(&self) -> u64 {
+        if !self.tables.has_primaries() {
+            return 0;
+        }
+        let keys = self.tables.iter().flat_map(|table| [table.locks_key(), lc_policy::stranded_key(&table.name)]);
+        keys.filter(|key| self.table.get(&head_row(key)).is_ok_and(|head| life_of(head.as_ref()).0)).count() as u64
     }
 
     /// Starts watching a key for a client.
@@ -525,7 +534,7 @@ impl Rows for Records {
         self.progress.note();
         self.note_touched(|touched, tables| touched.row(tables, row));
         self.guard(row)?;
-        self.table.get(row).map_err(|error| unread(error, self.why_missing()))
+        self.table.get(row).map_err(|error| unread(error, self.why_unreadable()))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
@@ -629,6 +638,4 @@ pub(crate) const ADOPTED_ROW: &[u8] = b"m\0adopted";
 const MISSING_ALONE: &str = "the record was lost to disk corruption, and no other region has it; restore a backup";
 const MISSING: &str = "the record was lost to disk corruption and is being fetched from another region; use another \
     region, or retry shortly";
-const GIVEN_BACK: &str = "a failover happened while this node was disconnected, and it is fetching the current record; \
-    use another region, or retry shortly";
 const STANDING_VERSION: u8 = 1;

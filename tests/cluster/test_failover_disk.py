@@ -12,6 +12,7 @@ from harness import Cluster, wait_until
 from harness.cluster import THREE_REGIONS
 from harness.ports import port_block
 from primaries import Counting, alarms, create, incr, status, temporary
+from test_transactions import assert_totals, open_accounts, transfers
 
 
 @pytest.fixture
@@ -98,6 +99,23 @@ def test_a_hung_disk_causes_a_failover_and_the_node_recovers(cluster: Cluster, f
         wait_until(lambda: cluster.run("home", "move", "orders", "--to", home).returncode == 0, "the table returns")
         counting.wait_for_more()
     counting.assert_nothing_lost()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["fail", "hang"])
+def test_transfers_continue_when_the_disk_of_a_primary_stops(cluster: Cluster, faults: Path, fault: str) -> None:
+    keys = open_accounts(cluster, each=4)
+    with transfers(cluster, ["us-east", "ap-northeast"], keys) as wait_for_more:
+        wait_for_more()
+        (faults / f"eu-west.{fault}").touch()
+        wait_until(lambda: temporary(cluster, "accounts", "us-east"), "another node is the primary")
+        wait_for_more()
+        (faults / f"eu-west.{fault}").unlink()
+        if fault == "fail":
+            cluster.fault("kill", "eu-west")
+            cluster.fault("start", "eu-west")
+        wait_for_more()
+    assert_totals(cluster, keys)
 
 
 def test_a_nearly_full_disk_hands_over_unless_all_disks_are_full(on_tmpfs: Cluster) -> None:

@@ -28,6 +28,17 @@ pub fn needs_coordinator(tables: &Tables, keys: &[&[u8]]) -> bool {
     keys.len() > 1 && tables.has_primaries() && have_several_primaries(tables, keys) && obstacle(tables, keys).is_none()
 }
 
+/// Whether a write of these keys needs a coordinator even if they have one primary, because their tables can fail over
+/// separately. One of them could otherwise keep its part of the entry, and the other discard its part.
+pub fn fail_over_separately(tables: &Tables, keys: &[&[u8]]) -> bool {
+    if keys.len() < 2 || !tables.has_primaries() {
+        return false;
+    }
+    let mut with_home = keys.iter().map(|key| tables.of_key(key)).filter(|table| table.policy.writers != Writers::Any);
+    let Some(first) = with_home.next().filter(|table| supports_locks(tables, table)) else { return false };
+    with_home.any(|table| !table.policy.fails_over_with(&first.policy)) && obstacle(tables, keys).is_none()
+}
+
 /// The keys whose primaries store the tables of all keys.
 pub fn anchors<'a>(tables: &'a Tables, keys: &'a [&'a [u8]]) -> impl Iterator<Item = Anchor<'a>> {
     let is_used = |table: &&std::sync::Arc<Table>| keys.iter().any(|key| tables.of_key(key).name == table.name);
@@ -123,7 +134,7 @@ mod tests {
     use lc_core::{Level, NodeId};
     use lc_policy::{Homes, Policy, Table, Tables};
 
-    use super::{anchors, needs_coordinator, obstacle};
+    use super::{anchors, fail_over_separately, needs_coordinator, obstacle};
 
     fn tables(level: Level) -> Tables {
         let table = |name: &str, dials: &[(&str, &str)]| {
@@ -134,6 +145,8 @@ mod tests {
             table("bank", &[("writers", "consensus(segment(2))")]),
             table("west", &[("writers", "consensus(a)"), ("placement", "a,b,c")]),
             table("east", &[("writers", "consensus(d)"), ("placement", "b,c,d")]),
+            table("stock", &[("writers", "consensus(a)")]),
+            table("prices", &[("writers", "consensus(a)"), ("ack", "leases")]),
             table("fast", &[("writers", "home(a)")]),
         ];
         let nodes = ["a", "b", "c", "d"].map(str::to_owned).into_iter().zip((1..).map(NodeId)).collect();
@@ -151,6 +164,19 @@ mod tests {
             [("bank:a:1 bank:b:1", true), ("bank:a:1 cart", true), ("bank:a:1 west:1", false), ("cart other", false)]
         {
             assert_eq!(needs_coordinator(&tables, &keys(text)), is_needed, "{text}");
+        }
+    }
+
+    #[test]
+    fn tables_fail_over_separately_if_they_differ_in_placement_or_ack_and_support_locks() {
+        for (text, expected) in [
+            ("bank:a:1 stock:1", false),
+            ("stock:1 west:1", true),
+            ("stock:1 prices:1", true),
+            ("stock:1 fast:1", false),
+        ] {
+            assert_eq!(fail_over_separately(&tables(Level::NEWEST), &keys(text)), expected, "{text}");
+            assert!(!fail_over_separately(&tables(Level::HANDOVER), &keys(text)));
         }
     }
 

@@ -11,7 +11,7 @@ use lc_policy::{Ack, NoHome, Primary, Tables, mark_of};
 
 use crate::command_spec::{Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
-use crate::coordination::{needs_coordinator, obstacle};
+use crate::coordination::{fail_over_separately, needs_coordinator, obstacle};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{FORWARDED, Queued, WAIT_ELSEWHERE_MS, run_queue};
 use crate::{Error, Expiry, LockMode, LockRequest, Lookups, Reply, Room, Txn, commands, key_state};
@@ -65,6 +65,13 @@ impl ForwardedWrite {
             }
         }
         modes
+    }
+
+    /// Whether a coordinator has to run it, unless it is a blocking command.
+    pub fn needs_coordinator(&self, tables: &Tables) -> bool {
+        let keys = self.keys();
+        self.lock.is_none()
+            && (needs_coordinator(tables, &keys) || fail_over_separately(tables, &keys) && !self.is_read())
     }
 
     /// Whether it is a command that waits if it finds nothing.

@@ -121,6 +121,14 @@ impl Policy {
         }
     }
 
+    /// Whether a failover discards the same writes of a primary in tables with these two policies. One entry can then
+    /// change both tables without locks.
+    pub fn fails_over_with(&self, other: &Policy) -> bool {
+        self.ack != Ack::Local
+            && (self.ack, &self.placement, self.failover.is_auto())
+                == (other.ack, &other.placement, other.failover.is_auto())
+    }
+
     /// The dials whose settings differ in `other`.
     pub fn differences(&self, other: &Policy) -> Vec<Dial> {
         Dial::ALL.into_iter().filter(|&dial| self.setting(dial) != other.setting(dial)).collect()

@@ -7,6 +7,9 @@
 //!
 //! Fences belong to a round. A round ends with a promotion, or when the node is reachable again before one, and its
 //! fences end with it.
+//!
+//! One entry can change several tables. Those that [fail over together](Policy::fails_over_with) therefore get the same
+//! floor in the same round.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,12 +111,7 @@ impl Catalogue {
         let lost = self.active(take.of)?.clone();
         let mut tables = Vec::new();
         match &take.table {
-            None => {
-                let is_auto = |policy: &Policy| policy.failover.is_auto();
-                let decided = self.decided_by(&lost).filter(|(_, policy)| is_auto(policy));
-                let ready = decided.filter(|table| self.why_not_enough(&lost, &attempt, *table, false).is_none());
-                tables.extend(ready.map(|(name, _)| name.to_owned()));
-            }
+            None => tables.extend(self.ready_for_failover(&lost, &attempt).into_iter().map(str::to_owned)),
             Some(name) => {
                 let refused = |why: String| Refused::Policy { table: names::shown(name), why, not_yet: false };
                 let (_, placed) = self.declared_table(name)?;
@@ -130,6 +128,9 @@ impl Catalogue {
                     )));
                 }
                 if let Some(why) = self.why_not_enough(&lost, &attempt, (name, &placed.policy), take.accept_loss) {
+                    return Err(refused(why));
+                }
+                if let Some(why) = self.why_companion_waits(&lost, &attempt, name).filter(|_| !take.accept_loss) {
                     return Err(refused(why));
                 }
                 tables.push(name.clone());
@@ -155,12 +156,51 @@ impl Catalogue {
                 _ => Ok(unchanged),
             };
         }
+        // The failed node stays the primary of these, until a later round finds a successor.
+        for (table, policy) in self.companions(&lost, &taken).into_iter().filter(|_| !take.accept_loss) {
+            after.forget_preparation_of(table);
+            after.discard_after(table, &lost, &attempt, self.last_held(&attempt, policy));
+        }
         after.primaries.attempts.insert(lost.id.0, Attempt { round: attempt.round + 1, ..Attempt::default() });
         after.primaries.taken_at = after.version + 1;
         after.primaries.handovers.remove(&lost.id.0);
         after.forget_returned();
         *self = after;
         Ok(Done::changed(Outcome::Promoted { tables: taken }))
+    }
+
+    /// The tables with automatic failover for which the fences are enough, as they are for their companions.
+    fn ready_for_failover<'a>(&'a self, lost: &'a Node, attempt: &Attempt) -> Vec<&'a str> {
+        let automatic = self.decided_by(lost).filter(|(_, policy)| policy.failover.is_auto());
+        let (ready, waiting): (Vec<_>, Vec<_>) =
+            automatic.partition(|table| self.why_not_enough(lost, attempt, *table, false).is_none());
+        let must_wait = |policy: &Policy| waiting.iter().any(|(_, other)| self.are_companions(policy, other));
+        ready.into_iter().filter(|(_, policy)| !must_wait(policy)).map(|(name, _)| name).collect()
+    }
+
+    /// The other tables of a primary that fail over together with one of these.
+    fn companions<'a>(&'a self, lost: &'a Node, tables: &[String]) -> Vec<(&'a str, &'a Policy)> {
+        let (named, mut others): (Vec<_>, Vec<_>) =
+            self.decided_by(lost).partition(|(name, _)| tables.iter().any(|table| table == name));
+        others.retain(|(_, policy)| named.iter().any(|(_, other)| self.are_companions(policy, other)));
+        others
+    }
+
+    fn are_companions(&self, one: &Policy, other: &Policy) -> bool {
+        self.level() >= Level::CONSENSUS && one.fails_over_with(other)
+    }
+
+    fn why_companion_waits(&self, lost: &Node, attempt: &Attempt, table: &str) -> Option<String> {
+        self.companions(lost, &[table.to_owned()]).into_iter().find_map(|(name, policy)| {
+            let why = self.why_not_enough(lost, attempt, (name, policy), false)?;
+            Some(format!("a transaction may also have changed table {name}, which cannot fail over yet: {why}"))
+        })
+    }
+
+    /// The failed node's last entry on the nodes that store a table and have fenced it.
+    fn last_held(&self, attempt: &Attempt, policy: &Policy) -> u64 {
+        let holds = |id: u16| self.active(NodeId(id)).is_ok_and(|node| policy.placement.holds(&node.region));
+        attempt.fences.iter().filter(|(id, _)| holds(**id)).map(|(_, has)| has.last.1).max().unwrap_or(0)
     }
 
     /// Promotes the best of the nodes that have fenced the failed primary. Returns whether there is one.
@@ -204,10 +244,9 @@ impl Catalogue {
         if homes.is_primary(table, &placed.policy, &lost.region, lost.id) {
             let Some((heir, _)) = able.min_by_key(|holder| rank(holder)) else { return Ok(false) };
             let heir = (*heir).clone();
-            let last = holders.iter().map(|(_, has)| has.last.1).max().unwrap_or(0);
             let note = format!("{} was made the primary after {} failed", heir.region, lost.region);
             self.reassign(command, table, (lost, &heir), false, &note)?;
-            self.discard_after(table, lost, attempt, last);
+            self.discard_after(table, lost, attempt, self.last_held(attempt, &placed.policy));
             return Ok(true);
         }
         // The table has moved already, and lacks only the failed node's last entry.
@@ -357,10 +396,7 @@ impl Catalogue {
     pub(super) fn rounds(&self) -> BTreeMap<NodeId, Round> {
         let shown = |(&of, attempt): (&u16, &Attempt)| {
             let lost = self.active(NodeId(of)).ok()?;
-            let is_ready = |table: (&str, &Policy)| {
-                table.1.failover.is_auto() && self.why_not_enough(lost, attempt, table, false).is_none()
-            };
-            let is_enough = !attempt.fences.is_empty() && self.decided_by(lost).any(is_ready);
+            let is_enough = !attempt.fences.is_empty() && !self.ready_for_failover(lost, attempt).is_empty();
             let fenced = attempt.fences.keys().map(|id| NodeId(*id)).collect();
             Some((lost.id, Round { number: attempt.round, is_asked: attempt.asked, fenced, is_enough }))
         };

@@ -94,7 +94,8 @@ impl Member {
     /// The last own entry that may have changed the table whose primary is changing, once that entry is durable.
     pub fn decided_before(&self, version: u64) -> Option<Dot> {
         let (_, seq) = self.write_path.fence.filter(|(fenced, _)| *fenced == version)?;
-        let is_final = self.replicator.durable().get(self.me) >= seq && self.outlasts_failover(seq, |_| true);
+        let leaves = |table: &str| self.tables.preparing().is_some_and(|preparing| preparing.table.name == table);
+        let is_final = self.replicator.durable().get(self.me) >= seq && self.may_record_last(seq, leaves);
         is_final.then_some(Dot::new(self.me, seq))
     }
 

@@ -7,6 +7,7 @@ mod bulk_removal;
 mod clocks;
 mod cluster;
 mod commit_point;
+mod companions;
 mod departed;
 mod ending_keys;
 mod far_future;

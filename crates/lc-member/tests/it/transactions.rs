@@ -83,13 +83,14 @@ fn answers(cluster: &mut Cluster, index: usize) -> Vec<(Ticket, Reply)> {
     cluster.members[index].take_settled().into_iter().map(answer).collect()
 }
 
-/// Asserts that the regions are equal and store these many keys, so that no hash of locks is among them.
+/// Asserts that the regions are equal and store these many keys, and no lock.
 fn assert_clean(cluster: &mut Cluster, keys: u64) {
     cluster.pass(1500);
     assert!(cluster.is_settled());
     for member in &cluster.members {
         let counters = member.transaction_counters();
         assert_eq!((counters.locked_keys, counters.waiting, member.snapshot().keys), (0, 0, keys));
+        member.each_row(&mut |row, _| assert!(!lc_policy::is_locks(row), "a hash of locks is left")).unwrap();
     }
 }
 
@@ -202,6 +203,76 @@ fn a_failover_of_the_coordinator_discards_its_entry_in_every_table() {
     cluster.pass(3000);
     assert_clean(&mut cluster, 2);
     assert_eq!((cluster.get(0, "cart").as_deref(), cluster.get(0, ANN)), (Some("full"), None));
+}
+
+/// The same tables in five regions, but `stock` has its home in region 0 and another `ack` than `bank`.
+fn with_weaker_stock(tables: Tables) -> Arc<Tables> {
+    let policy = Policy::from_words([("writers", "home(region-0)"), ("failover", "auto"), ("ack", "regions(2)")]);
+    let stock = Table { policy: policy.unwrap(), ..Table::clone(tables.named("stock").unwrap()) };
+    let both = Tables::new(tables.version, vec![Table::clone(tables.named("bank").unwrap()), stock]);
+    let both = both.at_level(Level::NEWEST).placed_since(tables.placement_version());
+    Arc::new(in_five_regions(both.decided_by(tables.homes().clone())))
+}
+
+fn five_regions_with_weaker_stock() -> Cluster {
+    let (mut cluster, before) = (Cluster::of(5), with_weaker_stock(tables(2, "region-1", Homes::default())));
+    cluster.members.iter_mut().for_each(|member| member.set_tables(before.clone()));
+    cluster.pass(500);
+    cluster
+}
+
+#[test]
+fn a_failover_of_one_of_two_tables_with_one_primary_does_not_split_a_transaction() {
+    // The first key is the anchor.
+    for (from, to) in [(ANN, "stock:apple"), ("stock:apple", ANN)] {
+        let mut cluster = five_regions_with_weaker_stock();
+        ask(&mut cluster, 3, transfer(from, to));
+        assert!((0..100).any(|_| {
+            cluster.pass(10);
+            balance(&cluster, 0, to) == 1
+        }));
+        cluster.take_frames();
+        cluster.cut_off = Some(0);
+        cluster.pass(1200);
+        // With three fences `bank` fails over, and `stock` waits for a fourth.
+        let failed_over = with_weaker_stock(after_failover(0, cluster.members[0].last_dot().seq - 1));
+        cluster.members.iter_mut().for_each(|member| member.set_tables(failed_over.clone()));
+        cluster.cut_off = None;
+        cluster.pass(5000);
+        assert!(cluster.is_settled());
+        assert_eq!((balance(&cluster, 1, from), balance(&cluster, 1, to)), (-1, 1), "from {from}");
+    }
+}
+
+#[test]
+fn tables_that_fail_over_separately_are_written_only_by_a_coordinator_and_read_without_one() {
+    let mut cluster = five_regions_with_weaker_stock();
+    let (now, keys) = (cluster.now(0), [ANN.as_bytes(), b"stock:apple"]);
+    assert!(matches!(cluster.members[0].check_is_primary(now, &keys), Err(Error::NoHome(_))));
+    assert_eq!(reply(&mut cluster, 0, transfer(ANN, "stock:apple"), 400).map(|it| it.0), Ok(ints(&[-1, 1])));
+    cluster.pass(200);
+    let read = reply(&mut cluster, 3, transaction(&[&format!("EXISTS {ANN} stock:apple")]), 60).map(|it| it.0);
+    assert_eq!((read, cluster.members[0].transaction_counters().executed), (Ok(ints(&[2])), 1));
+    let refused = reply(&mut cluster, 0, forwarded(&format!("BLMOVE {ANN} stock:list LEFT LEFT 1")), 10);
+    assert!(matches!(&refused, Err(Error::CrossHome(why)) if why.contains("non-blocking form")), "{refused:?}");
+}
+
+#[test]
+fn locks_are_not_counted_as_keys() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    assert_eq!(cluster.members[1].key_count(), 0);
+}
+
+#[test]
+fn a_record_that_is_fetched_after_a_failover_is_unavailable_and_not_corrupt() {
+    let mut cluster = three_regions();
+    cluster.cut_off = Some(0);
+    cluster.set(0, ANN, "1").unwrap();
+    adopt(&mut cluster, after_failover(0, 0));
+    cluster.pass(50);
+    let read = cluster.members[0].read(0, 1, &[], &mut |view| view.string(ANN.as_bytes()).map(|_| Reply::OK));
+    assert_eq!(read.0.map_err(|error| error.code()), Err("UNAVAILABLE"));
 }
 
 #[test]

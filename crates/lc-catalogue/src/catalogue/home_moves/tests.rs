@@ -3,15 +3,19 @@ use lc_policy::PrimaryStep;
 
 use crate::catalogue::failovers::tests::{cluster, fence, order, prepared, primary, taken};
 use crate::catalogue::testing::{alter, apply, create};
-use crate::{Catalogue, Change, FencedAt, Outcome, Refused};
+use crate::{Catalogue, Change, FencedAt, Outcome, Promotion, Refused};
 
 /// Five regions; `orders` and `stock` have their home in kyiv, which is node 1.
 fn five() -> Catalogue {
+    five_with_ack("local")
+}
+
+fn five_with_ack(ack: &str) -> Catalogue {
     let mut catalogue = cluster(&[(1, "kyiv"), (2, "oslo"), (3, "rome"), (4, "bern"), (5, "riga")]);
     let nodes = (1..=5).map(NodeId).collect();
     apply(&mut catalogue, 12, Change::Level { level: Level::CONSENSUS.0, nodes }).expect("never refused");
     for table in ["orders", "stock"] {
-        prepared(&mut catalogue, 20, &create(table, &[("writers", "home(kyiv)"), ("failover", "auto")]));
+        prepared(&mut catalogue, 20, &create(table, &[("writers", "home(kyiv)"), ("failover", "auto"), ("ack", ack)]));
     }
     catalogue
 }
@@ -76,6 +80,39 @@ fn a_failover_of_the_previous_primary_waits_for_the_new_one() {
     assert_eq!((primary(&catalogue, "orders:1").0, floor_of_kyiv(&catalogue), is_moving(&catalogue)), (2, 44, false));
     assert!(catalogue.tables().is_discarded(b"orders:1", Dot::new(ReplicaId(1), 45)));
     assert!(!release(&mut catalogue, version, 50), "too late");
+}
+
+/// Whether `orders` and `stock` discard this entry of kyiv.
+fn discard(catalogue: &Catalogue, seq: u64) -> [bool; 2] {
+    ["orders:1", "stock:1"].map(|key| catalogue.tables().is_discarded(key.as_bytes(), Dot::new(ReplicaId(1), seq)))
+}
+
+#[test]
+fn a_table_that_stays_fails_over_together_with_one_that_is_moving() {
+    let mut catalogue = five_with_ack("majority");
+    move_to(&mut catalogue, &["orders"], "oslo").expect("a direct move");
+    assert!([3, 4, 5].into_iter().all(|node| fence(&mut catalogue, node, 1, 0, 40)));
+    assert_eq!(taken(&mut catalogue, order(1, 0)), Ok(vec![]), "entry 44 may have changed both tables");
+    assert!(!catalogue.tables().homes().rounds[&NodeId(1)].is_enough);
+    let by_operator = taken(&mut catalogue, Promotion { table: Some("stock".to_owned()), ..order(1, 0) });
+    assert!(by_operator.is_err_and(|refused| refused.to_string().contains("changed table orders")));
+    fence(&mut catalogue, 2, 1, 0, 44);
+    assert_eq!(taken(&mut catalogue, order(1, 0)).map(|tables| tables.len()), Ok(2));
+    assert_eq!([44, 45].map(|seq| discard(&catalogue, seq)), [[false; 2], [true; 2]]);
+}
+
+#[test]
+fn the_failover_of_one_table_discards_the_same_entries_in_its_companions() {
+    for (ack, accept_loss, is_companion) in
+        [("majority", false, true), ("majority", true, false), ("local", false, false)]
+    {
+        let mut catalogue = five_with_ack(ack);
+        assert!([3, 4, 5].into_iter().all(|node| fence(&mut catalogue, node, 1, 0, 40)));
+        let order = Promotion { table: Some("orders".to_owned()), accept_loss, ..order(1, 0) };
+        assert_eq!(taken(&mut catalogue, order), Ok(vec!["orders".to_owned()]));
+        assert_eq!([40, 41].map(|seq| discard(&catalogue, seq)), [[false; 2], [true, is_companion]]);
+        assert_eq!(primary(&catalogue, "stock:1").0, 1);
+    }
 }
 
 #[test]

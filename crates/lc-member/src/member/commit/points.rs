@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_core::{Level, NodeId, ReplicaId, VersionVector};
+use lc_core::{Dot, Level, NodeId, ReplicaId, VersionVector};
 use lc_db::is_among;
 use lc_policy::Copies;
 
@@ -39,6 +39,14 @@ impl Member {
     /// points.
     pub(super) fn can_count_for_others(&self) -> bool {
         self.settings.peers.len() < PEERS_FOR_EXCLUSION || self.tables.level() < Level::CONSENSUS
+    }
+
+    /// Whether an entry of this node has so many copies that no failover of a table can discard it any more. Unlike a
+    /// commit, this does not wait for read leases.
+    pub(crate) fn outlasts_failover(&self, table: &str, seq: u64) -> bool {
+        let points = self.commits.guards.get(table).and_then(|guard| self.commits.points.get(&guard.rule));
+        self.is_reached(table, Dot::new(self.me, seq))
+            || points.is_some_and(|points| seq <= points.counted.get(self.me))
     }
 
     /// Advances the commit points by the vectors that this node knows.

@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lc_core::{Dot, Level, NodeId};
+use lc_core::{Level, NodeId};
 use lc_policy::{Cause, Handover, Move, PrimaryStep, Table, TemporaryPrimary};
 use lc_repl::{PeerView, Time};
 
 use crate::member::Member;
-use crate::{CommitState, Peer, Readiness};
+use crate::{Peer, Readiness};
 
 /// The handover in progress, and the history that keeps tables from moving back and forth.
 #[derive(Debug, Default)]
@@ -86,12 +86,13 @@ impl Member {
         self.tables.iter().filter(|table| homes.is_primary(&table.name, &table.policy, &settings.region, settings.node))
     }
 
-    /// Whether no failover of the chosen tables can discard this node's entries up to `seq`. A table that leaves this node
-    /// keeps them, so an entry that changed both it and a table that stays could otherwise be kept in part.
-    pub(crate) fn outlasts_failover(&self, seq: u64, is_chosen: impl Fn(&str) -> bool) -> bool {
-        let is_pending =
-            |table: &Arc<Table>| self.commit_state(&table.name, Dot::new(self.me, seq)) == CommitState::Pending;
-        !self.primary_tables().any(|table| is_chosen(&table.name) && is_pending(table))
+    /// Whether the catalogue may record `seq` as this node's last entry for the tables that leave it. They keep that
+    /// entry from then on, so no failover must be able to discard it in a table that they used to fail over with.
+    pub(crate) fn may_record_last(&self, seq: u64, leaves: impl Fn(&str) -> bool) -> bool {
+        let (leaving, staying): (Vec<_>, Vec<_>) =
+            self.primary_tables().chain(self.released_tables()).partition(|table| leaves(&table.name));
+        let is_companion = |table: &Table| leaving.iter().any(|other| other.policy.fails_over_with(&table.policy));
+        staying.iter().all(|table| self.outlasts_failover(&table.name, seq) || !is_companion(table))
     }
 
     fn begin_handover(&mut self, now: Time) -> Option<PrimaryStep> {
@@ -136,8 +137,8 @@ impl Member {
         };
         // A node that has lost its data does not know its last entry.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();
-        let stays = |table: &str| handover.moves.iter().all(|step| step.table != table);
-        let is_final = self.replicator.durable().get(self.me) >= last && self.outlasts_failover(last, stays);
+        let leaves = |table: &str| handover.moves.iter().any(|step| step.table == table);
+        let is_final = self.replicator.durable().get(self.me) >= last && self.may_record_last(last, leaves);
         if knows_last && is_final && targets().all(can_begin) {
             return Some(PrimaryStep::FinishHandover { from, version, last: (self.me.0, last) });
         }

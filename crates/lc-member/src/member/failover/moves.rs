@@ -74,7 +74,11 @@ impl Member {
 
     /// The steps that record this node's last entries.
     pub(super) fn release_steps(&self) -> impl Iterator<Item = PrimaryStep> {
-        self.durable_releases().map(|(version, last)| PrimaryStep::Release {
+        let is_final = |(version, last): &(u64, &VersionVector)| {
+            let leaves = |table: &str| self.tables.homes().moving.get(table).is_some_and(|it| it.version == *version);
+            self.may_record_last(last.get(self.me), leaves)
+        };
+        self.durable_releases().filter(is_final).map(|(version, last)| PrimaryStep::Release {
             from: self.settings.node.0,
             version,
             last: last.iter().map(|(replica, seq)| (replica.0, seq)).collect(),
@@ -83,9 +87,7 @@ impl Member {
 
     fn durable_releases(&self) -> impl Iterator<Item = (u64, &VersionVector)> {
         let released = self.failover.moves.released.iter().map(|(version, last)| (*version, last));
-        released.filter(|(_, last)| {
-            self.replicator.durable().covers_all(last) && self.outlasts_failover(last.get(self.me), |_| true)
-        })
+        released.filter(|(_, last)| self.replicator.durable().covers_all(last))
     }
 
     /// Handles the last entries of a previous primary. They may arrive before this node's catalogue shows the move.

@@ -389,8 +389,11 @@ impl Member {
         again: Option<&Again>,
     ) -> Result<Executed, Error> {
         let (write, keys) = (&request.write, request.write.keys());
-        // A repeated lock request meets its own locks.
-        if write.lock.is_none() {
+        self.note_time(now);
+        if write.is_read() {
+            self.check_latest(&keys)?;
+        } else if write.lock.is_none() {
+            // Not for a lock request, which meets its own locks when it is repeated.
             self.check_is_primary(now, &keys)?;
         }
         self.check_receiver(origin.route.node, &keys)?;
@@ -409,9 +412,6 @@ impl Member {
                 && let Some(reply) = member.check_watched(wall_ms, request)
             {
                 return Ok((reply, member.write_path.unsynced.wait_for(&keys)));
-            }
-            if write.is_read() {
-                member.check_latest(&keys)?;
             }
             member.run_forwarded((now, wall_ms), origin, request, again)
         });

@@ -2,7 +2,7 @@
 
 use lc_core::NodeId;
 use lc_crdt::Op;
-use lc_db::{LockMode, check_clears, needs_coordinator, primary_of};
+use lc_db::{LockMode, check_clears, fail_over_separately, needs_coordinator, primary_of};
 use lc_policy::Primary;
 use lc_repl::Time;
 
@@ -47,8 +47,7 @@ impl Member {
 
     /// Whether this node may execute writes of a key now.
     pub(crate) fn executes_writes(&self, key: &[u8]) -> bool {
-        matches!(self.executor_of(&[key]), Ok(Executor::Here))
-            && self.check_unlocked(&[key], LockMode::Exclusive).is_ok()
+        self.check_keys(&[key], LockMode::Exclusive).is_ok()
     }
 
     pub(crate) fn executor_of(&self, keys: &[&[u8]]) -> Result<Executor, lc_db::Error> {
@@ -60,9 +59,13 @@ impl Member {
         })
     }
 
-    /// Fails unless this node may execute writes of these keys, and no failover can have replaced it.
+    /// Fails unless this node may execute a write of these keys, and no failover can have replaced it. A write that
+    /// needs a coordinator fails outside its transaction, and its sender then chooses an anchor.
     pub fn check_is_primary(&mut self, now: Time, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.note_time(now);
+        if !self.is_committing() && fail_over_separately(&self.tables, keys) {
+            return Err(lc_db::Error::NoHome("the tables have changed; the command was not executed, retry".into()));
+        }
         self.check_keys(keys, LockMode::Shared)
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
-use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work, primary_of};
+use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work, fail_over_separately, primary_of};
 use lc_repl::Time;
 
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
@@ -30,6 +30,8 @@ pub(super) struct Sender {
 
 struct Write {
     write: ForwardedWrite,
+    /// The catalogue version for which the anchor was chosen.
+    anchored_at: Option<u64>,
     label: Label,
     since: Time,
     timeout: Time,
@@ -154,6 +156,7 @@ impl Member {
         let pending = Write {
             label: Label::of_command(&write.keys()),
             write,
+            anchored_at: None,
             since: now,
             timeout: Time::from_millis(wait_ms),
             transfer: if bytes > CACHED_BYTES_MAX { delivery_timeout(bytes as u64) } else { Time::ZERO },
@@ -245,12 +248,16 @@ impl Member {
         }
     }
 
-    /// A write that may have been executed keeps its anchor, because only that key's primary can find out.
+    /// Chooses the anchor once for each catalogue version. A write that may have been executed keeps its anchor, because
+    /// only that key's primary can find out.
     fn update_anchor(&mut self, ticket: Ticket) {
-        let write = self.exchange.forwarding.sender.writes.get(&ticket);
-        let Some(write) = write.filter(|write| write.write.anchor.is_none() || !write.is_in_doubt()) else { return };
+        let version = Some(self.tables.version);
+        let is_due =
+            |write: &&Write| write.anchored_at != version && (write.write.anchor.is_none() || !write.is_in_doubt());
+        let Some(write) = self.exchange.forwarding.sender.writes.get(&ticket).filter(is_due) else { return };
         let anchor = self.choose_anchor(&write.write);
-        self.exchange.forwarding.sender.writes.entry(ticket).and_modify(|write| write.write.anchor = anchor);
+        let write = self.exchange.forwarding.sender.writes.entry(ticket);
+        write.and_modify(|write| (write.write.anchor, write.anchored_at) = (anchor, version));
     }
 
     fn next_step_of(&self, now: Time, ticket: Ticket, write: &Write) -> Step {
@@ -261,6 +268,9 @@ impl Member {
             return Step::Settle(Settled::Failed(error));
         }
         let place = match self.executor_of(&write.write.routing_keys()) {
+            Ok(_) if !write.is_in_doubt() && self.blocks_on_separate_tables(&write.write, &keys) => {
+                return Step::Settle(Settled::Failed(Error::CrossHome(NO_BLOCKING.to_owned())));
+            }
             Ok(Executor::Here) if write.after.is_none() && self.needs_lock_queue(&write.write) => {
                 Executor::There(self.settings.node, String::new())
             }
@@ -301,6 +311,10 @@ impl Member {
             (_, Some(sent)) if now >= sent.retry_at => Step::Send(sent.to),
             _ => Step::Wait,
         }
+    }
+
+    fn blocks_on_separate_tables(&self, write: &ForwardedWrite, keys: &[&[u8]]) -> bool {
+        write.anchor.is_none() && fail_over_separately(&self.tables, keys) && !write.is_read() && write.is_blocking()
     }
 
     /// Whether a node that is no longer the primary cannot be expected to answer: it is silent, has restarted, or was fenced.
@@ -461,6 +475,8 @@ fn primary_failed() -> Error {
     Error::Unknown("the primary failed before it answered: the write may have been applied".to_owned())
 }
 
+const NO_BLOCKING: &str = "a command cannot block on tables that differ in placement or ack, because they can fail over \
+    separately; use its non-blocking form, or give the tables the same placement and ack";
 /// The tag and the length of a field.
 const FRAMING_BYTES: usize = 5;
 /// An attempt is retried after two round trips plus this margin.

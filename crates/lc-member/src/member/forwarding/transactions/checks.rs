@@ -1,6 +1,6 @@
 //! The checks that every write and strong read passes: is a key locked, and does the running transaction hold its lock?
 
-use lc_db::{Error, ForwardedWrite, LockMode, View, anchors, needs_coordinator};
+use lc_db::{Error, ForwardedWrite, LockMode, View, anchors};
 use lc_policy::is_mark;
 
 use crate::member::Member;
@@ -13,7 +13,7 @@ impl Member {
 
     /// Fails if a transaction, other than the one being executed, has locked one of these keys against this use.
     pub(crate) fn check_unlocked(&self, keys: &[&[u8]], mode: LockMode) -> Result<(), Error> {
-        if self.records.may_have_locks { self.lock_view().check_unlocked(keys, mode) } else { Ok(()) }
+        self.lock_view().check_unlocked(keys, mode)
     }
 
     /// Whether the transaction being executed may use a key in this mode, whichever node is the key's primary.
@@ -34,12 +34,12 @@ impl Member {
         self.exchange.forwarding.transactions.participant.has_locks() || self.must_queue(write)
     }
 
-    /// The anchor for a write over several primaries: a key of the narrowest table, and of the nearest primary.
+    /// The anchor, if a write needs a coordinator: a key of the narrowest table, and of the nearest primary.
     pub(in crate::member::forwarding) fn choose_anchor(&self, write: &ForwardedWrite) -> Option<bytes::Bytes> {
-        let keys = write.keys();
-        if write.lock.is_some() || !needs_coordinator(&self.tables, &keys) || write.is_blocking() {
+        if !write.needs_coordinator(&self.tables) || write.is_blocking() {
             return None;
         }
+        let keys = write.keys();
         let best = anchors(&self.tables, &keys).min_by_key(|anchor| {
             let is_remote = (anchor.node != self.settings.node, anchor.region != self.settings.region);
             (anchor.regions, is_remote, self.rtt_to(anchor.node))

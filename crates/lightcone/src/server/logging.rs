@@ -38,11 +38,14 @@ fn without_foreign_chatter(filter: Targets) -> Targets {
         let repeated = repeated.map(|target| (*target, least.min(LevelFilter::ERROR)));
         std::iter::once((*library, least.min(LevelFilter::WARN))).chain(repeated)
     });
-    filter.with_targets(quiet)
+    let is_named = named.iter().any(|name| name.starts_with("openraft"));
+    filter.with_targets(quiet.chain((!is_named).then_some((STOPPED_RAFT, LevelFilter::OFF))))
 }
 
 /// Libraries that log each of their steps.
 const LIBRARIES: [&str; 6] = ["openraft", "quinn", "rustls", "hyper", "fjall", "lsm_tree"];
+/// This target logs an error for each request that an orderly stop interrupts. The node reports any other stop itself.
+const STOPPED_RAFT: &str = "openraft::raft::raft_inner";
 /// These targets warn each second while a node is unreachable, which "link down" has reported already.
 const REPEATED: [&str; 3] =
     ["openraft::core::heartbeat", "openraft::replication", "openraft::engine::handler::replication_handler"];
@@ -74,6 +77,7 @@ mod tests {
         };
         assert!(shows("info", "lc_node::links", Level::INFO) && !shows("info", "openraft::core", Level::INFO));
         assert!(shows("info", "openraft::core", Level::WARN) && !shows("error", "openraft::core", Level::WARN));
+        assert!(!shows("info", "openraft::raft::raft_inner", Level::ERROR));
         let heartbeat = "openraft::core::heartbeat::worker";
         assert!(shows("info", heartbeat, Level::ERROR) && !shows("info", heartbeat, Level::WARN));
         assert!(shows("info,openraft=debug", heartbeat, Level::DEBUG));

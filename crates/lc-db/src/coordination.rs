@@ -132,7 +132,7 @@ fn region_count(tables: &Tables, table: &Table) -> usize {
 #[cfg(test)]
 mod tests {
     use lc_core::{Level, NodeId};
-    use lc_policy::{Homes, Policy, Table, Tables};
+    use lc_policy::{Homes, Policy, Preparing, Primary, Table, Tables};
 
     use super::{anchors, fail_over_separately, needs_coordinator, obstacle};
 
@@ -185,6 +185,16 @@ mod tests {
         let (tables, keys) = (tables(Level::NEWEST), keys("bank:d:1 bank:b:1 west:1 cart"));
         let found: Vec<_> = anchors(&tables, &keys).map(|anchor| (anchor.region, anchor.regions)).collect();
         assert_eq!(found, [("b", 4), ("a", 3)]);
+    }
+
+    #[test]
+    fn a_transaction_waits_while_its_only_possible_coordinator_changes() {
+        let tables = tables(Level::NEWEST);
+        let table = Table::clone(tables.named("west").expect("a table"));
+        let preparing = Preparing { version: 1, table, placement_changes: false, primary_changes: true };
+        let (tables, keys) = (tables.while_preparing(Some(preparing)), keys("bank:d:1 cart west:1"));
+        assert_eq!(anchors(&tables, &keys).next(), None);
+        assert_eq!(crate::primary_of(&tables, &keys), Ok(Primary::Changing));
     }
 
     #[test]

@@ -327,7 +327,12 @@ pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>,
             Some((other, another)) => {
                 let [one, two] = [(*other, another), (*key, &primary)]
                     .map(|(key, primary)| format!("{} {}", shown(key), by(primary)));
-                let why = obstacle(tables, keys).unwrap_or_else(|| NO_BLOCKING.to_owned());
+                let is_changing = |key: &&[u8]| tables.primary(key) == Ok(Primary::Changing);
+                let why = match obstacle(tables, keys) {
+                    // The only primary that may store all the tables can be the one that is changing.
+                    None if keys.iter().any(is_changing) => return Ok(Primary::Changing),
+                    why => why.unwrap_or_else(|| NO_BLOCKING.to_owned()),
+                };
                 return Err(Error::CrossHome(format!("the keys have different primaries: {one}, {two}; {why}")));
             }
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::{Dot, ReplicaId, VersionVector, wire};
+use lc_core::{Dot, Level, ReplicaId, VersionVector, wire};
 use lc_crdt::{
     Address, BulkRows, Digest, Head, Kind, Meeting, Merge, RangeCounts, RowError, RowKind, Rows, Sibling, head_of,
     head_row,
@@ -186,6 +186,7 @@ impl Records {
                 .map_err(|source| crate::Error::Malformed { what: "list of missing records", source })?,
             None => Missing::default(),
         };
+        let rolled_back = !missing.is_empty() && table.get(ROLLED_BACK_ROW)?.is_some();
         let records = Records {
             table,
             missing,
@@ -193,7 +194,7 @@ impl Records {
             ignores_locks: false,
             budget: Budget::default(),
             misses: 0,
-            rolled_back: false,
+            rolled_back,
             may_have_locks: true,
             alone: false,
             filling: false,
@@ -241,6 +242,14 @@ impl Records {
     pub(crate) fn roll_back(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         let rolled_back = self.rolled_back || self.missing.is_empty();
         self.miss(missing);
+        self.set_rolled_back(rolled_back);
+    }
+
+    /// Stores why keys are missing, so that a restart does not mistake a rollback for corruption.
+    fn set_rolled_back(&mut self, rolled_back: bool) {
+        if self.rolled_back != rolled_back && (!rolled_back || self.tables.level() >= Level::CONSENSUS) {
+            self.table.put(Bytes::from_static(ROLLED_BACK_ROW), rolled_back.then(|| Bytes::from_static(&[1])));
+        }
         self.rolled_back = rolled_back;
     }
 
@@ -250,14 +259,14 @@ impl Records {
         self.misses += 1;
         self.may_have_locks = true;
         self.range_counts = RangeCounts::default();
-        self.rolled_back = false;
+        self.set_rolled_back(false);
         self.table.put(Bytes::from_static(MISSING_ROW), Some(self.missing.encode()));
     }
 
     /// Clears the list of missing keys, in the same flush as the records that have arrived.
     pub(crate) fn miss_nothing(&mut self) {
         self.missing = Missing::default();
-        self.rolled_back = false;
+        self.set_rolled_back(false);
         self.table.put(Bytes::from_static(MISSING_ROW), None);
     }
 
@@ -452,9 +461,10 @@ impl Records {
         self.keys.saturating_sub(self.ended.keys + self.hidden_hashes())
     }
 
-    /// The number of hashes that store a table's locks or stranded writes.
+    /// The number of hashes that store a table's locks or stranded writes. Earlier releases count them as keys, and
+    /// the nodes of a mixed cluster must agree.
     fn hidden_hashes(&self) -> u64 {
-        if !self.tables.has_primaries() {
+        if !self.tables.has_primaries() || self.tables.level() < Level::CONSENSUS {
             return 0;
         }
         let keys = self.tables.iter().flat_map(|table| [table.locks_key(), lc_policy::stranded_key(&table.name)]);
@@ -634,6 +644,7 @@ const ENDS: &[u8] = b"x";
 const UNDO_ROWS_KEPT: usize = 1024;
 pub(crate) const STANDING_ROW: &[u8] = b"m\0standing";
 pub(crate) const MISSING_ROW: &[u8] = b"m\0missing";
+pub(crate) const ROLLED_BACK_ROW: &[u8] = b"m\0rolled-back";
 pub(crate) const ADOPTED_ROW: &[u8] = b"m\0adopted";
 const MISSING_ALONE: &str = "the record was lost to disk corruption, and no other region has it; restore a backup";
 const MISSING: &str = "the record was lost to disk corruption and is being fetched from another region; use another \

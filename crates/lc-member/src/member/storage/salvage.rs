@@ -11,7 +11,7 @@ use lc_crdt::{Digest, Head, RowKind};
 use lc_store::{Error, FjallOptions, FjallStore, Gap, Row, Store, survey};
 
 use super::missing::{Missing, clipped};
-use super::records::{ADOPTED_ROW, MISSING_ROW, STANDING_ROW, Standing};
+use super::records::{ADOPTED_ROW, MISSING_ROW, ROLLED_BACK_ROW, STANDING_ROW, Standing};
 
 /// The part of a store that cannot be read.
 #[derive(Clone, Debug, Default)]
@@ -92,7 +92,8 @@ fn finish_opening(store: FjallStore, alone: bool) -> Result<Arc<dyn Store>, crat
         missing.add([Span::all()]);
         let standing = standing_in(&notes).ok_or_else(|| rotten("the copy of its metadata has no checkpoint"))?;
         let standing = Standing { digest: Digest::default(), keys: 0, ..standing };
-        let kept = notes.into_iter().filter(|(row, _)| row != STANDING_ROW && row != MISSING_ROW);
+        let kept =
+            notes.into_iter().filter(|(row, _)| ![STANDING_ROW, MISSING_ROW, ROLLED_BACK_ROW].contains(&row.as_ref()));
         let mut rows: Vec<Row> = kept.collect();
         rows.push((Bytes::from_static(MISSING_ROW), missing.encode()));
         rows.push((Bytes::from_static(STANDING_ROW), standing.encode()));

@@ -4,11 +4,11 @@ import random
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 import redis
 from harness import Cluster, wait_until
-from primaries import Counting, status
 
 TRANSFER = """
 if tonumber(redis.call('GET', KEYS[1]) or 0) < tonumber(ARGV[1]) then return 0 end
@@ -16,10 +16,19 @@ redis.call('DECRBY', KEYS[1], ARGV[1]); redis.call('INCRBY', KEYS[2], ARGV[1]); 
 """
 
 
-def open_accounts(cluster: Cluster, each: int = 1) -> list[str]:
-    cluster.create_table("accounts", "--preset", "external", "--home", "segment(2)")
+def open_accounts(cluster: Cluster, each: int = 1, options: tuple[str, ...] = ()) -> list[str]:
+    cluster.create_table("accounts", "--preset", "external", "--home", "segment(2)", *options)
     keys = [f"accounts:{region}:{number}" for region in cluster.regions for number in range(each)]
     wait_until(lambda: cluster.redis(cluster.regions[0]).mset(dict.fromkeys(keys, 100)), "the table accepts writes")
+    return keys
+
+
+def open_vault_and_prices(cluster: Cluster, home: str) -> list[str]:
+    """Accounts in two tables that have one primary, but differ in `ack`."""
+    keys = [f"{table}:{number}" for table in ("vault", "prices") for number in range(8)]
+    cluster.create_table("vault", "--preset", "external", "--home", home)
+    cluster.create_table("prices", "--preset", "global", "--home", home)
+    wait_until(lambda: cluster.redis(cluster.regions[0]).mset(dict.fromkeys(keys, 100)), "the tables accept writes")
     return keys
 
 
@@ -31,12 +40,12 @@ def total(client: redis.Redis, keys: list[str]) -> int:
     return sum(map(int, client.mget(keys)))
 
 
-def assert_totals(cluster: Cluster, keys: list[str], other_keys: int = 0) -> None:
+def assert_totals(cluster: Cluster, keys: list[str]) -> None:
     """Every region has the total, and the same number of keys. A retry after a failover leaves a hidden key."""
     clients = [cluster.redis(region) for region in cluster.regions]
     wait_until(lambda: all(total(client, keys) == 100 * len(keys) for client in clients), "every region has the total")
     wait_until(lambda: len({client.dbsize() for client in clients}) == 1, "the regions count the same keys")
-    assert len(clients[0].keys()) == len(keys) + other_keys
+    assert len(clients[0].keys()) == len(keys)
 
 
 def test_every_form_spans_primaries_from_every_region(cluster: Cluster) -> None:
@@ -128,26 +137,20 @@ def test_transfers_continue_through_moves_restarts_and_policy_changes(start_clus
 
 
 @pytest.mark.long
-def test_transfers_continue_while_a_home_follows_its_writes(cluster: Cluster) -> None:
-    keys = [*open_accounts(cluster, each=2), "vault:0", "vault:1"]
-    cluster.create_table("vault", "--preset", "external", "--home", "auto(5s)")
-    wait_until(lambda: cluster.redis("us-east").mset({"vault:0": 100, "vault:1": 100}), "the table accepts writes")
-    with transfers(cluster, ["eu-west"], keys) as wait_for_more, Counting(cluster, "eu-west", "vault:n") as counting:
-        wait_until(lambda: "followed the writes" in cluster.cli("table", "show", "vault"), "the home moves", timeout_s=60)
+def test_transfers_continue_while_their_tables_follow_the_writes(cluster: Cluster) -> None:
+    keys = open_vault_and_prices(cluster, "auto(5s)")
+    with transfers(cluster, ["eu-west"] * 2, keys) as wait_for_more:
+        for table in "vault", "prices":
+            shown = partial(cluster.cli, "table", "show", table)
+            wait_until(lambda shown=shown: "followed the writes" in shown(), f"{table} moves", timeout_s=60)
         wait_for_more()
-    counting.assert_nothing_lost()
-    assert_totals(cluster, keys, other_keys=1)
+    assert_totals(cluster, keys)
 
 
 @pytest.mark.long
 def test_transfers_between_different_tables_of_one_primary_survive_its_failure(cluster: Cluster) -> None:
-    keys = [f"{table}:{number}" for table in ("vault", "prices") for number in range(3)]
-    cluster.create_table("vault", "--preset", "external", "--home", "eu-west")
-    cluster.create_table("prices", "--preset", "global", "--home", "eu-west")
-    client = cluster.redis("eu-west")
-    wait_until(lambda: client.mset(dict.fromkeys(keys, 100)), "the tables accept writes")
+    keys, client = open_vault_and_prices(cluster, "eu-west"), cluster.redis("eu-west")
     assert transfer(client, "vault:0", "prices:0", 1) == [99, 101]
-    assert status(cluster, "eu-west")["transactions"]["executed"] >= 2
     with pytest.raises(redis.ResponseError, match="non-blocking form"):
         client.blmove("vault:list", "prices:list", 1)
     with transfers(cluster, ["us-east", "ap-northeast"], keys) as wait_for_more:

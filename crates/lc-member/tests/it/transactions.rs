@@ -271,8 +271,16 @@ fn a_record_that_is_fetched_after_a_failover_is_unavailable_and_not_corrupt() {
     cluster.set(0, ANN, "1").unwrap();
     adopt(&mut cluster, after_failover(0, 0));
     cluster.pass(50);
-    let read = cluster.members[0].read(0, 1, &[], &mut |view| view.string(ANN.as_bytes()).map(|_| Reply::OK));
-    assert_eq!(read.0.map_err(|error| error.code()), Err("UNAVAILABLE"));
+    let read = |cluster: &Cluster| {
+        let (outcome, _) =
+            cluster.members[0].read(0, 1, &[], &mut |view| view.string(ANN.as_bytes()).map(|_| Reply::OK));
+        outcome.map_err(|error| error.code())
+    };
+    assert_eq!(read(&cluster), Err("UNAVAILABLE"));
+    let flushed = cluster.members[0].begin_flush(true).unwrap().0.run();
+    cluster.members[0].finish_flush(flushed).unwrap();
+    cluster.restart(0);
+    assert_eq!(read(&cluster), Err("UNAVAILABLE"));
 }
 
 #[test]
@@ -327,6 +335,17 @@ fn the_successor_of_a_participant_honours_its_locks() {
     cluster.cut_off = None;
     cluster.pass(2500);
     assert_eq!(answers(&mut cluster, 2), [(write, Reply::Int(11))]);
+}
+
+#[test]
+fn a_successor_executes_its_own_clients_retry_itself_so_that_no_lock_can_fail_it() {
+    let mut cluster = three_regions();
+    cluster.cut_off = Some(1);
+    let ticket = ask(&mut cluster, 2, forwarded(&format!("INCR {BOB}"))).unwrap();
+    cluster.pass(1200);
+    adopt(&mut cluster, after_failover(1, 0));
+    cluster.pass(500);
+    assert_eq!(answers(&mut cluster, 2), [(ticket, Reply::Int(1))]);
 }
 
 #[test]

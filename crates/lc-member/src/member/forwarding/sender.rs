@@ -271,7 +271,7 @@ impl Member {
             Ok(_) if !write.is_in_doubt() && self.blocks_on_separate_tables(&write.write, &keys) => {
                 return Step::Settle(Settled::Failed(Error::CrossHome(NO_BLOCKING.to_owned())));
             }
-            Ok(Executor::Here) if write.after.is_none() && self.needs_lock_queue(&write.write) => {
+            Ok(Executor::Here) if write.after.is_none() && self.needs_lock_queue(&write.write, write.is_in_doubt()) => {
                 Executor::There(self.settings.node, String::new())
             }
             Ok(place) => place,

@@ -1,6 +1,7 @@
 //! The checks that every write and strong read passes: is a key locked, and does the running transaction hold its lock?
 
-use lc_db::{Error, ForwardedWrite, LockMode, View, anchors};
+use lc_core::Level;
+use lc_db::{Error, ForwardedWrite, LockMode, View, anchors, supports_locks};
 use lc_policy::is_mark;
 
 use crate::member::Member;
@@ -29,9 +30,14 @@ impl Member {
     }
 
     /// Whether a write of this node's own client goes through the lock queue, although this node is its primary.
-    pub(in crate::member::forwarding) fn needs_lock_queue(&self, write: &ForwardedWrite) -> bool {
-        // A script may have met a lock on a key that it has not declared.
-        self.exchange.forwarding.transactions.participant.has_locks() || self.must_queue(write)
+    pub(in crate::member::forwarding) fn needs_lock_queue(&self, write: &ForwardedWrite, is_in_doubt: bool) -> bool {
+        // A connection gets only one try at a write that a failed primary may have executed, and a transaction could lock
+        // one of its keys just before.
+        let may_be_locked = |key: &&[u8]| supports_locks(&self.tables, self.tables.of_key(key));
+        is_in_doubt && self.tables.level() >= Level::CONSENSUS && write.keys().iter().any(may_be_locked)
+            // A script may have met a lock on a key that it has not declared.
+            || self.exchange.forwarding.transactions.participant.has_locks()
+            || self.must_queue(write)
     }
 
     /// The anchor, if a write needs a coordinator: a key of the narrowest table, and of the nearest primary.

@@ -11,9 +11,11 @@ import { counted, moment } from "./format.ts";
 import { LossPage } from "./loss/loss_page.tsx";
 import { isSilenced } from "./map/alarms.tsx";
 import { MapPage } from "./map/map_page.tsx";
+import { NodesPage } from "./nodes/nodes_page.tsx";
 import { link, usePage } from "./page.ts";
 import { PlanPage } from "./plan/plan_page.tsx";
 import { SignIn } from "./sign_in.tsx";
+import { StrandedPage } from "./stranded/stranded_page.tsx";
 import { TablesPage } from "./tables/tables_page.tsx";
 
 interface Page {
@@ -30,8 +32,10 @@ const MAP: Page = { name: "", title: "Map", show: MapPage };
 
 const PAGES: Page[] = [
   MAP,
+  { name: "nodes", title: "Nodes", show: NodesPage },
   { name: "tables", title: "Tables", show: TablesPage },
   { name: "loss", title: "Data at risk", show: LossPage },
+  { name: "stranded", title: "Stranded writes", show: StrandedPage },
   { name: "conflicts", title: "Conflicts", show: ConflictsPage },
   { name: "data", title: "Data", show: DataPage },
   { name: "cost", title: "Cost", show: CostPage },

@@ -3,6 +3,9 @@ import { comes } from "./world.mjs";
 
 const PAGES = [
   "",
+  "nodes",
+  "stranded",
+  "data/shelf/chat",
   "tables",
   "tables/orders",
   "tables/new",

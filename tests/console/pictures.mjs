@@ -4,7 +4,7 @@ import { join } from "node:path";
 const PICTURES = [
   { page: "", file: "console-map.png", height: 592 },
   { page: "tables/orders", file: "console-table.png", height: 520 },
-  { page: "conflicts", file: "console-conflicts.png", height: 330 },
+  { page: "conflicts", file: "console-conflicts.png", height: 520 },
 ];
 const WIDTH = 1120;
 /** Rates are measured while somebody looks. */

@@ -7,11 +7,13 @@ import { conflictIsPutBack } from "./conflicts.mjs";
 import { costFollowsPrices } from "./cost.mjs";
 import { recordsAreEdited } from "./data.mjs";
 import { firstLoad } from "./first_load.mjs";
+import { everyRecordIsShown } from "./large_records.mjs";
 import { lossIsForetold } from "./loss.mjs";
 import { mapShowsCuts } from "./map.mjs";
 import { pictures } from "./pictures.mjs";
 import { plansAreReckoned } from "./plan.mjs";
 import { tokensAreAsked } from "./sign_in.mjs";
+import { strandedWriteIsReplayed } from "./stranded.mjs";
 import { dialsAreTurned } from "./tables.mjs";
 import { World } from "./world.mjs";
 
@@ -31,9 +33,11 @@ try {
     conflictIsPutBack,
     dialsAreTurned,
     recordsAreEdited,
+    everyRecordIsShown,
     costFollowsPrices,
     plansAreReckoned,
     lossIsForetold,
+    strandedWriteIsReplayed,
     everyoneCanUseIt,
     tokensAreAsked,
   ]) {

@@ -23,6 +23,19 @@ export async function tokensAreAsked(page, world) {
     await signIn(page, FULL);
     await create.waitFor();
     hold(true, "the full token has it");
+
+    await page.getByRole("link", { name: "Map" }).click();
+    await page.locator('[data-region="us-east"]').waitFor();
+    hold(true, "a known region without coordinates is on the map");
+
+    await page.getByRole("link", { name: "Nodes" }).click();
+    await page.getByLabel("Region of the new node").fill("eu-west-1");
+    await page.getByRole("button", { name: "Invite" }).click();
+    const command = await page.locator(".command pre").textContent();
+    hold(
+      /lightcone join --to \S+ --token [0-9a-f]{98} --link-address HOST:7379 --resp/.test(command ?? ""),
+      "a node is invited",
+    );
   });
 }
 

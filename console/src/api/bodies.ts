@@ -243,8 +243,52 @@ export interface StoredRecord {
   type: RecordType;
   ttl_ms: number | null;
   value: unknown;
+  /** The number of elements of a collection, and the cursor of its next page. */
+  length?: number;
+  next?: string | null;
   context?: string;
   siblings?: { dot: string; time_ms: number; value: Value }[];
+}
+
+export interface StreamEntry {
+  id: string;
+  fields: [name: Value, value: Value][];
+}
+
+export interface TableSizes {
+  counted_ms: number | null;
+  tables: { table: string; records: number; bytes: number }[];
+}
+
+export interface RegionList {
+  regions: { nodes: { node_id: number; address: string }[] }[];
+}
+
+export interface Invitation {
+  id: string;
+  token: string;
+  region: string;
+  expires_ms: number;
+  /** Tables whose quorums would no longer overlap, with the read level that restores the overlap. */
+  overlap_lost: { table: string; read: string }[];
+}
+
+export interface StrandedWrites {
+  writes: StrandedWrite[];
+  next: string | null;
+  tables_elsewhere: { table: string; regions: string[] }[];
+}
+
+export interface StrandedWrite {
+  id: string;
+  table: string;
+  decided_ms: number;
+  commands?: string[];
+}
+
+export interface Replayed {
+  /** The operations that prevented the replay. */
+  left_out: unknown[];
 }
 
 export interface Receipt {

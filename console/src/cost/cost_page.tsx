@@ -47,7 +47,7 @@ export function CostPage() {
             </h2>
             <Grid label="By link" columns={linkColumns(cost, prices, setPrice)} rows={links} id={({ to }) => to} />
             <p class="quiet">
-              Enter your own prices; ${USUAL} is typical between regions in North America and Europe. Prices are saved
+              Enter your own prices; the default is ${USUAL}, and large clouds charge $0.02 to $0.09. Prices are saved
               in this browser.
             </p>
           </section>

@@ -26,7 +26,7 @@ function read(place: string): Prices {
   }
 }
 
-/** The usual price of large clouds between regions of North America and Europe; from Asia and South America it is several times as much. */
-export const USUAL = 0.02;
+/** The default of `lightcone cost`. Large clouds charge 0.02 to 0.09 dollars, depending on the continents. */
+export const USUAL = 0.05;
 export const GIGABYTE = 1e9;
 export const MONTH_MS = 30 * 86_400_000;

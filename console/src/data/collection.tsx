@@ -1,19 +1,21 @@
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { ask } from "../api/ask.ts";
 import { useDoing } from "../api/asked.ts";
-import type { StoredRecord, Value } from "../api/bodies.ts";
+import type { StoredRecord, StreamEntry, Value } from "../api/bodies.ts";
 import { useMayChange } from "../api/live.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
 import { segment, text } from "../value.ts";
+import { ShownValue } from "./shown_value.tsx";
 
 interface Element {
   name: Value;
-  /** A field's value or a member's score. */
-  value?: unknown;
+  /** A field's value, a member's score or a stream entry's fields. */
+  value?: ComponentChildren;
 }
 
-/** How the door calls the parts of a collection, and what it takes for one. */
+/** The HTTP API's name for the elements of each editable type, and the body that sets an element. */
 const KINDS = {
   hash: { part: "fields", name: "Field", value: "Value", body: (value: string) => ({ value }) },
   set: { part: "members", name: "Member", value: null, body: () => undefined },
@@ -24,19 +26,23 @@ interface Properties {
   place: string;
   record: StoredRecord;
   written: () => void;
+  /** Shown below the elements. */
+  children: ComponentChildren;
 }
 
-/** A hash, a set, a sorted set or a list. Elements of lists are changed by commands. */
-export function Collection({ place, record, written }: Properties) {
+/** One page of a hash, set, sorted set, list or stream. Lists and streams are changed by commands. */
+export function Collection({ place, record, written, children }: Properties) {
   const mayChange = useMayChange();
   const kind = KINDS[record.type as keyof typeof KINDS] as (typeof KINDS)[keyof typeof KINDS] | undefined;
   const remove = useDoing(async (name: Value) => {
     await ask("DELETE", `${place}/${kind?.part}/${segment(name)}`);
     written();
   });
+  const isStream = record.type === "stream";
+  const valueTitle = isStream ? "Fields" : kind?.value;
   const columns: Column<Element>[] = [
-    { title: kind?.name ?? "Element", show: ({ name }) => <code>{text(name)}</code> },
-    ...(kind?.value ? [{ title: kind.value, show: ({ value }: Element) => <code>{text(value)}</code> }] : []),
+    { title: kind?.name ?? (isStream ? "Id" : "Element"), show: ({ name }) => <ShownValue value={name} /> },
+    ...(valueTitle ? [{ title: valueTitle, show: ({ value }: Element) => value }] : []),
     ...(kind !== undefined && mayChange
       ? [
           {
@@ -56,15 +62,14 @@ export function Collection({ place, record, written }: Properties) {
         ]
       : []),
   ];
-  const rows = elements(record);
+  // A list can have the same element several times.
+  const rows = elements(record).map((element, index) => ({ ...element, index }));
   return (
     <>
-      <Grid label="Elements" columns={columns} rows={rows.slice(0, SHOWN)} id={({ name }) => text(name)} />
-      {rows.length > SHOWN && (
-        <p class="quiet">
-          The first {SHOWN} of {rows.length}.
-        </p>
-      )}
+      <div class="elements">
+        <Grid label="Elements" columns={columns} rows={rows} id={({ index }) => String(index)} />
+      </div>
+      {children}
       <Refusal problem={remove.problem} />
       {kind !== undefined && mayChange && <Add place={`${place}/${kind.part}`} kind={kind} written={written} />}
     </>
@@ -120,14 +125,22 @@ function Add({
 }
 
 function elements({ type, value }: StoredRecord): Element[] {
-  if (type === "zset")
-    return (value as { member: Value; score: unknown }[]).map(({ member, score }) => ({ name: member, value: score }));
+  if (type === "zset") {
+    const members = value as { member: Value; score: unknown }[];
+    return members.map(({ member, score }) => ({ name: member, value: <code>{text(score)}</code> }));
+  }
   if (type === "hash") {
-    // Names that are no text cannot be an object's, so the door sends pairs.
+    // The node sends pairs if a name is not UTF-8.
     const pairs = Array.isArray(value) ? (value as [Value, Value][]) : Object.entries(value as Record<string, Value>);
-    return pairs.map(([name, value]) => ({ name, value }));
+    return pairs.map(([name, value]) => ({ name, value: <ShownValue value={value} /> }));
+  }
+  if (type === "stream") {
+    const field = ([name, value]: [Value, Value], at: number) => (
+      <div key={at}>
+        <span class="quiet">{text(name)}</span> <ShownValue value={value} />
+      </div>
+    );
+    return (value as StreamEntry[]).map(({ id, fields }) => ({ name: id, value: fields.map(field) }));
   }
   return (value as Value[]).map((name) => ({ name }));
 }
-
-const SHOWN = 500;

@@ -29,7 +29,7 @@ export function DataPage({ rest: [table = "default", ...names] }: { rest: string
         </label>
       </div>
       <div class={key === null ? "records" : "records chosen"}>
-        <KeyList key={table} table={table} chosen={key} changes={changes} />
+        <KeyList key={table} table={table} tables={tables.map(({ name }) => name)} chosen={key} changes={changes} />
         {key !== null && <RecordView key={`${table} ${text(key)}`} table={table} name={key} changed={changed} />}
       </div>
       <CommandLine changed={changed} />

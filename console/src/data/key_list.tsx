@@ -1,82 +1,91 @@
-import { useEffect, useState } from "preact/hooks";
-import { ask, path } from "../api/ask.ts";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { Value } from "../api/bodies.ts";
 import { Problem } from "../api/problem.ts";
 import { link } from "../page.ts";
 import { Empty, Refusal } from "../parts/notices.tsx";
 import { text } from "../value.ts";
 import { recordLink } from "./data_page.tsx";
+import { exactMatch, fullPage, type Keys, type Match } from "./key_search.ts";
 
 interface Properties {
   table: string;
+  /** All tables, for a search text that begins with a table's name. */
+  tables: string[];
   chosen: Value | null;
-  /** The list is read anew when this number changes. */
+  /** The list is read again when this number changes. */
   changes: number;
 }
 
-interface Keys {
-  keys: Value[];
-  next: string | null;
-}
-
-/** The names of a table's records, as many as one looks through. */
-export function KeyList({ table, chosen, changes }: Properties) {
+/** A table's keys, with a search field. An exact match is shown first, before the scan for other matches ends. */
+export function KeyList({ table, tables, chosen, changes }: Properties) {
   const [search, setSearch] = useState("");
+  const [exact, setExact] = useState<Match | null>(null);
   const [found, setFound] = useState<Keys | null>(null);
+  const [searching, setSearching] = useState(false);
   const [problem, setProblem] = useState<Problem | null>(null);
-  useEffect(() => {
-    let wanted = true;
-    const read = async () => {
-      try {
-        const keys = await page(table, search, null);
-        if (wanted) setFound(keys);
-        if (wanted) setProblem(null);
-      } catch (error) {
-        if (wanted) setProblem(Problem.from(error));
+  // Responses to an earlier search are dropped.
+  const generation = useRef(0);
+  const load = async (before: Keys | null) => {
+    const own = generation.current;
+    const wanted = () => generation.current === own;
+    setSearching(true);
+    setProblem(null);
+    try {
+      if (before === null && search !== "") {
+        const match = await exactMatch(table, tables, search);
+        if (wanted()) setExact(match);
       }
-    };
-    // A person who still types needs no answer yet.
-    const timer = setTimeout(read, search === "" ? 0 : TYPING_MS);
+      const { keys, next } = await fullPage(table, search, before?.next ?? null, wanted);
+      if (wanted()) setFound({ keys: [...(before?.keys ?? []), ...keys], next });
+    } catch (error) {
+      if (wanted()) setProblem(Problem.from(error));
+    }
+    if (wanted()) setSearching(false);
+  };
+  useEffect(() => {
+    // Wait until the visitor stops typing.
+    const timer = setTimeout(() => load(null), search === "" ? 0 : TYPING_MS);
     return () => {
-      wanted = false;
+      generation.current += 1;
       clearTimeout(timer);
     };
-  }, [table, search, changes]);
-  const more = async () => {
-    if (found === null) return;
-    try {
-      const { keys, next } = await page(table, search, found.next);
-      setFound({ keys: [...found.keys, ...keys], next });
-    } catch (error) {
-      setProblem(Problem.from(error));
-    }
+  }, [table, tables.join(), search, changes]);
+  const searchFor = (typed: string) => {
+    if (typed === search) return;
+    setSearch(typed);
+    setExact(null);
+    setFound(null);
   };
+  const others = (found?.keys ?? []).filter((key) => exact?.table !== table || key !== exact.key);
+  const item = (of: string, key: Value) => (
+    <li key={`${of} ${text(key)}`}>
+      <a
+        href={recordLink(of, key)}
+        title={text(key)}
+        aria-current={of === table && chosen !== null && text(key) === text(chosen) ? "true" : undefined}
+      >
+        {of === table ? text(key) : `${of}:${text(key)}`}
+      </a>
+    </li>
+  );
   return (
     <section class="card key-list" aria-label="Records">
       <input
         type="search"
         placeholder="Find a key, such as 42 or user*"
         aria-label="Find a key"
-        value={search}
-        onInput={(event) => setSearch(event.currentTarget.value.trim())}
+        onInput={(event) => searchFor(event.currentTarget.value.trim())}
       />
       <Refusal problem={problem} />
-      {found?.keys.length === 0 && found.next === null && <Nothing table={table} search={search} />}
+      {exact === null && found?.keys.length === 0 && found.next === null && <Nothing table={table} search={search} />}
       <ul>
-        {sorted(found?.keys ?? []).map((key) => (
-          <li key={text(key)}>
-            <a
-              href={recordLink(table, key)}
-              aria-current={chosen !== null && text(key) === text(chosen) ? "true" : undefined}
-            >
-              {text(key)}
-            </a>
-          </li>
-        ))}
+        {exact !== null && item(exact.table, exact.key)}
+        {sorted(others).map((key) => item(table, key))}
       </ul>
+      {searching && found === null && <p class="quiet">Searching…</p>}
       {found !== null && found.next !== null && (
-        <button type="button" onClick={more}>
-          More
+        <button type="button" onClick={() => load(found)} disabled={searching}>
+          {searching ? "Searching…" : "More"}
         </button>
       )}
     </section>
@@ -93,25 +102,10 @@ function Nothing({ table, search }: { table: string; search: string }) {
   );
 }
 
-/** The door lists keys in no order that people know. */
+/** The node lists keys in the order of their hashes. */
 function sorted(keys: Value[]): Value[] {
   return [...keys].sort((one, other) => ORDER.compare(text(one), text(other)));
 }
 
 const ORDER = new Intl.Collator("en", { numeric: true });
-
-/** Reads on until something fits: a page of the door may be empty before the last one. */
-async function page(table: string, search: string, after: string | null): Promise<Keys> {
-  const query = new URLSearchParams({ limit: "200" });
-  if (search !== "") query.set("match", /[*?[]/.test(search) ? search : `*${search}*`);
-  let cursor = after;
-  for (let pages = 0; ; pages += 1) {
-    if (cursor !== null) query.set("cursor", cursor);
-    const found: Keys = await ask("GET", `${path`/v1/tables/${table}/records`}?${query}`);
-    if (found.keys.length > 0 || found.next === null || pages >= PAGES_MAX) return found;
-    cursor = found.next;
-  }
-}
-
 const TYPING_MS = 200;
-const PAGES_MAX = 50;

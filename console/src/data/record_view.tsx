@@ -2,10 +2,11 @@ import { ask, path } from "../api/ask.ts";
 import { useAsked, useDoing } from "../api/asked.ts";
 import type { Overview, StoredRecord, Value } from "../api/bodies.ts";
 import { useMayChange, useOverview } from "../api/live.ts";
-import { listed, moment } from "../format.ts";
+import { counted, listed, moment } from "../format.ts";
 import { link } from "../page.ts";
 import { Facts } from "../parts/fact.tsx";
 import { Refusal } from "../parts/notices.tsx";
+import { Pager, usePaging } from "../parts/pager.tsx";
 import { Sure } from "../parts/sure.tsx";
 import { segment, text } from "../value.ts";
 import { Collection } from "./collection.tsx";
@@ -21,7 +22,9 @@ interface Properties {
 /** One record with everything that is known of it. */
 export function RecordView({ table, name, changed }: Properties) {
   const place = `${path`/v1/tables/${table}/records/`}${segment(name)}`;
-  const { answer: record, problem, again } = useAsked<StoredRecord>(place, 1000);
+  const paging = usePaging();
+  const cursor = paging.cursor === null ? "" : path`&cursor=${paging.cursor}`;
+  const { answer: record, problem, again } = useAsked<StoredRecord>(`${place}?limit=${PAGE_ELEMENTS}${cursor}`, 1000);
   const mayChange = useMayChange();
   const written = () => {
     again();
@@ -46,7 +49,7 @@ export function RecordView({ table, name, changed }: Properties) {
         <>
           <Facts
             facts={[
-              ["Type", TYPES[record.type] ?? record.type],
+              ["Type", described(record)],
               ["Expires", <Expiry key="expiry" place={place} ttl_ms={record.ttl_ms} written={written} />],
               ...(record.context === undefined
                 ? []
@@ -59,7 +62,9 @@ export function RecordView({ table, name, changed }: Properties) {
           {record.type === "string" ? (
             <StringValue place={place} record={record} written={written} />
           ) : (
-            <Collection place={place} record={record} written={written} />
+            <Collection place={place} record={record} written={written}>
+              <Pager paging={paging} next={record.next ?? null} />
+            </Collection>
           )}
           <Siblings place={place} record={record} written={written} />
           <Refusal problem={remove.problem ?? problem} />
@@ -77,7 +82,12 @@ export function RecordView({ table, name, changed }: Properties) {
   );
 }
 
-const TYPES: Record<string, string> = { string: "string", zset: "sorted set" };
+function described({ type, length }: StoredRecord): string {
+  const name = type === "zset" ? "sorted set" : type;
+  return length === undefined ? name : `${name}, ${counted(length, "element")}`;
+}
+
+const PAGE_ELEMENTS = 100;
 
 /** The regions whose writes the record's values are. */
 function Writers({ context }: { context: string }) {

@@ -62,6 +62,8 @@ function label({ name, labels: { region, node } }: Figure, same: Figure[]): stri
 const TITLES: Record<string, string> = {
   commands_per_second: "Commands",
   writes_per_second: "Writes",
+  latency_p50_seconds: "Command latency, median",
+  latency_p99_seconds: "Command latency, 99th percentile",
   lag_seconds: "Replication lag",
   wan_sent_bytes_per_second: "Sent to other regions",
   conflicts_per_second: "Conflicts",

@@ -33,8 +33,8 @@ export function MapPage() {
       </section>
       {unplaced > 0 && (
         <p class="quiet">
-          {unplaced} of {overview.regions.length} regions have no location: set their <code>node.latitude</code> and{" "}
-          <code>node.longitude</code>.
+          {unplaced} of {overview.regions.length} regions have no location: set <code>latitude</code> and{" "}
+          <code>longitude</code> at the top of their <code>node.toml</code>.
         </p>
       )}
       <Links overview={overview} chosen={chosen} />

@@ -2,6 +2,7 @@ import type { ExplainedTable, Latency, Measured } from "../api/bodies.ts";
 import { bytes, count, duration } from "../format.ts";
 import { Facts } from "../parts/fact.tsx";
 import { type Column, Grid } from "../parts/grid.tsx";
+import { useSizes } from "./sizes.ts";
 
 const COLUMNS: Column<Latency>[] = [
   { title: "Clients in", show: ({ region }) => region },
@@ -9,10 +10,11 @@ const COLUMNS: Column<Latency>[] = [
   { title: "A read waits", number: true, show: (at) => waits(at.read_measured_ms, at.read_floor_ms) },
 ];
 
+/** A node measures only its own round trips. The minimum by light is never shown as a measurement. */
 function waits(ms: number | null, floor_ms: number | null): string {
   if (ms === 0) return "no wait";
-  if (floor_ms === null) return duration(ms);
-  return ms === null ? `at least ${duration(floor_ms)}` : `${duration(ms)} (light ${duration(floor_ms)})`;
+  if (ms === null) return "not measured here";
+  return floor_ms === null ? duration(ms) : `${duration(ms)} (light ${duration(floor_ms)})`;
 }
 
 function locks({ locked_keys, lock_waits, lock_wait_ms = 0 }: Measured): [string, string][] {
@@ -25,8 +27,9 @@ function locks({ locked_keys, lock_waits, lock_wait_ms = 0 }: Measured): [string
 }
 
 /** The times for which clients wait for other regions, beside the least that light in fibre allows. */
-export function Measurements({ table: { explanation, measured } }: { table: ExplainedTable }) {
+export function Measurements({ table: { name, explanation, measured } }: { table: ExplainedTable }) {
   const { unheld_writes, unheld_at_least, unheld_ms, entry_bytes } = measured;
+  const sizes = useSizes();
   const held =
     unheld_writes === 0 ? "every write" : `all but ${unheld_at_least ? "at least " : ""}${count(unheld_writes)}`;
   return (
@@ -34,6 +37,8 @@ export function Measurements({ table: { explanation, measured } }: { table: Expl
       <Grid label="Cross-region latency" columns={COLUMNS} rows={explanation.floors} id={({ region }) => region} />
       <Facts
         facts={[
+          ["Records on this node", sizes.records(name)],
+          ["Size on this node", sizes.bytes(name)],
           ["Replicated to other regions", unheld_writes === null ? "unknown" : held],
           ...(unheld_writes
             ? ([["Oldest unreplicated write", `${duration(unheld_ms)} old`]] as [string, string][])

@@ -6,6 +6,7 @@ import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
 import { DIALS, setting } from "./dials.ts";
 import { NewTable } from "./new_table.tsx";
+import { useSizes } from "./sizes.ts";
 import { TableView } from "./table_view.tsx";
 import { TemporaryPrimaries } from "./temporary_primaries.tsx";
 
@@ -25,6 +26,12 @@ const COLUMNS: Column<Table>[] = [
 function TableList() {
   const { answer, problem } = useAsked<{ tables: Table[] }>("/v1/tables");
   const mayChange = useMayChange();
+  const sizes = useSizes();
+  const columns: Column<Table>[] = [
+    ...COLUMNS,
+    { title: "Records", number: true, show: ({ name }) => sizes.records(name) },
+    { title: "Size", number: true, show: ({ name }) => sizes.bytes(name) },
+  ];
   return (
     <>
       <div class="headline">
@@ -44,7 +51,8 @@ function TableList() {
       <TemporaryPrimaries tables={answer?.tables ?? []} />
       {answer !== null && (
         <section class="card">
-          <Grid label="Tables" columns={COLUMNS} rows={answer.tables} id={({ name }) => name} />
+          <Grid label="Tables" columns={columns} rows={answer.tables} id={({ name }) => name} />
+          <p class="quiet">{sizes.note}</p>
         </section>
       )}
     </>

@@ -1,0 +1,69 @@
+import { useAsked } from "../api/asked.ts";
+import type { Overview, RegionList, RegionNode } from "../api/bodies.ts";
+import { useMayChange, useOverview } from "../api/live.ts";
+import { about, counted, duration, UNKNOWN } from "../format.ts";
+import { type Column, Grid } from "../parts/grid.tsx";
+import { Refusal } from "../parts/notices.tsx";
+import { Invite } from "./invite.tsx";
+
+type Row = RegionNode & { region: string };
+
+/** Every node of the cluster, as the node that served the page sees it. */
+export function NodesPage() {
+  const overview = useOverview();
+  const mayChange = useMayChange();
+  const { answer, problem } = useAsked<RegionList>("/v1/regions", 5000);
+  const rows = overview.regions.flatMap(({ name, nodes }) => nodes.map((node) => ({ ...node, region: name })));
+  rows.sort((one, other) => one.node - other.node);
+  return (
+    <>
+      <div class="headline">
+        <div>
+          <h1>Nodes</h1>
+          <p>
+            {counted(rows.length, "node")} in {counted(overview.regions.length, "region")}, as seen from node{" "}
+            {overview.node}.
+          </p>
+        </div>
+      </div>
+      <Refusal problem={problem} />
+      <section class="card">
+        <Grid label="Nodes" columns={columns(overview, answer)} rows={rows} id={({ node }) => String(node)} />
+      </section>
+      {mayChange && !overview.dev_world && <Invite />}
+    </>
+  );
+}
+
+function columns(overview: Overview, regions: RegionList | null): Column<Row>[] {
+  const listed = regions?.regions.flatMap(({ nodes }) => nodes) ?? [];
+  const measured = (row: Row, figure: "rtt_ms" | "lag_ms") => {
+    if (row.node === overview.node) return "–";
+    const link = overview.links.find((link) => link.from_node === overview.node && link.to_node === row.node);
+    return link?.up ? about(link[figure]) : UNKNOWN;
+  };
+  return [
+    { title: "Node", show: ({ node }) => <b>{node}</b> },
+    { title: "Region", show: ({ region }) => region },
+    { title: "Zone", show: ({ zone }) => (zone === null || zone.startsWith("node ") ? "its own" : zone) },
+    {
+      title: "Link address",
+      show: ({ node }) => <code>{listed.find((it) => it.node_id === node)?.address ?? UNKNOWN}</code>,
+    },
+    {
+      title: "State",
+      show: (row) => (
+        <span class={row.reachable && row.takes_writes !== false ? undefined : "marked"}>{state(row)}</span>
+      ),
+    },
+    { title: "Round trip", number: true, show: (row) => measured(row, "rtt_ms") },
+    { title: "Replication lag", number: true, show: (row) => measured(row, "lag_ms") },
+  ];
+}
+
+function state({ reachable, takes_writes, trouble, reported_ms_ago }: Row): string {
+  if (!reachable)
+    return reported_ms_ago === null ? "unreachable" : `unreachable, last report ${duration(reported_ms_ago)} ago`;
+  if (takes_writes === null) return "reachable";
+  return takes_writes ? "accepts writes" : `refuses writes: ${trouble}`;
+}

@@ -4,6 +4,7 @@
 use lc_api::alarms::{Alarms, Silence, Silenced};
 use lc_api::cost::Cost;
 use lc_api::stranded::StrandedWrites;
+use lc_api::table_sizes::TableSizes;
 use lc_api::to_json;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -24,6 +25,12 @@ fn cost_is_compatible() {
 #[test]
 fn stranded_writes_are_compatible() {
     assert_compatible::<StrandedWrites>("stranded_writes");
+}
+
+#[test]
+fn table_sizes_are_written_as_clients_know_them() {
+    let current = golden("current", "table_sizes");
+    assert_eq!(to_json(&serde_json::from_str::<TableSizes>(&current).expect("readable")).to_string(), current);
 }
 
 #[test]

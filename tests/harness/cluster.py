@@ -49,12 +49,7 @@ class Cluster:
             assert self.process.poll() is None, self.log.read_text()
             return "\nready" in "\n" + self.log.read_text()
 
-        def is_at_newest_level(node: str) -> bool:
-            status = self.http("GET", "/status", node=node)[1]
-            return all(peer["link_version"] == status["control_plane"]["level"] for peer in status["peers"])
-
         wait_until(is_ready, "the cluster starts", timeout_s=90)
-        wait_until(lambda: all(map(is_at_newest_level, self.nodes)), "the cluster reaches the newest format level")
 
     def wait_converged(self) -> None:
         """Waits until all nodes have applied the same writes and have equal digests."""

@@ -37,7 +37,7 @@ use lc_raft::{Group, Machine};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
-pub(crate) use level::{link_version_min, of_records};
+pub(crate) use level::{link_version_min, of_records, wait_if_alone};
 pub use newcomer::BEGINS_CLUSTER;
 pub(crate) use quorum_recovery::{Kinship, LINK_VERSION};
 pub(crate) use removal::on_farewell;

@@ -72,7 +72,11 @@ impl Node {
     /// Dropping the future before it ends may leave the data directory locked until the process ends.
     pub fn start(config: Config) -> Pin<Box<dyn Future<Output = Result<Arc<Node>, Error>> + Send>> {
         // Boxed here: otherwise every program that starts a node would compile the whole future again.
-        Box::pin(Self::begin(config))
+        Box::pin(async {
+            let node = Self::begin(config).await?;
+            control_plane::wait_if_alone(&node).await;
+            Ok(node)
+        })
     }
 
     async fn begin(config: Config) -> Result<Arc<Node>, Error> {

@@ -16,7 +16,7 @@ use lc_member::Outgoing;
 use super::AMENDS;
 use super::frames::{REGISTER_FRAME, STAMP_BYTES, UNFOUNDED_FRAME, refusal_frame};
 use super::voters::Electorate;
-use super::{newcomer, whereabouts};
+use super::{level, newcomer, whereabouts};
 use crate::{Node, Peer};
 
 /// Ensures that the group exists and that the catalogue has this node's current details. The leader also matches the group's members with the
@@ -28,6 +28,7 @@ pub(super) async fn take_part(node: Arc<Node>) {
         tokio::time::sleep(PAUSE_MIN).await;
     }
     let mut told = None;
+    let mut is_founder = control_plane.newcomer.founds && control_plane.catalogue().cluster().is_none();
     enter_group(&node, &mut told).await;
     whereabouts::settled(&node).await;
     // The claim that the catalogue has taken.
@@ -42,7 +43,7 @@ pub(super) async fn take_part(node: Arc<Node>) {
             newcomer::tell_why(&node, &mut told);
         }
         if known.is_none() || registered.as_ref() != Some(&claim) {
-            registered = register(&node).await.then_some(claim);
+            registered = register(&node, &mut is_founder).await.then_some(claim);
         }
         if registered.is_some() {
             if control_plane.has_place(&control_plane.catalogue())
@@ -90,7 +91,8 @@ async fn enter_group(node: &Node, told: &mut Option<String>) {
 }
 
 /// Registers this node in the catalogue, and founds the catalogue if there is none. Returns whether registration is settled.
-async fn register(node: &Node) -> bool {
+/// A founder takes writes once it is registered, so it first waits, once, for the new cluster's format level.
+async fn register(node: &Node, is_founder: &mut bool) -> bool {
     let control_plane = &node.control_plane;
     if control_plane.catalogue().cluster().is_none() {
         // A node that heard a leader before its removal knows of a group, but its proposals are ignored.
@@ -98,6 +100,9 @@ async fn register(node: &Node) -> bool {
         if control_plane.newcomer.founds && !found(node).await {
             return false;
         }
+    }
+    if std::mem::take(is_founder) {
+        level::wait_for_founders(node).await;
     }
     let change = Change::RegisterNode(own_claim(node));
     match control_plane.propose(node.wall_ms(), node.actor(), change).await {

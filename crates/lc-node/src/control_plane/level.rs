@@ -22,7 +22,35 @@ pub(super) async fn raise(node: Arc<Node>) {
         if leads && let Some(level) = within_reach(&node) {
             propose(&node, level).await;
         }
-        tokio::time::sleep(PAUSE).await;
+        let is_awaited = node.now() < START && node.control_plane.catalogue().level() < Level::NEWEST;
+        tokio::time::sleep(if is_awaited { PAUSE_AT_START } else { PAUSE }).await;
+    }
+}
+
+/// Waits until a node that is its cluster's only one uses the newest level. Such a node takes writes without the
+/// catalogue, so it must not serve clients earlier. A node whose control plane does not start serves them after a timeout.
+pub(crate) async fn wait_if_alone(node: &Node) {
+    let control_plane = &node.control_plane;
+    let is_alone = control_plane.founds_alone(&node.config) && node.known().peers.is_empty();
+    if is_alone && !control_plane.is_doubtful() && control_plane.removal.why().is_none() {
+        wait_for_level(node, START, || Level::NEWEST).await;
+    }
+}
+
+/// Waits until a new cluster has the highest level that its configured nodes support. A node that has no link yet may
+/// run an earlier release, so if one stays away the cluster begins at the first level, after a timeout.
+pub(super) async fn wait_for_founders(node: &Node) {
+    let supported = || {
+        let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        links.iter().filter(|link| link.up).map(|link| Level(link.version)).min().unwrap_or(Level::NEWEST)
+    };
+    wait_for_level(node, FOUNDERS_TIMEOUT, supported).await;
+}
+
+async fn wait_for_level(node: &Node, timeout: Duration, level: impl Fn() -> Level) {
+    let deadline = node.now() + timeout;
+    while node.tables().level() < level() && node.now() < deadline && !node.stopping.load(Ordering::Relaxed) {
+        tokio::time::sleep(PAUSE_AT_START).await;
     }
 }
 
@@ -89,6 +117,11 @@ fn reached(catalogue: &Catalogue, spoken: &BTreeMap<NodeId, Level>) -> Option<Le
 
 /// Interval between checks, and so the delay after the last node was upgraded.
 const PAUSE: Duration = Duration::from_millis(500);
+/// The interval while the first clients of a new cluster may be waiting, which is for at most [`START`].
+const PAUSE_AT_START: Duration = Duration::from_millis(20);
+const START: Duration = Duration::from_secs(10);
+/// Nodes that are started together have their links by then.
+const FOUNDERS_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 mod tests {

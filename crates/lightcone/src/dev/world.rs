@@ -229,9 +229,9 @@ impl World {
         self.all(&up).await
     }
 
-    /// Whether the cluster was founded and every node has the catalogue.
+    /// Whether every node has the catalogue, at the newest format level. All nodes run this program.
     async fn all_know_the_catalogue(&self) -> bool {
-        self.all(&|status| status["control_plane"]["catalogue_version"].as_u64() > Some(0)).await
+        self.all(&|status| status["control_plane"]["level"] == lc_core::Level::NEWEST.0).await
     }
 
     async fn all(&self, is_so: &(dyn Fn(&Value) -> bool + Sync)) -> bool {

@@ -64,6 +64,10 @@ impl Notices {
         };
         for op in &entry.ops {
             let Some(key) = op.key().filter(|key| !is_mark(key)) else { continue };
+            // The same entry may set the key again.
+            if matches!(op, Op::Delete { .. }) && keys.has_ended(key) {
+                tell(key, EXPIRED);
+            }
             if let Some(event) = event_of(op, entry.hlc) {
                 tell(key, event);
             }
@@ -74,7 +78,7 @@ impl Notices {
         let removed =
             entry.ops.iter().filter(|op| matches!(op, Op::Delete { .. } | Op::Remove { .. } | Op::RemoveSpan { .. }));
         for key in removed.filter_map(Op::key).filter(|key| !is_mark(key) && !keys.exists(key)) {
-            tell(key, if keys.has_ended(key) { (b'x', "expired") } else { (b'g', "del") });
+            tell(key, if keys.has_ended(key) { EXPIRED } else { (b'g', "del") });
         }
         messages
     }
@@ -152,6 +156,7 @@ fn put_in_list(at: &Address, hlc: Hlc) -> &'static str {
 /// The letters of the setting, in the order in which Redis shows them: the kinds of changes, then the two kinds of channels.
 const LETTERS: &[u8; 12] = b"g$lshzxetdKE";
 const ALL: u16 = (1 << 10) - 1;
+const EXPIRED: (u8, &str) = (b'x', "expired");
 const EXPIRE: (u8, &str) = (b'g', "expire");
 
 #[cfg(test)]

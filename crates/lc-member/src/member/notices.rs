@@ -1,6 +1,8 @@
 //! Keyspace notifications of what this member applies: its own writes, and those that other regions send one by one. Records that come as a whole, after a long
 //! absence, are told to nobody.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use lc_crdt::{Entry, Op, Rows, head_row};
 use lc_db::{Keys, Message, Notices};
@@ -66,6 +68,20 @@ impl Member {
         };
         let deleted = entry.ops.iter().filter_map(|op| if let Op::Delete { key, .. } = op { Some(key) } else { None });
         deleted.filter(|key| ended(key)).cloned().collect()
+    }
+
+    /// Like [`Member::ended_before`], for this node's current write, which has already changed the rows.
+    pub(super) fn expired_before_own(&self, entry: &Entry) -> Vec<Bytes> {
+        let notifier = &self.exchange.notifier;
+        if !notifier.notices.tell_anything() || notifier.removes_ended {
+            return Vec::new();
+        }
+        let deleted = entry.ops.iter().filter_map(|op| if let Op::Delete { key, .. } = op { Some(key) } else { None });
+        let mut deleted: BTreeMap<Vec<u8>, &Bytes> = deleted.map(|key| (head_row(key), key)).collect();
+        let expired = self.records.replaced_rows().filter_map(|(row, old)| {
+            deleted.remove(row).filter(|_| life_of(old).1.is_some_and(|end_ms| end_ms <= entry.hlc.ms())).cloned()
+        });
+        expired.collect()
     }
 
     /// Notes what is to be told of an entry that has been applied.

@@ -211,8 +211,9 @@ impl Member {
 
     /// Appends a decided entry, or undoes what it changed.
     pub(super) fn append_own(&mut self, entry: &Entry) -> Result<Position, lc_db::Error> {
+        let expired = self.expired_before_own(entry);
         let end = self.append_entry(entry)?;
-        self.note_notices(entry, &[]);
+        self.note_notices(entry, &expired);
         Ok(end)
     }
 

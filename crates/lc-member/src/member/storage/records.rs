@@ -381,6 +381,11 @@ impl Records {
         &self.undo.touched
     }
 
+    /// The rows that were replaced since [`Records::begin`], in order, each with its previous value.
+    pub(crate) fn replaced_rows(&self) -> impl Iterator<Item = (&[u8], Option<&Bytes>)> {
+        self.undo.rows.iter().map(|(row, old)| (row.as_slice(), old.as_ref()))
+    }
+
     /// Undoes the changes since [`Records::begin`].
     pub(crate) fn undo(&mut self) {
         if !std::mem::take(&mut self.undoable) {

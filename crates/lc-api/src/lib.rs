@@ -17,10 +17,12 @@
 //! - Each body has a golden file. docs/internals/admin-api.md lists all steps for a new route.
 
 pub mod alarms;
+pub mod availability;
 pub mod cost;
 pub mod stranded;
 pub mod table_sizes;
 pub mod transactions;
+pub mod webhooks;
 
 use serde::Serialize;
 use serde_json::Value;

@@ -2,10 +2,12 @@
 //! never loses one. Each other folder is named after a release, and never changes.
 
 use lc_api::alarms::{Alarms, Silence, Silenced};
+use lc_api::availability::Availability;
 use lc_api::cost::Cost;
 use lc_api::stranded::StrandedWrites;
 use lc_api::table_sizes::TableSizes;
 use lc_api::to_json;
+use lc_api::webhooks::WebhookTests;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -15,6 +17,12 @@ fn alarms_are_compatible() {
     assert_compatible::<Alarms>("alarms");
     assert_compatible::<Silenced>("silenced");
     assert_compatible::<Silenced>("unsilenced");
+}
+
+#[test]
+fn availability_and_webhook_tests_are_compatible() {
+    assert_compatible_since::<Availability>(&[], "availability");
+    assert_compatible_since::<WebhookTests>(&[], "webhook_tests");
 }
 
 #[test]
@@ -48,11 +56,16 @@ fn a_request_with_an_unknown_field_is_refused() {
 
 /// The type writes the current body byte for byte, and reads the bodies of older and newer nodes.
 fn assert_compatible<T: Serialize + DeserializeOwned>(name: &str) {
+    assert_compatible_since::<T>(&RELEASES, name);
+}
+
+/// The same for a route that only these earlier releases have.
+fn assert_compatible_since<T: Serialize + DeserializeOwned>(releases: &[&str], name: &str) {
     let rewritten = |text: &str| to_json(&serde_json::from_str::<T>(text).expect(name));
     let parsed = |text: &str| serde_json::from_str::<Value>(text).expect(name);
     let current = golden("current", name);
     assert_eq!(rewritten(&current).to_string(), current);
-    for release in RELEASES {
+    for release in releases {
         let older = golden(release, name);
         let read = rewritten(&older);
         for (field, value) in parsed(&older).as_object().expect("an object") {

@@ -3,7 +3,9 @@
 mod engine;
 mod flushing;
 mod forwarding;
+mod sampler;
 mod tally;
+mod trace_parent;
 mod transaction;
 mod waiting;
 
@@ -27,6 +29,7 @@ use forwarding::{forwardable, forwarded};
 pub use engine::{Engine, Host, Turn, WatchStamp};
 pub(crate) use flushing::FLUSH_SHARES;
 pub use tally::{Outcome, Tally};
+pub(crate) use trace_parent::TraceParent;
 pub use transaction::Queued;
 pub(crate) use transaction::{run_one, run_queue};
 pub(crate) use waiting::WAIT_ELSEWHERE_MS;
@@ -134,7 +137,7 @@ impl Session {
         if !self.routing.is_idle()
             && let Some(reply) = self.routing.begin(engine, &mut self.required)
         {
-            self.tally.ends(&reply);
+            self.count_forwarded(name, args, &reply);
             return reply;
         }
         let outcome = self.dispatch(name, args, engine);
@@ -159,6 +162,21 @@ impl Session {
         }
         self.tally.ends(&reply);
         reply
+    }
+
+    /// Counts a pipelined write that was forwarded before its turn, and so is never dispatched.
+    #[cold]
+    fn count_forwarded(&mut self, name: &[u8], args: Args<'_>, reply: &Reply) {
+        match commands::find(name) {
+            Some(command) if self.names_in == 0 => self.tally.begins(command, args, false),
+            Some(command) => {
+                if let Ok(Named { command, args }) = databases::named(command, args, self.names_in) {
+                    self.tally.begins(command, &refs(&args), false);
+                }
+            }
+            None => {}
+        }
+        self.tally.ends(reply);
     }
 
     fn dispatch(&mut self, name: &[u8], args: Args<'_>, engine: &mut dyn Engine) -> Result<Reply, Error> {

@@ -13,24 +13,35 @@ use crate::Problem;
 use crate::access::Access;
 use crate::rate_limit::RateLimit;
 
+/// The tokens of a listener. Each can be replaced while the listener is open.
+#[derive(Clone, Default)]
+pub(crate) struct Tokens {
+    pub full: Option<Credential>,
+    pub read: Option<Credential>,
+    pub metrics: Option<Credential>,
+}
+
 /// The node's token, and the rate limit for callers without it.
 #[derive(Clone)]
 pub(crate) struct Admission {
     token: Option<Credential>,
     /// A second token, with which one may look and change nothing.
     read_token: Option<Credential>,
+    /// A third token, which is valid only for `/metrics`.
+    metrics_token: Option<Credential>,
     /// Rate limit for paths whose body brings a credential of its own, so that callers without the node's token may try them.
     knocks: Option<Arc<RateLimit>>,
 }
 
 impl Admission {
     pub(crate) fn new(token: Option<&Credential>) -> Admission {
-        Admission { token: token.cloned(), read_token: None, knocks: None }
+        Admission { token: token.cloned(), read_token: None, metrics_token: None, knocks: None }
     }
 
-    /// Lets callers with this token look as well.
-    pub(crate) fn with_read_token(self, read_token: Option<&Credential>) -> Admission {
-        Admission { read_token: read_token.cloned(), ..self }
+    /// Also accepts the tokens with limited rights.
+    pub(crate) fn of_all(tokens: &Tokens) -> Admission {
+        let Tokens { full, read, metrics } = tokens.clone();
+        Admission { token: full, read_token: read, metrics_token: metrics, knocks: None }
     }
 
     /// The admission for requests of invited nodes.
@@ -50,10 +61,15 @@ impl Admission {
         match &self.token {
             Some(token) => {
                 let shown = header(header::AUTHORIZATION).and_then(bearer).unwrap_or_default();
-                match &self.read_token {
-                    _ if token.is(shown.as_bytes()) => Ok(Access::Full),
-                    Some(read_token) if read_token.is(shown.as_bytes()) => Ok(Access::Read),
-                    _ => Err(Problem::unauthorized()),
+                let is_shown = |token: &Option<Credential>| token.as_ref().is_some_and(|it| it.is(shown.as_bytes()));
+                if token.is(shown.as_bytes()) {
+                    Ok(Access::Full)
+                } else if is_shown(&self.read_token)
+                    || request.uri().path() == "/metrics" && is_shown(&self.metrics_token)
+                {
+                    Ok(Access::Read)
+                } else {
+                    Err(Problem::unauthorized())
                 }
             }
             // A web page can make a name of its own resolve to 127.0.0.1, but it cannot make the browser leave that name out of the Host header.

@@ -163,6 +163,12 @@ token, and `/v1/join` accepts an invitation instead. Callers without the node's 
 `/v1/join`: a burst of ten attempts, then one per second. If `http.token_file` is not set, the node accepts only
 requests that address it as `localhost` or by IP address, and refuses requests from web pages served by other machines.
 
+**Limited tokens.** The token in `http.read_token_file` allows only `GET` and `HEAD`. The token in
+`http.metrics_token_file` allows only `/metrics`.
+
+**Tracing.** With a `traceparent` header, the request's commands become [spans](../operate/monitoring.md#traces) of the
+caller's trace. An invalid value is ignored.
+
 **Cluster name.** The response to a change of tables, regions, nodes or keys names the changed cluster in `cluster`.
 
 **Limits.** A value is limited to 8 MiB, and a JSON body to 16 MiB. A collection of up to 10,000 elements is returned

@@ -62,13 +62,15 @@ pub struct Call {
     pub ack: Option<String>,
     /// Replaces the table's `read`, such as `quorum(2)`. Not checked by the door.
     pub read: Option<String>,
+    /// The caller's `traceparent`. An invalid value is ignored.
+    pub parent: Option<String>,
 }
 
 impl Call {
     /// The command's words, and its options as a node takes them.
     pub(crate) fn parse(self) -> Result<(Vec<Bytes>, Asked), lc_db::Error> {
         let overrides = ConsistencyOverride { ack: dial(self.ack.as_deref())?, read: dial(self.read.as_deref())? };
-        Ok((self.words, Asked { session: self.session, overrides }))
+        Ok((self.words, Asked { session: self.session, overrides, parent: self.parent }))
     }
 }
 

@@ -19,6 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::access::Caller;
+use crate::admission::Tokens;
 use crate::asked::Behind;
 use crate::keep_alive::{HEAD_MAX, KeepAlive, Turns};
 use crate::patience::{Patient, is_unread};
@@ -33,6 +34,8 @@ pub struct Settings {
     pub token: Option<String>,
     /// A second token, which is good for looking only; `None`: none.
     pub read_token: Option<String>,
+    /// A third token, which is valid only for `/metrics`; `None`: none.
+    pub metrics_token: Option<String>,
     /// Bound for concurrent connections, at least 1. Further ones wait until another ends.
     pub connections_max: usize,
     /// Memory for request and response bodies in transit, together, bytes.
@@ -46,6 +49,7 @@ impl Default for Settings {
         Settings {
             token: None,
             read_token: None,
+            metrics_token: None,
             connections_max: CONNECTIONS_MAX,
             bodies_bytes_max: BODIES_BYTES_MAX,
             stall_timeout: Some(STALL_MAX),
@@ -57,8 +61,7 @@ impl Default for Settings {
 pub struct Door {
     listener: TcpListener,
     settings: Settings,
-    token: Option<Credential>,
-    read_token: Option<Credential>,
+    tokens: Tokens,
     database: Option<Arc<dyn Database>>,
 }
 
@@ -66,9 +69,9 @@ impl Door {
     /// Starts to listen. Connections wait in the backlog until [`Door::serve`] runs.
     pub async fn open(address: SocketAddr, settings: Settings) -> Result<Door, Error> {
         let listener = TcpListener::bind(address).await.map_err(|source| Error::Listen { address, source })?;
-        let [token, read_token] =
-            [&settings.token, &settings.read_token].map(|token| token.clone().map(Credential::new));
-        Ok(Door { listener, settings, token, read_token, database: None })
+        let tokens = [&settings.token, &settings.read_token, &settings.metrics_token];
+        let [full, read, metrics] = tokens.map(|token| token.clone().map(Credential::new));
+        Ok(Door { listener, settings, tokens: Tokens { full, read, metrics }, database: None })
     }
 
     /// The address on which the door listens.
@@ -78,12 +81,17 @@ impl Door {
 
     /// The token that requests must present. It can be replaced while the door is open.
     pub fn token(&self) -> Option<Credential> {
-        self.token.clone()
+        self.tokens.full.clone()
     }
 
     /// The token that is good for looking only. It can be replaced likewise.
     pub fn read_token(&self) -> Option<Credential> {
-        self.read_token.clone()
+        self.tokens.read.clone()
+    }
+
+    /// The token that is valid only for `/metrics`. It can be replaced likewise.
+    pub fn metrics_token(&self) -> Option<Credential> {
+        self.tokens.metrics.clone()
     }
 
     /// Adds the routes for records, tables and regions. Without a database, only the node's state can be read.
@@ -107,7 +115,7 @@ impl Door {
         let told = inside.clone();
         let room = Room::new(settings.bodies_bytes_max);
         let behind = Behind { inside, database: self.database, room, description };
-        let router = router(behind, self.token.as_ref(), self.read_token.as_ref());
+        let router = router(behind, &self.tokens);
         let patience = Patience { limit: settings.stall_timeout, told: Some(told) };
         let served =
             Served { listener: self.listener, connections_max: settings.connections_max.max(1), router, patience };
@@ -129,8 +137,8 @@ impl Doorway {
     /// Takes the services behind the door, and the token that every request except `/health` must present.
     pub fn new(inside: Arc<dyn Inside>, database: Option<Arc<dyn Database>>, token: Option<&str>) -> Doorway {
         let behind = Behind { inside, database, room: Room::new(BODIES_BYTES_MAX), description };
-        let token = token.map(|token| Credential::new(token.to_owned()));
-        Doorway { router: router(behind, token.as_ref(), None) }
+        let full = token.map(|token| Credential::new(token.to_owned()));
+        Doorway { router: router(behind, &Tokens { full, ..Tokens::default() }) }
     }
 
     /// Serves one client until either side ends the connection. Dropping the future ends it as well.

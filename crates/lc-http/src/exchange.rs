@@ -17,6 +17,8 @@ pub(crate) const ACK: HeaderName = HeaderName::from_static("lightcone-ack");
 pub(crate) const READ: HeaderName = HeaderName::from_static("lightcone-read");
 /// A request with the same key is carried out once.
 pub(crate) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+/// The caller's span.
+const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// The guarantees that the request got.
 pub(crate) const RECEIPT: HeaderName = HeaderName::from_static("lightcone-receipt");
 
@@ -27,6 +29,8 @@ pub(crate) struct Exchange {
     ack: Option<String>,
     read: Option<String>,
     id: Option<String>,
+    /// The caller's `traceparent`.
+    pub parent: Option<String>,
     /// How many writes the request has made, each of which has an id of its own.
     writes: usize,
     receipt: Option<Receipt>,
@@ -43,6 +47,8 @@ impl Exchange {
             ack: text(headers, &ACK)?,
             read: text(headers, &READ)?,
             id: text(headers, &IDEMPOTENCY_KEY)?,
+            // W3C Trace Context requires that an invalid value is ignored.
+            parent: text(headers, &TRACEPARENT).unwrap_or_default(),
             writes: 0,
             receipt: None,
             session_known: false,
@@ -77,7 +83,8 @@ impl Exchange {
 
     async fn carry_out(&mut self, words: Vec<Bytes>, read: Option<String>) -> Result<(Reply, Receipt), Problem> {
         let words = self.with_id(words);
-        let call = Call { words, session: self.session.clone(), ack: self.ack.clone(), read };
+        let call =
+            Call { words, session: self.session.clone(), ack: self.ack.clone(), read, parent: self.parent.clone() };
         let done = self.database()?.call(call).await?;
         // The next command of this request, and the next request, see everything that this command saw.
         self.session = done.session.or(self.session.take());

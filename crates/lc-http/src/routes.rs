@@ -8,7 +8,7 @@ use axum::middleware;
 use lc_db::Credential;
 
 use crate::Problem;
-use crate::admission::{Admission, admit};
+use crate::admission::{Admission, Tokens, admit};
 use crate::asked::Behind;
 use crate::console;
 use crate::route::{self, Guard, Route};
@@ -57,8 +57,8 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
 }
 
 /// The router for all routes, with authorization. Routes that need a database are left out if there is none.
-pub(crate) fn router(behind: Behind, token: Option<&Credential>, read_token: Option<&Credential>) -> Router {
-    let behind = Arc::new(behind);
+pub(crate) fn router(behind: Behind, tokens: &Tokens) -> Router {
+    let (behind, token) = (Arc::new(behind), tokens.full.as_ref());
     let offered = |route: &&Route| behind.database.is_some() || !route.needs_database();
     let behind_guard = |guard: Guard| {
         let routes = all().filter(offered).filter(move |route| route.guard() == guard);
@@ -68,7 +68,7 @@ pub(crate) fn router(behind: Behind, token: Option<&Credential>, read_token: Opt
         .fallback(|| async { Problem::not_found("no such path; GET /v1/openapi.json lists all paths") });
     let invited =
         behind_guard(Guard::Invitation).layer(middleware::from_fn_with_state(Admission::of_invited(token), admit));
-    let admission = Admission::new(token).with_read_token(read_token);
+    let admission = Admission::of_all(tokens);
     behind_guard(Guard::Nothing).merge(console::router()).merge(invited).merge(guarded_by(guarded, admission))
 }
 

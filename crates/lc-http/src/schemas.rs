@@ -17,6 +17,7 @@ pub(crate) fn all() -> Map<String, Value> {
         backups(),
         repairs(),
         watching(),
+        monitoring(),
         operations(),
     ]
     .into_iter()
@@ -600,6 +601,33 @@ fn alarm() -> Value {
             "silenced_until_ms": { "type": ["integer", "null"] },
         }),
     )
+}
+
+fn monitoring() -> Value {
+    let node = json!({
+        "node": { "type": "integer" },
+        "region": { "type": "string" },
+        "since_ms": { "type": ["integer", "null"], "description": "The start of its counts. Null: the node did not respond." },
+    });
+    let table = json!({
+        "table": { "type": "string" },
+        "succeeded": { "type": "integer" },
+        "failed": { "type": "integer", "description": "Commands that failed through no fault of the client." },
+    });
+    let webhook = json!({
+        "name": { "type": "string" },
+        "format": { "enum": ["json", "slack", "alertmanager", "pagerduty"] },
+        "error": { "type": ["string", "null"], "description": "Why the alarm was not delivered. Null: it was." },
+    });
+    json!({
+        "Availability": object(&["since_ms", "now_ms", "nodes", "tables"], json!({
+            "since_ms": { "type": "integer" },
+            "now_ms": { "type": "integer" },
+            "nodes": list_of(object(&["node", "region", "since_ms"], node)),
+            "tables": list_of(object(&["table", "succeeded", "failed"], table)),
+        })),
+        "WebhookTests": object(&["webhooks"], json!({ "webhooks": list_of(object(&["name", "format", "error"], webhook)) })),
+    })
 }
 
 fn watching() -> Value {

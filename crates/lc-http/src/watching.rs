@@ -21,6 +21,13 @@ pub enum WatchRequest {
         /// The alarm's id.
         id: String,
     },
+    /// Sends a test alarm to each webhook.
+    TestWebhooks,
+    /// The successful and failed commands of each table, on all nodes.
+    Availability {
+        /// How far back commands are counted, ms.
+        window_ms: u64,
+    },
     /// The last 24 hours of each figure.
     Figures,
     /// Bytes that went to other regions.

@@ -51,11 +51,23 @@ impl Identity {
 
     /// Reads the identity of a data directory, or writes the first one; tells whether it is new.
     pub(crate) fn open(disk: &dyn Disk, cluster: &str, node: NodeId) -> Result<(Identity, bool), Error> {
+        if let Some(stored) = Identity::read(disk, cluster, node)? {
+            return Ok((stored, false));
+        }
+        let fresh = Identity::new(cluster, node, 0);
+        fresh.write(disk)?;
+        Ok((fresh, true))
+    }
+
+    /// Reads the identity of a data directory; `None` if the directory is new.
+    ///
+    /// # Errors
+    /// The directory belongs to another node, or has a format that this release cannot read.
+    pub fn read(disk: &dyn Disk, cluster: &str, node: NodeId) -> Result<Option<Identity>, Error> {
         let fresh = Identity::new(cluster, node, 0);
         let names = disk.list().map_err(|source| Error::Disk { doing: "list the data directory", source })?;
         if !names.iter().any(|name| name == FILE) {
-            fresh.write(disk)?;
-            return Ok((fresh, true));
+            return Ok(None);
         }
         let bytes = disk.read(FILE).map_err(|source| Error::Disk { doing: "read identity", source })?;
         let found = String::from_utf8_lossy(&bytes).into_owned();
@@ -69,7 +81,7 @@ impl Identity {
                 let found = format!("{VERSION}, level {}", identity.level.0);
                 Err(Error::Format { file: FILE, found, known: VERSION })
             }
-            Some(identity) if identity.cluster == cluster && identity.node == node => Ok((identity, false)),
+            Some(identity) if identity.cluster == cluster && identity.node == node => Ok(Some(identity)),
             Some(other) => Err(Error::Identity { found: other.spoken(), expected: fresh.spoken() }),
             None => Err(Error::Identity {
                 found: format!("an unreadable identity ({:?})", found.trim()),

@@ -172,6 +172,15 @@ impl Identity {
         self.validity
     }
 
+    /// Checks that links can start with this identity: the certificate names this node, and belongs to the key.
+    ///
+    /// # Errors
+    /// As [`crate::Links::start`].
+    pub fn check_usable(&self, node: &NodeName) -> Result<(), Error> {
+        self.check_name(node)?;
+        Tls::new(self).map(drop)
+    }
+
     /// Checks that the certificate names this node.
     pub(crate) fn check_name(&self, node: &NodeName) -> Result<(), Error> {
         if self.name == *node {

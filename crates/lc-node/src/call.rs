@@ -12,6 +12,8 @@ pub struct Asked {
     pub session: Option<String>,
     /// Replaces the table's dials for this request.
     pub overrides: ConsistencyOverride,
+    /// The caller's `traceparent`.
+    pub parent: Option<String>,
 }
 
 /// A command that was carried out.
@@ -67,10 +69,18 @@ impl Connection {
         if let Some(token) = &asked.session {
             session.resume(self, token.as_bytes())?;
         }
+        self.begins(&mut session);
+        if let Some(parent) = &asked.parent {
+            session.tally.set_trace_parent(parent.as_bytes());
+        }
         let mut reply = self.run(&mut session, words).await;
         let (wait, hold) = (self.take_wait(), self.take_hold());
-        if let Some(wait) = wait {
-            self.node.clone().durable(wait).await?;
+        if let Some(wait) = wait
+            && let Err(error) = self.node.clone().durable(wait).await
+        {
+            session.tally.retract(&error);
+            self.answered(&mut session);
+            return Err(error);
         }
         if let Some(hold) = hold
             && let Err(error) = self.held(hold).await

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::{NodeId, VersionVector};
+use lc_core::{Dot, NodeId, VersionVector};
 use lc_db::{
     AckRequirement, Again, Engine, Error, Host, ReadRequirement, Receipt, Reply, Session, Turn, Txn, View, WatchStamp,
 };
@@ -42,6 +42,8 @@ pub struct Connection {
     long: long_commands::LongCommand,
     /// When the requests began to be executed whose replies have not been sent yet.
     began: Duration,
+    /// The last sampled write among those requests.
+    sampled_write: Option<Dot>,
 }
 
 impl Connection {
@@ -50,6 +52,7 @@ impl Connection {
         let request = Request::new(node.config.queues.journal_wait);
         Connection {
             began: node.now(),
+            sampled_write: None,
             node,
             client,
             request,
@@ -155,14 +158,20 @@ impl Connection {
     }
 
     /// Requests begin to be executed.
-    pub fn begins(&mut self) {
+    pub fn begins(&mut self, session: &mut Session) {
         self.began = self.node.now();
+        if let Some(traces) = &self.node.config.traces {
+            session.tally.enable_tracing(traces.one_in, || self.node.random_id());
+        }
     }
 
     /// The replies of these requests have been sent; the next ones begin now.
     pub fn answered(&mut self, session: &mut Session) {
         let now = self.node.now();
         let took = now.saturating_sub(std::mem::replace(&mut self.began, now));
+        if self.node.config.traces.is_some() {
+            self.node.trace_commands(&mut session.tally, took, self.sampled_write.take());
+        }
         self.node.latencies.note(&mut session.tally, took, || self.node.tables());
     }
 
@@ -239,7 +248,7 @@ impl Connection {
         // Registered with the member locked: no acknowledgement can settle the ticket before its waiter exists.
         let hold = self.request.take_hold();
         self.hold = hold.map(|ticket| Hold(self.node.waiting.enter(&self.node, ticket)));
-        self.node.note_traced(&mut member, Some(self.began));
+        self.sampled_write = self.node.note_traced(&mut member, Some(self.began));
         if member.has_settled() {
             // The write brought what other clients wait for.
             self.node.deliver_settled(&mut member);

@@ -7,6 +7,7 @@
 
 mod away;
 mod course;
+mod failures;
 mod plan;
 mod probe;
 mod report;

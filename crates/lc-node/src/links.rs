@@ -13,7 +13,9 @@ use tokio::sync::mpsc;
 
 use crate::divergence_log::DivergenceLog;
 use crate::heartbeats::{self, LinkRuntime};
-use crate::{Error, LinkConfig, Node, audience, control_plane, drill, messages, relayed_commands, reports};
+use crate::{
+    Error, LinkConfig, Node, audience, control_plane, drill, messages, peer_queries, relayed_commands, reports,
+};
 
 /// The links, and the WAN emulation of a development world.
 pub(crate) struct Wired {
@@ -137,6 +139,10 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
             }
             if reports::is_report_frame(frame) {
                 reports::on_frame(&node, *peer, frame);
+                continue;
+            }
+            if peer_queries::is_query_frame(frame) {
+                peer_queries::on_frame(&node, *peer, frame);
                 continue;
             }
             if relayed_commands::is_errand_frame(frame) {

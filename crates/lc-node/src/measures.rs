@@ -1,9 +1,11 @@
 //! Numbers for alarms and costs that no status has: tables that cannot keep their promise now, and what each table sends.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
+use lc_db::Outcome;
 use lc_policy::{Copies, Policy};
+use serde::{Deserialize, Serialize};
 
 use crate::{Node, Status};
 
@@ -14,6 +16,15 @@ pub struct Commands {
     pub all: u64,
     /// Writes that failed without their clients' fault.
     pub writes_failed: u64,
+}
+
+/// One table's commands since the node started, without those that were refused because of a client's error.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct CommandCounts {
+    /// Commands that succeeded.
+    pub succeeded: u64,
+    /// Commands that failed through no fault of the client.
+    pub failed: u64,
 }
 
 /// The bytes that one table has sent to other regions since the node started.
@@ -43,6 +54,38 @@ impl Node {
             sum.into_iter().zip(more).map(|((bound, one), (_, other))| (bound, one + other)).collect()
         };
         histograms.reduce(add).unwrap_or_default()
+    }
+
+    /// The commands of every table, including removed tables.
+    pub fn command_counts(&self) -> BTreeMap<String, CommandCounts> {
+        let mut counts = self.for_each_table::<CommandCounts>();
+        for (table, outcome, buckets) in self.latencies.shown() {
+            let of_table = counts.entry(table).or_default();
+            match outcome {
+                Outcome::Done => of_table.succeeded = buckets.count(),
+                Outcome::Failed => of_table.failed = buckets.count(),
+                Outcome::Refused => {}
+            }
+        }
+        counts
+    }
+
+    /// For every table, the number of writes that this node has ever seen lose a conflict.
+    pub fn conflict_counts(&self) -> BTreeMap<String, u64> {
+        let mut counts = self.for_each_table();
+        let totals = self.member.read().conflict_totals();
+        counts.extend(totals.into_iter().map(|(table, totals)| (table, totals.noted_total)));
+        counts
+    }
+
+    fn for_each_table<T: Default>(&self) -> BTreeMap<String, T> {
+        self.tables().iter().map(|table| (table.name.clone(), T::default())).collect()
+    }
+
+    /// The packets sent to each peer since the node started.
+    pub fn sent_packets(&self) -> BTreeMap<u16, u64> {
+        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        links.iter().map(|link| (link.node_id, link.wire_sent_packets)).collect()
     }
 
     /// The traffic of every table that was written here.

@@ -28,6 +28,8 @@ pub struct Metric {
 /// When a metric needs a person.
 #[derive(Clone, Copy, Debug)]
 pub struct Alert {
+    /// The rule's name after `Lightcone`. It names the problem, not the metric.
+    pub name: &'static str,
     /// How soon.
     pub severity: Severity,
     /// The condition in PromQL, with `{}` for the metric.
@@ -61,6 +63,7 @@ pub enum Section {
     Clock,
     Homes,
     Catalogue,
+    Monitoring,
 }
 
 /// Where the values come from.
@@ -166,14 +169,15 @@ impl Metric {
         Sample { name: self.name, part: "", help: self.help, kind: self.kind, labels, value }
     }
 
-    const fn worrying(
+    const fn alert_rule(
         self,
+        name: &'static str,
         severity: Severity,
         condition: &'static str,
         lasts: &'static str,
         text: &'static str,
     ) -> Metric {
-        Metric { alert: Some(Alert { severity, condition, lasts, text }), ..self }
+        Metric { alert: Some(Alert { name, severity, condition, lasts, text }), ..self }
     }
 }
 
@@ -200,6 +204,7 @@ const MANY: &[Metric] = &[
         help: "List elements that two nodes popped concurrently. In a queue, these are jobs that were delivered twice.",
         kind: SampleKind::Counter,
         alert: Some(Alert {
+            name: "JobsDeliveredTwice",
             severity: Severity::Warning,
             condition: "increase({}[10m]) > 0",
             lasts: "0m",
@@ -221,6 +226,7 @@ const MANY: &[Metric] = &[
         help: "Time from a command's execution until its reply was sent, by table and outcome: done, refused (client error) or failed (server error).",
         kind: SampleKind::Histogram,
         alert: Some(Alert {
+            name: "CommandsFailing",
             severity: Severity::Critical,
             condition: "sum by (instance) (increase({}_count{outcome=\"failed\"}[5m])) > 0.001 * sum by (instance) (increase({}_count[5m])) and sum by (instance) (increase({}_count[5m])) > 1000",
             lasts: "0m",

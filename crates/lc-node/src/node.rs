@@ -58,6 +58,7 @@ pub struct Node {
     pub(crate) latencies: crate::latencies::Latencies,
     pub(crate) traces: crate::traces::Traces,
     pub(crate) reports: crate::reports::Reports,
+    pub(crate) peer_queries: crate::peer_queries::PeerQueries,
     pub(crate) glances: crate::overview::Glances,
     pub(crate) size_count: crate::admin::table_sizes::SizeCount,
     pub(crate) errands: crate::relayed_commands::Errands,
@@ -69,6 +70,7 @@ pub struct Node {
 
 impl Node {
     /// Opens the data directory, applies the part of the journal that is not in the records, and starts threads and links.
+    /// The only node of a cluster returns at the newest format level.
     /// Dropping the future before it ends may leave the data directory locked until the process ends.
     pub fn start(config: Config) -> Pin<Box<dyn Future<Output = Result<Arc<Node>, Error>> + Send>> {
         // Boxed here: otherwise every program that starts a node would compile the whole future again.
@@ -133,6 +135,7 @@ impl Node {
             latencies: crate::latencies::Latencies::default(),
             traces: crate::traces::Traces::default(),
             reports: crate::reports::Reports::default(),
+            peer_queries: crate::peer_queries::PeerQueries::default(),
             glances: crate::overview::Glances::default(),
             size_count: crate::admin::table_sizes::SizeCount::default(),
             errands: crate::relayed_commands::Errands::default(),
@@ -328,6 +331,15 @@ impl Node {
             durable.failed.get_or_insert_with(|| why.to_owned());
         });
     }
+}
+
+/// Checks that an existing data directory belongs to this node and that this release can read it. Changes nothing,
+/// and also works while the node runs.
+pub fn check_data_owner(config: &Config) -> Result<(), Error> {
+    if config.data_dir.is_dir() {
+        lc_member::Identity::read(&RealDisk::open(&config.data_dir)?, &config.cluster, NodeId(config.node_id))?;
+    }
+    Ok(())
 }
 
 /// Opens the data directory and locks it for this process.

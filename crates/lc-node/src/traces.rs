@@ -1,10 +1,13 @@
-//! Spans of followed writes: from the request in the region that decides to the journal of each region.
+//! The spans of traced commands, and of sampled writes on their way to every node's journal.
 //!
-//! All regions choose the same writes and make the same ids from a write's dot, so that their spans meet in one trace.
+//! All nodes sample the same writes and derive the same ids from a write's dot, so that their spans form one trace.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lc_core::Dot;
+use lc_db::{Outcome, Tally};
 use lc_journal::Position;
 use lc_member::{Member, Traced};
 use parking_lot::Mutex;
@@ -12,26 +15,42 @@ use tokio::sync::mpsc;
 
 use crate::Node;
 
-/// Which writes are followed, and where their spans go.
+/// How commands are sampled, and where their spans go.
 #[derive(Clone, Debug)]
 pub struct TraceConfig {
-    /// One in so many writes of each region.
+    /// One in this many writes, and one in this many reads, is traced.
     pub one_in: u64,
-    /// Takes the spans; those for which there is no room are lost.
+    /// The queue of finished spans.
     pub spans: mpsc::Sender<Span>,
+    /// Counts the spans for which the queue had no space.
+    pub dropped: Arc<AtomicU64>,
 }
 
-/// A part of a write's way.
+impl TraceConfig {
+    fn send(&self, span: Span) {
+        if self.spans.try_send(span).is_err() {
+            self.dropped.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// A finished span. It never contains a key or a value, so placement does not apply to it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Span {
-    /// The id of the write.
+    /// The id of its trace.
     pub trace_id: [u8; 16],
-    /// The id of this part.
+    /// Its own id.
     pub span_id: [u8; 8],
-    /// The part that this one belongs to.
+    /// The id of its parent.
     pub parent_id: Option<[u8; 8]>,
-    /// The step.
+    /// The trace and span of the sampled write that this command made.
+    pub link: Option<([u8; 16], [u8; 8])>,
+    /// The command or the step.
     pub name: &'static str,
+    /// Whether it covers a whole request.
+    pub is_request: bool,
+    /// Whether the request failed through no fault of the client.
+    pub has_failed: bool,
     /// Unix time, ns.
     pub start_ns: u64,
     /// Unix time, ns.
@@ -55,17 +74,58 @@ struct Step {
 
 impl Node {
     /// Takes note of the followed writes that the member has just taken; `asked` tells when their request began, if it was one of this node.
-    pub(crate) fn note_traced(&self, member: &mut Member, asked: Option<Duration>) {
-        if self.config.traces.is_none() {
-            return;
-        }
+    /// Returns the last of this node's own writes among them.
+    pub(crate) fn note_traced(&self, member: &mut Member, asked: Option<Duration>) -> Option<Dot> {
+        self.config.traces.as_ref()?;
         let (taken, traced) = (self.now(), member.take_traced());
         let own = self.config.node_id;
+        let last_own = traced.iter().map(|write| write.dot).rfind(|dot| dot.replica.node().0 == own);
         let steps = traced.into_iter().map(|write| {
             let asked = Some(asked.unwrap_or(taken)).filter(|_| write.dot.replica.node().0 == own);
             Step { write, asked, taken }
         });
         self.traces.waiting.lock().extend(steps);
+        last_own
+    }
+
+    /// Sends the spans of a batch's traced commands. They all had their replies after `took`.
+    pub(crate) fn trace_commands(&self, tally: &mut Tally, took: Duration, sampled_write: Option<Dot>) {
+        let Some(config) = &self.config.traces else { return };
+        let (traced, commands) = tally.take_traced();
+        // In a pipeline it is not known which command made the write.
+        let link =
+            sampled_write.filter(|_| commands == 1).map(|dot| (trace_of(&self.config.cluster, dot), id_of(dot, 0)));
+        let new_trace = || (u128::from(self.random_id()) << 64 | u128::from(self.random_id())).to_be_bytes();
+        for command in traced {
+            let mut attributes = vec![
+                ("db.system.name", "lightcone".to_owned()),
+                ("db.operation.name", command.name.to_uppercase()),
+                ("lightcone.region", self.config.region.clone()),
+                ("lightcone.node", self.config.node_id.to_string()),
+            ];
+            let table = command.prefix.map(|prefix| self.tables().of_prefix(&prefix).name.clone());
+            attributes.extend(table.map(|name| ("db.collection.name", name)));
+            attributes.extend(command.error.map(|code| ("db.response.status_code", code)));
+            let end_ns = self.wall_ms() * 1_000_000;
+            config.send(Span {
+                trace_id: command.parent.map_or_else(new_trace, |parent| parent.trace_id),
+                span_id: self.random_id().to_be_bytes(),
+                parent_id: command.parent.map(|parent| parent.span_id),
+                link,
+                name: command.name,
+                is_request: true,
+                has_failed: command.outcome == Outcome::Failed,
+                start_ns: end_ns.saturating_sub(took.as_nanos() as u64),
+                end_ns,
+                attributes,
+            });
+        }
+    }
+
+    /// The next number of SplitMix64, whose state is the node's seed.
+    pub(crate) fn random_id(&self) -> u64 {
+        let mix = |bits: u64, shift: u32, factor: u64| (bits ^ (bits >> shift)).wrapping_mul(factor);
+        mix(mix(mix(self.seed(), 30, 0xbf58_476d_1ce4_e5b9), 27, 0x94d0_49bb_1331_11eb), 31, 1)
     }
 
     /// Sends the spans of followed writes that are durable by now.
@@ -78,11 +138,14 @@ impl Node {
             let Traced { dot, hlc, bytes, .. } = step.write;
             let own = self.config.node_id;
             let root = id_of(dot, 0);
-            let span = |name, number, parent_id, start| Span {
+            let span = |name, number, parent_id: Option<[u8; 8]>, start| Span {
                 trace_id: trace_of(&self.config.cluster, dot),
                 span_id: id_of(dot, number),
                 parent_id,
+                link: None,
                 name,
+                is_request: parent_id.is_none(),
+                has_failed: false,
                 start_ns: ago(start),
                 end_ns: wall_ns,
                 attributes: vec![
@@ -96,10 +159,7 @@ impl Node {
             let of_request = step.asked.map(|asked| span("write", 0, None, asked));
             let name = if step.asked.is_some() { "journal" } else { "replicate" };
             let of_journal = span(name, u64::from(own), Some(root), step.taken);
-            for span in of_request.into_iter().chain([of_journal]) {
-                // Without room it is lost, which a trace may be.
-                let _ = config.spans.try_send(span);
-            }
+            of_request.into_iter().chain([of_journal]).for_each(|span| config.send(span));
         }
     }
 }

@@ -72,7 +72,9 @@ pub trait Client: Send + 'static {
     }
 
     /// Called when a batch of requests begins to be executed, or goes on after a wait.
-    fn begins(&mut self) {}
+    fn begins(&mut self, session: &mut Session) {
+        let _ = session;
+    }
 
     /// Called when the replies of a batch have been sent.
     fn answered(&mut self, session: &mut Session) {
@@ -235,7 +237,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     async fn converse(&mut self) -> Result<(), Error> {
         while self.read().await? {
-            self.client.begins();
+            self.client.begins(&mut self.session);
             loop {
                 let next = self.execute_batch();
                 self.answer().await?;
@@ -710,6 +712,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     /// Replaces unsent replies by errors: the writes that they acknowledge did not become durable.
     fn retract(&mut self, error: &lc_db::Error) {
+        self.session.tally.retract(error);
         self.output.clear();
         self.held.clear();
         for _ in 0..self.replies {

@@ -65,6 +65,18 @@ pub enum Kind {
     Stranded,
     /// A transaction has kept keys locked for far longer than it should take.
     Locks,
+    /// The node refuses connections at its limit.
+    Clients,
+    /// Many writes of a table lose conflicts.
+    Conflicts,
+    /// A link loses packets.
+    PacketLoss,
+    /// A setting differs between nodes.
+    Config,
+    /// A webhook takes no notifications.
+    Webhook,
+    /// Sent only by `lightcone alarms test`.
+    Test,
 }
 
 /// How soon somebody should look.
@@ -88,7 +100,7 @@ pub enum State {
 }
 
 /// A change that somebody wants to hear of.
-#[derive(Clone, PartialEq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", content = "alarm", rename_all = "lowercase")]
 pub enum News {
     /// An alarm begins, becomes critical, or is no longer silenced.
@@ -119,6 +131,22 @@ impl Kind {
             Kind::TemporaryPrimary => "temporary-primary",
             Kind::Stranded => "stranded",
             Kind::Locks => "locks",
+            Kind::Clients => "clients",
+            Kind::Conflicts => "conflicts",
+            Kind::PacketLoss => "packet-loss",
+            Kind::Config => "config",
+            Kind::Webhook => "webhook",
+            Kind::Test => "test",
+        }
+    }
+}
+
+impl Severity {
+    /// The severity's name, as in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::Warning => "warning",
+            Severity::Critical => "critical",
         }
     }
 }

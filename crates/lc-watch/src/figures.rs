@@ -181,7 +181,7 @@ mod tests {
     use crate::reading::{Peer, Reading};
 
     fn reading(minute: u64, commands: u64) -> Reading {
-        let peer = Peer { node: 63, region: "oslo".to_owned(), is_neighbour: false, is_up: true, lag_ms: Some(1500) };
+        let peer = Peer { node: 63, region: "oslo".to_owned(), is_up: true, lag_ms: Some(1500), ..Peer::default() };
         Reading { now_ms: minute * 60_000, commands, keys: 7, peers: vec![peer], ..Reading::default() }
     }
 

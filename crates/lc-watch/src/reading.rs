@@ -69,6 +69,40 @@ pub struct Reading {
     pub stranded_writes: BTreeMap<String, u64>,
     /// The age of the oldest lock of a transaction at this node, ms.
     pub oldest_lock_ms: u64,
+    /// Connections refused at the connection limit since start.
+    pub clients_refused: u64,
+    /// For every table, the writes that have lost a conflict.
+    pub conflicts_by_table: BTreeMap<String, u64>,
+    /// This node's values of the settings that should be equal on all nodes.
+    pub settings: BTreeMap<String, String>,
+    /// What the peers that responded to the last query reported.
+    pub peer_states: Vec<PeerState>,
+    /// Webhooks that are being retried, with the last error.
+    pub failing_webhooks: Vec<(String, String)>,
+    /// The configured limits.
+    pub thresholds: Thresholds,
+}
+
+/// The limits of the alarms that have a setting. 0 turns an alarm off.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Thresholds {
+    /// Writes of one table that may lose a conflict within a minute.
+    pub conflicts_per_minute: u64,
+    /// The share of its packets that a link may lose.
+    pub packet_loss_percent: f64,
+}
+
+/// A peer's report about itself.
+#[derive(Clone, Debug, Default)]
+pub struct PeerState {
+    /// The peer's id.
+    pub node: u16,
+    /// The peer's region.
+    pub region: String,
+    /// Why it refuses writes; `None`: it takes them.
+    pub refuses_writes: Option<String>,
+    /// Its values of the settings that should be equal on all nodes.
+    pub settings: BTreeMap<String, String>,
 }
 
 /// A peer whose disk takes no writes.
@@ -114,6 +148,12 @@ pub struct Peer {
     pub is_up: bool,
     /// Upper bound for the age of its writes that are missing here, ms; `None`: unknown.
     pub lag_ms: Option<u64>,
+    /// The time since its last message, ms; `None`: it has sent none.
+    pub silent_ms: Option<u64>,
+    /// Packets sent to it since start.
+    pub sent_packets: u64,
+    /// How many of those were lost.
+    pub lost_packets: u64,
 }
 
 /// A table's elements of lists that two nodes have popped at once.

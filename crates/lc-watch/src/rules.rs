@@ -1,6 +1,7 @@
 //! When a number is an alarm. Each rule looks at one reading; how long a condition must hold is its own too.
 
 mod failover;
+mod monitoring;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,12 +23,12 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
-    fn new(kind: Kind, severity: Severity, subject: &str, text: String, action: &str) -> Finding {
+    pub(crate) fn new(kind: Kind, severity: Severity, subject: &str, text: String, action: &str) -> Finding {
         let (subject, action) = (subject.to_owned(), action.to_owned());
         Finding { kind, severity, state: State::Firing, subject, text, action, patience_ms: 0 }
     }
 
-    fn after(self, patience_ms: u64) -> Finding {
+    pub(crate) fn after(self, patience_ms: u64) -> Finding {
         Finding { patience_ms, ..self }
     }
 }
@@ -39,6 +40,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(promises(reading));
     found.extend(clock(reading));
     found.extend(failover::findings(reading));
+    found.extend(monitoring::findings(reading));
     found.extend(disk(reading));
     found.extend(damage(reading));
     found.extend(certificates(reading));
@@ -64,19 +66,26 @@ fn regions(reading: &Reading) -> Vec<Finding> {
         if away.len() == peers.len() && !is_own {
             let text = format!("{region} is unreachable from this node");
             let action = "`lightcone rpo` shows the writes that only this region has; for tables with their home there, run `lightcone home take` unless they have already failed over";
-            found.push(Finding::new(Kind::RegionLost, Severity::Critical, region, text, action).after(LOST_MS));
+            let finding = Finding::new(Kind::RegionLost, Severity::Critical, region, text, action);
+            found.push(finding.after(patience_ms(&away, LOST_MS)));
         } else {
             found.extend(away.iter().map(|peer| {
-                let text =
-                    format!("node {} of {region} is unreachable; other nodes of the region are reachable", peer.node);
+                let text = format!("node {} of {region} is unreachable from this node", peer.node);
                 let subject = format!("{region}/{}", peer.node);
                 let action = "start or replace the node: docs/operate/several-machines.md";
-                Finding::new(Kind::NodeLost, Severity::Warning, &subject, text, action).after(NODE_LOST_MS)
+                Finding::new(Kind::NodeLost, Severity::Warning, &subject, text, action)
+                    .after(patience_ms(&[peer], NODE_LOST_MS))
             }));
         }
         found.extend(lag(region, &peers));
     }
     found
+}
+
+/// A link counts as down only after seconds of silence, and that time is part of the outage.
+fn patience_ms(unreachable: &[&Peer], outage_ms: u64) -> u64 {
+    let is_silent = |peer: &&Peer| peer.silent_ms.is_some_and(|ms| ms >= outage_ms);
+    if unreachable.iter().all(is_silent) { 0 } else { outage_ms }
 }
 
 /// The age of a region's writes that are missing here: that of its slowest reachable node, or the latest news if none is reachable.
@@ -204,7 +213,7 @@ fn budgets(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
 fn popped_twice(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     let is_recent = |popped: &&PoppedTwice| popped.elements > 0 && reading.now_ms < popped.last_ms + POPPED_TWICE_MS;
     reading.popped_twice.iter().filter(is_recent).map(|PoppedTwice { table, elements, .. }| {
-        let text = format!("table {table}: {elements} elements of lists were popped twice, on different nodes");
+        let text = format!("table {table}: {elements} list elements were popped or removed twice, on different nodes");
         let action = "keep queues in a table with a home region, which delivers each job once: docs/guides/queues.md";
         Finding::new(Kind::PoppedTwice, Severity::Warning, table, text, action)
     })

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::alarm::{Alarm, News, State};
+use crate::rates::Rates;
 use crate::reading::Reading;
 use crate::rules::{self, Finding};
 use crate::success::Success;
@@ -14,6 +15,7 @@ pub struct Watch {
     /// Until when alarms are silenced, Unix ms, by id.
     silenced: BTreeMap<String, u64>,
     lately: Success,
+    rates: Rates,
 }
 
 /// A condition that was found, and perhaps is an alarm already.
@@ -33,7 +35,9 @@ impl Watch {
         self.lately.note(now_ms, reading.writes, reading.writes_failed);
         self.silenced.retain(|_, until_ms| *until_ms > now_ms);
         let lately = self.lately.share(reading.writes, reading.writes_failed);
-        for (id, finding) in rules::by_id(rules::findings(reading, lately)) {
+        let mut found = rules::findings(reading, lately);
+        found.extend(self.rates.findings(reading));
+        for (id, finding) in rules::by_id(found) {
             self.note(now_ms, id, finding);
         }
         let mut news = Vec::new();
@@ -131,7 +135,7 @@ mod tests {
 
     fn reading(second: u64, is_up: bool) -> Reading {
         let lag_ms = Some(if is_up { 100 } else { 1000 });
-        let peer = Peer { node: 2, region: "oslo".to_owned(), is_neighbour: false, is_up, lag_ms };
+        let peer = Peer { node: 2, region: "oslo".to_owned(), is_up, lag_ms, ..Peer::default() };
         Reading {
             now_ms: second * 1000,
             peers: vec![peer],
@@ -157,6 +161,18 @@ mod tests {
     fn a_region_is_lost_after_five_seconds_and_back_after_ten() {
         let told = story(&mut Watch::default(), 0..60, |second| (10..30).contains(&second));
         assert_eq!(told, ["15 region-lost:oslo begins", "39 region-lost:oslo ends"]);
+    }
+
+    #[test]
+    fn the_outage_of_a_region_begins_with_its_last_message() {
+        let mut watch = Watch::default();
+        let has_news = |second: &u64| {
+            // The link times out after four seconds.
+            let mut reading = reading(*second, *second < 4);
+            reading.peers[0].silent_ms = Some(second * 1000);
+            !watch.step(&reading).is_empty()
+        };
+        assert_eq!((0..20).filter(has_news).collect::<Vec<u64>>(), [5]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub use crate::commands::drill::options::{DrillAction, DrillOptions};
 pub use crate::commands::home::options::{HomeAction, HomeOptions};
 pub use crate::commands::join::options::JoinOptions;
 pub use crate::commands::monitoring_options::{
-    AlarmsAction, AlarmsOptions, CostOptions, DashboardsOptions, TopOptions,
+    AlarmsAction, AlarmsOptions, AvailabilityOptions, CostOptions, DashboardsOptions, TopOptions,
 };
 pub use crate::commands::new_node::options::NewNodeOptions;
 pub use crate::commands::plan::options::PlanOptions;
@@ -69,8 +69,10 @@ pub enum Command {
     Status(StatusOptions),
     /// Show live metrics of regions and links in a terminal.
     Top(TopOptions),
-    /// List active alarms, or silence an alarm temporarily.
+    /// List active alarms, silence an alarm temporarily, or test the webhooks.
     Alarms(AlarmsOptions),
+    /// Show each table's success rate on all nodes. Exits with status 1 if a table is below the target.
+    Availability(AvailabilityOptions),
     /// Show a node's traffic to other regions by table, and its cost.
     Cost(CostOptions),
     /// Generate a Grafana dashboard and Prometheus alert rules.
@@ -259,7 +261,7 @@ pub enum ConfigAction {
     Example,
     /// Print the configuration reference, docs/reference/configuration.md.
     Page,
-    /// Validate a configuration file without starting a node.
+    /// Reject a configuration that the server would reject on this machine, without starting a node.
     Check {
         /// The configuration file.
         file: PathBuf,

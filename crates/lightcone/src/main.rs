@@ -29,8 +29,8 @@ use tokio::runtime::Builder;
 use crate::cli::{Cli, Command, ConfigAction};
 pub use crate::error::Error;
 use commands::{
-    alarms, backup, certificate, cluster, conflicts, cost, dashboards, drill, home, join, plan, region, repair,
-    restore, rpo, session, shell_help, stamps, status, stranded, table, top,
+    alarms, availability, backup, certificate, cluster, conflicts, cost, dashboards, drill, home, join, plan, region,
+    repair, restore, rpo, session, shell_help, stamps, status, stranded, table, top,
 };
 use dev::fault;
 use server::config;
@@ -57,6 +57,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Status(options) => on(Builder::new_current_thread(), status::run(options)),
         Command::Top(options) => on(Builder::new_current_thread(), top::run(options)),
         Command::Alarms(options) => on(Builder::new_current_thread(), alarms::run(options)),
+        Command::Availability(options) => on(Builder::new_current_thread(), availability::run(options)),
         Command::Cost(options) => on(Builder::new_current_thread(), cost::run(options)),
         Command::Dashboards(options) => dashboards::run(&options),
         Command::Table(options) => on(Builder::new_current_thread(), table::run(options)),
@@ -93,10 +94,12 @@ fn config_action(action: &ConfigAction) -> Result<(), Error> {
         ConfigAction::Example => print!("{}", config::page::example()),
         ConfigAction::Page => print!("{}", config::page::document()),
         ConfigAction::Check { file } => {
-            let config = config::load(file)?;
+            let mut config = config::load(file)?;
             for trouble in config::troubles(&config, RealClock::default().wall_ms()) {
                 eprintln!("warning: {trouble}");
             }
+            server::startup::prepare(&mut config)?;
+            server::startup::check_machine(&config)?;
             println!("{}", memory_line(&config));
             println!("{} is valid: node {} in {}", file.display(), config.node.node_id, config.node.region);
         }

@@ -4,9 +4,9 @@ use std::fmt::Write;
 use std::path::Path;
 
 use clap::{Arg, Command, CommandFactory};
-use lc_node::Metric;
 
 use crate::cli::Cli;
+use crate::server::metrics::{self, Metric};
 
 fn assert_is_current(name: &str, generated: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference").join(name);
@@ -64,10 +64,10 @@ fn the_cli_reference_is_current() {
 #[test]
 fn the_metric_reference_is_current() {
     let mut page = "# Metrics\n\nEach node serves these at `/metrics`, in the Prometheus format. `lightcone dashboards` writes the alert rules; see\n[monitoring](../operate/monitoring.md). This page is generated from the code.\n".to_owned();
-    let mut metrics: Vec<&Metric> = lc_node::metrics().collect();
+    let mut metrics: Vec<Metric> = metrics::all().collect();
     metrics.sort_by_key(|metric| metric.section as u8);
     for section in metrics.chunk_by(|one, next| one.section == next.section) {
-        let rows: String = section.iter().map(|metric| metric_row(metric)).collect();
+        let rows: String = section.iter().map(metric_row).collect();
         let heading =
             format!("\n## {:?}\n\n| metric | type | meaning | alert |\n|---|---|---|---|\n", section[0].section);
         page.extend([heading, rows]);
@@ -78,7 +78,8 @@ fn the_metric_reference_is_current() {
 fn metric_row(metric: &Metric) -> String {
     let alert = metric.alert.map(|alert| {
         let severity = format!("{:?}", alert.severity).to_lowercase();
-        format!("{severity} if `{}` for {}", alert.condition.replace("{}", "value").replace('|', "\\|"), alert.lasts)
+        let condition = alert.condition.replace("{}", "value").replace('|', "\\|");
+        format!("`Lightcone{}`: {severity} if `{condition}` for {}", alert.name, alert.lasts)
     });
     let kind = format!("{:?}", metric.kind).to_lowercase();
     format!("| `{}` | {kind} | {} | {} |\n", metric.name, inline(metric.help), alert.unwrap_or_default())

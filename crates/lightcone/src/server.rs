@@ -4,9 +4,11 @@ pub(crate) mod alarms;
 pub(crate) mod config;
 pub(crate) mod listeners;
 pub(crate) mod logging;
+pub(crate) mod metrics;
 pub(crate) mod open_files;
 pub(crate) mod readiness;
 pub(crate) mod reload;
+pub(crate) mod startup;
 pub(crate) mod stop_signal;
 pub(crate) mod traces;
 
@@ -23,10 +25,11 @@ use tokio::sync::watch;
 use crate::Error;
 use crate::cli::ServerOptions;
 use crate::client::http::Target;
-use alarms::{Watcher, Webhook};
+use alarms::Watcher;
 use config::{Config, HttpConfig, RespConfig, TlsFiles};
 use listeners::{Clients, Operated, OverTls};
 use reload::{DoorCertificate, LinkCertificate, Reloads, Secret, Source};
+use startup::Prepared;
 use traces::Exporter;
 
 /// Runs a node. Dropping the future half-way is like killing the process: no acknowledged write is lost.
@@ -37,16 +40,10 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     logging::start(&config.log_filter)?;
     logging::stop_on_panic();
     let stop = stop_signal::of_node(options.exit_with_stdin)?;
-    open_files::fit(&mut config)?;
-    let Config { node, resp, http, alarms, traces, budgets, world_port, .. } = config;
-    let webhook = Webhook::open(&alarms)?;
-    let traces = Exporter::open(&traces)?;
-    let traces = traces.map(|(exporter, config)| {
-        tokio::spawn(exporter.run());
-        config
-    });
-    let node = lc_node::Config { only_copy: options.only_copy, traces, ..node };
-    let (resp_tls, http_tls) = (load_tls(resp.tls.as_ref())?, load_tls(http.tls.as_ref())?);
+    let Prepared { webhooks, exporter, resp_tls, http_tls } = startup::prepare(&mut config)?;
+    let Config { node, resp, http, alarms, budgets, world_port, .. } = config;
+    let spans = exporter.map(Exporter::start);
+    let node = lc_node::Config { only_copy: options.only_copy, ..node };
     let certificates = [
         certificate("resp certificate", resp.tls.as_ref(), resp_tls.as_ref()),
         certificate("http certificate", http.tls.as_ref(), http_tls.as_ref()),
@@ -57,16 +54,19 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     let http_door = open_http(&http, http_tls).await?;
     let token = secret("http token", http.token_file.as_deref(), http_door.door.token());
     let read_token = secret("http read token", http.read_token_file.as_deref(), http_door.door.read_token());
+    let metrics_token =
+        secret("http metrics token", http.metrics_token_file.as_deref(), http_door.door.metrics_token());
     let node = Node::start(node).await?;
     let of_links: Box<dyn Source> = Box::new(LinkCertificate(node.clone()));
-    let read = certificates.into_iter().chain([password, token, read_token, Some(of_links)]);
+    let read = certificates.into_iter().chain([password, token, read_token, metrics_token, Some(of_links)]);
     let reloads = Reloads::new(read.flatten().collect());
     tokio::spawn(reloads.clone().run(hangups));
     logging::tell_of_start(&node, resp.listen, http.listen);
     readiness::tell();
-    let watcher = Watcher::new(node.clone(), reloads.clone(), budgets, webhook);
+    let watcher = Watcher::new(node.clone(), reloads.clone(), budgets, alarms, webhooks);
     tokio::spawn(watcher.clone().run());
-    let inside = Operated { node: node.clone(), reloads, watcher, world: world_port.map(Target::local) };
+    let inside =
+        Operated { node: node.clone(), reloads, watcher: watcher.clone(), spans, world: world_port.map(Target::local) };
     let mut is_alone = false;
     let stop = async {
         is_alone = stop.await == stop_signal::Stop::Signal;
@@ -76,6 +76,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     };
     serve(&node, resp_door, (http_door, inside), stop).await;
     tracing::info!("stopping");
+    watcher.save_at_stop().await;
     if is_alone {
         node.drain().await;
     }
@@ -147,6 +148,7 @@ async fn open_http(config: &HttpConfig, tls: Option<DoorTls>) -> Result<HttpDoor
     let settings = lc_http::Settings {
         token: config.token.clone(),
         read_token: config.read_token.clone(),
+        metrics_token: config.metrics_token.clone(),
         connections_max: config.connections_max,
         bodies_bytes_max: config.bodies_bytes_max,
         stall_timeout: config.stall_timeout,
@@ -170,10 +172,6 @@ impl HttpDoor {
             }
         }
     }
-}
-
-fn load_tls(files: Option<&TlsFiles>) -> Result<Option<DoorTls>, Error> {
-    Ok(files.map(TlsFiles::load).transpose()?)
 }
 
 fn certificate(name: &'static str, files: Option<&TlsFiles>, tls: Option<&DoorTls>) -> Option<Box<dyn Source>> {

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::json_bytes::Sent;
+use crate::parameter::{Parameter, ParameterKind};
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::{Call, Problem, WatchRequest};
 
@@ -59,6 +60,34 @@ pub(super) static ROUTES: &[Route] = &[
         gives: &[Gives { status: 200, meaning: "The alarm is no longer silenced.", body: Body::Json("Silenced") }],
         problems: &[Kind::NOT_FOUND],
         answer: |asked| Box::pin(unsilence(asked)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/webhooks/test",
+        group: Group::Watching,
+        summary: "Sends a test alarm to each webhook of this node, and reports whether the webhook accepted it.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The result for each webhook.", body: Body::Json("WebhookTests") }],
+        problems: &[],
+        answer: |asked| Box::pin(watch(asked, WatchRequest::TestWebhooks)),
+    },
+    Route {
+        verb: Verb::Get,
+        path: "/v1/availability",
+        group: Group::Watching,
+        summary: "Counts each table's successful and failed commands on all nodes. Client errors are not counted.",
+        query: &[WINDOW],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives {
+            status: 200,
+            meaning: "The sums over the nodes that responded.",
+            body: Body::Json("Availability"),
+        }],
+        problems: &[],
+        answer: |asked| Box::pin(availability(asked)),
     },
     Route {
         verb: Verb::Get,
@@ -138,6 +167,13 @@ pub(super) static ROUTES: &[Route] = &[
     },
 ];
 
+const WINDOW: Parameter = Parameter {
+    name: "window_ms",
+    kind: ParameterKind::Whole,
+    meaning: "How far back commands are counted, from one minute to 31 days. Default: 30 days.",
+};
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+
 /// The body of `POST /v1/commands`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -161,6 +197,11 @@ async fn overview(asked: &mut Asked) -> Result<Response, Problem> {
     asked.answer(StatusCode::OK, &answer)
 }
 
+async fn availability(asked: &mut Asked) -> Result<Response, Problem> {
+    let window_ms = asked.number("window_ms", 60_000, 31 * DAY_MS)?.unwrap_or(30 * DAY_MS);
+    watch(asked, WatchRequest::Availability { window_ms }).await
+}
+
 async fn silence(asked: &mut Asked) -> Result<Response, Problem> {
     let id = asked.place_text("alarm")?;
     let Silence { for_ms } = asked.json_or_default().await?;
@@ -178,7 +219,7 @@ async fn run(asked: &mut Asked) -> Result<Response, Problem> {
         return Err(Problem::invalid("words: must contain at least the command name, as in [\"GET\", \"greeting\"]"));
     }
     let words = words.into_iter().map(|Sent(word)| word).collect();
-    let (words, options) = Call { words, session, ack, read }.parse()?;
+    let (words, options) = Call { words, session, ack, read, parent: asked.exchange.parent.clone() }.parse()?;
     let done = asked.exchange.node()?.run_command(region.as_deref(), words, options).await?;
     asked.answer(StatusCode::OK, &done)
 }

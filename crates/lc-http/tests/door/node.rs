@@ -180,6 +180,8 @@ fn watched(request: WatchRequest) -> Result<Value, Problem> {
         WatchRequest::Silence { id, for_ms } => json!({ "id": id, "silenced_until_ms": for_ms }),
         WatchRequest::Unsilence { id } if id == "disk" => return Err(Problem::not_found("it is not silenced")),
         WatchRequest::Unsilence { id } => json!({ "id": id, "silenced_until_ms": null }),
+        WatchRequest::TestWebhooks => json!({ "webhooks": [] }),
+        WatchRequest::Availability { .. } => json!({ "since_ms": 0, "now_ms": 0, "nodes": [], "tables": [] }),
         WatchRequest::Figures => json!({ "step_ms": 60_000, "end_ms": 0, "figures": [] }),
         WatchRequest::Cost => json!({ "links": [], "tables": [] }),
         WatchRequest::Plan { text } => json!({ "plan": text, "page": [], "forecast": {} }),

@@ -29,6 +29,18 @@ async fn who_may_only_look_sees_everything_and_changes_nothing() {
 }
 
 #[tokio::test]
+async fn the_metrics_token_opens_only_the_metrics() {
+    let [token, metrics_token] = ["s3cret", "scrape"].map(|token| Some(token.to_owned()));
+    let client = Client::with(furnished(), Settings { token, metrics_token, ..Settings::default() }).await;
+    let by = [("authorization", "Bearer scrape")];
+    assert_eq!(client.ask("GET", "/metrics", &by, b"").await.status, 200);
+    assert_eq!(client.ask("GET", "/metrics", &[], b"").await.status, 401);
+    for path in ["/status", "/v1/alarms", "/v1/tables/users/records/42"] {
+        assert_eq!(client.ask("GET", path, &by, b"").await.status, 401, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn an_alarm_is_silenced_by_its_id_for_an_hour_or_as_long_as_is_said() {
     let client = Client::of(furnished()).await;
     let path = "/v1/alarms/node-lost%3Aoslo%2F2/silence";

@@ -7,6 +7,7 @@ use lc_core::NodeId;
 use serde_json::{Value, json};
 
 use super::away::{self, Phase};
+use super::failures::Failures;
 use super::plan::{Plan, Planned, is_decided_in, plan};
 use super::probe::Probe;
 use super::report::{Drill, State};
@@ -27,6 +28,7 @@ impl Node {
         let [dry_run, accept_stop] = ["dry_run", "accept_stop"].map(|flag| body[flag].as_bool().unwrap_or(false));
         let mut plan = plan(self, region, for_ms, accept_stop)?;
         plan.drill.would_have_lost = self.rpo(Some(region), false).await?["regions"][0].clone();
+        self.keep_acknowledged(&mut plan.drill.would_have_lost);
         if self.drills.away.is_led_elsewhere(self.now()) {
             return Err(Refusal::new(
                 RefusalKind::Conflict,
@@ -49,6 +51,19 @@ impl Node {
             return Ok(self.drill());
         }
         Ok(json!(plan.drill))
+    }
+
+    /// Removes the tables whose writes wait for a second region: their unreplicated writes are not acknowledged yet.
+    fn keep_acknowledged(&self, unreplicated: &mut Value) {
+        let (tables, topology) = (self.tables(), self.control_plane.catalogue().topology());
+        let waits = |of: &Value| {
+            let policy = of["table"].as_str().and_then(|name| tables.named(name)).map(|table| &table.policy);
+            policy.is_some_and(|policy| policy.ack.copies(policy.region_count(&topology)).regions() > 1)
+        };
+        let Some(of_tables) = unreplicated["tables"].as_array_mut() else { return };
+        let unacknowledged: u64 = of_tables.extract_if(.., |of| waits(of)).filter_map(|of| of["writes"].as_u64()).sum();
+        unreplicated["oldest_ms"] = json!(of_tables.iter().filter_map(|of| of["oldest_ms"].as_u64()).min());
+        unreplicated["writes"] = json!(unreplicated["writes"].as_u64().map(|all| all.saturating_sub(unacknowledged)));
     }
 
     /// The last drill that this node has led; null: none.
@@ -99,6 +114,7 @@ async fn tell_of_lead(node: Arc<Node>) {
 
 async fn lead(node: Arc<Node>, plan: Plan) {
     let Plan { drill: Drill { region, for_ms, .. }, nodes, probes: planned } = plan;
+    let failures_before = Failures::count(&node).await;
     let probes: Vec<Arc<Probe>> = planned.iter().map(|planned| Arc::new(Probe::new(planned.key.clone()))).collect();
     for probe in &probes {
         tokio::spawn(probe.clone().run(node.clone()));
@@ -133,7 +149,9 @@ async fn lead(node: Arc<Node>, plan: Plan) {
             table.is_back = returned[index];
         });
     }
+    let failed_commands = Failures::count(&node).await.since(&failures_before);
     node.note_drill(|drill| {
+        drill.failed_commands = failed_commands;
         finish(drill);
         drill.ended_ms = Some(node.right_ms());
     });

@@ -83,6 +83,7 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
         detected_ms: None,
         returned_ms: None,
         would_have_lost: Value::Null,
+        failed_commands: None,
         tables: decided.iter().map(of_table).collect(),
         missed: Vec::new(),
     };

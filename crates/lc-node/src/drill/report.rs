@@ -1,5 +1,7 @@
 //! The report of a drill, as the HTTP door shows it.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use serde_json::Value;
 
@@ -24,8 +26,10 @@ pub(crate) struct Drill {
     pub detected_ms: Option<u64>,
     /// From the order to return until it answered again, ms.
     pub returned_ms: Option<u64>,
-    /// The writes that a real loss at the beginning would have taken along, as `/v1/rpo` tells them.
+    /// The acknowledged writes that a real failure at the start would have lost, in the format of `/v1/rpo`.
     pub would_have_lost: Value,
+    /// The commands of all clients on all nodes that failed during the drill, by table; `None`: unknown.
+    pub failed_commands: Option<BTreeMap<String, u64>>,
     /// Tables whose writes the region decides.
     pub tables: Vec<OfTable>,
     /// Promises that were not kept; none is good.

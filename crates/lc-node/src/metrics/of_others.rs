@@ -13,7 +13,8 @@ pub(super) const PEERS: &[Metric] = &[
         "1 while the peer is connected and has reported its replication position.",
         |peer| Some(f64::from(u8::from(peer.up))),
     )
-    .worrying(
+    .alert_rule(
+        "RegionUnreachable",
         Severity::Critical,
         "max by (instance, peer_region) ({}) == 0",
         "10s",
@@ -37,7 +38,8 @@ pub(super) const PEERS: &[Metric] = &[
         "Replication lag: the maximum age of the peer's writes that this node has not received. Absent while unknown.",
         |peer| peer.staleness_ms.map(|ms| ms as f64),
     )
-    .worrying(
+    .alert_rule(
+        "ReplicationLag",
         Severity::Warning,
         "min by (instance, peer_region) ({}) > 30000",
         "0m",
@@ -108,7 +110,8 @@ pub(super) const TABLES: &[Metric] = &[
         "Losing writes evicted from the conflict ledger by its age or size limit.",
         |totals| totals.evicted_total,
     )
-    .worrying(
+    .alert_rule(
+        "ConflictsEvicted",
         Severity::Warning,
         "increase({}[1d]) > 0",
         "0m",

@@ -12,7 +12,7 @@ pub(super) const METRICS: &[Metric] = &[
     gauge(Section::Writes, "lightcone_takes_writes", "1 while the node accepts writes.", |_, status| {
         Some(f64::from(u8::from(status.takes_writes)))
     })
-    .worrying(Severity::Critical, "{} == 0", "1m", "is rejecting writes: `lightcone status` shows the cause"),
+    .alert_rule("RejectingWrites", Severity::Critical, "{} == 0", "1m", "is rejecting writes: `lightcone status` shows the cause"),
     counter(Section::Writes, "lightcone_entries_decided_total", "Writes committed on this node.", |_, status| {
         Some(status.counters.entries_decided as f64)
     }),
@@ -31,7 +31,8 @@ pub(super) const METRICS: &[Metric] = &[
         "Replicated writes rejected because their timestamps are too far in the future.",
         |_, status| Some(status.counters.entries_from_the_future as f64),
     )
-    .worrying(
+    .alert_rule(
+        "WritesFromTheFuture",
         Severity::Warning,
         "increase({}[10m]) > 0",
         "0m",
@@ -49,7 +50,8 @@ pub(super) const METRICS: &[Metric] = &[
         "Writes applied without records that only a failed region had.",
         |_, status| Some(status.counters.entries_incomplete as f64),
     )
-    .worrying(
+    .alert_rule(
+        "IncompleteWrites",
         Severity::Warning,
         "increase({}[1h]) > 0",
         "0m",
@@ -61,7 +63,8 @@ pub(super) const METRICS: &[Metric] = &[
         "Invariant violations detected. Investigate any value above 0.",
         |_, status| Some(status.counters.alarms as f64),
     )
-    .worrying(
+    .alert_rule(
+        "InvariantViolated",
         Severity::Critical,
         "{} > 0",
         "0m",
@@ -104,10 +107,11 @@ pub(super) const METRICS: &[Metric] = &[
     gauge(Section::Clients, "lightcone_requests_waiting", "Commands waiting for other regions.", |node, _| {
         Some(node.member.read().pending_requests() as f64)
     })
-    .worrying(
+    .alert_rule(
+        "RequestsQueued",
         Severity::Warning,
-        "min_over_time({}[5m]) > 100",
-        "0m",
+        "{} > 100",
+        "5m",
         "has many commands waiting for other regions",
     ),
     gauge(Section::Clients, "lightcone_writes_waiting", "Writes waiting for the journal's disk.", |_, status| {
@@ -136,7 +140,8 @@ pub(super) const METRICS: &[Metric] = &[
         "lightcone_clients_refused_total",
         "Client connections rejected because the connection limit was reached.",
         |_, status| Some(status.pressure.clients_refused as f64),
-    ),
+    )
+    .alert_rule("RefusingClients", Severity::Critical, "increase({}[5m]) > 0", "0m", "is refusing clients at its connection limit"),
     gauge(Section::Records, "lightcone_keys", "Keys that exist.", |_, status| Some(status.keys as f64)),
     counter(Section::Records, "lightcone_keys_expired_total", "Expired keys that were deleted.", |_, status| {
         Some(status.counters.keys_expired as f64)
@@ -156,7 +161,8 @@ pub(super) const METRICS: &[Metric] = &[
         "Expired keys that were deleted or replaced although another region may have extended their TTL in time.",
         |_, status| Some(status.counters.keys_removed_early as f64),
     )
-    .worrying(
+    .alert_rule(
+        "KeysExpiredEarly",
         Severity::Warning,
         "increase({}[1h]) > 0",
         "0m",
@@ -168,7 +174,7 @@ pub(super) const METRICS: &[Metric] = &[
         "1 while a state transfer from another region is in progress. `lightcone status` shows the reason.",
         |_, status| Some(f64::from(u8::from(status.filling.is_some()))),
     )
-    .worrying(Severity::Warning, "min_over_time({}[6h]) == 1", "0m", "has had a state transfer in progress for hours"),
+    .alert_rule("StateTransferSlow", Severity::Warning, "{} == 1", "6h", "has had a state transfer in progress for hours"),
     gauge(
         Section::Records,
         "lightcone_records_arriving_bytes",
@@ -187,7 +193,7 @@ pub(super) const METRICS: &[Metric] = &[
         "Nodes that have applied the same writes as this node but have different records. Any value above 0 requires a repair.",
         |_, status| Some(status.diverged.len() as f64),
     )
-    .worrying(Severity::Critical, "{} > 0", "0m", "has diverged from a region that applied the same writes"),
+    .alert_rule("RegionsDiverged", Severity::Critical, "{} > 0", "0m", "has diverged from a region that applied the same writes"),
     counter(
         Section::Records,
         "lightcone_catch_ups_total",
@@ -221,7 +227,7 @@ pub(super) const METRICS: &[Metric] = &[
         "Scrubs that found rows that differ from the data written. Any value above 0 requires a repair.",
         |_, status| Some(status.counters.recounts_differed as f64),
     )
-    .worrying(Severity::Critical, "increase({}[1d]) > 0", "0m", "found corrupt rows in a scrub"),
+    .alert_rule("ScrubFoundCorruption", Severity::Critical, "increase({}[1d]) > 0", "0m", "found corrupt rows in a scrub"),
     counter(Section::Disk, "lightcone_journal_syncs_total", "Journal syncs.", |_, status| {
         Some(status.counters.syncs as f64)
     }),
@@ -237,21 +243,22 @@ pub(super) const METRICS: &[Metric] = &[
     gauge(Section::Disk, "lightcone_disk_free_bytes", "Free disk space available to the node.", |_, status| {
         status.disk.free_bytes.map(|value| value as f64)
     })
-    .worrying(Severity::Warning, "predict_linear({}[6h], 86400) < 0", "30m", "will have a full disk within a day"),
+    .alert_rule("DiskFillingUp", Severity::Warning, "predict_linear({}[6h], 86400) < 0", "30m", "will have a full disk within a day"),
     gauge(Section::Disk, "lightcone_journal_oldest_seconds", "Age of the oldest retained journal entry.", |_, status| {
         status.journal.oldest_s.map(|value| value as f64)
     }),
     counter(Section::Disk, "lightcone_disk_writes_refused_total", "Writes rejected for lack of disk space.", |_, status| {
         Some(status.disk.writes_refused as f64)
     })
-    .worrying(Severity::Critical, "increase({}[5m]) > 0", "0m", "is rejecting writes because its disk is full"),
+    .alert_rule("DiskFull", Severity::Critical, "increase({}[5m]) > 0", "0m", "is rejecting writes because its disk is full"),
     counter(
         Section::Disk,
         "lightcone_disk_corrupt_reads_total",
         "Record reads that detected corruption.",
         |_, status| Some(status.disk.corrupt_reads as f64),
     )
-    .worrying(
+    .alert_rule(
+        "DiskCorrupt",
         Severity::Critical,
         "increase({}[1h]) > 0",
         "0m",
@@ -263,7 +270,7 @@ pub(super) const METRICS: &[Metric] = &[
         "Failed journal reads on behalf of other nodes.",
         |_, status| Some(status.disk.journal_read_errors as f64),
     )
-    .worrying(Severity::Critical, "increase({}[1h]) > 0", "0m", "cannot read its journal"),
+    .alert_rule("JournalUnreadable", Severity::Critical, "increase({}[1h]) > 0", "0m", "cannot read its journal"),
     counter(
         Section::Disk,
         "lightcone_disk_unreadable_stretches_total",
@@ -303,7 +310,7 @@ pub(super) const METRICS: &[Metric] = &[
         "Keys lost on this node that have not yet been recovered from another region.",
         |_, status| Some(status.disk.mending.as_ref().map_or(0, |mending| mending.keys) as f64),
     )
-    .worrying(Severity::Critical, "{} > 0", "5m", "has lost records that have not been recovered from another region"),
+    .alert_rule("KeysLost", Severity::Critical, "{} > 0", "5m", "has lost records that have not been recovered from another region"),
     counter(Section::Disk, "lightcone_journal_dropped_bytes_total", "Journal bytes deleted because every node has them.", |_, status| {
         Some(status.journal.dropped_bytes as f64)
     }),
@@ -334,7 +341,7 @@ pub(super) const METRICS: &[Metric] = &[
         "1 while this node's clock is not trusted to timestamp writes.",
         |_, status| Some(f64::from(u8::from(!status.clock.trouble.is_empty()))),
     )
-    .worrying(Severity::Critical, "{} == 1", "0m", "has an incorrect clock"),
+    .alert_rule("ClockWrong", Severity::Critical, "{} == 1", "0m", "has an incorrect clock"),
     counter(Section::Clock, "lightcone_clock_apart_total", "Times that this node's clock became untrusted.", |_, status| {
         Some(status.clock.apart_count as f64)
     }),
@@ -353,14 +360,15 @@ pub(super) const METRICS: &[Metric] = &[
     gauge(Section::Homes, "lightcone_homes_lost", "Nodes for which a failover is in progress.", |_, status| {
         status.homes.as_ref().map(|homes| homes.lost.len() as f64)
     })
-    .worrying(Severity::Warning, "{} > 0", "0m", "reports a failover in progress"),
+    .alert_rule("FailoverInProgress", Severity::Warning, "{} > 0", "0m", "reports a failover in progress"),
     gauge(
         Section::Homes,
         "lightcone_temporary_primaries",
         "Table homes whose writes are executed by a temporary primary.",
         |_, status| status.homes.as_ref().map(|homes| homes.temporary_primaries.len() as f64),
     )
-    .worrying(
+    .alert_rule(
+        "TemporaryPrimary",
         Severity::Warning,
         "{} > 0",
         "5m",
@@ -378,7 +386,8 @@ pub(super) const METRICS: &[Metric] = &[
         "Acknowledged writes that a failover rolled back (stranded writes).",
         |_, status| status.homes.as_ref().map(|homes| homes.writes_stranded as f64),
     )
-    .worrying(
+    .alert_rule(
+        "WritesStranded",
         Severity::Warning,
         "increase({}[1h]) > 0",
         "0m",
@@ -396,12 +405,12 @@ pub(super) const METRICS: &[Metric] = &[
         "1 while this node knows a control plane leader. Tables serve requests without a leader.",
         |_, status| Some(f64::from(u8::from(status.control_plane.leader.is_some()))),
     )
-    .worrying(Severity::Warning, "{} == 0", "5m", "has no control plane leader: table definitions cannot be changed"),
+    .alert_rule("NoControlPlaneLeader", Severity::Warning, "{} == 0", "5m", "has no control plane leader: table definitions cannot be changed"),
     counter(
         Section::Catalogue,
         "lightcone_links_refused_total",
         "Link connections from other nodes that were rejected. `lightcone status` shows the source and the reason.",
         |_, status| Some(status.links_refused.count as f64),
     )
-    .worrying(Severity::Warning, "increase({}[10m]) > 10", "0m", "is rejecting link connections: `lightcone status` shows their source"),
+    .alert_rule("LinksRefused", Severity::Warning, "increase({}[10m]) > 10", "0m", "is rejecting link connections: `lightcone status` shows their source"),
 ];

@@ -58,7 +58,8 @@ pub(super) const METRICS: &[Metric] = &[
         "Age of the oldest lock at this primary; 0 without locks.",
         |_, status| of(status, |it| it.oldest_lock_ms).map(|ms| ms / 1000.0),
     )
-    .worrying(
+    .alert_rule(
+        "LocksHeld",
         Severity::Warning,
         "{} > 10",
         "0m",

@@ -10,7 +10,7 @@ fn calm() -> Reading {
 }
 
 fn peer(node: u16, region: &str, is_up: bool, lag_ms: Option<u64>) -> Peer {
-    Peer { node, region: region.to_owned(), is_neighbour: false, is_up, lag_ms }
+    Peer { node, region: region.to_owned(), is_up, lag_ms, ..Peer::default() }
 }
 
 /// Ids with severities, as text.
@@ -108,6 +108,6 @@ fn elements_that_were_popped_twice_are_told_for_ten_minutes() {
         let popped_twice = vec![crate::PoppedTwice { table: "jobs".to_owned(), elements, last_ms: 1000 }];
         findings(&Reading { popped_twice, now_ms, ..calm() }, QUIET).pop().map(|finding| finding.text)
     };
-    assert!(told(7, 600_999).is_some_and(|text| text.starts_with("table jobs: 7 elements")));
+    assert!(told(7, 600_999).is_some_and(|text| text.starts_with("table jobs: 7 list elements")));
     assert_eq!((told(7, 601_000), told(0, 2000)), (None, None));
 }

@@ -1,4 +1,4 @@
-//! The HTTP client for nodes, the dev cluster, webhooks and trace collectors: one request per connection.
+//! The HTTP client for nodes and the dev cluster: one request per connection.
 
 use std::path::Path;
 use std::time::Duration;
@@ -90,16 +90,6 @@ impl Target {
         let failed = |why: String| Error::Asked(format!("GET {}{path}: {why}", self.shown()));
         let response = self.send("GET", path, None, FETCHED_BYTES_MAX, limit).await.map_err(failed)?;
         Ok((response.status, response.body.map_err(failed)?))
-    }
-
-    /// Posts JSON to a webhook. The status alone decides whether it was accepted. The path is often the webhook's secret,
-    /// so an error contains neither the path nor the response body, which may repeat the path.
-    pub async fn notify(&self, path: &str, body: &str, limit: Duration) -> Result<(), Error> {
-        let failed = |why: String| Error::Asked(format!("POST {}: {why}", self.shown()));
-        match self.send("POST", path, Some(body), ANSWER_BYTES_MAX, limit).await.map_err(failed)?.status {
-            200..300 => Ok(()),
-            status => Err(failed(format!("HTTP status {status}"))),
-        }
     }
 
     /// The URL for messages.
@@ -301,31 +291,6 @@ mod tests {
         let (answer, ()) = tokio::join!(target.ask("GET", "/status", None, Duration::from_secs(5)), alert);
         let error = answer.expect_err("TLS there").to_string();
         assert!(error.contains("this endpoint uses https, not http\nconnect to https://127.0.0.1:"), "{error}");
-    }
-
-    #[tokio::test]
-    async fn a_webhook_is_judged_by_its_status_and_errors_omit_its_path() {
-        let server = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let target = Target::local(server.local_addr().expect("it listens").port());
-        for (reply, why) in [
-            ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok", None),
-            ("HTTP/1.0 404 Not Found\r\n\r\n{\"detail\":\"no /secret\"}", Some("HTTP status 404")),
-            ("+PONG\r\n", Some("the response is not HTTP")),
-        ] {
-            let serve = async {
-                let (mut stream, _) = server.accept().await.expect("a client");
-                let mut request = Vec::new();
-                while !request.ends_with(b"\r\n\r\n{}") {
-                    assert!(stream.read_buf(&mut request).await.expect("the request") > 0);
-                }
-                stream.write_all(reply.as_bytes()).await.expect("sent");
-            };
-            let (sent, ()) = tokio::join!(target.notify("/secret", "{}", Duration::from_secs(30)), serve);
-            let expected = why.map(|why| format!("POST {}: {why}", target.shown()));
-            assert_eq!(sent.err().map(|error| error.to_string()), expected);
-        }
-        let silence = target.notify("/secret", "{}", Duration::from_millis(50)).await.expect_err("no response");
-        assert_eq!(silence.to_string(), format!("POST {}: no response within 0.05 s", target.shown()));
     }
 
     #[test]

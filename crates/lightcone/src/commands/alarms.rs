@@ -1,35 +1,67 @@
-//! `lightcone alarms`: lists and silences alarms.
+//! `lightcone alarms`: lists and silences alarms, and tests the webhooks.
+
+use std::path::Path;
 
 use lc_api::alarms::{Alarm, Alarms, Silence, Silenced};
 use lc_api::to_json;
+use lc_api::webhooks::WebhookTests;
+use lc_env::{Clock, RealClock};
 
 use super::status::duration;
 use crate::Error;
-use crate::cli::{AlarmsAction, AlarmsOptions};
+use crate::cli::{AlarmsAction, AlarmsOptions, DoorOptions};
 use crate::client::endpoint::NodeDoor;
 use crate::client::http::segment;
 use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 use crate::output::utc::utc;
+use crate::server::{alarms, config, startup};
 
 /// Lists alarms, or changes whether an alarm is silenced.
 pub async fn run(options: AlarmsOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
     let (method, path, body) = match options.action.unwrap_or(AlarmsAction::List) {
+        AlarmsAction::Test { config } => return test(&options.door, config.as_deref()).await,
         AlarmsAction::List => ("GET", "/v1/alarms".to_owned(), None),
         AlarmsAction::Silence { id, for_ms } => {
             ("POST", format!("/v1/alarms/{}/silence", segment(&id)), Some(to_json(&Silence { for_ms })))
         }
         AlarmsAction::Unsilence { id } => ("DELETE", format!("/v1/alarms/{}/silence", segment(&id)), None),
     };
-    let answer = door.ask(method, &path, body.as_ref(), &[]).await?;
+    let answer = NodeDoor::open(&options.door)?.ask(method, &path, body.as_ref(), &[]).await?;
     let text = match (options.door.json, method) {
         (true, _) => format!("{}\n", answer.text),
         (false, "GET") => text(&answer.parse::<Alarms>()?.alarms, terminal::bold()),
         (false, _) => changed(&answer.parse()?),
     };
     terminal::print(&text)
+}
+
+async fn test(options: &DoorOptions, file: Option<&Path>) -> Result<(), Error> {
+    let (tests, json): (WebhookTests, String) = match file {
+        Some(file) => {
+            let webhooks = startup::webhooks(&config::load(file)?)?;
+            let tests = alarms::test_all(&webhooks, RealClock::default().wall_ms()).await;
+            let json = to_json(&tests).to_string();
+            (tests, json)
+        }
+        None => {
+            let answer = NodeDoor::open(options)?.ask("POST", "/v1/webhooks/test", None, &[]).await?;
+            (answer.parse()?, answer.text)
+        }
+    };
+    if tests.webhooks.is_empty() {
+        return Err(Error::Asked("no webhook is configured; add [[webhooks]] to node.toml and restart".to_owned()));
+    }
+    let mut table = TextTable::new(["webhook", "format", "result"]);
+    for test in &tests.webhooks {
+        table.row([test.name.as_str(), &test.format, test.error.as_deref().unwrap_or("delivered")].map(printable));
+    }
+    terminal::print(&if options.json { format!("{json}\n") } else { table.text(terminal::bold()) })?;
+    match tests.webhooks.iter().filter(|test| test.error.is_some()).count() {
+        0 => Ok(()),
+        failed => Err(Error::Asked(format!("the test failed for {failed} of {} webhooks", tests.webhooks.len()))),
+    }
 }
 
 fn changed(answer: &Silenced) -> String {

@@ -12,7 +12,9 @@ use lc_net::{Authority, Identity, NodeName, SigningRequest};
 use serde_json::json;
 
 use super::new_node;
-use super::new_node::{AUTHORITY_KEY, Credentials, DATA, HTTP_TOKEN, Member, NewDirectory, RESP_PASSWORD, Settings};
+use super::new_node::{
+    AUTHORITY_KEY, Credentials, DATA, HTTP_TOKEN, METRICS_TOKEN, Member, NewDirectory, RESP_PASSWORD, Settings,
+};
 use crate::Error;
 use crate::cli::{ClusterAction, ClusterOptions, InitOptions, NewNodeOptions};
 use crate::output::terminal;
@@ -76,7 +78,8 @@ fn text(path: &Path, member: &Member<'_>, settings: &Settings, asked: &NewNodeOp
             AUTHORITY_KEY,
             "the CA key, which signs node certificates. It can impersonate any node: keep a copy in a safe place",
         ),
-        (settings.http_is_open(), HTTP_TOKEN, "for operators and Prometheus"),
+        (settings.http_is_open(), HTTP_TOKEN, "for operators"),
+        (settings.http_is_open(), METRICS_TOKEN, "for Prometheus"),
         (settings.resp_is_open(), RESP_PASSWORD, "for Redis clients"),
         (true, "node.toml", "the node's settings"),
     ];

@@ -3,12 +3,13 @@
 use std::fs;
 use std::io::ErrorKind;
 
-use lc_node::{Metric, SampleKind, Section, Severity};
+use lc_node::{Alert, SampleKind, Section, Severity};
 use serde_json::{Value, json};
 
 use crate::Error;
 use crate::cli::DashboardsOptions;
 use crate::output::terminal;
+use crate::server::metrics::{self, Metric};
 
 /// Writes both files.
 pub fn run(options: &DashboardsOptions) -> Result<(), Error> {
@@ -32,27 +33,13 @@ pub fn run(options: &DashboardsOptions) -> Result<(), Error> {
     terminal::print(&text)
 }
 
-/// A metric as dashboards and rules need it.
-struct Shown {
-    section: Section,
-    name: &'static str,
-    help: &'static str,
-    kind: SampleKind,
-}
-
-fn shown() -> Vec<Shown> {
-    let of_node =
-        |metric: &Metric| Shown { section: metric.section, name: metric.name, help: metric.help, kind: metric.kind };
-    lc_node::metrics().map(of_node).collect()
-}
-
 /// A dashboard in Grafana's format, with a row for each section and a panel for each metric.
 fn dashboard() -> Value {
-    let (metrics, mut panels, mut below) = (shown(), Vec::new(), 0);
+    let (metrics, mut panels, mut below) = (metrics::all().collect::<Vec<_>>(), Vec::new(), 0);
     for (title, section) in SECTIONS {
         panels.push(json!({ "type": "row", "title": title, "collapsed": false, "panels": [], "gridPos": { "x": 0, "y": below, "w": 24, "h": 1 } }));
         below += 1;
-        let of_section: Vec<&Shown> = metrics.iter().filter(|metric| metric.section == *section).collect();
+        let of_section: Vec<&Metric> = metrics.iter().filter(|metric| metric.section == *section).collect();
         for (at, metric) in of_section.iter().enumerate() {
             let place = json!({ "x": at % 3 * 8, "y": below + at / 3 * 7, "w": 8, "h": 7 });
             panels.push(panel(metric, &place));
@@ -80,7 +67,7 @@ fn dashboard() -> Value {
     })
 }
 
-fn panel(metric: &Shown, place: &Value) -> Value {
+fn panel(metric: &Metric, place: &Value) -> Value {
     let title = metric.name.trim_start_matches("lightcone_").trim_end_matches("_total").replace('_', " ");
     json!({
         "type": "timeseries",
@@ -95,7 +82,7 @@ fn panel(metric: &Shown, place: &Value) -> Value {
 }
 
 /// The panel's query. Counters are shown by their rate, histograms by the time within which 99 of 100 commands were answered.
-fn query(metric: &Shown) -> String {
+fn query(metric: &Metric) -> String {
     let name = metric.name;
     match metric.kind {
         SampleKind::Gauge => format!("{name}{{instance=~\"$instance\"}}"),
@@ -106,18 +93,19 @@ fn query(metric: &Shown) -> String {
     }
 }
 
-fn legend(metric: &Shown) -> &'static str {
+fn legend(metric: &Metric) -> &'static str {
     match (metric.section, metric.kind) {
         (_, SampleKind::Histogram) => "{{table}} {{outcome}}",
         (Section::Regions, _) => "{{instance}} to {{peer_region}} {{peer_node}}",
         (Section::Conflicts, _) => "{{instance}} {{table}}",
+        (Section::Monitoring, _) => "{{instance}} {{alarm}}{{webhook}}{{reason}}{{file}}",
         _ if metric.name == "lightcone_clients_stopped_total" => "{{instance}} {{reason}}",
         _ => "{{instance}}",
     }
 }
 
 /// Grafana's name for the unit at the end of a metric's name.
-fn unit(metric: &Shown) -> &'static str {
+fn unit(metric: &Metric) -> &'static str {
     let is_rate = metric.kind == SampleKind::Counter;
     match metric.name.trim_end_matches("_total").rsplit('_').next() {
         Some("bytes") if is_rate => "Bps",
@@ -135,15 +123,13 @@ fn rules() -> String {
          groups:\n  - name: lightcone\n    rules:\n\
          "
     .to_owned();
-    let of_node = lc_node::metrics().filter_map(|metric| Some((metric.name, metric.alert?)));
-    let of_files = crate::server::reload::ALERTS.iter().map(|(name, alert)| (*name, *alert));
-    for (name, alert) in of_node.chain(of_files) {
+    let of_metrics = metrics::all().filter_map(|metric| Some((metric.name, metric.alert?)));
+    for (name, alert) in [("lightcone_uptime_seconds", NODE_DOWN)].into_iter().chain(of_metrics) {
         let severity = if alert.severity == Severity::Critical { "critical" } else { "warning" };
-        let words = name.trim_start_matches("lightcone_").trim_end_matches("_total").split('_').map(capitalized);
         let condition = alert.condition.replace("{}", name);
         text += &format!(
             "      - alert: Lightcone{}\n        expr: '{condition}'\n        for: {}\n        labels: {{ severity: {severity} }}\n        annotations: {{ summary: '{{{{ $labels.instance }}}} {}' }}\n",
-            words.collect::<String>(),
+            alert.name,
             alert.lasts,
             alert.text.replace('\'', "''"),
         );
@@ -151,10 +137,14 @@ fn rules() -> String {
     text
 }
 
-fn capitalized(word: &str) -> String {
-    let (first, rest) = word.split_at(word.len().min(1));
-    first.to_uppercase() + rest
-}
+/// A dead node serves no metrics, so its target is recognized by the job's name, or by a metric that it served earlier.
+const NODE_DOWN: Alert = Alert {
+    name: "NodeDown",
+    severity: Severity::Critical,
+    condition: "up{job=~\".*lightcone.*\"} == 0 or (up == 0 and on (job, instance) last_over_time({}[1d]))",
+    lasts: "1m",
+    text: "is down, or Prometheus cannot scrape it",
+};
 
 /// The rows of the dashboard, in their order.
 const SECTIONS: &[(&str, Section)] = &[
@@ -168,6 +158,7 @@ const SECTIONS: &[(&str, Section)] = &[
     ("Clock", Section::Clock),
     ("Homes", Section::Homes),
     ("Catalogue and links", Section::Catalogue),
+    ("Alarms, traces and certificates", Section::Monitoring),
 ];
 
 /// The data source that is chosen at the top of the dashboard.
@@ -182,18 +173,18 @@ const RULES_FILE: &str = "lightcone-alerts.yml";
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{SECTIONS, dashboard, rules, shown};
+    use super::{SECTIONS, dashboard, metrics, rules};
 
     #[test]
     fn every_metric_has_a_panel_and_every_alert_a_name_of_its_own() {
         let dashboard = dashboard();
         let panels = dashboard["panels"].as_array().expect("a list");
-        assert_eq!(panels.len(), shown().len() + SECTIONS.len());
+        assert_eq!(panels.len(), metrics::all().count() + SECTIONS.len());
         let rules = rules();
         let names: Vec<&str> = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
         assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len());
         assert!(
-            names.contains(&"LightconeTakesWrites") && names.contains(&"LightconeCertificateDaysLeft"),
+            names.contains(&"LightconeRejectingWrites") && names.contains(&"LightconeCertificateExpiring"),
             "{names:?}"
         );
         assert!(!rules.contains("{}"), "{rules}");

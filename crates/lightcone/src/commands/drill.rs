@@ -91,6 +91,7 @@ fn text(drill: &Value, bold: bool) -> String {
         text += &format!("\n{}", table.text(bold));
     }
     text += &format!("\n{}\n", printable(&would_have_lost(drill)));
+    text += &failed_commands(drill).map(|line| format!("{}\n", printable(&line))).unwrap_or_default();
     for missed in missed(drill) {
         text += &format!("target missed: {}\n", printable(&missed));
     }
@@ -111,6 +112,7 @@ fn page(drill: &Value) -> String {
         rows(drill).iter().for_each(|row| page += &line(row));
     }
     page += &format!("\n{}\n", would_have_lost(drill));
+    page += &failed_commands(drill).map(|line| format!("\n{line}\n")).unwrap_or_default();
     for missed in missed(drill) {
         page += &format!("\n**Target missed:** {missed}\n");
     }
@@ -171,6 +173,19 @@ fn tables(drill: &Value) -> &[Value] {
 
 fn missed(drill: &Value) -> Vec<String> {
     drill["missed"].as_array().into_iter().flatten().map(shown).collect()
+}
+
+/// `None` until the drill has ended, and for a node of an earlier release.
+fn failed_commands(drill: &Value) -> Option<String> {
+    let by_table = drill.get("failed_commands").filter(|_| drill["ended_ms"].is_u64())?;
+    let counts = match by_table.as_object() {
+        None => "unknown".to_owned(),
+        Some(tables) if tables.is_empty() => "none".to_owned(),
+        Some(tables) => {
+            tables.iter().map(|(table, count)| format!("{count} of {table}")).collect::<Vec<_>>().join(", ")
+        }
+    };
+    Some(format!("Commands that failed during the drill, of all clients on all nodes: {counts}."))
 }
 
 fn would_have_lost(drill: &Value) -> String {

@@ -1,9 +1,10 @@
-//! `lightcone alarms`, `cost`, `top` and `dashboards`.
+//! `lightcone alarms`, `availability`, `cost`, `top` and `dashboards`.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::availability::Target;
 use super::stamps::options::duration_ms;
 use crate::cli::DoorOptions;
 
@@ -36,6 +37,34 @@ pub enum AlarmsAction {
         /// The alarm's id.
         id: String,
     },
+    /// Make the node send a test alarm to each of its webhooks. Exits with status 1 if one does not accept it.
+    Test {
+        /// Send from this process to the webhooks in this configuration file, without a running node.
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+    },
+}
+
+/// `lightcone availability`.
+#[derive(Args, Debug)]
+pub struct AvailabilityOptions {
+    /// The node to connect to. It collects the counts of its peers.
+    #[command(flatten)]
+    pub door: DoorOptions,
+    /// The share of commands that must succeed.
+    #[arg(long, value_name = "PERCENT", default_value = "99.99", value_parser = Target::parse)]
+    pub target: Target,
+    /// How far back commands are counted, from 1m to 31d.
+    #[arg(long = "window", value_name = "TIME", default_value = "30d", value_parser = window_ms)]
+    pub window_ms: u64,
+    /// Compare only this table with the target.
+    #[arg(long, value_name = "NAME")]
+    pub table: Option<String>,
+}
+
+fn window_ms(text: &str) -> Result<u64, String> {
+    let ms = duration_ms(text).ok().filter(|ms| (60_000..=lc_watch::WINDOW_MS_MAX).contains(ms));
+    ms.ok_or_else(|| "must be from 1m to 31d, such as 15m, 24h or 30d".to_owned())
 }
 
 /// `lightcone cost`.

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use lc_env::{Random, RealRandom};
 
 pub use self::directory::NewDirectory;
-pub use self::settings::{AUTHORITY_KEY, DATA, HTTP_TOKEN, Member, RESP_PASSWORD, Settings};
+pub use self::settings::{AUTHORITY_KEY, DATA, HTTP_TOKEN, METRICS_TOKEN, Member, RESP_PASSWORD, Settings};
 use crate::Error;
 
 /// The node's credentials, PEM.
@@ -37,7 +37,7 @@ pub fn fill(
     let operator = operator::script(directory.path(), settings);
     // Invited machines know only the authority's fingerprint, so the doors present the authority's certificate along with the node's own.
     let shown = format!("{}{}", credentials.certificate, credentials.authority);
-    let (password, token) = (secret(), secret());
+    let (password, token, metrics_token) = (secret(), secret(), secret());
     let mut files = vec![
         ("node.toml", node_toml.as_str()),
         ("node.pem", &shown),
@@ -50,7 +50,7 @@ pub fn fill(
         files.push((RESP_PASSWORD, &password));
     }
     if settings.http_is_open() {
-        files.push((HTTP_TOKEN, &token));
+        files.extend([(HTTP_TOKEN, token.as_str()), (METRICS_TOKEN, &metrics_token)]);
     }
     directory.fill(&[files.as_slice(), more].concat())
 }

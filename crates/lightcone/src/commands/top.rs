@@ -107,18 +107,41 @@ fn regions(overview: &Value) -> TextTable {
 fn links(overview: &Value) -> TextTable {
     let mut table = TextTable::new(["from", "to", "round trip", "light minimum", "lag", "unconfirmed"]);
     let ms = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0} ms"));
-    for link in overview["links"].as_array().into_iter().flatten().filter(|link| link["from"] != link["to"]) {
-        let round_trip = if link["up"] == true { ms(&link["rtt_ms"]) } else { "down".to_owned() };
+    for link in overview["links"].as_array().into_iter().flatten() {
+        // The last report of a node that has since become unreachable says nothing about the present.
+        let is_current =
+            node_of(overview, &link["from"], &link["from_node"]).0.is_none_or(|node| node["reachable"] == true);
+        let current = |name: &str| if is_current { link[name].clone() } else { Value::Null };
+        let round_trip = match (is_current, link["up"] == true) {
+            (false, _) => "unknown".to_owned(),
+            (true, false) => "down".to_owned(),
+            (true, true) => ms(&link["rtt_ms"]),
+        };
         table.row([
-            shown(&link["from"]),
-            shown(&link["to"]),
+            end(overview, &link["from"], &link["from_node"]),
+            end(overview, &link["to"], &link["to_node"]),
             round_trip,
             ms(&link["floor_ms"]),
-            ms(&link["lag_ms"]),
-            shown(&link["unconfirmed"]),
+            ms(&current("lag_ms")),
+            current("unconfirmed").as_u64().map_or_else(|| "-".to_owned(), |count| count.to_string()),
         ]);
     }
     table
+}
+
+/// A node's entry in the overview, and the number of nodes in its region.
+fn node_of<'a>(overview: &'a Value, region: &Value, id: &Value) -> (Option<&'a Value>, usize) {
+    let regions = overview["regions"].as_array().into_iter().flatten().filter(|other| other["name"] == *region);
+    let nodes: Vec<&Value> = regions.filter_map(|region| region["nodes"].as_array()).flatten().collect();
+    (nodes.iter().copied().find(|node| node["node"] == *id), nodes.len())
+}
+
+/// One end of a link: its region, and the node's id if the region has several nodes.
+fn end(overview: &Value, region: &Value, id: &Value) -> String {
+    match node_of(overview, region, id).1 {
+        0 | 1 => shown(region),
+        _ => format!("{} (node {})", shown(region), shown(id)),
+    }
 }
 
 /// Moves the cursor to the first place and clears everything behind it, which flickers less than clearing first.
@@ -132,7 +155,7 @@ mod tests {
 
     use serde_json::json;
 
-    use super::{busiest, page};
+    use super::{busiest, links, page};
 
     #[test]
     fn a_page_begins_with_what_needs_a_person() {
@@ -161,6 +184,28 @@ table   writes/s here
 orders              3
 ";
         assert_eq!(page(&overview, &[("orders".to_owned(), 3)], false), right);
+    }
+
+    #[test]
+    fn links_name_their_nodes_and_those_of_an_unreachable_node_are_unknown() {
+        let node = |node, reachable| json!({ "node": node, "reachable": reachable });
+        let link = |from, from_node, to, to_node| {
+            json!({
+                "from": from, "from_node": from_node, "to": to, "to_node": to_node,
+                "up": true, "rtt_ms": 40, "lag_ms": 9, "unconfirmed": 0,
+            })
+        };
+        let overview = json!({
+            "regions": [
+                { "name": "oslo", "nodes": [node(1, true), node(2, true)] },
+                { "name": "rome", "nodes": [node(3, false)] },
+            ],
+            "links": [link("oslo", 1, "oslo", 2), link("rome", 3, "oslo", 2)],
+        });
+        let text = links(&overview).text(false);
+        let rows = text.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+        let expected = ["oslo (node 1) oslo (node 2) 40 ms - 9 ms 0", "rome oslo (node 2) unknown - - -"];
+        assert_eq!(rows.collect::<Vec<_>>(), expected);
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod answers;
 mod locations;
 mod month;
 mod reading;
+mod survey;
 mod webhook;
 
 use std::fs;
@@ -13,17 +14,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_api::alarms::{Alarm, Alarms, Silenced};
+use lc_api::availability::Availability;
 use lc_api::cost::{Cost, LinkTraffic, TableTraffic};
+use lc_api::webhooks::WebhookTests;
 use lc_http::Problem;
-use lc_node::Node;
-use lc_watch::{FIGURES, FILE_BYTES, Figures, News, ROW_BYTES, Reading, Watch};
+use lc_node::{Node, Sample};
+use lc_watch::{FIGURES, FILE_BYTES, Figures, News, ROW_BYTES, Reading, Thresholds, Watch};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use tokio::sync::OwnedMutexGuard;
+use tokio::task::JoinHandle;
 
 pub use self::answers::answer;
 use self::month::Month;
-pub use self::webhook::Webhook;
-use super::config::Budget;
+use self::survey::Survey;
+pub use self::webhook::{Sender, Webhook, test_all};
+use super::config::{AlarmsConfig, Budget};
+use super::metrics::{ALARM_ACTIVE, WEBHOOK_DELIVERED, WEBHOOK_DROPPED, WEBHOOK_FAILURES, WEBHOOK_PENDING};
 use super::reload::Reloads;
 
 /// A node under watch.
@@ -31,8 +38,12 @@ pub struct Watcher {
     node: Arc<Node>,
     reloads: Reloads,
     budgets: Vec<Budget>,
-    webhook: Option<Arc<Webhook>>,
+    thresholds: Thresholds,
+    webhooks: Vec<Arc<Webhook>>,
+    survey: Arc<Survey>,
     state: Mutex<State>,
+    /// Held while the files are written.
+    saving: Arc<tokio::sync::Mutex<()>>,
 }
 
 struct State {
@@ -47,7 +58,13 @@ struct State {
 
 impl Watcher {
     /// Takes up what an earlier process has left in the data directory. Missing or damaged files are no obstacle: then there is nothing to take up.
-    pub fn new(node: Arc<Node>, reloads: Reloads, budgets: Vec<Budget>, webhook: Option<Webhook>) -> Arc<Watcher> {
+    pub fn new(
+        node: Arc<Node>,
+        reloads: Reloads,
+        budgets: Vec<Budget>,
+        config: AlarmsConfig,
+        webhooks: Vec<Arc<Webhook>>,
+    ) -> Arc<Watcher> {
         let directory = &node.config().data_dir;
         let figures = Figures::read(&fs::read(directory.join(FIGURES_FILE)).unwrap_or_default());
         let kept = fs::read(directory.join(STATE_FILE)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -59,65 +76,112 @@ impl Watcher {
         watch.resume(serde_json::from_value(kept["alarms"].clone()).unwrap_or_default(), node.right_ms());
         let month = serde_json::from_value(kept["month"].clone()).unwrap_or_default();
         let state = Mutex::new(State { watch, figures, month, minute: None, row: None });
-        Arc::new(Watcher { node, reloads, budgets, webhook: webhook.map(Arc::new), state })
+        webhooks.iter().for_each(|webhook| webhook.resume(&kept["webhooks"]));
+        let survey = Survey::open(&node, config.shared_settings, &kept["availability"]);
+        let (thresholds, saving) = (config.thresholds, Arc::default());
+        Arc::new(Watcher { node, reloads, budgets, thresholds, webhooks, survey, state, saving })
     }
 
     /// Watches for as long as the process lives.
     pub async fn run(self: Arc<Watcher>) {
-        if let Some(webhook) = &self.webhook {
-            tokio::spawn(webhook.clone().run());
-        }
+        tokio::spawn(self.survey.clone().run(self.node.clone()));
         let mut every = tokio::time::interval(EVERY);
         every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut is_unsaved = false;
         loop {
             every.tick().await;
-            if self.look() {
-                self.keep().await;
+            is_unsaved |= self.look();
+            // The loop does not wait for the files, because a disk that hangs must still raise its alarm.
+            if is_unsaved && let Ok(turn) = self.saving.clone().try_lock_owned() {
+                drop(self.save(turn));
+                is_unsaved = false;
             }
         }
     }
 
-    /// Takes a reading and tells what is new; returns whether something has to be written to the disk.
+    /// Takes a reading, logs the news and notifies the webhooks. Returns whether something has to be saved.
     fn look(&self) -> bool {
+        self.survey.record_commands(&self.node);
         let mut state = self.state.lock();
         state.month.note(self.node.right_ms(), &self.node.traffic());
-        let reading = reading::of(&self.node, &self.reloads, &self.budgets, &state.month);
-        for news in state.watch.step(&reading) {
-            self.tell(news);
+        let mut reading = reading::of(&self.node, &self.reloads, &self.budgets, &state.month);
+        let failing = self.webhooks.iter().filter_map(|webhook| Some((webhook.name().to_owned(), webhook.failure()?)));
+        (reading.thresholds, reading.failing_webhooks) = (self.thresholds, failing.collect());
+        self.survey.complete(&mut reading);
+        let news = state.watch.step(&reading);
+        news.iter().for_each(log);
+        let (alarms, mut has_changed) = (state.watch.alarms(), !news.is_empty());
+        for webhook in &self.webhooks {
+            has_changed |= webhook.notify(&self.node, &alarms);
         }
         let is_over = state.minute.as_ref().is_none_or(|began| began.now_ms / MINUTE_MS != reading.now_ms / MINUTE_MS);
         if !is_over {
-            return false;
+            return has_changed;
         }
         let began = state.minute.replace(reading.clone());
         state.row = began.map(|began| state.figures.put(&began, &reading));
         true
     }
 
-    fn tell(&self, news: News) {
-        match &news {
-            // Errors in the log are the node's own; an alarm may be about another region.
-            News::Begins(alarm) => {
-                tracing::warn!(id = alarm.id, severity = ?alarm.severity, text = alarm.text, "alarm")
-            }
-            News::Ends(alarm) => tracing::info!(id = alarm.id, text = alarm.text, "alarm resolved"),
-        }
-        if let Some(webhook) = &self.webhook {
-            webhook.tell(&self.node, &news);
-        }
-    }
-
-    /// Writes the last minute, the silences and the month's bytes. A full disk costs these, and nothing else.
-    async fn keep(&self) {
+    /// Starts to write the files. If the disk is full, only their changes are lost.
+    fn save(&self, turn: OwnedMutexGuard<()>) -> JoinHandle<()> {
         let directory = self.node.config().data_dir.clone();
-        let (row, kept) = {
+        let (row, mut kept) = {
             let mut state = self.state.lock();
             (state.row.take(), state.kept())
         };
-        let written = tokio::task::spawn_blocking(move || write(&directory, row, &kept)).await;
-        if let Ok(Err(error)) = written {
-            tracing::debug!(%error, "cannot save the metric history");
+        kept["webhooks"] = Value::Object(self.webhooks.iter().map(|webhook| webhook.saved()).collect());
+        kept["availability"] = self.survey.saved_history();
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = write(&directory, row, &kept.to_string()) {
+                tracing::debug!(%error, "cannot save the alarms and the metric history");
+            }
+            drop(turn);
+        })
+    }
+
+    /// Writes the files and waits for that.
+    async fn keep(&self) {
+        // The task fails only by a panic, which stops the process.
+        let _ = self.save(self.saving.clone().lock_owned().await).await;
+    }
+
+    /// Saves the last commands and deliveries, unless the disk hangs.
+    pub async fn save_at_stop(&self) {
+        self.survey.record_commands(&self.node);
+        let _ = tokio::time::timeout(EVERY, self.keep()).await;
+    }
+
+    /// Sends a test alarm to each webhook.
+    pub async fn test_webhooks(&self) -> WebhookTests {
+        test_all(&self.webhooks, self.node.right_ms()).await
+    }
+
+    /// The commands of each table on all nodes, within the last `window_ms`.
+    pub async fn availability(&self, window_ms: u64) -> Availability {
+        self.survey.availability(&self.node, window_ms).await
+    }
+
+    /// The alarms and the webhooks' counts, for `/metrics`.
+    pub fn samples(&self) -> Vec<Sample> {
+        let active = |alarm: &lc_watch::Alarm| {
+            let labels = [("alarm", alarm.id.as_str()), ("kind", alarm.kind.name())];
+            ALARM_ACTIVE.sample(&labels, f64::from(u8::from(alarm.silenced_until_ms.is_none())))
+        };
+        let mut samples: Vec<Sample> = self.state.lock().watch.alarms().iter().map(active).collect();
+        for webhook in &self.webhooks {
+            let (counts, pending) = webhook.counts();
+            let values = [
+                (WEBHOOK_DELIVERED, counts.delivered),
+                (WEBHOOK_FAILURES, counts.failed),
+                (WEBHOOK_DROPPED, counts.dropped),
+                (WEBHOOK_PENDING, pending as u64),
+            ];
+            samples.extend(values.map(|(metric, value)| metric.sample(&[("webhook", webhook.name())], value as f64)));
         }
+        // The samples of one metric must be adjacent.
+        samples.sort_by_key(|sample| sample.name);
+        samples
     }
 
     /// The active alarms, the most severe first.
@@ -184,25 +248,29 @@ impl Watcher {
     }
 }
 
+fn log(news: &News) {
+    match news {
+        // Errors in the log are the node's own; an alarm may be about another region.
+        News::Begins(alarm) => tracing::warn!(id = alarm.id, severity = ?alarm.severity, text = alarm.text, "alarm"),
+        News::Ends(alarm) => tracing::info!(id = alarm.id, text = alarm.text, "alarm resolved"),
+    }
+}
+
 fn api_alarm(alarm: lc_watch::Alarm) -> Alarm {
     let lc_watch::Alarm { id, kind, severity, state, subject, since_ms, text, action, silenced_until_ms } = alarm;
-    let severity = match severity {
-        lc_watch::Severity::Warning => "warning",
-        lc_watch::Severity::Critical => "critical",
-    };
     let state = match state {
         lc_watch::State::Firing => "firing",
         lc_watch::State::Unknown => "unknown",
     };
-    let (kind, severity, state) = (kind.name().to_owned(), severity.to_owned(), state.to_owned());
+    let (kind, severity, state) = (kind.name().to_owned(), severity.name().to_owned(), state.to_owned());
     Alarm { id, kind, severity, state, subject, since_ms, text, action, silenced_until_ms }
 }
 
 impl State {
-    fn kept(&self) -> String {
+    fn kept(&self) -> Value {
         let silenced: serde_json::Map<String, Value> =
             self.watch.silences().map(|(id, until_ms)| (id.to_owned(), until_ms.into())).collect();
-        json!({ "silenced": silenced, "alarms": self.watch.alarms(), "month": self.month }).to_string()
+        json!({ "silenced": silenced, "alarms": self.watch.alarms(), "month": self.month })
     }
 }
 

@@ -3,6 +3,7 @@
 mod error;
 mod files;
 mod memory;
+mod monitoring;
 pub mod page;
 mod reading;
 mod settings;
@@ -20,6 +21,7 @@ use lc_node::{LinkConfig, Peer, Queues};
 pub use error::Error;
 pub use files::troubles;
 use memory::Memory;
+pub use monitoring::{AlarmsConfig, Format, TracesConfig, WebhookConfig};
 use reading::{File, Reading};
 pub use reading::{is_label, syntax_error};
 
@@ -42,26 +44,6 @@ pub struct Config {
     pub world_port: Option<u16>,
     /// Filter for log messages.
     pub log_filter: String,
-}
-
-/// Where alarms are sent.
-#[derive(Debug, Default)]
-pub struct AlarmsConfig {
-    /// The URL to which alarms are posted.
-    pub webhook_url: Option<String>,
-    /// The authorities by which it is trusted; `None`: those of the system.
-    pub webhook_authority_file: Option<PathBuf>,
-}
-
-/// Where traces of writes are sent.
-#[derive(Debug, Default)]
-pub struct TracesConfig {
-    /// The collector.
-    pub url: Option<String>,
-    /// The authority of its certificate.
-    pub authority_file: Option<PathBuf>,
-    /// One in so many writes is followed.
-    pub one_in: u64,
 }
 
 /// How much a table may send to other regions.
@@ -114,6 +96,10 @@ pub struct HttpConfig {
     pub read_token: Option<String>,
     /// The file with that token.
     pub read_token_file: Option<PathBuf>,
+    /// The token that is valid only for `/metrics`; never logged.
+    pub metrics_token: Option<String>,
+    /// The file with that token.
+    pub metrics_token_file: Option<PathBuf>,
     /// Bound for concurrent connections.
     pub connections_max: usize,
     /// Memory for bodies in transit, bytes.
@@ -178,8 +164,8 @@ pub fn parse(path: &Path, text: &str) -> Result<Config, Error> {
         node,
         resp,
         http,
-        alarms: alarms(&file.section("alarms"))?,
-        traces: traces(&file.section("traces"))?,
+        alarms: monitoring::alarms(&file)?,
+        traces: monitoring::traces(&file.section("traces"))?,
         budgets: budgets(&file)?,
         world_port,
         log_filter,
@@ -238,22 +224,6 @@ fn node(
         zone: top.text_if_any("zone")?.unwrap_or_default(),
         joined: top.flag("joined")?,
         only_copy: false,
-    })
-}
-
-fn alarms(alarms: &Reading<'_>) -> Result<AlarmsConfig, Error> {
-    let webhook_url = alarms.text_if_any("webhook_url")?;
-    if webhook_url.as_ref().is_some_and(|url| !url.starts_with("https://") && !url.starts_with("http://")) {
-        return Err(alarms.together("webhook_url", "must begin with https:// or http://"));
-    }
-    Ok(AlarmsConfig { webhook_url, webhook_authority_file: alarms.path_if_any("webhook_authority_file")? })
-}
-
-fn traces(traces: &Reading<'_>) -> Result<TracesConfig, Error> {
-    Ok(TracesConfig {
-        url: traces.text_if_any("url")?,
-        authority_file: traces.path_if_any("authority_file")?,
-        one_in: traces.whole("one_in")?,
     })
 }
 
@@ -451,6 +421,8 @@ fn http(http: &Reading<'_>, memory: Memory) -> Result<HttpConfig, Error> {
         token_file: http.path_if_any("token_file")?,
         read_token: secret(http, "read_token_file")?,
         read_token_file: http.path_if_any("read_token_file")?,
+        metrics_token: secret(http, "metrics_token_file")?,
+        metrics_token_file: http.path_if_any("metrics_token_file")?,
         connections_max: http.whole("connections_max")? as usize,
         bodies_bytes_max: http.whole_if_any("bodies_bytes_max")?.unwrap_or(bodies) as usize,
         stall_timeout: time_out(http, "stall_timeout_ms")?,
@@ -463,6 +435,13 @@ fn http(http: &Reading<'_>, memory: Memory) -> Result<HttpConfig, Error> {
         return Err(
             http.together("read_token_file", "contains the same token as token_file; the two tokens must differ")
         );
+    }
+    if config.token.is_none() && config.metrics_token.is_some() {
+        return Err(http.together("metrics_token_file", "requires token_file"));
+    }
+    if config.metrics_token.is_some() && [&config.token, &config.read_token].contains(&&config.metrics_token) {
+        let what = "contains the same token as token_file or read_token_file; the tokens must differ";
+        return Err(http.together("metrics_token_file", what));
     }
     if !config.listen.ip().is_loopback() {
         let lacks =

@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use super::alarms;
 use super::alarms::Watcher;
 use super::reload::Reloads;
+use super::traces::SpanCounts;
 use crate::client::http::Target;
 
 /// Connects each client of the RESP door to the node.
@@ -106,8 +107,8 @@ impl Client for NodeClient {
         self.connection.worked(session);
     }
 
-    fn begins(&mut self) {
-        self.connection.begins();
+    fn begins(&mut self, session: &mut Session) {
+        self.connection.begins(session);
     }
 
     fn answered(&mut self, session: &mut Session) {
@@ -156,6 +157,8 @@ pub struct Operated {
     pub node: Arc<Node>,
     pub reloads: Reloads,
     pub watcher: Arc<Watcher>,
+    /// `None` while tracing is off.
+    pub spans: Option<Arc<SpanCounts>>,
     /// The dev world that the node belongs to.
     pub world: Option<Target>,
 }
@@ -183,7 +186,8 @@ impl Inside for Operated {
     }
 
     fn samples(&self) -> Vec<Sample> {
-        self.node.metrics().into_iter().chain(self.reloads.samples()).collect()
+        let spans = self.spans.as_deref().map(SpanCounts::samples).unwrap_or_default();
+        [self.node.metrics(), self.reloads.samples(), self.watcher.samples(), spans].concat()
     }
 
     fn watch(&self, request: WatchRequest) -> BoxFuture<'_, Result<Value, Problem>> {

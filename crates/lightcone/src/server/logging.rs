@@ -17,15 +17,19 @@ pub use own_lines::tell_of_start;
 
 /// Starts logging, once in a process. The environment variable `LIGHTCONE_LOG` overrides `filter`.
 pub fn start(filter: &str) -> Result<(), Error> {
-    let filter = std::env::var("LIGHTCONE_LOG").unwrap_or_else(|_| filter.to_owned());
-    let parsed: Targets = filter.parse().map_err(|error| {
-        Error::Usage(format!("log filter \"{filter}\": {error}; valid examples are \"info\" and \"info,lc_net=debug\""))
-    })?;
-    let parsed = without_foreign_chatter(parsed);
+    let parsed = without_foreign_chatter(parse_filter(filter)?);
     let is_coloured = io::stderr().is_terminal() && terminal::is_styled(|name| std::env::var_os(name));
     let lines = fmt::layer().with_writer(io::stderr).with_ansi(is_coloured);
     tracing_subscriber::registry().with(lines).with(parsed).init();
     Ok(())
+}
+
+/// Parses the filter that [`start`] would use.
+pub fn parse_filter(filter: &str) -> Result<Targets, Error> {
+    let filter = std::env::var("LIGHTCONE_LOG").unwrap_or_else(|_| filter.to_owned());
+    filter.parse().map_err(|error| {
+        Error::Usage(format!("log filter \"{filter}\": {error}; valid examples are \"info\" and \"info,lc_net=debug\""))
+    })
 }
 
 /// Suppresses the libraries' own messages, unless the filter names them. The node itself logs what matters to its operator.
@@ -43,7 +47,7 @@ fn without_foreign_chatter(filter: Targets) -> Targets {
 }
 
 /// Libraries that log each of their steps.
-const LIBRARIES: [&str; 6] = ["openraft", "quinn", "rustls", "hyper", "fjall", "lsm_tree"];
+const LIBRARIES: [&str; 7] = ["openraft", "reqwest", "quinn", "rustls", "hyper", "fjall", "lsm_tree"];
 /// This target logs an error for each request that an orderly stop interrupts. The node reports any other stop itself.
 const STOPPED_RAFT: &str = "openraft::raft::raft_inner";
 /// These targets warn each second while a node is unreachable, which "link down" has reported already.

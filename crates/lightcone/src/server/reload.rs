@@ -12,13 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_env::{Clock, RealClock};
-use lc_node::{Alert, Sample, SampleKind, Severity};
+use lc_node::Sample;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::signal::unix::Signal;
 
 use self::seen::{Content, Seen};
 pub use self::sources::{DoorCertificate, LinkCertificate, Secret};
+use super::metrics::{CERTIFICATE_DAYS_LEFT, FILE_NOT_TAKEN, Metric};
 use crate::Error;
 
 /// A credential in use that was read from files.
@@ -135,19 +136,11 @@ impl Reloads {
     /// The credentials' state for `/metrics`.
     pub fn samples(&self) -> Vec<Sample> {
         let status = self.status();
-        let sample = |name, help, file: &FileStatus, value| {
-            let labels = vec![("file", file.name.replace(' ', "_"))];
-            Sample { name, part: "", help, kind: SampleKind::Gauge, labels, value }
-        };
-        let days = status.iter().filter_map(|file| {
-            let help = "Days until the certificate expires. Negative if it has expired.";
-            file.days_left.map(|days| sample("lightcone_certificate_days_left", help, file, days))
-        });
-        let not_taken = status.iter().map(|file| {
-            let help =
-                "1 while a changed certificate or secret cannot be loaded and the previous version is still in use.";
-            sample("lightcone_file_not_taken", help, file, f64::from(u8::from(file.not_taken.is_some())))
-        });
+        let sample =
+            |metric: Metric, file: &FileStatus, value| metric.sample(&[("file", &file.name.replace(' ', "_"))], value);
+        let days = status.iter().filter_map(|file| Some(sample(CERTIFICATE_DAYS_LEFT, file, file.days_left?)));
+        let not_taken =
+            status.iter().map(|file| sample(FILE_NOT_TAKEN, file, f64::from(u8::from(file.not_taken.is_some()))));
         days.chain(not_taken).collect()
     }
 }
@@ -188,28 +181,6 @@ fn wall_ms() -> u64 {
 fn days_between(now_ms: u64, then_ms: u64) -> f64 {
     (then_ms as f64 - now_ms as f64) / DAY_MS
 }
-
-/// When the samples above need a person.
-pub const ALERTS: &[(&str, Alert)] = &[
-    (
-        "lightcone_certificate_days_left",
-        Alert {
-            severity: Severity::Critical,
-            condition: "{} < 14",
-            lasts: "0m",
-            text: "has a certificate that expires within two weeks",
-        },
-    ),
-    (
-        "lightcone_file_not_taken",
-        Alert {
-            severity: Severity::Warning,
-            condition: "{} == 1",
-            lasts: "5m",
-            text: "cannot load a changed certificate or secret",
-        },
-    ),
-];
 
 /// A node's files have only a few kilobytes. A change is applied when a second check finds it unchanged.
 const LOOK_EVERY: Duration = Duration::from_secs(2);

@@ -3,6 +3,7 @@
 use super::session::{ack, read};
 use crate::arguments::{Args, is};
 use crate::consistency::ConsistencyOverride;
+use crate::session::TraceParent;
 use crate::{Arity, Command, Engine, Error, Group, KeySpec, Reply, Run, Session};
 
 pub(crate) static COMMAND: Command = Command {
@@ -11,20 +12,23 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     // The position of the command depends on the words before it, which a key specification cannot express.
     keys: KeySpec::NONE,
-    syntax: "[ACK level] [READ level] [ID id] command [argument ...]",
+    syntax: "[ACK level] [READ level] [ID id] [TRACEPARENT value] command [argument ...]",
     summary: "Runs one read or write command with the given levels, which override those of its tables and its \
         connection. If a write with the same ID and the same first key was executed within the last hour, nothing is \
-        executed and the first reply is returned.",
+        executed and the first reply is returned. TRACEPARENT makes the command a span of the caller's trace.",
     concurrent: "",
     run: Run::Transaction(run),
 };
 
 fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result<Reply, Error> {
-    let Asked { overrides, id, words } = parse(args)?;
+    let Asked { overrides, id, parent, words } = parse(args)?;
     let name = words.first().ok_or(Error::Arity("with".into()))?;
     let about_records = |command: &Command| matches!(command.run, Run::Read(_) | Run::Write(_));
     if crate::commands::find(name).is_some_and(|command| !about_records(command)) {
         return Err(Error::caller("WITH must be followed by a command that reads or writes keys"));
+    }
+    if let Some(parent) = parent {
+        session.tally.set_trace_parent(parent);
     }
     session.with(overrides, id, words, engine)
 }
@@ -37,11 +41,12 @@ pub(crate) fn command_of(args: Args<'_>) -> Result<Args<'_>, Error> {
 struct Asked<'a> {
     overrides: ConsistencyOverride,
     id: Option<&'a [u8]>,
+    parent: Option<&'a [u8]>,
     words: Args<'a>,
 }
 
 fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
-    let mut asked = Asked { overrides: ConsistencyOverride::default(), id: None, words };
+    let mut asked = Asked { overrides: ConsistencyOverride::default(), id: None, parent: None, words };
     loop {
         match *asked.words {
             [word, level, ref rest @ ..] if is(word, "ack") => {
@@ -57,6 +62,13 @@ fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
                     return Err(Error::caller(format!("an ID must be 1 to {ID_BYTES_MAX} bytes long")));
                 }
                 once(asked.id.replace(id))?;
+                asked.words = rest;
+            }
+            [word, value, ref rest @ ..] if is(word, "traceparent") => {
+                TraceParent::parse(value).ok_or_else(|| {
+                    Error::caller("TRACEPARENT must be 00-TRACE-SPAN-FLAGS, with 32, 16 and 2 lowercase hex digits")
+                })?;
+                once(asked.parent.replace(value))?;
                 asked.words = rest;
             }
             _ => return Ok(asked),

@@ -183,6 +183,9 @@ impl Settings {
                     "certificate_file = \"node.pem\"\nkey_file = \"node.key\"\n{setting} = \"{secret}\"\n"
                 );
             }
+            if is_open && section == "http" {
+                let _ = writeln!(text, "metrics_token_file = \"{METRICS_TOKEN}\"");
+            }
         }
         text
     }
@@ -203,6 +206,8 @@ pub const DATA: &str = "data";
 pub const AUTHORITY_KEY: &str = "authority.key";
 /// The file with the token of the HTTP door, in the node's directory.
 pub const HTTP_TOKEN: &str = "http.token";
+/// The file with the token that is valid only for `/metrics`.
+pub const METRICS_TOKEN: &str = "metrics.token";
 /// The file with the password of the RESP door.
 pub const RESP_PASSWORD: &str = "resp.password";
 /// Default addresses of the doors; a test compares them with the list of settings.

@@ -21,7 +21,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
     Reading {
         now_ms: node.right_ms(),
         uptime_s: status.uptime_s,
-        peers: peers(&status),
+        peers: peers(node, &status),
         commands: commands.all,
         latency_buckets: node.latency_buckets(),
         writes: status.counters.entries_decided,
@@ -53,6 +53,9 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         temporary_primaries: temporary_primaries(&status),
         oldest_lock_ms: status.homes.as_ref().map_or(0, |homes| homes.transactions.oldest_lock_ms),
         stranded_writes: node.stranded_counts(),
+        clients_refused: status.pressure.clients_refused,
+        conflicts_by_table: node.conflict_counts(),
+        ..Reading::default()
     }
 }
 
@@ -85,13 +88,17 @@ fn not_taken(file: &FileStatus) -> Option<(String, String)> {
     Some((file.name.to_owned(), file.not_taken.clone()?))
 }
 
-fn peers(status: &Status) -> Vec<Peer> {
+fn peers(node: &Node, status: &Status) -> Vec<Peer> {
+    let sent_packets = node.sent_packets();
     let peers = status.peers.iter().map(|peer| Peer {
         node: peer.node_id,
         region: peer.region.clone(),
         is_neighbour: peer.region == status.region,
         is_up: peer.up,
         lag_ms: peer.staleness_ms,
+        silent_ms: peer.silent_ms,
+        sent_packets: sent_packets.get(&peer.node_id).copied().unwrap_or_default(),
+        lost_packets: peer.lost_packets,
     });
     peers.collect()
 }

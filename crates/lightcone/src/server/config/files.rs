@@ -1,4 +1,4 @@
-//! Defects of the certificates that a valid configuration names. Certificates may be put in their place later, so a defect is no error before the start.
+//! Defects of the certificates that a valid configuration names. `config check` lists all of them, while a start ends at the first.
 
 use std::fs::File;
 use std::path::Path;

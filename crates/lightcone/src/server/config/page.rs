@@ -17,7 +17,7 @@ pub fn example() -> String {
 fn push_example_section(text: &mut String, section: &Section) {
     let settings: Vec<&Setting> = SETTINGS.iter().filter(|setting| setting.section == section.name).collect();
     // A section that a node can do without is commented out as a whole if all of it may be absent or it is for development.
-    let optional = section.name == "emulation";
+    let optional = matches!(section.name, "emulation" | "webhooks");
     let _ = writeln!(text, "\n# {}", section.text);
     let comment = if optional { "# " } else { "" };
     let _ = match (section.name, section.repeated) {
@@ -101,8 +101,12 @@ prints a file with every setting and its description. Relative paths are resolve
 a setting's name gives its unit: `_ms` for milliseconds, `_us` for microseconds and `_bytes` for bytes.
 
 An unknown setting is rejected, and the error suggests the closest valid name. A value that is out of range is rejected,
-and the error gives the valid range. `lightcone config check FILE` runs these checks without starting a node. It also
-warns about certificates that are missing, unreadable or mismatched.
+and the error gives the valid range.
+
+`lightcone config check FILE` rejects what the server would reject, without starting a node. Besides the settings, it
+checks the certificates, keys and secrets, the listen addresses, and that the data directory is writable and belongs to
+this node. Run it on the node's machine, as the node's user. It is safe while the node runs, so it does not report a
+port that is in use. It does not read the records, and it sends nothing: `lightcone alarms test` tests the webhooks.
 
 The configuration file and the files that it refers to must be UTF-8, or UTF-16 with a byte order mark. Other encodings
 are rejected, and the error gives the line. Settings that contain look-alike characters, such as a no-break space, are

@@ -31,7 +31,7 @@ impl File {
     pub fn parse(path: &Path, text: &str) -> Result<File, Error> {
         let table: Table = text.parse().map_err(|error: toml::de::Error| Error::Syntax {
             file: path.to_owned(),
-            what: syntax_error(&error, text),
+            what: without_urls(&syntax_error(&error, text)),
         })?;
         let file = File { path: path.to_owned(), table };
         file.check_names()?;
@@ -182,6 +182,17 @@ impl Reading<'_> {
         Error::Together { file: self.file.path.clone(), key: self.key(name), value: shown, what: what.into() }
     }
 
+    /// Like [`Reading::together`], for a value that is a secret.
+    pub fn secret_error(&self, name: &str, what: impl Into<String>) -> Error {
+        let value = "(not shown)".to_owned();
+        Error::Together { file: self.file.path.clone(), key: self.key(name), value, what: what.into() }
+    }
+
+    /// The value or its default, as TOML.
+    pub fn shown(&self, name: &str) -> Result<String, Error> {
+        self.required(name).map(|value| value.as_integer().map_or_else(|| value.to_string(), |whole| whole.to_string()))
+    }
+
     /// An error for a file named by this setting.
     pub fn unreadable(&self, name: &str, file: PathBuf, source: std::io::Error) -> Error {
         Error::Read {
@@ -244,6 +255,13 @@ pub fn syntax_error(error: &toml::de::Error, text: &str) -> String {
     let (what, at) = (error.to_string(), error.span().map_or(0, |span| span.start));
     let cause = lc_env::look_alike(text, at).map_or(String::new(), |cause| format!("\n{cause}"));
     format!("{}{cause}", what.trim_end())
+}
+
+/// A syntax error quotes its line, which may have the secret URL of a webhook.
+fn without_urls(message: &str) -> String {
+    let hide =
+        |line: &str| line.split_once("://").map_or_else(|| line.to_owned(), |(start, _)| format!("{start}://..."));
+    message.lines().map(hide).collect::<Vec<_>>().join("\n")
 }
 
 /// A TOML value out of the list of settings.

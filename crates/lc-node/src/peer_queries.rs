@@ -1,0 +1,131 @@
+//! Monitoring queries that a node sends to all its peers. They carry counts and settings, never keys or values.
+//!
+//! ```text
+//! 25  number varint, topic byte, JSON: the rest     a query
+//! 26  number varint, JSON: the rest                 its response
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_core::wire::{Reader, put_varint};
+use lc_core::{Level, NodeId};
+use lc_member::Outgoing;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::oneshot;
+
+use crate::{CommandCounts, Node};
+
+/// Answers a query of [`Node::query_monitors`] at a time, Unix ms.
+/// It runs on the task that receives frames, so it must not wait.
+pub type Monitor = Box<dyn Fn(&[u8], u64) -> Option<Value> + Send + Sync>;
+
+/// One peer's response.
+#[derive(Clone, Debug)]
+pub struct PeerResponse<T> {
+    /// The peer's id.
+    pub node: u16,
+    /// The peer's region.
+    pub region: String,
+    /// `None` if the peer is unreachable, runs an earlier release or did not respond in time.
+    pub body: Option<T>,
+}
+
+/// The queries that wait for a response.
+#[derive(Default)]
+pub(crate) struct PeerQueries {
+    next_number: AtomicU64,
+    /// By peer and number.
+    waiting: Mutex<BTreeMap<(u16, u64), oneshot::Sender<Bytes>>>,
+    monitor: OnceLock<Monitor>,
+}
+
+impl Node {
+    /// Sets the function that answers the peers' [`Node::query_monitors`]. Later calls have no effect.
+    pub fn set_monitor(&self, monitor: Monitor) {
+        let _ = self.peer_queries.monitor.set(monitor);
+    }
+
+    /// Sends a query to the monitor of every peer, and waits up to two seconds. Safe to cancel.
+    pub async fn query_monitors<T: DeserializeOwned>(&self, query: &impl Serialize) -> Vec<PeerResponse<T>> {
+        self.query_peers(MONITOR_TOPIC, &serde_json::to_vec(query).unwrap_or_default()).await
+    }
+
+    /// Every peer's [`Node::command_counts`]. Safe to cancel.
+    pub(crate) async fn query_command_counts(&self) -> Vec<PeerResponse<BTreeMap<String, CommandCounts>>> {
+        self.query_peers(COUNTS_TOPIC, b"").await
+    }
+
+    async fn query_peers<T: DeserializeOwned>(&self, topic: u8, query: &[u8]) -> Vec<PeerResponse<T>> {
+        let number = self.peer_queries.next_number.fetch_add(1, Ordering::Relaxed);
+        let mut frame = vec![QUERY_FRAME];
+        put_varint(&mut frame, number);
+        frame.push(topic);
+        frame.extend_from_slice(query);
+        let (frame, known) = (Bytes::from(frame), self.known());
+        self.peer_queries.waiting.lock().retain(|_, sender| !sender.is_closed());
+        let receivers: Vec<_> = known.peers.iter().map(|peer| self.send_query(peer.node_id, number, &frame)).collect();
+        let deadline = self.now() + TIMEOUT;
+        let mut responses = Vec::new();
+        for (peer, receiver) in known.peers.iter().zip(receivers) {
+            let bytes = match receiver {
+                Some(receiver) => tokio::time::timeout(deadline.saturating_sub(self.now()), receiver).await.ok(),
+                None => None,
+            };
+            let body = bytes.and_then(|bytes| serde_json::from_slice(&bytes.ok()?).ok());
+            responses.push(PeerResponse { node: peer.node_id, region: peer.region.clone(), body });
+        }
+        responses
+    }
+
+    fn send_query(&self, peer: u16, number: u64, frame: &Bytes) -> Option<oneshot::Receiver<Bytes>> {
+        if !self.links.get()?.links.speaks(peer, Level::CONSENSUS.0) || self.drills.away.is_away() {
+            return None;
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.peer_queries.waiting.lock().insert((peer, number), sender);
+        self.send_frame(Outgoing::metadata(NodeId(peer), frame.clone())).then_some(receiver)
+    }
+}
+
+/// Whether a frame is a query or a response.
+pub(crate) fn is_query_frame(frame: &[u8]) -> bool {
+    matches!(frame.first(), Some(&(QUERY_FRAME | RESPONSE_FRAME)))
+}
+
+pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
+    let mut reader = Reader::new(frame.slice(1..));
+    let Ok(number) = reader.varint("number of a query") else { return };
+    let body = frame.slice(frame.len() - reader.remaining()..);
+    if frame[0] == RESPONSE_FRAME {
+        if let Some(sender) = node.peer_queries.waiting.lock().remove(&(peer, number)) {
+            // The query may have timed out.
+            let _ = sender.send(body);
+        }
+        return;
+    }
+    let response = match body.split_first() {
+        Some((&COUNTS_TOPIC, _)) => serde_json::to_value(node.command_counts()).ok(),
+        Some((&MONITOR_TOPIC, query)) => {
+            node.peer_queries.monitor.get().and_then(|monitor| monitor(query, node.wall_ms()))
+        }
+        _ => None,
+    };
+    let mut frame = vec![RESPONSE_FRAME];
+    put_varint(&mut frame, number);
+    frame.extend_from_slice(response.unwrap_or_default().to_string().as_bytes());
+    node.send(vec![Outgoing::metadata(NodeId(peer), frame.into())]);
+}
+
+const QUERY_FRAME: u8 = 25;
+const RESPONSE_FRAME: u8 = 26;
+const COUNTS_TOPIC: u8 = 0;
+const MONITOR_TOPIC: u8 = 1;
+/// Several of the longest round trips.
+const TIMEOUT: Duration = Duration::from_secs(2);

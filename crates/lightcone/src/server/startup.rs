@@ -1,0 +1,90 @@
+//! The steps of a server's start that can reject its configuration and change nothing on the machine. The server and
+//! `lightcone config check` both run [`prepare`], so they cannot disagree.
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, UdpSocket};
+use std::path::Path;
+use std::sync::Arc;
+
+use lc_net::{DoorTls, Identity, NodeName};
+
+use super::alarms::{Sender, Webhook};
+use super::config::{Config, TlsFiles};
+use super::traces::Exporter;
+use super::{logging, open_files};
+use crate::Error;
+
+/// What the server has loaded before it opens its listeners and its data directory.
+pub struct Prepared {
+    /// The receivers of alarms.
+    pub webhooks: Vec<Arc<Webhook>>,
+    /// The exporter of traces, if there is a collector.
+    pub exporter: Option<Exporter>,
+    /// TLS for the Redis listener.
+    pub resp_tls: Option<DoorTls>,
+    /// TLS for the HTTP API.
+    pub http_tls: Option<DoorTls>,
+}
+
+/// Loads the files that a configuration names, and adapts the configuration to the limit of open files.
+pub fn prepare(config: &mut Config) -> Result<Prepared, Error> {
+    logging::parse_filter(&config.log_filter)?;
+    open_files::fit(config)?;
+    check_ports(config.resp.listen, config.http.listen)?;
+    let link = &config.node.link;
+    let identity = Identity::load(&link.certificate_file, &link.key_file, &link.authority_file)?;
+    identity.check_usable(&NodeName::new(&config.node.region, config.node.node_id)?)?;
+    let exporter = Exporter::open(&config.traces)?;
+    config.node.traces = exporter.as_ref().map(Exporter::trace_config);
+    Ok(Prepared {
+        webhooks: webhooks(config)?,
+        exporter,
+        resp_tls: config.resp.tls.as_ref().map(TlsFiles::load).transpose()?,
+        http_tls: config.http.tls.as_ref().map(TlsFiles::load).transpose()?,
+    })
+}
+
+/// The webhooks of a configuration.
+pub fn webhooks(config: &Config) -> Result<Vec<Arc<Webhook>>, Error> {
+    config.alarms.webhooks.iter().map(|webhook| Webhook::open(webhook, Sender::of(&config.node))).collect()
+}
+
+/// Predicts the later steps of a start: binding the addresses and opening the data directory. The node may be
+/// running, so a port that is in use and a directory that is locked are no errors.
+pub fn check_machine(config: &Config) -> Result<(), Error> {
+    let addresses = [("resp", config.resp.listen), ("http", config.http.listen), ("link", config.node.link.listen)];
+    for (section, mut address) in addresses {
+        let shown = address.to_string();
+        address.set_port(0);
+        UdpSocket::bind(address).map_err(|error| {
+            Error::Usage(format!("{section}.listen = \"{shown}\": this machine cannot listen on this address: {error}"))
+        })?;
+    }
+    check_directory(&config.node.data_dir)?;
+    Ok(lc_node::check_data_owner(&config.node)?)
+}
+
+fn check_ports(resp: SocketAddr, http: SocketAddr) -> Result<(), Error> {
+    let covers = |one: SocketAddr, other: SocketAddr| one.ip().is_unspecified() && (one.is_ipv6() || other.is_ipv4());
+    let overlaps = resp.ip() == http.ip() || covers(resp, http) || covers(http, resp);
+    if overlaps && resp.port() == http.port() && resp.port() != 0 {
+        return Err(Error::Usage(format!("resp.listen and http.listen both use port {}; change one", resp.port())));
+    }
+    Ok(())
+}
+
+/// The data directory must be writable, or else the directory in which the server will create it.
+fn check_directory(data_dir: &Path) -> Result<(), Error> {
+    let unusable = |why: String| Error::Usage(format!("data_dir = \"{}\": {why}", data_dir.display()));
+    let existing = data_dir.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
+    if !existing.is_dir() {
+        return Err(unusable(format!("{} is not a directory", existing.display())));
+    }
+    match tempfile::tempfile_in(existing) {
+        // A node also starts on a full disk.
+        Err(error) if !matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
+            Err(unusable(format!("cannot write to {}: {error}", existing.display())))
+        }
+        _ => Ok(()),
+    }
+}

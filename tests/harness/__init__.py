@@ -3,6 +3,7 @@
 from .cluster import Cluster
 from .convergence import wait_converged
 from .lifetime import running_cluster
+from .node import Node
 from .waiting import wait_until
 
-__all__ = ["Cluster", "running_cluster", "wait_converged", "wait_until"]
+__all__ = ["Cluster", "Node", "running_cluster", "wait_converged", "wait_until"]

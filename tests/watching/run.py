@@ -16,6 +16,7 @@ from urllib.parse import quote
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 import redis
+from alert_rules import check_rules
 from checks import Checks
 from patience import comes
 from world import World
@@ -166,6 +167,7 @@ def prometheus(watched: Watched, promtool: Path, checks: Checks) -> None:
         for name in ["lightcone-alerts.yml", "panels.yml"]:
             judged = subprocess.run([promtool, "check", "rules", Path(directory) / name], capture_output=True, check=False)
             checks.hold(judged.returncode == 0, f"promtool takes {name} {judged.stderr.decode()}")
+        check_rules(promtool, Path(directory), checks)
         exposed = {line.split("{")[0].split(" ")[0] for line in metrics.decode().splitlines() if line[:1] not in "#"}
         asked = {name for query in queries for name in exposed if name in query}
         checks.hold(len(asked) > 60, f"{len(asked)} of the metrics here have panels")

@@ -6,13 +6,16 @@ use std::time::Instant;
 use super::pool;
 use crate::failure::{Failure, While};
 use crate::form::Form;
-use crate::setup::python;
+use crate::setup::{debian, python};
 use crate::tally::Tally;
 use crate::{process, workspace};
 
 /// Runs all files, a few at a time. The short form leaves out the tests that are marked `long`.
 pub(super) fn check(form: Form) -> Result<Tally, Failure> {
     let python = python::environment()?;
+    if form != Form::Short {
+        debian::alertmanager()?;
+    }
     let tallies = pool::map(&files()?, FILES_AT_ONCE, |file| {
         process::label_lines("cluster");
         run_file(&python, file, form).unwrap_or_else(|failure| Tally {

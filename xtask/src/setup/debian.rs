@@ -23,6 +23,15 @@ pub fn redis() -> Result<(), Failure> {
     install(&["redis-server", "redis-tools"])
 }
 
+/// `prometheus-alertmanager`, without its service. It has to be installed, because its templates have a fixed path.
+pub fn alertmanager() -> Result<(), Failure> {
+    if process::on_path("prometheus-alertmanager") {
+        return Ok(());
+    }
+    let _no_services = NoServices::declared()?;
+    install(&["prometheus-alertmanager"])
+}
+
 /// `promtool`, out of Debian's package, which is not installed: that would start a server.
 pub fn promtool() -> Result<PathBuf, Failure> {
     if process::on_path("promtool") {

@@ -1,0 +1,89 @@
+"""One `lightcone server`, set up as the manual does it: by `cluster init` or `join`, with its own node.toml."""
+
+import json
+import subprocess
+import urllib.error
+import urllib.request
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import redis
+
+from .waiting import wait_until
+
+
+class Node:
+    """Uses three ports from `port` on. The node is not started yet, so that a test can change its settings."""
+
+    def __init__(self, program: Path, directory: Path, port: int, region: str, inviter: "Node | None" = None) -> None:
+        self.program, self.directory, self.port = program, directory, port
+        self.config, self.log = directory / "node.toml", directory.with_suffix(".log")
+        self.url = f"http://127.0.0.1:{port + 1}"
+        self.process: subprocess.Popen[bytes] | None = None
+        if inviter is None:
+            command = ["cluster", "init", "--cluster", "shop", "--region", region]
+        else:
+            token = json.loads(inviter.run("region", "invite", region, "--json").stdout)["token"]
+            command = ["join", "--to", inviter.url, "--token", token]
+        command += ["--data", str(directory), "--link-address", f"127.0.0.1:{port + 2}"]
+        command += ["--resp", f"127.0.0.1:{port}", "--http", f"127.0.0.1:{port + 1}"]
+        subprocess.run([program, *command], stdout=subprocess.DEVNULL, timeout=60, check=True)
+
+    def configure(self, text: str) -> None:
+        """Appends to node.toml, whose last section is `[http]`."""
+        self.config.write_text(f"{self.config.read_text()}\n{text}\n")
+
+    def write_secret(self, name: str, text: str) -> None:
+        (self.directory / name).touch(mode=0o600)
+        (self.directory / name).write_text(f"{text}\n")
+
+    def start(self, healthy: bool = True) -> None:
+        """Starts the node and waits until it is healthy, or with `healthy=False` until it responds."""
+        with self.log.open("a") as log:
+            self.process = process = subprocess.Popen([self.program, "server", "--config", self.config], stderr=log)
+
+        def is_up() -> bool:
+            assert process.poll() is None, self.log.read_text()
+            return self.http("GET", "/health")[0] == 200 or not healthy
+
+        wait_until(is_up, "the node starts", timeout_s=60)
+
+    def stop(self) -> None:
+        if self.process is not None:
+            self.process.terminate()
+            try:
+                self.process.wait(timeout=30)
+            finally:
+                self.process.kill()
+                self.process = None
+
+    def redis(self) -> redis.Redis:
+        """A client that never retries."""
+        return redis.Redis(host="127.0.0.1", port=self.port, decode_responses=True, socket_timeout=30, retry=None)
+
+    def http(self, method: str, path: str, headers: Mapping[str, str] | None = None) -> tuple[int, Any]:
+        """Returns the status and the body, parsed if it is JSON."""
+        request = urllib.request.Request(self.url + path, headers=dict(headers or {}), method=method)
+        try:
+            response = urllib.request.urlopen(request, timeout=30)
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            text = response.read().decode()
+            return response.status, json.loads(text) if "json" in response.headers.get("Content-Type", "") else text
+
+    def alarms(self) -> dict[str, str]:
+        return {alarm["id"]: alarm["text"] for alarm in self.http("GET", "/v1/alarms")[1]["alarms"]}
+
+    def metric(self, name: str) -> float:
+        """The sum of a metric's samples."""
+        lines = self.http("GET", "/metrics")[1].splitlines()
+        samples = [float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{"))]
+        assert samples, f"there is no metric {name}"
+        return sum(samples)
+
+    def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Runs `lightcone ARGUMENTS` against this node."""
+        command = [self.program, *arguments, "--at", self.url]
+        return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_core::Level;
+use lc_core::{Level, ReplicaId};
 use lc_crdt::Kind;
 use lc_policy::{Placement, Primary, Table, Tables, table_of};
 
@@ -92,12 +92,15 @@ impl Position {
 /// The bytes that follow the id in a node's cursor, which is valid only while they stay the same.
 ///
 /// The cursor refers to the order in which entries arrived at that node. A node that gets the table's records again,
-/// after a change of placement or a failover, has them in another order.
-pub(crate) fn cursor_epoch(tables: Option<&Tables>, key: &[u8]) -> Vec<u8> {
+/// after a change of placement, a failover or a restore, has them in another order. A restored or reinitialized node is
+/// another `replica` than the one that left the cursor.
+pub(crate) fn cursor_epoch(tables: Option<&Tables>, key: &[u8], replica: ReplicaId) -> Vec<u8> {
     let Some(tables) = tables.filter(|tables| tables.level() >= Level::HANDOVER) else { return Vec::new() };
     let table = tables.of_key(key);
     let failovers = tables.homes().discards.get(&table.name).map_or(0, Vec::len);
+    let is_reinitialized = tables.level() >= Level::CONSENSUS && replica != ReplicaId::new(replica.node(), 0);
     match table.placement_version + failovers as u64 {
+        epoch if is_reinitialized => [epoch.to_be_bytes().as_slice(), &replica.0.to_be_bytes()].concat(),
         0 => Vec::new(),
         epoch => epoch.to_be_bytes().to_vec(),
     }

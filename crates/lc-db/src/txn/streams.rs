@@ -133,7 +133,8 @@ impl<'a> Txn<'a> {
         is_noted: bool,
     ) -> Result<Vec<(Id, Bytes)>, Error> {
         let Some(began) = self.view().of_group(key, &names.group())? else { return Ok(Vec::new()) };
-        let (place, epoch) = (names.place(self.stamp.dot.replica.node().0), cursor_epoch(self.catalogue, key));
+        let replica = self.stamp.dot.replica;
+        let (place, epoch) = (names.place(replica.node().0), cursor_epoch(self.catalogue, key, replica));
         let cursor = self.view().of_group(key, &place)?.filter(|cursor| cursor.get(16..) == Some(&epoch));
         let began = Id::of(&began);
         let view = self.view();

@@ -4,6 +4,7 @@ mod authority;
 mod files;
 pub(crate) mod options;
 mod page;
+mod recovery;
 
 use std::path::{Path, PathBuf};
 
@@ -32,6 +33,7 @@ async fn said(options: &CertificateOptions) -> Result<String, Error> {
     match options.action {
         CertificateAction::Show => page::certificates(&config, json),
         CertificateAction::Renew { new_key } => renew(options, &config, new_key).await,
+        CertificateAction::RecoverAuthority => recovery::recover(&options.config, &config, json),
         CertificateAction::AddAuthority => authority::add(&config.node.cluster, link, key_file(&config)?, json),
         CertificateAction::SwitchAuthority => authority::switch(link, key_file(&config)?, json),
         CertificateAction::DropAuthority => authority::drop_old(link, key_file(&config)?, json),
@@ -120,7 +122,8 @@ async fn ask(options: &CertificateOptions, node_id: u16, request: &SigningReques
 fn key_file(config: &Config) -> Result<&PathBuf, Error> {
     config.node.authority_key_file.as_ref().ok_or_else(|| {
         Error::Usage(
-            "this node does not have the CA key ([link] authority_key_file); run this command on a node that has it"
+            "this node does not have the CA key ([link] authority_key_file); run this command on a node that has it, \
+             or run `lightcone certificate recover-authority` if the key is lost"
                 .to_owned(),
         )
     })

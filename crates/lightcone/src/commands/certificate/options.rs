@@ -38,4 +38,7 @@ pub enum CertificateAction {
     SwitchAuthority,
     /// CA rotation, step 3, after renewing every node again: stop trusting the old CA.
     DropAuthority,
+    /// Make this node the signer after the machine with the CA key was lost. Uses a copy of authority.key beside the
+    /// configuration, or else creates a new CA.
+    RecoverAuthority,
 }

@@ -13,6 +13,7 @@ mod membership;
 #[cfg(test)]
 mod moves;
 mod preparations;
+pub(crate) mod restores;
 #[cfg(test)]
 mod testing;
 mod witnesses;
@@ -54,6 +55,9 @@ pub struct Catalogue {
     /// The primaries of tables with homes.
     #[serde(rename = "deciders", default, skip_serializing_if = "homes::Primaries::is_empty")]
     primaries: homes::Primaries,
+    /// Present if the cluster was restored from a backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored: Option<restores::Restored>,
     /// Size of all tables' versions when encoded, bytes.
     #[serde(skip)]
     versions_bytes: usize,
@@ -92,6 +96,7 @@ impl Catalogue {
         let Done { changed, outcome } = self.carry_out(command)?;
         if changed {
             self.version += 1;
+            self.end_waits();
         }
         Ok(Answer { version: self.version, changed, outcome })
     }
@@ -233,6 +238,7 @@ impl Catalogue {
             witnesses: self.witnesses(),
             temporary: self.temporary(&homes),
             declared: self.primaries.declared.clone(),
+            waiting: self.waiting_tables(),
             ..homes
         };
         tables
@@ -303,6 +309,7 @@ impl Catalogue {
             Change::Promotion(take) => self.promote(command, take),
             Change::Reopen { of, round } => Ok(self.reopen(*of, *round)),
             Change::Primary(step) => self.primary_step(command, step),
+            Change::Restore(restore) => self.add_restore(command, restore),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),
         }
     }
@@ -330,7 +337,7 @@ impl Catalogue {
             && self.active_nodes().all(|node| self.regions.contains_key(&node.region))
             && self.regions.keys().all(|name| self.active_nodes().any(|node| node.region == *name));
         let placed = |table: &TableHistory| {
-            table.placed().is_none_or(|placed| {
+            table.placed().filter(|_| !self.is_waiting(table.name())).is_none_or(|placed| {
                 placements::is_known(&placed.policy.placement, &self.regions)
                     && placed.target.as_ref().is_none_or(|target| placements::is_known(target, &self.regions))
             })

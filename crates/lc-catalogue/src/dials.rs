@@ -66,7 +66,7 @@ pub(crate) fn drain(old: &Policy, new: &Policy) -> Option<Drain> {
 }
 
 /// Checks that the policy is small, and that a snapshot restores it unchanged. Numbers out of bounds would not be.
-fn check_encoding(policy: &Policy) -> Result<(), Refused> {
+pub(crate) fn check_encoding(policy: &Policy) -> Result<(), Refused> {
     let json = serde_json::to_vec(policy).expect("a policy is plain data");
     if json.len() > limits::POLICY_BYTES_MAX {
         let right = format!("the limit is {} bytes", limits::POLICY_BYTES_MAX);

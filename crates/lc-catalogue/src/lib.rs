@@ -25,6 +25,7 @@ mod session_keys;
 mod table_history;
 
 pub use answer::{Answer, Outcome};
+pub use catalogue::restores::{Restore, RestoredTable};
 pub use catalogue::{Catalogue, Cluster};
 pub use command::{Alteration, Change, Command, FencedAt, NodeClaim, Promotion};
 pub use format::{decode_answer, decode_command, encode_answer, encode_command};

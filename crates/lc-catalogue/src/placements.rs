@@ -69,9 +69,9 @@ impl Placed {
         Placed { policy, target }.settled(regions)
     }
 
-    /// The same with manual failover, if the cluster is too small for any other.
+    /// The same with manual failover, if the cluster is too small for any other. A consensus table cannot have that.
     pub(crate) fn within(self, topology: &Topology) -> Placed {
-        if topology.allows_failover() {
+        if topology.allows_failover() || self.policy.consensus {
             return self;
         }
         Placed { policy: Policy { failover: Failover::Manual, ..self.policy }, ..self }

@@ -27,6 +27,7 @@ use forwarding::recent_writes::RecentWrites;
 use storage::records::Records;
 
 mod ack_waiters;
+pub(crate) mod archiving;
 mod backup;
 pub(crate) mod blocking;
 mod census;

@@ -88,6 +88,8 @@ pub struct Config {
     /// The operator says that nobody has written with another copy of the data directory since this one was made. Holds for one start
     /// only, so it is not a setting.
     pub only_copy: bool,
+    /// Whether the node has continuous backup, for which the journal keeps entries until [`crate::Node::set_archived`].
+    pub has_archive: bool,
 }
 
 /// How much may wait, and how long.

@@ -17,6 +17,7 @@ mod quorum_recovery;
 mod readiness;
 mod rehoming;
 mod removal;
+mod restored_tables;
 mod stuck_leader;
 mod voters;
 mod whereabouts;
@@ -41,6 +42,7 @@ pub(crate) use level::{link_version_min, of_records, wait_if_alone};
 pub use newcomer::BEGINS_CLUSTER;
 pub(crate) use quorum_recovery::{Kinship, LINK_VERSION};
 pub(crate) use removal::on_farewell;
+pub(crate) use restored_tables::RESTORED_TABLES;
 
 use frames::{LinkCarrier, REFUSAL_FRAME, REGISTER_FRAME, STAMP_BYTES, STAMPED_FRAME, UNFOUNDED_FRAME, refusal_frame};
 
@@ -49,6 +51,7 @@ use instance::Directory;
 use newcomer::Newcomer;
 use quorum_recovery::Kin;
 use removal::Removal;
+use restored_tables::RestoredTables;
 use whereabouts::Whereabouts;
 
 /// The parts of the catalogue that the data path uses.
@@ -70,8 +73,9 @@ pub(crate) struct Known {
 }
 
 impl Known {
-    /// Takes the catalogue, completed by the configuration and by the peers that this node has `met` where the catalogue says nothing yet.
-    pub(crate) fn of(catalogue: &Catalogue, config: &Config, met: &[Peer]) -> Known {
+    /// Takes the catalogue, completed by the configuration and by the peers that this node has met where the catalogue says nothing yet.
+    pub(crate) fn of(catalogue: &Catalogue, config: &Config, control_plane: &ControlPlane) -> Known {
+        let met = control_plane.met(catalogue);
         let mut peers: Vec<Peer> = catalogue
             .nodes()
             .filter(|node| node.is_active() && node.id.0 != config.node_id)
@@ -94,7 +98,7 @@ impl Known {
         Known {
             has_neighbours: !neighbours.is_empty(),
             zones: zones.collect::<BTreeSet<String>>().len(),
-            tables: Arc::new(catalogue.tables()),
+            tables: control_plane.restored.or_those_of(catalogue),
             regions,
             left: catalogue.nodes().filter(|node| !node.is_active()).map(|node| node.id).collect(),
             session_keys: session_keys.iter().map(|key| SessionKey::new(*key.secret.bytes())).collect(),
@@ -133,6 +137,7 @@ pub(crate) struct ControlPlane {
     rehoming: Mutex<BTreeMap<String, String>>,
     whereabouts: Whereabouts,
     newcomer: Newcomer,
+    pub(crate) restored: RestoredTables,
     disk: Arc<dyn Disk>,
 }
 
@@ -166,6 +171,7 @@ impl ControlPlane {
             rehoming: Mutex::default(),
             whereabouts: Whereabouts::default(),
             newcomer,
+            restored: RestoredTables::open(disk.as_ref())?,
             disk,
         })
     }
@@ -279,6 +285,7 @@ pub(crate) fn why_wait_of(node: &Node, member: &Member) -> Option<String> {
     }
     let known = control_plane.catalogue().node(NodeId(node.config.node_id)).and_then(|node| node.instance);
     match known {
+        _ if control_plane.restored.is_pending() => Some(restored_tables::DECLARING.to_owned()),
         Some(known) if known == control_plane.instance() => None,
         Some(_) => Some(format!("{COPIED}; {AMENDS}")),
         None if control_plane.founds_alone(&node.config) || member.last_dot().seq > 0 => None,
@@ -356,7 +363,7 @@ async fn apply_changes(node: Arc<Node>) {
 }
 
 fn apply(node: &Node, catalogue: &Catalogue) {
-    let known = Arc::new(Known::of(catalogue, &node.config, &node.control_plane.met(catalogue)));
+    let known = Arc::new(Known::of(catalogue, &node.config, &node.control_plane));
     let plain = known.tables.all_plain();
     let peers_changed = node.known().peers != known.peers;
     {

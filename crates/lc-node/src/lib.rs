@@ -8,6 +8,7 @@
 
 mod activity;
 pub mod admin;
+pub mod archive;
 mod audience;
 mod blocking;
 mod call;
@@ -60,7 +61,7 @@ pub use memory::MemoryStatus;
 pub use metrics::{Alert, Metric, Sample, SampleKind, Section, Severity, all as metrics};
 pub use node::{Node, check_data_owner};
 pub use peer_queries::{Monitor, PeerResponse};
-pub use restored::{Draft, Lacking, Restored, discard_draft, lacking, placed_elsewhere};
+pub use restored::{Draft, Lacking, Restored, Source, Target, discard_draft, lacking, placed_elsewhere};
 pub use status::{PeerStatus, RepairStatus, Status};
 pub use traces::{Span, TraceConfig};
 pub use waiting::Hold;

@@ -94,9 +94,12 @@ impl Node {
         )?;
         // Opened first, because the tables' rules decide which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
-        let known = Arc::new(Known::of(&control_plane.catalogue(), &config, &[]));
+        let known = Arc::new(Known::of(&control_plane.catalogue(), &config, &control_plane));
         let mut member = Member::open(settings(&config, &known), disk, store.clone())?;
         member.set_notices(config.notices);
+        if config.has_archive {
+            member.keep_journal_for_archive(Position(0));
+        }
         if let Some(traces) = &config.traces {
             member.trace_writes(traces.one_in);
         }

@@ -1,29 +1,66 @@
 //! Makes a data directory from a backup before the node's first start: completely or not at all.
 
+pub(crate) mod tables;
+
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::{Hlc, Level, NodeId, ReplicaId};
-use lc_env::RealDisk;
+use lc_catalogue::{Restore, RestoredTable};
+use lc_core::{Hlc, Level, NodeId, ReplicaId, VersionVector};
+use lc_env::{Disk, RealDisk};
 use lc_member::{BackupMoment, Restoring};
-use lc_policy::{Placement, Policy, Table, Tables};
+use lc_policy::{Table, Tables};
 use lc_store::{FjallOptions, FjallStore, Store};
 use serde_json::Value;
 
+use self::tables::{declarations_of, tables_of};
+use crate::archive::{Checkpoint, Definitions, Vector, vector_of};
+use crate::control_plane::RESTORED_TABLES;
 use crate::{BEGINS_CLUSTER, Error};
 
 /// A restored data directory that is being filled, beside its final path. If it is dropped before [`Draft::finish`], the next attempt removes it.
 pub struct Draft {
     place: PathBuf,
-    /// The region in which the backup was made.
-    made_in: String,
+    source: Source,
     draft: PathBuf,
     store: Arc<dyn Store>,
     restoring: Restoring,
     tables: Arc<Tables>,
+    declarations: Vec<RestoredTable>,
+}
+
+/// Where a backup comes from. It has the tables whose placements allow both regions.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// The region of the node that was backed up.
+    pub region: String,
+    /// The region in which an archive is stored; for other backups the same as `region`.
+    pub location: String,
+}
+
+impl Source {
+    fn has(&self, table: &Table) -> bool {
+        table.is_held_in(&self.region) && table.is_held_in(&self.location)
+    }
+}
+
+/// The node that is restored.
+#[derive(Clone, Copy, Debug)]
+pub struct Target<'a> {
+    /// The new cluster's name.
+    pub cluster: &'a str,
+    /// The node's id.
+    pub node_id: u16,
+    /// The node's region.
+    pub region: &'a str,
+    /// The region of the old cluster that it replaces, usually of the same name.
+    pub in_place_of: &'a str,
+    /// The tables whose records are restored; all if this is empty.
+    pub only: &'a [String],
 }
 
 /// The result of a restore.
@@ -31,6 +68,10 @@ pub struct Draft {
 pub struct Restored {
     /// Number of keys.
     pub keys: u64,
+    /// The restored writes.
+    pub vector: Vector,
+    /// The number of writes that were left out because a failover discarded them.
+    pub discarded: u64,
     /// Digest of the records, hexadecimal.
     pub digest: String,
     /// The node's incarnation, above every incarnation that wrote records of the backup.
@@ -52,17 +93,16 @@ pub struct Lacking {
     pub is_in_backup: bool,
 }
 
-/// The tables that a node in `region` would lack after restoring a backup made in `made_in` with these tables. If `only` is not empty, just its tables are
-/// considered.
-pub fn lacking(tables: &Value, made_in: &str, region: &str, only: &[String]) -> Result<Vec<Lacking>, Error> {
+/// The tables that the target would lack after restoring a backup with these tables.
+pub fn lacking(tables: &Value, source: &Source, target: &Target<'_>) -> Result<Vec<Lacking>, Error> {
     let tables = tables_of(tables)?;
-    let expected = tables.iter().filter(|table| only.is_empty() || only.contains(&table.name));
+    let expected = tables.iter().filter(|table| target.only.is_empty() || target.only.contains(&table.name));
     // A table that neither region may have is not missed.
-    let lacking = expected.filter(|table| table.is_held_in(made_in) != table.is_held_in(region));
+    let lacking = expected.filter(|table| source.has(table) != table.is_held_in(target.in_place_of));
     let lacking = lacking.map(|table| Lacking {
         table: table.name.clone(),
         placement: table.policy.placement.to_string(),
-        is_in_backup: table.is_held_in(made_in),
+        is_in_backup: source.has(table),
     });
     Ok(lacking.collect())
 }
@@ -74,16 +114,16 @@ pub fn placed_elsewhere(tables: &Value, region: &str) -> Result<Vec<String>, Err
 }
 
 impl Draft {
-    /// Begins a restore beside `place`, which must not exist yet. `tables` are the backup's tables, as they applied in `region`.
-    pub fn begin(place: &Path, region: &str, tables: &Value) -> Result<Draft, Error> {
+    /// Begins a restore beside `place`, which must not exist yet. `tables` are the backup's tables, as they applied in its source.
+    pub fn begin(place: &Path, source: Source, tables: &Value) -> Result<Draft, Error> {
         refuse_taken(place)?;
         let draft = draft_of(place)?;
-        let tables = Arc::new(tables_of(tables)?);
+        let (declarations, tables) = (declarations_of(tables)?, Arc::new(tables_of(tables)?));
         clear(&draft)?;
         fs::create_dir_all(&draft).and_then(|()| fs::write(draft.join(MARK), MARK_TEXT)).map_err(on(&draft))?;
         let store: Arc<dyn Store> = Arc::new(FjallStore::open(&draft.join("records"), &FjallOptions::default())?);
-        let restoring = Restoring::new(store.clone(), region, tables.clone())?;
-        Ok(Draft { place: place.to_owned(), made_in: region.to_owned(), draft, store, restoring, tables })
+        let restoring = Restoring::new(store.clone(), &source.region, tables.clone())?;
+        Ok(Draft { place: place.to_owned(), source, draft, store, restoring, tables, declarations })
     }
 
     /// Adds a row.
@@ -103,27 +143,58 @@ impl Draft {
 
     /// Ends the entries of one backup, and checks the records against its moment.
     pub fn entries_end(&mut self, moment: &Value) -> Result<(), Error> {
-        let level = moment["level"].as_u64().and_then(|level| level.try_into().ok()).map_or(Level::FIRST, Level);
+        self.needs(moment["level"].as_u64().and_then(|level| level.try_into().ok()).map_or(Level::FIRST, Level))?;
+        Ok(self.restoring.entries_end(&moment_of(moment)?)?)
+    }
+
+    /// Makes this a restore from an archive, which leaves out discarded writes and the entries from `before_ms` on.
+    pub fn stop_at(&mut self, before_ms: Option<u64>, definitions: &Definitions) -> Result<(), Error> {
+        let tables = self.tables.as_ref().clone().decided_by(definitions.discards.homes());
+        self.restoring.stop_at(before_ms, Arc::new(tables));
+        self.needs(Level(definitions.level))
+    }
+
+    /// Ends the rows of an archive's snapshot, and checks them if their digest is known.
+    pub fn snapshot_end(&mut self, checkpoint: &Checkpoint) -> Result<(), Error> {
+        match checkpoint.digest {
+            Some(_) => Ok(self.restoring.rows_end(&moment_at(checkpoint)?)?),
+            None => Ok(self.restoring.rows_end_unchecked(&moment_at(checkpoint)?)?),
+        }
+    }
+
+    /// Checks the records after a segment of an archive's log, if they can be compared with the source's.
+    pub fn segment_end(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
+        match checkpoint.digest {
+            Some(_) => Ok(self.restoring.check_if_at(&moment_at(checkpoint)?)?),
+            None => Ok(()),
+        }
+    }
+
+    fn needs(&mut self, level: Level) -> Result<(), Error> {
         if level > Level::NEWEST {
             let (level, newest) = (level.0, Level::NEWEST.0);
             return Err(Error::Restore(format!(
                 "the backup has records of format level {level}; this release reads up to {newest}"
             )));
         }
-        self.restoring.needs(level);
-        Ok(self.restoring.entries_end(&moment_of(moment)?)?)
+        // Earlier releases would ignore the file with the restored tables.
+        self.restoring.needs(level.max(Level::CONSENSUS));
+        Ok(())
     }
 
-    /// Moves the directory to its place, for node `node_id` that replaces `region` of the backup. Leaves out the tables that the region must not have by the
-    /// backup's placements, and, if `only` is not empty, all tables that it does not list.
-    pub fn finish(self, cluster: &str, node_id: u16, region: &str, only: &[String]) -> Result<Restored, Error> {
-        let Draft { place, made_in, draft, store, restoring, tables } = self;
-        let wanted = |table: &Table| table.is_held_in(region) && (only.is_empty() || only.contains(&table.name));
+    /// Moves the directory to its place. Leaves out the tables that the target must not have by the backup's
+    /// placements, and those that it does not want.
+    pub fn finish(self, target: &Target<'_>) -> Result<Restored, Error> {
+        let Draft { place, source, draft, store, restoring, tables, declarations } = self;
+        let Target { cluster, node_id, in_place_of, only, .. } = *target;
+        let is_here = |table: &Table| {
+            source.has(table) && table.is_held_in(in_place_of) && (only.is_empty() || only.contains(&table.name))
+        };
         // Tables that were never in the backup need not be removed.
-        let has_all = tables.iter().all(|table| wanted(table) || !table.receives(&made_in));
-        let is_here = |table: &Table| wanted(table) && table.is_held_in(&made_in);
+        let is_absent = |table: &Table| !table.receives(&source.region) || !table.receives(&source.location);
+        let has_all = tables.iter().all(|table| is_here(table) || is_absent(table));
         let left_out = tables.iter().filter(|table| !is_here(table)).map(|table| table.name.clone()).collect();
-        let keep = |key: &[u8]| wanted(tables.of_key(key));
+        let (keep, discarded) = (|key: &[u8]| is_here(tables.of_key(key)), restoring.discarded());
         let disk = RealDisk::open(&draft)?;
         let node = NodeId(node_id);
         let (identity, moment) = if has_all {
@@ -133,6 +204,8 @@ impl Draft {
             let kept: Arc<dyn Store> = Arc::new(FjallStore::open(&draft.join("kept"), &FjallOptions::default())?);
             restoring.finish(&disk, cluster, node, Some((kept, &keep)))?
         };
+        let restore = serde_json::to_vec(&declaration(declarations, &moment.vector, target));
+        disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
         drop((store, disk));
         if !has_all {
             fs::remove_dir_all(draft.join("records")).map_err(on(&draft))?;
@@ -141,11 +214,25 @@ impl Draft {
         keep_beginning(&draft, &place).and_then(|()| put_in_place(&draft, &place)).map_err(on(&place))?;
         Ok(Restored {
             keys: moment.keys,
+            vector: moment.vector.iter().map(|(replica, seq)| (replica.0, seq)).collect(),
+            discarded,
             digest: format!("{:032x}", moment.digest),
             incarnation: identity.incarnation,
             left_out,
             has_ledger: has_all,
         })
+    }
+}
+
+/// What the restored node tells the catalogue at its first start.
+fn declaration(tables: Vec<RestoredTable>, vector: &VersionVector, target: &Target<'_>) -> Restore {
+    // Replicas ascend by incarnation, so the last one of each node stays.
+    let unused = vector.iter().map(|(replica, _)| (replica.node().0, replica.0 / 64 + 1));
+    let Target { region, in_place_of, .. } = *target;
+    Restore {
+        incarnations: unused.collect::<BTreeMap<_, _>>().into_iter().collect(),
+        tables: tables.into_iter().map(|table| table.renamed(in_place_of, region)).collect(),
+        replaces: (in_place_of != region).then(|| (in_place_of.to_owned(), region.to_owned())),
     }
 }
 
@@ -221,20 +308,11 @@ fn on(path: &Path) -> impl Fn(io::Error) -> Error {
     move |error| Error::Restore(format!("{path}: {error}"))
 }
 
-fn tables_of(listed: &Value) -> Result<Tables, Error> {
-    let wrong = |what: &str| Error::Restore(format!("invalid tables in the backup: {what}"));
-    let mut tables = Vec::new();
-    for listed in listed.as_array().ok_or_else(|| wrong("not a list"))? {
-        let name = listed["name"].as_str().ok_or_else(|| wrong("a table has no name"))?.to_owned();
-        let policy: Policy =
-            serde_json::from_value(listed["policy"].clone()).map_err(|error| wrong(&format!("{name}: {error}")))?;
-        let number = |member: &str| listed[member].as_u64().unwrap_or(0);
-        let target: Option<Placement> =
-            serde_json::from_value(listed["target"].clone()).map_err(|error| wrong(&format!("{name}: {error}")))?;
-        let (version, placement_version) = (number("version"), number("placement_version"));
-        tables.push(Table { name, version, policy, placement_version, target });
-    }
-    Ok(Tables::new(0, tables))
+fn moment_at(checkpoint: &Checkpoint) -> Result<BackupMoment, Error> {
+    let (digest, keys) = checkpoint.digest.as_ref().map_or(("0", 0), |(digest, keys)| (digest, *keys));
+    let digest = u128::from_str_radix(digest, 16).map_err(|error| Error::Restore(format!("digest: {error}")))?;
+    let (vector, hlc) = (vector_of(&checkpoint.vector), Hlc(checkpoint.hlc));
+    Ok(BackupMoment { vector, digest, keys, hlc, ..BackupMoment::default() })
 }
 
 /// Parses a moment from a backup's manifest.

@@ -110,7 +110,7 @@ pub struct NoHome {
     pub table: String,
     /// The name in the key that should be a region's; `None`: the key has no such part.
     pub named: Option<String>,
-    /// Regions that it may name.
+    /// Regions that it may name; none while a restored table waits for its regions.
     pub right: Vec<String>,
 }
 
@@ -185,6 +185,9 @@ impl Tables {
             return Ok(Primary::Anybody);
         }
         let named = home.of_key(key).map(|name| String::from_utf8_lossy(name).into_owned());
+        if self.homes.waiting.contains(&table.name) {
+            return Err(NoHome { table: table.name.clone(), named, right: Vec::new() });
+        }
         let heirs = self.homes.heirs.get(&table.name);
         let region = named.as_ref().map(|name| heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name));
         let decides = region.and_then(|region| self.homes.node_in(&table.name, region));

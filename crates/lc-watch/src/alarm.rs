@@ -65,6 +65,8 @@ pub enum Kind {
     Stranded,
     /// A transaction has kept keys locked for far longer than it should take.
     Locks,
+    /// Continuous backup is behind, or cannot store a snapshot.
+    ArchiveLag,
     /// The node refuses connections at its limit.
     Clients,
     /// Many writes of a table lose conflicts.
@@ -131,6 +133,7 @@ impl Kind {
             Kind::TemporaryPrimary => "temporary-primary",
             Kind::Stranded => "stranded",
             Kind::Locks => "locks",
+            Kind::ArchiveLag => "archive-lag",
             Kind::Clients => "clients",
             Kind::Conflicts => "conflicts",
             Kind::PacketLoss => "packet-loss",

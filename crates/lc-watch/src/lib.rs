@@ -23,4 +23,5 @@ pub use outbox::{Deliveries, Failure, Outbox};
 pub use reading::{
     BrokenDisk, Budget, Certificate, Peer, PeerState, PoppedTwice, Reading, Shortfall, TemporaryPrimary, Thresholds,
 };
+pub use rules::archive::Archive;
 pub use watch::Watch;

@@ -69,6 +69,8 @@ pub struct Reading {
     pub stranded_writes: BTreeMap<String, u64>,
     /// The age of the oldest lock of a transaction at this node, ms.
     pub oldest_lock_ms: u64,
+    /// Continuous backup, if the node has it.
+    pub archive: Option<crate::Archive>,
     /// Connections refused at the connection limit since start.
     pub clients_refused: u64,
     /// For every table, the writes that have lost a conflict.

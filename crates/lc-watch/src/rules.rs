@@ -1,5 +1,6 @@
 //! When a number is an alarm. Each rule looks at one reading; how long a condition must hold is its own too.
 
+pub(crate) mod archive;
 mod failover;
 mod monitoring;
 
@@ -43,6 +44,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(monitoring::findings(reading));
     found.extend(disk(reading));
     found.extend(damage(reading));
+    found.extend(reading.archive.as_ref().and_then(archive::finding));
     found.extend(certificates(reading));
     found.extend(budgets(reading));
     found.extend(popped_twice(reading));

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use crate::client::options::{DEFAULT_AT, DoorOptions};
+pub use crate::commands::archive::ArchiveOptions;
 pub use crate::commands::backup::options::{BackupOptions, RestoreOptions, RestoreTablesOptions};
 pub use crate::commands::certificate::options::{CertificateAction, CertificateOptions};
 pub use crate::commands::cluster::options::{ClusterAction, ClusterOptions, InitOptions};
@@ -103,9 +104,11 @@ pub enum Command {
     Certificate(CertificateOptions),
     /// Take a consistent, verified backup of a running region, either full or incremental.
     Backup(BackupOptions),
-    /// Restore a node's data directory from a backup, before the node's first start.
+    /// List the times to which an archive of continuous backup can restore.
+    Archive(ArchiveOptions),
+    /// Restore a node's data directory from a backup or an archive, before the node's first start.
     Restore(RestoreOptions),
-    /// Create a backup's tables in the cluster that was restored from that backup.
+    /// Create a backup's tables in a running cluster that lacks them. A restored cluster does not need this.
     RestoreTables(RestoreTablesOptions),
     /// Validate node.toml, or print an example or the reference of its settings.
     Config(ConfigOptions),

@@ -1,6 +1,7 @@
 //! The operator's commands. Each has a module of its name, with its command-line options in `options.rs`.
 
 pub(crate) mod alarms;
+pub(crate) mod archive;
 pub(crate) mod availability;
 pub(crate) mod backup;
 pub(crate) mod certificate;

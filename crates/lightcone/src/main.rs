@@ -10,6 +10,7 @@
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+mod archive;
 mod cli;
 mod client;
 mod commands;
@@ -72,8 +73,9 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Session(options) => on(Builder::new_current_thread(), session::run(options)),
         Command::Certificate(options) => on(Builder::new_current_thread(), certificate::run(options)),
         Command::Backup(options) => on(Builder::new_current_thread(), backup::run(options)),
-        Command::Restore(options) => restore::run(&options),
-        Command::RestoreTables(options) => on(Builder::new_current_thread(), restore::declare_tables(options)),
+        Command::Archive(options) => on(Builder::new_current_thread(), commands::archive::run(options)),
+        Command::Restore(options) => on(Builder::new_multi_thread(), restore::run(options)),
+        Command::RestoreTables(options) => on(Builder::new_current_thread(), restore::tables::declare_tables(options)),
         Command::Join(options) => on(Builder::new_current_thread(), join::run(options)),
         Command::Config(options) => config_action(&options.action),
         Command::Completions(options) => shell_help::completions(&options),

@@ -1,6 +1,7 @@
 //! `lightcone server`: runs one node with its two doors until it is told to stop.
 
 pub(crate) mod alarms;
+pub(crate) mod archiver;
 pub(crate) mod config;
 pub(crate) mod listeners;
 pub(crate) mod logging;
@@ -26,6 +27,7 @@ use crate::Error;
 use crate::cli::ServerOptions;
 use crate::client::http::Target;
 use alarms::Watcher;
+use archiver::Archiver;
 use config::{Config, HttpConfig, RespConfig, TlsFiles};
 use listeners::{Clients, Operated, OverTls};
 use reload::{DoorCertificate, LinkCertificate, Reloads, Secret, Source};
@@ -41,9 +43,9 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     logging::stop_on_panic();
     let stop = stop_signal::of_node(options.exit_with_stdin)?;
     let Prepared { webhooks, exporter, resp_tls, http_tls } = startup::prepare(&mut config)?;
-    let Config { node, resp, http, alarms, budgets, world_port, .. } = config;
+    let Config { node, resp, http, alarms, archive, budgets, world_port, .. } = config;
     let spans = exporter.map(Exporter::start);
-    let node = lc_node::Config { only_copy: options.only_copy, ..node };
+    let node = lc_node::Config { only_copy: options.only_copy, has_archive: archive.target.is_some(), ..node };
     let certificates = [
         certificate("resp certificate", resp.tls.as_ref(), resp_tls.as_ref()),
         certificate("http certificate", http.tls.as_ref(), http_tls.as_ref()),
@@ -63,10 +65,17 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     tokio::spawn(reloads.clone().run(hangups));
     logging::tell_of_start(&node, resp.listen, http.listen);
     readiness::tell();
-    let watcher = Watcher::new(node.clone(), reloads.clone(), budgets, alarms, webhooks);
+    let archiver = archive.target.map(|target| Archiver::start(node.clone(), target));
+    let watcher = Watcher::new(node.clone(), reloads.clone(), archiver.clone(), budgets, alarms, webhooks);
     tokio::spawn(watcher.clone().run());
-    let inside =
-        Operated { node: node.clone(), reloads, watcher: watcher.clone(), spans, world: world_port.map(Target::local) };
+    let inside = Operated {
+        node: node.clone(),
+        reloads,
+        archiver: archiver.clone(),
+        watcher: watcher.clone(),
+        spans,
+        world: world_port.map(Target::local),
+    };
     let mut is_alone = false;
     let stop = async {
         is_alone = stop.await == stop_signal::Stop::Signal;
@@ -79,6 +88,9 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     watcher.save_at_stop().await;
     if is_alone {
         node.drain().await;
+    }
+    if let Some(archiver) = archiver {
+        archiver.finish().await;
     }
     node.stop().await;
     tracing::info!("stopped");

@@ -74,6 +74,9 @@ impl Catalogue {
         node.instance = claim.instance.or(known.instance);
         node.zone = claim.zone.clone().or(node.zone);
         node.incarnation = known.incarnation.max(claim.incarnation);
+        if known.instance.is_none() {
+            node.incarnation = node.incarnation.max(self.incarnation_of(claim));
+        }
         let mut region = self.regions.get(&known.region).cloned().expect("an active node's region is there");
         refresh(&mut region, claim);
         let changed = node != *known || self.regions.get(&region.name) != Some(&region);
@@ -186,7 +189,7 @@ impl Catalogue {
         anew_in: Option<&str>,
     ) -> Result<Done, Refused> {
         for region in [Some(name), anew_in].into_iter().flatten() {
-            if !self.regions.contains_key(region) {
+            if !self.regions.contains_key(region) && (region != name || !self.awaits_region(name)) {
                 let known = self.regions.keys().cloned().collect();
                 return Err(Refused::NoSuchRegion { region: names::shown(region), known });
             }
@@ -196,7 +199,7 @@ impl Catalogue {
                 why: format!("tables cannot be reinitialized in region {name:?}, which is being removed"),
             });
         }
-        if self.regions.len() == 1 {
+        if self.regions.keys().all(|region| region == name) {
             return Err(Refused::Last { what: format!("region {name:?}") });
         }
         let nodes: Vec<NodeId> = self.active_nodes().filter(|node| node.region == name).map(|node| node.id).collect();
@@ -228,7 +231,7 @@ impl Catalogue {
             region: claim.region.clone(),
             address: claim.address.clone(),
             instance: claim.instance,
-            incarnation: claim.incarnation,
+            incarnation: self.incarnation_of(claim),
             zone: claim.zone.clone(),
             joined_ms: at_ms,
             state: NodeState::Active,

@@ -108,5 +108,6 @@ fn config(directory: &Path) -> Config {
         zone: String::new(),
         joined: false,
         only_copy: false,
+        has_archive: false,
     }
 }

@@ -1,21 +1,25 @@
 //! A data directory made from a backup: the rows, the entries after them, and an identity that no node has had.
 
+mod cut;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
-use lc_crdt::{Kind, RowKind, Rows, element_prefix, forget_row, head_row};
+use lc_crdt::{Entry, Kind, RowKind, Rows, element_prefix, forget_row, head_row};
 use lc_env::Disk;
 use lc_policy::Tables;
 use lc_store::{RowTable, Store, TableOptions, Trailer};
 
+use self::cut::{Cut, Verdict};
 use super::backup::{BackupMoment, is_copied, is_ledger};
 use super::opening::replay_one;
 use super::state_transfer::ranges::Ranges;
 use super::storage::missing::key_of_any;
 use super::storage::records::{Records, Standing};
 use crate::ledger::Ledger;
+use crate::placement::encoded;
 use crate::{Error, Identity};
 
 /// Another store, and a choice of the keys that go there.
@@ -33,6 +37,8 @@ pub struct Restoring {
     /// Empty, because no records come by state transfer.
     ranges: Ranges,
     level: Level,
+    /// Set for a point-in-time restore, with the tables that name the discarded writes.
+    cut: Option<(Cut, Arc<Tables>)>,
 }
 
 impl Restoring {
@@ -41,12 +47,22 @@ impl Restoring {
         let (records, standing) = Records::open(RowTable::new(store, &table_options()), region, tables)?;
         let ranges = Ranges::open(&records, NodeId(0), 0)?;
         let (ledger, region, level) = (Ledger::default(), region.to_owned(), Level::FIRST);
-        Ok(Restoring { records, ledger, standing, region, entries: 0, ranges, level })
+        Ok(Restoring { records, ledger, standing, region, entries: 0, ranges, level, cut: None })
     }
 
     /// The records are of a cluster of this level.
     pub fn needs(&mut self, level: Level) {
         self.level = self.level.max(level);
+    }
+
+    /// Leaves out the entries from `before_ms` on, and the writes that `tables` lists as discarded by a failover.
+    pub fn stop_at(&mut self, before_ms: Option<u64>, tables: Arc<Tables>) {
+        self.cut = Some((Cut::before(before_ms), tables));
+    }
+
+    /// The number of entries of which a failover discarded ops.
+    pub fn discarded(&self) -> u64 {
+        self.cut.as_ref().map_or(0, |(cut, _)| cut.discarded())
     }
 
     /// Takes a row. Writes to the store now and then.
@@ -61,6 +77,11 @@ impl Restoring {
     /// All rows came. Checks that they are those of this moment.
     pub fn rows_end(&mut self, moment: &BackupMoment) -> Result<(), Error> {
         check(&self.records, moment, "the rows")?;
+        self.rows_end_unchecked(moment)
+    }
+
+    /// Like [`Restoring::rows_end`], for rows whose digest is unknown because some tables were left out.
+    pub fn rows_end_unchecked(&mut self, moment: &BackupMoment) -> Result<(), Error> {
         self.standing.applied = moment.vector.clone();
         self.standing.hlc = moment.hlc;
         self.ledger = Ledger::open(&self.records.table)?;
@@ -68,7 +89,19 @@ impl Restoring {
     }
 
     /// Takes an entry; one that the rows contain already is passed over.
-    pub fn entry(&mut self, entry: Bytes) -> Result<(), Error> {
+    pub fn entry(&mut self, mut entry: Bytes) -> Result<(), Error> {
+        if let Some((cut, tables)) = &mut self.cut {
+            let decoded = Entry::decode(entry.clone());
+            let decoded = decoded.map_err(|source| Error::Malformed { what: "journal entry", source })?;
+            if self.standing.applied.covers(decoded.dot) {
+                return Ok(());
+            }
+            match cut.judge(&decoded, tables) {
+                Verdict::Whole => {}
+                Verdict::Partly(ops) => (_, entry) = encoded(Entry { ops, ..decoded }),
+                Verdict::LeftOut => return Ok(()),
+            }
+        }
         let Restoring { region, records, ledger, standing, entries, ranges, .. } = self;
         replay_one(region, records, ledger, standing, entry, entries, ranges)?;
         flush_if_large(&mut self.records)
@@ -84,6 +117,12 @@ impl Restoring {
         }
         self.standing.hlc = self.standing.hlc.max(moment.hlc);
         check(&self.records, moment, "the rows after replaying all entries")
+    }
+
+    /// Checks the records against a moment of the source, if they have exactly the writes of that moment.
+    pub fn check_if_at(&self, moment: &BackupMoment) -> Result<(), Error> {
+        let is_at = self.standing.applied == moment.vector && self.discarded() == 0;
+        if is_at { check(&self.records, moment, "the rows after replaying the log") } else { Ok(()) }
     }
 
     /// Makes a node's data directory of the restored records. With `elsewhere` they go to another store, and only those of the chosen keys. `disk` gets an
@@ -132,10 +171,11 @@ fn drop_locks(records: &mut Records) -> Result<(), Error> {
     Ok(())
 }
 
-/// The incarnation above every one of the node that wrote anything, because a dot is never used twice.
+/// The incarnation above every one of the node that wrote anything, because a dot is never used twice. It is never 0,
+/// like that of every node in a restored cluster.
 fn unused_incarnation(vector: &VersionVector, node: NodeId) -> Result<u16, Error> {
     let used = vector.iter().filter(|(replica, _)| replica.node() == node).map(|(replica, _)| replica.0 / 64);
-    let incarnation = used.max().map_or(0, |last| last + 1);
+    let incarnation = used.max().unwrap_or(0) + 1;
     if incarnation > INCARNATION_MAX {
         return Err(wrong(&format!("node id {} has been used {incarnation} times; choose another node id", node.0)));
     }

@@ -635,6 +635,9 @@ impl Member {
     }
 
     pub(super) fn begin_filling(&mut self, now: Time, purpose: Purpose, sources: Vec<NodeId>) {
+        if purpose != Purpose::Compare {
+            self.count_transfer();
+        }
         let seed = self.settings.table.hash_seed;
         let (random, salt) = (self.state_transfer.draw(seed, now), self.state_transfer.draw(seed, now));
         (self.state_transfer.began, self.state_transfer.comes_since) = (now, None);

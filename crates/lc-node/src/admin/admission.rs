@@ -101,6 +101,7 @@ impl Node {
             "certificate": signed,
             "authority": authority.certificate_pem(),
             "peers": peers,
+            "tables_to_restore": self.control_plane.catalogue().tables_to_restore_in(&admitted.region),
             "overlap_lost": self.overlap_lost(&admitted.region, admitted.node_id),
         }))
     }

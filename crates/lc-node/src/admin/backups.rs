@@ -133,7 +133,7 @@ impl Node {
     }
 
     /// Flushes all changed rows. Rows may have been removed without an entry in the journal, so the store must be up to date.
-    async fn flush_for_backup(&self) -> Result<(), Refusal> {
+    pub(crate) async fn flush_for_backup(&self) -> Result<(), Refusal> {
         self.member.write().ask_flush();
         let start = self.now();
         while !self.member.read().is_flushed_as_asked() {
@@ -206,16 +206,6 @@ impl Node {
     }
 
     fn told(&self, running: &Running, why_full: Option<&str>) -> Value {
-        let tables = self.tables();
-        let tables = tables.iter().map(|table| {
-            json!({
-                "name": table.name,
-                "version": table.version,
-                "placement_version": table.placement_version,
-                "policy": table.policy,
-                "target": table.target,
-            })
-        });
         json!({
             "id": running.id,
             "cluster": self.config.cluster,
@@ -225,7 +215,7 @@ impl Node {
             "why_full": why_full,
             "begin": moment(&running.begin),
             "placement_version": running.placement_version,
-            "tables": tables.collect::<Vec<_>>(),
+            "tables": crate::restored::tables::to_json(&self.tables()),
             "store_bytes": self.store.approximate_bytes(),
         })
     }
@@ -288,7 +278,7 @@ fn again(error: lc_member::Error) -> Refusal {
 }
 
 fn refuse_while_filled(member: &lc_member::Member) -> Result<(), Refusal> {
-    match member.is_being_filled().map_err(again)? {
+    match member.is_being_filled().map_err(again)? || !member.has_rolled_back() {
         false => Ok(()),
         true => Err(Refusal::new(
             RefusalKind::Conflict,

@@ -16,7 +16,7 @@ use lc_member::Outgoing;
 use super::AMENDS;
 use super::frames::{REGISTER_FRAME, STAMP_BYTES, UNFOUNDED_FRAME, refusal_frame};
 use super::voters::Electorate;
-use super::{level, newcomer, whereabouts};
+use super::{level, newcomer, restored_tables, whereabouts};
 use crate::{Node, Peer};
 
 /// Ensures that the group exists and that the catalogue has this node's current details. The leader also matches the group's members with the
@@ -100,6 +100,10 @@ async fn register(node: &Node, is_founder: &mut bool) -> bool {
         if control_plane.newcomer.founds && !found(node).await {
             return false;
         }
+    }
+    if !restored_tables::declare(node).await {
+        ask_to_register(node);
+        return false;
     }
     if std::mem::take(is_founder) {
         level::wait_for_founders(node).await;

@@ -1,110 +1,98 @@
-//! `lightcone restore`: makes a data directory from a backup, before the node's first start; `lightcone restore-tables`: restores the tables' dials.
+//! `lightcone restore`: makes a data directory from a backup or an archive, before the node's first start.
 
+mod from_archive;
+mod from_backups;
+pub mod tables;
+pub mod time;
+
+use std::fmt::Write;
 use std::path::Path;
 
-use lc_node::backup::Item;
-use lc_node::{Draft, Lacking, Restored, lacking};
+use lc_node::{Draft, Lacking, Restored, Source, Target, lacking};
 use serde_json::{Value, json};
 
-use super::backup::data_files;
-use super::backup::manifest::{Backup, newest};
+use self::from_archive::{Plan, Wanted};
 use crate::Error;
-use crate::cli::{RestoreOptions, RestoreTablesOptions};
-use crate::client::endpoint::NodeDoor;
+use crate::archive::listing::MARKER;
+use crate::cli::RestoreOptions;
 use crate::output::terminal;
+use crate::output::utc::utc;
 use crate::server::config;
 
-/// Makes the data directory, completely or not at all.
-pub fn run(options: &RestoreOptions) -> Result<(), Error> {
-    let chain = chain(&options.from)?;
-    let node = config::load(&options.config)?.node;
-    let (first, last) = (&chain[0].manifest, &chain[chain.len() - 1].manifest);
-    check_tables(&last.tables, "--table", &options.table)?;
-    check_tables(&last.tables, "--may-leave-out", &options.may_leave_out)?;
-    let region = options.in_place_of.as_deref().unwrap_or(&node.region);
-    refuse_lacking(&lacking(&last.tables, &first.region, region, &options.table)?, &first.region, region, options)?;
-    let draft = Draft::begin(&node.data_dir, &first.region, &last.tables)?;
-    let restored = filled(draft, &chain, &node, options).inspect_err(|_| {
-        // If this fails as well, the next restore removes the draft.
-        let _ = lc_node::discard_draft(&node.data_dir);
-    })?;
-    let told = json!({
-        "data_dir": node.data_dir.display().to_string(),
-        "cluster": node.cluster,
-        "region": node.region,
-        "node": node.node_id,
-        "incarnation": restored.incarnation,
-        "keys": restored.keys,
-        "digest": restored.digest,
-        "vector": last.end["vector"],
-        "left_out": restored.left_out,
-        "ledger_left_out": !restored.has_ledger,
-        "backup": chain[chain.len() - 1].dir.display().to_string(),
-    });
-    terminal::print(&if options.json { format!("{told}\n") } else { text(&told, &restored, options) })
-}
-
-/// The chain of backups to restore, beginning with the full one.
-fn chain(from: &Path) -> Result<Vec<Backup>, Error> {
-    let newest = newest(from)?.ok_or_else(|| {
-        Error::Usage(format!(
-            "{} contains no complete backup; a directory that ends in .draft is an interrupted backup",
-            from.display()
-        ))
-    })?;
-    let chain = newest.chain()?;
-    let whole = chain.windows(2).all(|pair| pair[0].manifest.end["vector"] == pair[1].manifest.begin["vector"]);
-    match chain[0].manifest.kind == "full" && whole {
-        true => Ok(chain),
-        false => Err(Error::Usage(format!("{}: the incremental backups are not consecutive", from.display()))),
+/// Makes the data directory, completely or not at all. If the future is dropped, the next restore removes its draft.
+pub async fn run(options: RestoreOptions) -> Result<(), Error> {
+    let is_archive = |from: &&str| from.contains("://") || Path::new(from).join(MARKER).exists();
+    match options.from.as_deref().filter(|from| !is_archive(from)) {
+        Some(from) => restore_backups(Path::new(from), &options).await,
+        None => restore_archive(&options).await,
     }
 }
 
-fn filled(
-    mut draft: Draft,
-    chain: &[Backup],
-    node: &lc_node::Config,
-    options: &RestoreOptions,
-) -> Result<Restored, Error> {
-    for backup in chain {
-        take(&mut draft, backup)?;
-    }
-    let region = options.in_place_of.as_deref().unwrap_or(&node.region);
-    Ok(draft.finish(&node.cluster, node.node_id, region, &options.table)?)
-}
-
-fn take(draft: &mut Draft, backup: &Backup) -> Result<(), Error> {
-    let manifest = &backup.manifest;
-    let (mut rows, mut entries) = (0, 0);
-    let out_of_order = || Error::Usage(format!("{}: unexpected rows after entries", backup.dir.display()));
-    for file in &manifest.files {
-        data_files::read(&backup.dir, file, &mut |item| match item {
-            Item::Row(..) if entries > 0 || manifest.kind != "full" => Err(out_of_order()),
-            Item::Row(key, value) => {
-                rows += 1;
-                Ok(draft.row(&key, &value)?)
-            }
-            Item::Entry(_, entry) => {
-                if entries == 0 && manifest.kind == "full" {
-                    draft.rows_end(&manifest.begin)?;
-                }
-                entries += 1;
-                Ok(draft.entry(entry)?)
-            }
-        })?;
-    }
-    if entries == 0 && manifest.kind == "full" {
-        draft.rows_end(&manifest.begin)?;
-    }
-    if (rows, entries) != (manifest.rows, manifest.entries) {
+async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Error> {
+    if options.to_time.is_some() || options.source_region.is_some() || options.source_cluster.is_some() {
         return Err(Error::Usage(format!(
-            "{}: found {rows} rows and {entries} entries, but the manifest lists {} and {}",
-            backup.dir.display(),
-            manifest.rows,
-            manifest.entries
+            "{} is not an archive of continuous backup, which --to-time, --source-region and --source-cluster need",
+            from.display()
         )));
     }
-    Ok(draft.entries_end(&manifest.end)?)
+    let chain = from_backups::chain(from)?;
+    let node = config::load(&options.config)?.node;
+    let last = &chain[chain.len() - 1];
+    let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
+    let fill = async |draft: &mut Draft| chain.iter().try_for_each(|backup| from_backups::take(draft, backup));
+    let (restored, ()) = restore(&node, options, (source, &last.manifest.tables), fill).await?;
+    print(&node, &restored, options, json!({ "backup": last.dir.display().to_string() }), "")
+}
+
+async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
+    let config::Config { node, archive, .. } = config::load(&options.config)?;
+    let (store, timelines) = super::archive::open(options.from.as_deref(), &archive).await?;
+    let region = options.source_region.as_ref().or(options.in_place_of.as_ref()).unwrap_or(&node.region);
+    let wanted = Wanted { cluster: options.source_cluster.as_deref(), region, before_ms: options.to_time };
+    let url = store.url().to_owned();
+    let plan = Plan::make(store, &timelines, &wanted).await?;
+    let source = Source { region: region.clone(), location: plan.location.clone() };
+    let fill = async |draft: &mut Draft| plan.fill(draft).await;
+    let (restored, complete_ms) = restore(&node, options, (source, &plan.definitions.tables), fill).await?;
+    let timeline = format!("{url}/{}", plan.timeline.key(""));
+    let mut notes = format!("this is the state at {} UTC, from {timeline}\n", utc(plan.time_ms));
+    if complete_ms < Some(plan.time_ms) {
+        let since = complete_ms.map_or(String::new(), |ms| format!(" after {} UTC", utc(ms)));
+        // Writing to a String cannot fail, here and below.
+        let _ = writeln!(notes, "warning: this archive may lack writes that other nodes accepted{since}");
+    }
+    if restored.discarded > 0 {
+        let _ = writeln!(notes, "left out {} writes that a failover discarded", restored.discarded);
+    }
+    let details = json!({
+        "backup": timeline, "time_ms": plan.time_ms, "complete_ms": complete_ms, "discarded": restored.discarded,
+    });
+    print(&node, &restored, options, details, &notes)
+}
+
+/// Checks the tables, lets `fill` write the records, and moves the data directory into place.
+async fn restore<T>(
+    node: &lc_node::Config,
+    options: &RestoreOptions,
+    (source, tables): (Source, &Value),
+    fill: impl AsyncFnOnce(&mut Draft) -> Result<T, Error>,
+) -> Result<(Restored, T), Error> {
+    check_tables(tables, "--table", &options.table)?;
+    check_tables(tables, "--may-leave-out", &options.may_leave_out)?;
+    let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
+    let (cluster, region, only) = (&node.cluster, &node.region, &options.table);
+    let target = Target { cluster, node_id: node.node_id, region, in_place_of, only };
+    refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
+    let mut draft = Draft::begin(&node.data_dir, source, tables)?;
+    let outcome = match fill(&mut draft).await {
+        Ok(filled) => draft.finish(&target).map(|restored| (restored, filled)).map_err(Error::from),
+        Err(error) => {
+            drop(draft);
+            Err(error)
+        }
+    };
+    // If this fails as well, the next restore removes the draft.
+    outcome.inspect_err(|_| drop(lc_node::discard_draft(&node.data_dir)))
 }
 
 fn check_tables(tables: &Value, option: &str, named: &[String]) -> Result<(), Error> {
@@ -118,11 +106,15 @@ fn check_tables(tables: &Value, option: &str, named: &[String]) -> Result<(), Er
 }
 
 /// Refuses to leave out tables that the operator did not name. A missing table would go unnoticed: it has no keys and causes no error.
-fn refuse_lacking(lacking: &[Lacking], made_in: &str, region: &str, options: &RestoreOptions) -> Result<(), Error> {
+fn refuse_lacking(lacking: &[Lacking], source: &Source, region: &str, options: &RestoreOptions) -> Result<(), Error> {
     let unnamed: Vec<&Lacking> = lacking.iter().filter(|lost| !options.may_leave_out.contains(&lost.table)).collect();
     if unnamed.is_empty() {
         return Ok(());
     }
+    let backup = match source.region == source.location {
+        true => format!("a backup of {}", source.region),
+        false => format!("an archive of {} that is stored in {}", source.region, source.location),
+    };
     let why = |lost: &&Lacking| match lost.is_in_backup {
         true => {
             format!(
@@ -130,10 +122,7 @@ fn refuse_lacking(lacking: &[Lacking], made_in: &str, region: &str, options: &Re
                 lost.table, lost.placement
             )
         }
-        false => format!(
-            "table {}: it is placed in {}, so a backup of {made_in} does not contain it",
-            lost.table, lost.placement
-        ),
+        false => format!("table {}: it is placed in {}, so {backup} does not contain it", lost.table, lost.placement),
     };
     let (lines, names): (Vec<String>, Vec<&str>) = unnamed.iter().map(|lost| (why(lost), lost.table.as_str())).unzip();
     let next = match unnamed.iter().any(|lost| lost.is_in_backup) {
@@ -148,82 +137,33 @@ fn refuse_lacking(lacking: &[Lacking], made_in: &str, region: &str, options: &Re
     )))
 }
 
-fn text(told: &Value, restored: &Restored, options: &RestoreOptions) -> String {
-    let mut text = format!(
-        "restored {}: {} keys at version vector {}, digest {}\nnode {} of {} starts with incarnation {}\n",
-        told["data_dir"].as_str().unwrap_or_default(),
-        restored.keys,
-        told["vector"],
-        restored.digest,
-        told["node"],
-        told["cluster"],
-        restored.incarnation,
-    );
-    if !restored.left_out.is_empty() {
-        text.push_str(&format!(
-            "tables left out (not named by --table, not placed in this region, or not in the backup): {}\n",
-            restored.left_out.join(", ")
-        ));
+fn print(
+    node: &lc_node::Config,
+    restored: &Restored,
+    options: &RestoreOptions,
+    mut details: Value,
+    notes: &str,
+) -> Result<(), Error> {
+    let Restored { keys, vector, digest, incarnation, left_out, has_ledger, .. } = restored;
+    let data_dir = node.data_dir.display().to_string();
+    if options.json {
+        let shared = json!({
+            "data_dir": data_dir, "cluster": node.cluster, "region": node.region, "node": node.node_id,
+            "incarnation": incarnation, "keys": keys, "digest": digest, "vector": vector, "left_out": left_out,
+            "ledger_left_out": !has_ledger,
+        });
+        shared.as_object().into_iter().flatten().for_each(|(name, value)| details[name] = value.clone());
+        return terminal::print(&format!("{details}\n"));
     }
-    if !restored.has_ledger {
+    let mut text =
+        format!("restored {data_dir}: {keys} keys at version vector {}, digest {digest}\n{notes}", json!(vector));
+    if !left_out.is_empty() {
+        let why = "not named by --table, not placed in this region, or not in the backup";
+        let _ = writeln!(text, "tables without records here ({why}): {}", left_out.join(", "));
+    }
+    if !has_ledger {
         text.push_str("also left out: the conflict ledger (`lightcone conflicts` starts empty)\n");
     }
-    text.push_str(&format!(
-        "next: restore every other region from the same backup and start all nodes. Then, before clients \
-         connect, run:\n  lightcone restore-tables --from {}\n\
-         ",
-        options.from.display()
-    ));
-    text
+    let _ = writeln!(text, "next: start node {} of {}. It declares the backup's tables", node.node_id, node.cluster);
+    terminal::print(&text)
 }
-
-/// Declares those tables of a backup that are not declared yet.
-pub async fn declare_tables(options: RestoreTablesOptions) -> Result<(), Error> {
-    let backup = newest(&options.from)?
-        .ok_or_else(|| Error::Usage(format!("{} contains no complete backup", options.from.display())))?;
-    let door = NodeDoor::open(&options.door)?;
-    let mut refused = Vec::new();
-    for table in backup.manifest.tables.as_array().into_iter().flatten() {
-        let name = table["name"].as_str().unwrap_or_default();
-        // No dial of the default table was ever changed.
-        if name == DEFAULT && table["version"] == 0 {
-            continue;
-        }
-        let outcome =
-            if options.dry_run { Ok("would be created".to_owned()) } else { declare(&door, name, table).await };
-        match outcome {
-            Ok(done) => terminal::print(&format!("table {name}: {done}\n"))?,
-            Err(error) => refused
-                .push(format!("table {name}: {error}\n  placement in the backup: {}", table["policy"]["placement"])),
-        }
-    }
-    match refused.is_empty() {
-        true => Ok(()),
-        false => Err(Error::Asked(format!(
-            "{}\ncreate these tables manually: their dials may need regions or nodes that this cluster does not have",
-            refused.join("\n")
-        ))),
-    }
-}
-
-async fn declare(door: &NodeDoor, name: &str, table: &Value) -> Result<String, Error> {
-    let mut body = table["policy"].clone();
-    let (verb, path, done) = match name {
-        DEFAULT => ("PATCH", "/v1/tables/default", "dials updated"),
-        _ => {
-            body["name"] = json!(name);
-            body["restored"] = json!(true);
-            ("POST", "/v1/tables", "created")
-        }
-    };
-    match door.ask(verb, path, Some(&body), &[("already_exists", ALREADY)]).await {
-        Ok(body) => {
-            Ok(done.to_owned() + &body.cluster().map_or(String::new(), |cluster| format!(" in cluster {cluster}")))
-        }
-        Err(error) if error.to_string().ends_with(ALREADY) => Ok("already exists and was not changed".to_owned()),
-        Err(error) => Err(error),
-    }
-}
-
-const DEFAULT: &str = "default";
-const ALREADY: &str = "the table was not changed";

@@ -51,6 +51,7 @@ fn text(status: &Value, bold: bool) -> String {
     for (name, value) in facts
         .into_iter()
         .chain(certificates(&status["files"]))
+        .chain(archive(&status["archive"]))
         .chain(arriving(&status["filling"]))
         .chain(homes(&status["homes"]))
     {
@@ -86,6 +87,14 @@ fn journal(status: &Value) -> String {
 
 fn room(disk: &Value) -> String {
     format!("{} free", bytes(&disk["free_bytes"]))
+}
+
+/// The state of continuous backup, if the node has it.
+fn archive(archive: &Value) -> Option<(&'static str, String)> {
+    let url = archive["url"].as_str()?;
+    let lag = archive["lag_ms"].as_u64().map_or(UNKNOWN.to_owned(), |ms| format!("{:.1} s", ms as f64 / 1000.0));
+    let error = archive["error"].as_str().map_or(String::new(), |error| format!("; {error}"));
+    Some(("archive", printable(&format!("{url}, lag {lag}{error}"))))
 }
 
 /// The time until each certificate expires. Certificates that are valid for decades are left out.

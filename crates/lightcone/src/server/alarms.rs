@@ -29,6 +29,7 @@ pub use self::answers::answer;
 use self::month::Month;
 use self::survey::Survey;
 pub use self::webhook::{Sender, Webhook, test_all};
+use super::archiver::Archiver;
 use super::config::{AlarmsConfig, Budget};
 use super::metrics::{ALARM_ACTIVE, WEBHOOK_DELIVERED, WEBHOOK_DROPPED, WEBHOOK_FAILURES, WEBHOOK_PENDING};
 use super::reload::Reloads;
@@ -37,6 +38,7 @@ use super::reload::Reloads;
 pub struct Watcher {
     node: Arc<Node>,
     reloads: Reloads,
+    archiver: Option<Arc<Archiver>>,
     budgets: Vec<Budget>,
     thresholds: Thresholds,
     webhooks: Vec<Arc<Webhook>>,
@@ -61,6 +63,7 @@ impl Watcher {
     pub fn new(
         node: Arc<Node>,
         reloads: Reloads,
+        archiver: Option<Arc<Archiver>>,
         budgets: Vec<Budget>,
         config: AlarmsConfig,
         webhooks: Vec<Arc<Webhook>>,
@@ -79,7 +82,7 @@ impl Watcher {
         webhooks.iter().for_each(|webhook| webhook.resume(&kept["webhooks"]));
         let survey = Survey::open(&node, config.shared_settings, &kept["availability"]);
         let (thresholds, saving) = (config.thresholds, Arc::default());
-        Arc::new(Watcher { node, reloads, budgets, thresholds, webhooks, survey, state, saving })
+        Arc::new(Watcher { node, reloads, archiver, budgets, thresholds, webhooks, survey, state, saving })
     }
 
     /// Watches for as long as the process lives.
@@ -108,6 +111,7 @@ impl Watcher {
         let failing = self.webhooks.iter().filter_map(|webhook| Some((webhook.name().to_owned(), webhook.failure()?)));
         (reading.thresholds, reading.failing_webhooks) = (self.thresholds, failing.collect());
         self.survey.complete(&mut reading);
+        reading.archive = self.archiver.as_deref().map(Archiver::reading);
         let news = state.watch.step(&reading);
         news.iter().for_each(log);
         let (alarms, mut has_changed) = (state.watch.alarms(), !news.is_empty());

@@ -1,5 +1,6 @@
 //! A node's configuration: read from TOML and checked against the list of settings. Nothing is started if it is invalid.
 
+mod archive;
 mod error;
 mod files;
 mod memory;
@@ -18,6 +19,7 @@ use lc_db::Credential;
 use lc_net::LinkShape;
 use lc_node::{LinkConfig, Peer, Queues};
 
+pub use archive::{ArchiveConfig, ArchiveTarget};
 pub use error::Error;
 pub use files::troubles;
 use memory::Memory;
@@ -38,6 +40,8 @@ pub struct Config {
     pub alarms: AlarmsConfig,
     /// Where traces of writes are sent.
     pub traces: TracesConfig,
+    /// Continuous backup.
+    pub archive: ArchiveConfig,
     /// How much tables may send to other regions.
     pub budgets: Vec<Budget>,
     /// Where the dev world that this node belongs to takes orders.
@@ -166,6 +170,7 @@ pub fn parse(path: &Path, text: &str) -> Result<Config, Error> {
         http,
         alarms: monitoring::alarms(&file)?,
         traces: monitoring::traces(&file.section("traces"))?,
+        archive: archive::archive(&file.section("archive"))?,
         budgets: budgets(&file)?,
         world_port,
         log_filter,
@@ -224,6 +229,7 @@ fn node(
         zone: top.text_if_any("zone")?.unwrap_or_default(),
         joined: top.flag("joined")?,
         only_copy: false,
+        has_archive: false,
     })
 }
 

@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 
 use super::alarms;
 use super::alarms::Watcher;
+use super::archiver::Archiver;
 use super::reload::Reloads;
 use super::traces::SpanCounts;
 use crate::client::http::Target;
@@ -157,6 +158,8 @@ pub struct Operated {
     pub node: Arc<Node>,
     pub reloads: Reloads,
     pub watcher: Arc<Watcher>,
+    /// `None` without continuous backup.
+    pub archiver: Option<Arc<Archiver>>,
     /// `None` while tracing is off.
     pub spans: Option<Arc<SpanCounts>>,
     /// The dev world that the node belongs to.
@@ -180,6 +183,7 @@ impl Inside for Operated {
     fn status(&self) -> Value {
         let status = serde_json::to_value(self.node.status()).and_then(|mut status| {
             status["files"] = serde_json::to_value(self.reloads.status())?;
+            status["archive"] = serde_json::to_value(self.archiver.as_deref().map(Archiver::status))?;
             Ok(status)
         });
         status.unwrap_or_else(|error| serde_json::json!({ "error": error.to_string() }))
@@ -187,7 +191,8 @@ impl Inside for Operated {
 
     fn samples(&self) -> Vec<Sample> {
         let spans = self.spans.as_deref().map(SpanCounts::samples).unwrap_or_default();
-        [self.node.metrics(), self.reloads.samples(), self.watcher.samples(), spans].concat()
+        let archive = self.archiver.as_deref().map(Archiver::samples).unwrap_or_default();
+        [self.node.metrics(), self.reloads.samples(), self.watcher.samples(), spans, archive].concat()
     }
 
     fn watch(&self, request: WatchRequest) -> BoxFuture<'_, Result<Value, Problem>> {

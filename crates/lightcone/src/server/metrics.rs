@@ -39,6 +39,8 @@ const OF_SERVER: &[Metric] = &[
     SPANS_DROPPED,
     CERTIFICATE_DAYS_LEFT,
     FILE_NOT_TAKEN,
+    ARCHIVE_LAG,
+    ARCHIVE_FAILURES,
 ];
 
 pub const ALARM_ACTIVE: Metric =
@@ -46,7 +48,7 @@ pub const ALARM_ACTIVE: Metric =
         name: "AlarmActive",
         severity: Severity::Warning,
         // The other alarms have rules of their own.
-        condition: "{}{kind=~\"conflicts|packet-loss|config|webhook\"} == 1",
+        condition: "{}{kind=~\"conflicts|packet-loss|config|webhook|archive-lag\"} == 1",
         lasts: "0m",
         text: "has the alarm {{ $labels.alarm }}: see `lightcone alarms`",
     });
@@ -90,6 +92,12 @@ pub const FILE_NOT_TAKEN: Metric = gauge(
     lasts: "5m",
     text: "cannot load a changed certificate or secret",
 });
+pub const ARCHIVE_LAG: Metric = gauge(
+    "lightcone_archive_lag_seconds",
+    "Age of the latest state that the archive can restore. Absent until the archive has caught up after a start.",
+);
+pub const ARCHIVE_FAILURES: Metric =
+    counter("lightcone_archive_failures_total", "Failed attempts to write to the archive. Each is retried.");
 
 impl Metric {
     /// One value of the metric.

@@ -131,7 +131,7 @@ impl Member {
     }
 
     /// Whether every discarded write that was applied here is out of the rows, or its keys are marked as missing.
-    pub(crate) fn has_rolled_back(&self) -> bool {
+    pub fn has_rolled_back(&self) -> bool {
         self.tables.homes().discards.is_empty() || self.upkeep.rollback.looked_at == Some(self.tables.version)
     }
 

@@ -197,7 +197,9 @@ impl Member {
             let of_peer = Divergence { peer: *peer, at: at.clone(), found: None, compared: None };
             self.state_transfer.repairs.diverged.insert(*peer, of_peer);
         }
-        self.counters.alarms += u64::from(self.health.alarm(alarm));
+        // An empty node that joins a restored cluster finds old writes under its id, until it gets its incarnation.
+        let is_expected = matches!(alarm, Alarm::StaleData { .. }) && self.state_transfer.newcomer.is_some();
+        self.counters.alarms += u64::from(self.health.alarm(alarm) && !is_expected);
     }
 
     /// A peer has the same records again.

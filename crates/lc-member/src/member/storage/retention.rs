@@ -26,6 +26,8 @@ pub(crate) struct Retention {
     kept: Option<Kept>,
     /// When the first entry of each segment was executed, Unix ms.
     begun_ms: BTreeMap<Position, u64>,
+    /// The node's archive has everything before this position; `None` without continuous backup.
+    pub(crate) archived: Option<Position>,
 }
 
 /// Why the oldest part of the journal is still there.
@@ -35,6 +37,8 @@ pub enum Kept {
     Newcomers,
     /// The record store does not have this part yet.
     Unflushed,
+    /// The node's archive does not have this part yet.
+    Unarchived,
     /// A node has not reported that it has every entry of this part.
     Peer {
         /// The node.
@@ -154,6 +158,7 @@ impl Member {
         });
         let facts = Facts {
             flushed: self.upkeep.retention.flushed,
+            archived: self.upkeep.retention.archived,
             appended: self.write_path.journal.appended(),
             peers: peers.collect(),
             begun_ms: &self.upkeep.retention.begun_ms,
@@ -241,6 +246,7 @@ fn bounds_with(bounds: DiskBounds, is_low: bool) -> DiskBounds {
 /// The inputs of the retention rule.
 struct Facts<'a> {
     flushed: Position,
+    archived: Option<Position>,
     appended: Position,
     /// Every other node of the cluster.
     peers: Vec<PeerFacts<'a>>,
@@ -267,6 +273,9 @@ impl Facts<'_> {
             }
             if let Some(kept) = self.lacking(span, self.is_past_retention(span)) {
                 return (before, Some(kept));
+            }
+            if self.archived.is_some_and(|archived| span.end > archived) && !self.is_past_retention(span) {
+                return (before, Some(Kept::Unarchived));
             }
             before = span.end;
         }
@@ -332,6 +341,7 @@ mod tests {
     fn facts<'a>(begun_ms: &'a BTreeMap<Position, u64>, peers: &[(u16, Option<&'a VersionVector>)]) -> Facts<'a> {
         Facts {
             flushed: Position(1000),
+            archived: None,
             appended: Position(1050),
             peers: peers
                 .iter()
@@ -364,6 +374,14 @@ mod tests {
         let (none, all) = (BTreeMap::new(), vector(1000, 1000));
         let facts = Facts { flushed: Position(399), ..facts(&none, &[(2, Some(&all))]) };
         assert_eq!(facts.decide(&spans()), (Position(300), Some(Kept::Unflushed)));
+    }
+
+    #[test]
+    fn an_archive_keeps_entries_only_within_the_retention() {
+        let none = BTreeMap::new();
+        let kept = |archived| Facts { archived: Some(Position(archived)), ..facts(&none, &[]) }.decide(&spans());
+        assert_eq!(kept(850), (Position(800), Some(Kept::Unarchived)));
+        assert_eq!(kept(0), (Position(700), Some(Kept::Unarchived)));
     }
 
     #[test]

@@ -30,17 +30,28 @@ pub struct BackupOptions {
 /// `lightcone restore`.
 #[derive(Args, Debug)]
 pub struct RestoreOptions {
-    /// A single backup, or a directory of backups from which the newest complete backup is used.
-    #[arg(long, value_name = "DIR")]
-    pub from: PathBuf,
+    /// An archive of continuous backup (a directory, or s3://BUCKET/PREFIX), a single backup, or a directory of backups
+    /// from which the newest complete one is used. Default: the archive in the configuration.
+    #[arg(long, value_name = "SOURCE")]
+    pub from: Option<String>,
+    /// Restore only the writes from before this time, such as '2026-03-01 14:30:00' (UTC) or 2026-03-01T15:30:00+01:00.
+    /// Needs an archive. Default: everything in the archive.
+    #[arg(long, value_name = "TIME", value_parser = crate::commands::restore::time::parse)]
+    pub to_time: Option<u64>,
+    /// The region whose archive is read. Default: the region that this node replaces.
+    #[arg(long, value_name = "REGION")]
+    pub source_region: Option<String>,
+    /// The cluster whose archive is read, as `lightcone archive` lists it. Needed only if several clusters match.
+    #[arg(long, value_name = "NAME")]
+    pub source_cluster: Option<String>,
     /// The new node's configuration file. Its data directory must be empty or absent.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Restore only this table. Can be repeated. Every region of the cluster must be restored with the same tables.
+    /// Restore only this table. Can be repeated. Every restored node must get the same tables.
     #[arg(long, value_name = "NAME")]
     pub table: Vec<String>,
     /// The region in the backup that this node's region replaces. The node gets the tables whose placement allows that
-    /// region. Default: the node's own region.
+    /// region, and its region takes that region's place in their dials. Default: the node's own region.
     #[arg(long, value_name = "REGION")]
     pub in_place_of: Option<String>,
     /// Allow the node to start without this table if its placement excludes this region or it is not in the backup. Can
@@ -55,10 +66,10 @@ pub struct RestoreOptions {
 /// `lightcone restore-tables`.
 #[derive(Args, Debug)]
 pub struct RestoreTablesOptions {
-    /// The node of the restored cluster to connect to.
+    /// The node to connect to.
     #[command(flatten)]
     pub door: DoorOptions,
-    /// A backup or a directory of backups, as for `lightcone restore`.
+    /// A backup that `lightcone backup` took, or a directory of such backups.
     #[arg(long, value_name = "DIR")]
     pub from: PathBuf,
     /// List the backup's tables without creating them.

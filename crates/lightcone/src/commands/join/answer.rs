@@ -30,6 +30,9 @@ pub struct Admitted {
     /// Tables whose quorums do not overlap any more with the additional region; nodes of earlier releases do not send this.
     #[serde(default)]
     pub overlap_lost: Value,
+    /// Restored tables that no other region stores.
+    #[serde(default)]
+    pub tables_to_restore: Vec<String>,
 }
 
 /// An existing node of the cluster.
@@ -116,6 +119,15 @@ impl Admitted {
              --now lightcone\n\nor in the foreground:\n\n    lightcone server --config {path}/node.toml\n\
              "
         );
+        if !self.tables_to_restore.is_empty() {
+            let _ = write!(
+                text,
+                "\nwarning: this cluster was restored from a backup, and no other region stores these tables: {}\n\
+                 Restore this node before its first start, or they will be empty:\n\n    lightcone restore --config \
+                 {path}/node.toml --from BACKUP\n",
+                self.tables_to_restore.join(", ")
+            );
+        }
         text + &overlap_lost(&self.overlap_lost, &self.region)
     }
 
@@ -145,6 +157,7 @@ impl Admitted {
         let said = json!({
             "node_id": self.node_id, "region": self.region, "cluster": self.cluster, "config": config,
             "neighbours": self.neighbours(), "overlap_lost": self.overlap_lost,
+            "tables_to_restore": self.tables_to_restore,
         });
         format!("{said}\n")
     }

@@ -1,0 +1,223 @@
+//! A cluster that was restored from a backup: its tables, and the replica ids that the old cluster has used.
+//!
+//! A restored cluster grows one node at a time, but its nodes must know every placement from their first start.
+//! Otherwise they would treat restricted keys as keys of `default`, and send them everywhere. So restored tables are
+//! declared even if they name regions that have not joined yet. Such a table *waits*: it has no primary until the
+//! cluster can keep its dials.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lc_core::{Level, NodeId};
+use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Writers};
+use serde::{Deserialize, Serialize};
+
+use super::{Catalogue, Done};
+use crate::placements::Placed;
+use crate::{Command, NodeClaim, Outcome, Refused, TableHistory, dials, limits, names};
+
+/// A restored node's report about its backup. Reports add up, so every restored node sends its own, in any order and
+/// in as many parts as it needs.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Restore {
+    /// For each node id that wrote records of the backup, the first incarnation that wrote none.
+    pub incarnations: Vec<(u16, u16)>,
+    /// Tables of the backup. Those that the catalogue already knows are ignored.
+    pub tables: Vec<RestoredTable>,
+    /// A region of the old cluster, and the region that replaces it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<(String, String)>,
+}
+
+/// A table of a backup.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestoredTable {
+    /// The table's name.
+    pub name: String,
+    /// The table's dials.
+    pub policy: Policy,
+    /// If keys name their home: for each region that had left the old cluster, the region that took over its keys.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub heirs: BTreeMap<String, String>,
+}
+
+impl RestoredTable {
+    /// The same table with `new` wherever it names the region `old`.
+    #[must_use]
+    pub fn renamed(mut self, old: &str, new: &str) -> RestoredTable {
+        self.heirs.values_mut().filter(|heir| *heir == old).for_each(|heir| new.clone_into(heir));
+        RestoredTable { policy: renamed(&self.policy, old, new), ..self }
+    }
+}
+
+/// The catalogue's state about a restore.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Restored {
+    incarnations: BTreeMap<u16, u16>,
+    /// Restored tables whose dials the present regions cannot keep.
+    waiting: BTreeSet<String>,
+}
+
+impl Catalogue {
+    /// The restored tables whose records only a backup can bring to the first node of `region`, because no other
+    /// region of the cluster stores them.
+    pub fn tables_to_restore_in(&self, region: &str) -> Vec<String> {
+        if self.restored.is_none() || self.active_nodes().any(|node| node.region == region && node.has_started()) {
+            return Vec::new();
+        }
+        let is_only_here = |policy: &Policy| {
+            let mut holders = self.regions.keys().filter(|other| policy.placement.holds(other));
+            policy.placement.holds(region) && holders.all(|holder| holder == region)
+        };
+        let tables = self.declared().filter(|table| table.policy().is_some_and(is_only_here));
+        tables.map(|table| table.name().to_owned()).collect()
+    }
+
+    pub(super) fn add_restore(&mut self, command: &Command, restore: &Restore) -> Result<Done, Refused> {
+        let mut after = self.clone();
+        // A restored data directory has this level, and a node links only with releases that can read its records.
+        after.level = after.level.max(Level::CONSENSUS.0);
+        let restored = after.restored.get_or_insert_default();
+        for &(node, incarnation) in &restore.incarnations {
+            Refused::check_node_id(NodeId(node))?;
+            let first = restored.incarnations.entry(node).or_default();
+            *first = incarnation.min(limits::INCARNATION_MAX).max(*first);
+        }
+        // Each table gets at most one version per command, so the tables that are declared below come renamed.
+        if let Some((old, new)) = &restore.replaces {
+            after.replace_region(command, old, new)?;
+        }
+        for table in &restore.tables {
+            after.declare_restored(command, table)?;
+        }
+        if let Some((old, new)) = &restore.replaces {
+            after.inherit_keys(old, new);
+        }
+        after.end_waits();
+        let changed = after != *self;
+        *self = after;
+        Ok(Done { changed, outcome: Outcome::Noted })
+    }
+
+    /// The incarnation with which a node starts. It is above 0 in a restored cluster, so that a node with an empty data
+    /// directory fetches the records before it serves clients, as a reinitialized node does. It rises only once the
+    /// directory is known, because the control plane ignores a reinitialized node until then.
+    pub(super) fn incarnation_of(&self, claim: &NodeClaim) -> u16 {
+        let first = |restored: &Restored| restored.incarnations.get(&claim.node.0).copied().unwrap_or(0).max(1);
+        self.restored.as_ref().filter(|_| claim.instance.is_some()).map_or(0, first).max(claim.incarnation)
+    }
+
+    pub(super) fn waiting_tables(&self) -> BTreeSet<String> {
+        self.restored.as_ref().map(|restored| restored.waiting.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn is_waiting(&self, table: &str) -> bool {
+        self.restored.as_ref().is_some_and(|restored| restored.waiting.contains(table))
+    }
+
+    /// Whether a restored table waits for this region to join.
+    pub(super) fn awaits_region(&self, region: &str) -> bool {
+        let mut waiting = self.declared().filter(|table| self.is_waiting(table.name()));
+        !self.regions.contains_key(region)
+            && waiting.any(|table| table.policy().is_some_and(|policy| names_region(policy, region)))
+    }
+
+    /// Ends the wait of every table whose dials can be kept by now. Automatic failover is no reason to wait: it starts
+    /// to work when enough nodes have joined.
+    pub(super) fn end_waits(&mut self) {
+        let mut waiting = self.waiting_tables();
+        if waiting.is_empty() {
+            return;
+        }
+        let topology = self.placeless();
+        waiting.retain(|name| {
+            let placed = self.history(name).and_then(TableHistory::placed);
+            placed.is_some_and(|placed| placed.within(&topology).check(name, &topology).is_err())
+        });
+        self.restored.get_or_insert_default().waiting = waiting;
+    }
+
+    fn declare_restored(&mut self, command: &Command, table: &RestoredTable) -> Result<(), Refused> {
+        let RestoredTable { name, policy, heirs } = table;
+        match self.history(name) {
+            Some(known) if name != DEFAULT_TABLE || known.version() > 1 || known.policy() == Some(policy) => {
+                return Ok(());
+            }
+            Some(_) => {}
+            None if self.declared().count() >= limits::TABLES_MAX => {
+                let right = format!("at most {} tables can be declared", limits::TABLES_MAX);
+                return Err(Refused::Full { what: format!("table {:?}", names::shown(name)), right });
+            }
+            None => names::check_table(name)?,
+        }
+        dials::check_encoding(policy)?;
+        self.record(command, name, Some(Placed { policy: policy.clone(), target: None }), "restored from a backup")?;
+        // The floor is empty, because no node serves clients before it has the restored records.
+        self.decides_from(name, Vec::new());
+        for (gone, heir) in heirs {
+            [gone, heir].into_iter().try_for_each(|region| names::check_place("region", region))?;
+            self.primaries.inherit(name, gone, heir);
+        }
+        self.restored.get_or_insert_default().waiting.insert(name.clone());
+        Ok(())
+    }
+
+    /// Gives `new` the place of `old` in the tables that wait for `old`.
+    fn replace_region(&mut self, command: &Command, old: &str, new: &str) -> Result<(), Refused> {
+        [old, new].into_iter().try_for_each(|region| names::check_place("region", region))?;
+        if self.regions.contains_key(old) {
+            return Ok(());
+        }
+        for name in self.waiting_tables() {
+            let (_, placed) = self.declared_table(&name)?;
+            if names_region(&placed.policy, old) {
+                let placed = Placed { policy: renamed(&placed.policy, old, new), ..placed };
+                self.record(command, &name, Some(placed), &format!("{new} was restored in place of {old}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes `new` the home of the keys that name `old`, unless they have a home.
+    fn inherit_keys(&mut self, old: &str, new: &str) {
+        let heirs = self.homes().heirs;
+        let is_orphaned = |table: &&TableHistory| {
+            table.policy().is_some_and(|policy| matches!(policy.writers, Writers::Home(Home::Segment(_))))
+                && !self.regions.contains_key(old)
+                && heirs.get(table.name()).is_none_or(|heirs| !heirs.contains_key(old))
+        };
+        let tables: Vec<String> = self.declared().filter(is_orphaned).map(|table| table.name().to_owned()).collect();
+        tables.iter().for_each(|table| self.primaries.inherit(table, old, new));
+    }
+}
+
+fn names_region(policy: &Policy, region: &str) -> bool {
+    let placed = if let Placement::Regions(names) = &policy.placement { names.as_slice() } else { &[] };
+    let homes = if let Writers::Home(home) = &policy.writers { home.named() } else { &[] };
+    placed.iter().chain(homes).chain(policy.failover.successors()).any(|name| name == region)
+}
+
+fn renamed(policy: &Policy, old: &str, new: &str) -> Policy {
+    let rename = |names: &[String]| -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        let names = names.iter().map(|name| if name == old { new } else { name });
+        names.filter(|name| seen.insert(*name)).map(str::to_owned).collect()
+    };
+    let mut policy = policy.clone();
+    if let Placement::Regions(names) = &mut policy.placement {
+        *names = rename(names);
+        names.sort_unstable();
+    }
+    if let Writers::Home(home) = &mut policy.writers {
+        *home = home.inherited(old, new);
+    }
+    if let Failover::Auto(successors) = &mut policy.failover {
+        *successors = rename(successors);
+    }
+    policy
+}
+
+#[cfg(test)]
+mod tests;

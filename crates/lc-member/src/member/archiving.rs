@@ -1,0 +1,57 @@
+//! A member's part in continuous backup: whether its journal explains its rows, and which data an archive may have.
+
+use bytes::Bytes;
+use lc_core::wire::Malformed;
+use lc_crdt::Entry;
+use lc_journal::Position;
+use lc_policy::Tables;
+
+use super::Member;
+use super::backup::is_ledger;
+use super::storage::missing::key_of_any;
+use crate::{Error, placement};
+
+impl Member {
+    /// How many state transfers and repairs have begun in this data directory. They change rows without an entry, so an
+    /// archive needs a new snapshot whenever this number has changed.
+    pub fn transfers_begun(&self) -> Result<u64, Error> {
+        let bytes = self.records.table.get(TRANSFERS_ROW)?;
+        Ok(bytes.and_then(|bytes| bytes.as_ref().try_into().ok()).map_or(0, u64::from_le_bytes))
+    }
+
+    /// Counts a transfer before it changes any row, so that no flush has its rows without the count.
+    pub(super) fn count_transfer(&mut self) {
+        // An unreadable count must not become one that an archive already knows.
+        let count = self.transfers_begun().unwrap_or(self.settings.table.hash_seed).wrapping_add(1);
+        self.records.table.put(Bytes::from_static(TRANSFERS_ROW), Some(Bytes::copy_from_slice(&count.to_le_bytes())));
+    }
+
+    /// Whether the rows are exactly the result of the applied entries, and no transfer is changing them.
+    pub fn is_fit_for_snapshot(&self) -> Result<bool, Error> {
+        let is_replacing = self.is_transferring() && !self.state_transfer.is_comparing();
+        let is_settled = self.has_rolled_back() && self.placement_settled().is_some();
+        Ok(is_settled && !is_replacing && self.has_exact_rows() && !self.is_being_filled()?)
+    }
+
+    /// Keeps the journal from `position` on for an archive, within the limits of journal retention.
+    pub fn keep_journal_for_archive(&mut self, position: Position) {
+        self.upkeep.retention.archived = Some(position);
+    }
+}
+
+/// An entry without the ops that the region `location` must not have.
+pub fn entry_for_archive(entry: Bytes, tables: &Tables, location: &str) -> Result<Bytes, Malformed> {
+    if tables.not_received_in(location).next().is_none() {
+        return Ok(entry);
+    }
+    let decoded = Entry::decode(entry.clone())?;
+    Ok(placement::stripped(&decoded, tables, location).map_or(entry, |(_, bytes)| bytes))
+}
+
+/// Whether a row of a backup belongs to a key that the region `location` may have. Rows of the conflict ledger never
+/// do, because their keys cannot be told from the row key.
+pub fn is_row_for_archive(row: &[u8], tables: &Tables, location: &str) -> bool {
+    !is_ledger(row) && key_of_any(row).is_some_and(|key| tables.may_receive(location, key))
+}
+
+const TRANSFERS_ROW: &[u8] = b"m\0transfers";

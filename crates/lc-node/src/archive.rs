@@ -1,0 +1,314 @@
+//! What a node gives to continuous backup: its journal entries and snapshots of its rows, without the data that the
+//! archive's location must not have. The caller stores them.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_core::{NodeId, ReplicaId, VersionVector};
+use lc_journal::{Position, ReadJob};
+use lc_member::backup::{Item, items, put_entry, put_row};
+use lc_member::{BackupMoment, Member, entry_for_archive, frozen_rows, is_row_for_archive};
+use lc_policy::{DiscardedRange, Homes, Tables};
+use lc_store::Frozen;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::admin::Refusal;
+use crate::{Node, control_plane};
+
+/// A version vector: the last sequence number of each replica.
+pub type Vector = BTreeMap<u16, u64>;
+
+/// The state of the records after some entry.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Checkpoint {
+    /// The applied entries.
+    pub vector: Vector,
+    /// The digest in hexadecimal and the number of keys; `None` if unknown, or if the archive lacks some of the rows.
+    pub digest: Option<(String, u64)>,
+    /// The highest timestamp in the records.
+    pub hlc: u64,
+}
+
+/// While this stays the same, a snapshot and the later journal entries give the node's records.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Continuity {
+    /// The number of the data directory.
+    pub instance: u64,
+    /// The number of state transfers and repairs so far.
+    pub transfers: u64,
+    /// The region in which the archive is stored.
+    pub location: String,
+    /// The tables that the archive lacks, because of their placements.
+    pub left_out: Vec<String>,
+    /// Those of them that have hash tags, and so more keys.
+    pub tagged: Vec<String>,
+    /// Those of them that the node receives.
+    pub received: Vec<String>,
+}
+
+/// The writes that failovers have discarded.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Discards {
+    /// For each table: the replica, its last valid write, and its last discarded write.
+    pub ranges: BTreeMap<String, Vec<(u16, u64, u64)>>,
+    /// For each table, how many of its first ranges are from before it had hash tags.
+    pub untagged: BTreeMap<String, usize>,
+}
+
+/// The parts of the catalogue that a restore needs.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Definitions {
+    /// The tables, as in a backup's manifest.
+    pub tables: Value,
+    /// The discarded writes.
+    pub discards: Discards,
+    /// The format level of the records.
+    pub level: u32,
+}
+
+/// A node at one moment, as its archive sees it.
+#[derive(Clone)]
+pub struct State {
+    /// The cluster's id, hexadecimal.
+    pub cluster_id: String,
+    /// The moment, Unix ms.
+    pub at_ms: u64,
+    /// The node has the writes of all nodes from before this time; `None` if that is unknown.
+    pub complete_ms: Option<u64>,
+    /// The records at that moment.
+    pub checkpoint: Checkpoint,
+    /// The end of the journal at that moment.
+    pub position: Position,
+    /// See [`Continuity`].
+    pub continuity: Continuity,
+    /// False during a state transfer, a repair or a rollback.
+    pub is_fit_for_snapshot: bool,
+    tables: Arc<Tables>,
+    level: u32,
+}
+
+/// Consecutive journal entries.
+pub struct Entries {
+    /// The entries, as records of a backup.
+    pub records: Vec<u8>,
+    /// The version vector after them.
+    pub vector: Vector,
+    /// The journal position after them.
+    pub next: Position,
+}
+
+/// The rows of a node at one moment. The store keeps their old versions while this exists.
+pub struct Snapshot {
+    /// The node at a moment after the rows were frozen.
+    pub state: State,
+    /// The state of the rows.
+    pub checkpoint: Checkpoint,
+    frozen: Arc<dyn Frozen>,
+    after: Bytes,
+}
+
+impl Node {
+    /// The node's state for an archive that is stored in the region `location`.
+    pub fn archive_state(&self, location: &str) -> Result<State, Refusal> {
+        let level = control_plane::of_records(self).0;
+        self.state_of(&self.member.read(), location, level)
+    }
+
+    /// The journal position from which all entries after `vector` can be read; `None` if some are gone.
+    pub fn journal_after(&self, vector: &Vector) -> Option<Position> {
+        self.member.read().journal_after(&vector_of(vector))
+    }
+
+    /// Lets the node delete the journal before `position`, as far as the archive is concerned.
+    pub fn set_archived(&self, position: Position) {
+        self.member.write().keep_journal_for_archive(position);
+    }
+
+    /// Reads the next entries after `vector`, from the position `from` up to at most the moment of `state`. Returns
+    /// once that moment is durable. `None` if the journal no longer has the entries. Safe to drop.
+    pub async fn archive_entries(
+        &self,
+        state: &State,
+        from: Position,
+        vector: &Vector,
+    ) -> Result<Option<Entries>, Refusal> {
+        let mut entries = Entries { records: Vec::new(), vector: vector.clone(), next: from };
+        if self.member.read().durable() < state.position {
+            self.wakeup.urgent();
+            self.durable(state.position).await.map_err(unavailable)?;
+        }
+        if from >= state.position {
+            return Ok(Some(entries));
+        }
+        let (job, state) = (self.member.read().prepare_backup_read(from, ENTRIES_BYTES), state.clone());
+        let read = tokio::task::spawn_blocking(move || entries.read(job?, &state).map(|()| entries));
+        match read.await.map_err(unavailable)? {
+            Ok(entries) => Ok(Some(entries)),
+            Err(lc_member::Error::Journal(lc_journal::Error::Gone { .. } | lc_journal::Error::Corrupt { .. })) => {
+                Ok(None)
+            }
+            Err(error) => Err(unavailable(error)),
+        }
+    }
+
+    /// Flushes and freezes the rows. Safe to drop.
+    pub async fn archive_snapshot(&self, location: &str) -> Result<Snapshot, Refusal> {
+        let before = self.archive_state(location)?;
+        self.flush_for_backup().await?;
+        let level = control_plane::of_records(self).0;
+        let member = self.member.read();
+        let state = self.state_of(&member, location, level)?;
+        // The flush must have begun and ended with rows that the journal explains.
+        if !before.is_fit_for_snapshot || !state.is_fit_for_snapshot || before.continuity != state.continuity {
+            return Err(Refusal::unavailable("a state transfer or a repair is changing this node's records"));
+        }
+        let (frozen, moment) = member.freeze().map_err(unavailable)?;
+        let checkpoint = Checkpoint::of(&moment, !state.is_filtered(&self.config.region));
+        Ok(Snapshot { state, checkpoint, frozen, after: Bytes::new() })
+    }
+
+    fn state_of(&self, member: &Member, location: &str, level: u32) -> Result<State, Refusal> {
+        let (catalogue, tables, region) = (self.control_plane.catalogue(), self.tables(), &self.config.region);
+        let has_joined = self.control_plane.has_place(&catalogue) && !self.control_plane.restored.is_pending();
+        let cluster = catalogue.cluster().filter(|_| has_joined && tables.version > 0);
+        let cluster = cluster.ok_or_else(|| Refusal::unavailable("this node has not joined its cluster yet"))?;
+        let left_out = tables.restricted().iter().filter(|it| !it.is_held_in(region) || !it.is_held_in(location));
+        let names = |keep: &dyn Fn(&lc_policy::Table) -> bool| -> Vec<String> {
+            left_out.clone().filter(|table| keep(table)).map(|table| table.name.clone()).collect()
+        };
+        let continuity = Continuity {
+            instance: self.control_plane.instance(),
+            transfers: member.transfers_begun().map_err(unavailable)?,
+            location: location.to_owned(),
+            left_out: names(&|_| true),
+            tagged: names(&|table| table.policy.hash_tags),
+            received: names(&|table| table.receives(region)),
+        };
+        let (at_ms, moment) = (member.right_ms(self.wall_ms()), member.backup_moment());
+        let is_fit_for_snapshot = member.is_fit_for_snapshot().map_err(unavailable)?;
+        let has_digest = is_fit_for_snapshot && !member.is_digest_pending() && continuity.received.is_empty();
+        let (now, known) = (self.now(), self.known());
+        let mut ages = known.peers.iter().map(|peer| member.staleness_of(now, NodeId(peer.node_id)));
+        let staleness = ages.try_fold(Duration::ZERO, |worst, age| Some(worst.max(age?)));
+        let staleness_ms = staleness.map(|staleness| staleness.as_millis() as u64 + CLOCK_MARGIN_MS);
+        Ok(State {
+            cluster_id: cluster.id.0.iter().map(|byte| format!("{byte:02x}")).collect(),
+            at_ms,
+            complete_ms: staleness_ms.map(|staleness_ms| at_ms.saturating_sub(staleness_ms)),
+            checkpoint: Checkpoint::of(&moment, has_digest),
+            position: moment.position,
+            continuity,
+            is_fit_for_snapshot,
+            tables,
+            level,
+        })
+    }
+}
+
+impl State {
+    /// The version of the catalogue.
+    pub fn catalogue_version(&self) -> u64 {
+        self.tables.version
+    }
+
+    /// The tables and discarded writes at this moment.
+    pub fn definitions(&self) -> Definitions {
+        let homes = self.tables.homes();
+        let stored = |range: &DiscardedRange| (range.replica.0, range.after, range.upto);
+        let ranges = homes.discards.iter().map(|(table, ranges)| (table.clone(), ranges.iter().map(stored).collect()));
+        let discards = Discards { ranges: ranges.collect(), untagged: homes.untagged_discards.clone() };
+        Definitions { tables: crate::restored::tables::to_json(&self.tables), discards, level: self.level }
+    }
+
+    /// Whether a node in `region` has rows that the archive must not have.
+    fn is_filtered(&self, region: &str) -> bool {
+        self.tables.not_received_in(&self.continuity.location).any(|table| table.receives(region))
+    }
+}
+
+impl Checkpoint {
+    fn of(moment: &BackupMoment, has_digest: bool) -> Checkpoint {
+        Checkpoint {
+            vector: moment.vector.iter().map(|(replica, seq)| (replica.0, seq)).collect(),
+            digest: has_digest.then(|| (format!("{:032x}", moment.digest), moment.keys)),
+            hlc: moment.hlc.0,
+        }
+    }
+}
+
+impl Discards {
+    /// Whether rows at `vector`, from a node that knew only of the discards `known`, may contain discarded writes.
+    pub fn may_be_in(&self, vector: &Vector, known: &Discards) -> bool {
+        self.ranges.iter().any(|(table, ranges)| {
+            let is_new = |range: &&(u16, u64, u64)| known.ranges.get(table).is_none_or(|known| !known.contains(range));
+            ranges.iter().filter(is_new).any(|(replica, after, _)| vector.get(replica).is_some_and(|seq| seq > after))
+        })
+    }
+
+    pub(crate) fn homes(&self) -> Homes {
+        let range =
+            |&(replica, after, upto): &(u16, u64, u64)| DiscardedRange { replica: ReplicaId(replica), after, upto };
+        let discards = self.ranges.iter().map(|(table, ranges)| (table.clone(), ranges.iter().map(range).collect()));
+        Homes { discards: discards.collect(), untagged_discards: self.untagged.clone(), ..Homes::default() }
+    }
+}
+
+impl Entries {
+    fn read(&mut self, job: ReadJob, state: &State) -> Result<(), lc_member::Error> {
+        let mut outcome = Ok(());
+        let next = job.run(|record| {
+            if record.position >= state.position {
+                return ControlFlow::Break(());
+            }
+            if self.vector.get(&record.replica).is_none_or(|last| *last < record.seq) {
+                self.vector.insert(record.replica, record.seq);
+                outcome = entry_for_archive(record.payload, &state.tables, &state.continuity.location)
+                    .map(|entry| put_entry(&mut self.records, record.next.0, &entry));
+            }
+            if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        self.next = next.min(state.position);
+        outcome.map_err(|source| lc_member::Error::Malformed { what: "journal entry", source })
+    }
+}
+
+impl Snapshot {
+    /// The next rows as records of a backup, about 4 MiB of them; `None` after the last row. If the future is dropped,
+    /// the next call returns the same rows.
+    pub async fn next_rows(&mut self) -> Result<Option<Vec<u8>>, Refusal> {
+        let (frozen, after, state) = (self.frozen.clone(), self.after.clone(), self.state.clone());
+        let is_filtered = self.checkpoint.digest.is_none();
+        let read = tokio::task::spawn_blocking(move || {
+            let (all, location) = (frozen_rows(frozen.as_ref(), &after, ROWS_BYTES)?, &state.continuity.location);
+            let (mut kept, mut last) = (Vec::with_capacity(all.len()), None);
+            for item in items(&all.into(), 0) {
+                let Ok(Item::Row(key, value)) = item else { unreachable!("frozen_rows writes only rows") };
+                if !is_filtered || is_row_for_archive(&key, &state.tables, location) {
+                    put_row(&mut kept, &key, &value);
+                }
+                last = Some(key);
+            }
+            Ok::<_, lc_member::Error>(last.map(|last| (kept, last)))
+        });
+        let Some((rows, last)) = read.await.map_err(unavailable)?.map_err(unavailable)? else { return Ok(None) };
+        self.after = last;
+        Ok(Some(rows))
+    }
+}
+
+pub(crate) fn vector_of(vector: &Vector) -> VersionVector {
+    vector.iter().filter(|(_, seq)| **seq > 0).map(|(replica, seq)| (ReplicaId(*replica), *seq)).collect()
+}
+
+fn unavailable(error: impl std::fmt::Display) -> Refusal {
+    Refusal::unavailable(error.to_string())
+}
+
+/// Another node's clock may be a little behind, and so may be the timestamps of its later writes.
+const CLOCK_MARGIN_MS: u64 = 250;
+const ENTRIES_BYTES: usize = 8 << 20;
+const ROWS_BYTES: usize = 4 << 20;

@@ -1,0 +1,151 @@
+//! The first start of a restored node: it declares its backup's tables in the catalogue.
+//!
+//! Until the catalogue has them, the node accepts no writes and follows the tables in the file that the restore left.
+//! So it never treats a restricted key as a key of `default`, and never deletes rows that are placed here.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use lc_catalogue::{Catalogue, Change, Restore, RestoredTable, limits};
+use lc_core::Level;
+use lc_env::Disk;
+use lc_policy::{Table, Tables};
+
+use crate::admin::Refusal;
+use crate::{Error, Node};
+
+/// The file in a restored data directory: a [`Restore`] as JSON. It is removed once the catalogue has its content.
+pub(crate) const RESTORED_TABLES: &str = "restored-tables";
+pub(super) const DECLARING: &str = "it was restored from a backup, and the catalogue does not have the backup's \
+     tables yet; this needs a majority of the nodes";
+
+/// The tables of a restore that the catalogue may not have yet.
+#[derive(Default)]
+pub(crate) struct RestoredTables {
+    restore: Restore,
+    tables: Arc<Tables>,
+    /// The version from which the catalogue has the tables; 0 if this node was not restored, or has declared them.
+    declared_at: AtomicU64,
+}
+
+impl RestoredTables {
+    pub(super) fn open(disk: &dyn Disk) -> Result<RestoredTables, Error> {
+        if !disk.list()?.iter().any(|name| name == RESTORED_TABLES) {
+            return Ok(RestoredTables::default());
+        }
+        let restore: Restore = serde_json::from_slice(&disk.read(RESTORED_TABLES)?).map_err(|error| {
+            Error::Restore(format!("the file {RESTORED_TABLES} is corrupt ({error}); restore this node again"))
+        })?;
+        let table = |RestoredTable { name, policy, .. }: &RestoredTable| Table {
+            name: name.clone(),
+            version: 0,
+            policy: policy.clone(),
+            placement_version: 0,
+            target: None,
+        };
+        let tables = Arc::new(Tables::new(0, restore.tables.iter().map(table).collect()));
+        Ok(RestoredTables { restore, tables, declared_at: AtomicU64::new(u64::MAX) })
+    }
+
+    /// The tables that are in force on this node.
+    pub(super) fn or_those_of(&self, catalogue: &Catalogue) -> Arc<Tables> {
+        match catalogue.version() < self.declared_at.load(Ordering::SeqCst) {
+            true => self.tables.clone(),
+            false => Arc::new(catalogue.tables()),
+        }
+    }
+
+    /// Whether the node has yet to declare the tables.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.declared_at.load(Ordering::SeqCst) > 0
+    }
+}
+
+/// Declares the tables of a restore, if there are any. Returns whether that is done; otherwise the caller retries.
+pub(super) async fn declare(node: &Node) -> bool {
+    let (control_plane, restored) = (&node.control_plane, &node.control_plane.restored);
+    if !restored.is_pending() {
+        return true;
+    }
+    // Nodes of earlier releases cannot read the command.
+    if !control_plane.newcomer.founds && control_plane.catalogue().level() < Level::CONSENSUS {
+        return false;
+    }
+    let version = match propose(node, &restored.restore).await {
+        Ok(version) => version,
+        Err(refusal) => {
+            if refusal.is_final() {
+                tracing::error!(%refusal, "the catalogue rejected the tables of the backup");
+            }
+            return false;
+        }
+    };
+    restored.declared_at.store(version, Ordering::SeqCst);
+    // Applies the catalogue again, now with its own tables.
+    control_plane.publish.send_modify(|_| {});
+    let mut followed = control_plane.followed.subscribe();
+    let _ = tokio::time::timeout(APPLY_TIMEOUT, followed.wait_for(|_| node.tables().version >= version)).await;
+    if node.tables().version < version {
+        return false;
+    }
+    if let Err(error) = control_plane.disk.remove(RESTORED_TABLES).and_then(|()| control_plane.disk.sync_dir()) {
+        tracing::warn!(%error, "cannot remove {RESTORED_TABLES}; the next start declares the tables again");
+    }
+    restored.declared_at.store(0, Ordering::SeqCst);
+    tracing::info!(tables = restored.restore.tables.len(), "the catalogue has the tables of the backup");
+    true
+}
+
+/// Returns the version from which the catalogue has the tables.
+async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
+    let mut version = node.control_plane.restored.declared_at.load(Ordering::SeqCst);
+    if version == u64::MAX {
+        for tables in batches(&restore.tables) {
+            let (incarnations, replaces) = (restore.incarnations.clone(), restore.replaces.clone());
+            let change = Change::Restore(Restore { incarnations, tables, replaces });
+            version = node.control_plane.propose(node.wall_ms(), node.actor(), change).await?.version;
+        }
+    }
+    Ok(version)
+}
+
+/// Splits the tables into at least one batch, each of which fits into a command.
+fn batches(tables: &[RestoredTable]) -> Vec<Vec<RestoredTable>> {
+    let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for table in tables {
+        if bytes > limits::COMMAND_BYTES_MAX / 2 {
+            batches.push(std::mem::take(&mut batch));
+            bytes = 0;
+        }
+        bytes += serde_json::to_vec(table).map_or(0, |json| json.len());
+        batch.push(table.clone());
+    }
+    batches.push(batch);
+    batches
+}
+
+const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[cfg(test)]
+mod tests {
+    use lc_catalogue::{Change, Command, Restore, RestoredTable, decode_command, encode_command, limits};
+
+    use super::batches;
+
+    #[test]
+    fn the_most_tables_that_a_cluster_can_have_fit_into_commands() {
+        let table = |number| RestoredTable {
+            name: format!("{number:064}"),
+            policy: Default::default(),
+            heirs: Default::default(),
+        };
+        let tables: Vec<RestoredTable> = (0..limits::TABLES_MAX).map(table).collect();
+        assert_eq!(batches(&tables).concat(), tables);
+        for tables in batches(&tables) {
+            let change = Change::Restore(Restore { tables, ..Restore::default() });
+            assert!(decode_command(&encode_command(&Command { at_ms: 1, actor: "a".to_owned(), change })).is_ok());
+        }
+        assert_eq!(batches(&[]).len(), 1);
+    }
+}

@@ -1,0 +1,73 @@
+//! `lightcone archive`: lists the times to which an archive can restore.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::json;
+
+use crate::Error;
+use crate::archive::listing::{self, MARKER, Timeline};
+use crate::archive::objects::SegmentHeader;
+use crate::archive::store::Store;
+use crate::output::terminal;
+use crate::output::text_table::TextTable;
+use crate::output::utc::utc;
+use crate::server::config::{self, ArchiveConfig};
+
+/// `lightcone archive`.
+#[derive(Args, Debug)]
+pub struct ArchiveOptions {
+    /// A node's configuration file, whose `[archive]` section has the archive's URL and credentials.
+    #[arg(long, value_name = "FILE", required_unless_present = "from")]
+    pub config: Option<PathBuf>,
+    /// The archive: a directory, or s3://BUCKET/PREFIX. Default: the one in the configuration.
+    #[arg(long, value_name = "URL")]
+    pub from: Option<String>,
+    /// Print the output as JSON.
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Prints one line for each timeline.
+pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
+    let config = options.config.as_deref().map(config::load).transpose()?.map(|config| config.archive);
+    let (store, timelines) = open(options.from.as_deref(), &config.unwrap_or_default()).await?;
+    let mut table = TextTable::new(["cluster", "region", "node", "from (UTC)", "until", "complete until", "left out"]);
+    let mut listed = Vec::new();
+    for found in listing::restorable(&store, &timelines).await? {
+        let Timeline { cluster, region, node, .. } = &found.timeline;
+        let (header, _) = store.read::<SegmentHeader>(&found.timeline.segment_key(found.last)).await?;
+        let (from_ms, until_ms, left_out) = (found.start_ms(), found.last.until_ms, header.continuity.left_out);
+        let complete = header.complete_ms.map_or("unknown".to_owned(), utc);
+        let times = [utc(from_ms), utc(until_ms), complete];
+        table.row(
+            [cluster.clone(), region.clone(), node.to_string()].into_iter().chain(times).chain([left_out.join(",")]),
+        );
+        listed.push(json!({
+            "cluster": cluster, "region": region, "node": node, "from_ms": from_ms, "until_ms": until_ms,
+            "complete_ms": header.complete_ms, "snapshots": found.snapshots.len(), "left_out": left_out,
+        }));
+    }
+    terminal::print(&match (options.json, listed.is_empty()) {
+        (true, _) => format!("{}\n", json!({ "url": store.url(), "timelines": listed })),
+        (false, true) => format!("{} has no complete snapshot yet\n", store.url()),
+        (false, false) => table.text(false),
+    })
+}
+
+/// Opens the archive at `from`, or else the configured one, and lists its timelines.
+pub async fn open(from: Option<&str>, config: &ArchiveConfig) -> Result<(Store, Vec<Timeline>), Error> {
+    let store = match (from, &config.target) {
+        (Some(url), _) => {
+            Store::open(url, &config.access).map_err(|why| Error::Usage(format!("--from {url}: {why}")))?
+        }
+        (None, Some(target)) => target.store.clone(),
+        (None, None) => return Err(Error::Usage("the configuration has no [archive] url; pass --from".to_owned())),
+    };
+    // Listed first, because only a listing tells a missing bucket from a missing object.
+    let timelines = listing::timelines(&store).await?;
+    if timelines.is_empty() && store.get(MARKER).await?.is_none() {
+        return Err(Error::Usage(format!("{} is not an archive: no node has written to it", store.url())));
+    }
+    Ok((store, timelines))
+}

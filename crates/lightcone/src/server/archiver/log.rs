@@ -1,0 +1,189 @@
+//! The timeline that a node is writing.
+
+use std::sync::Arc;
+
+use lc_node::archive::{Checkpoint, Continuity, Definitions, State, Vector};
+use lc_node::{Node, Wait as Position};
+
+use super::refused;
+use super::snapshots::Snapshots;
+use crate::Error;
+use crate::archive::listing::{MARKER, Segment, Timeline};
+use crate::archive::objects::SegmentHeader;
+use crate::archive::store::Store;
+use crate::server::config::ArchiveTarget;
+
+/// The end of a timeline's log. It advances only after an upload has succeeded, so every failure can be retried.
+pub struct Log {
+    store: Store,
+    timeline: Timeline,
+    continuity: Continuity,
+    /// The number of the next segment.
+    next: u64,
+    /// The time in the name of the last segment, Unix ms.
+    until_ms: u64,
+    /// When entries were last uploaded, Unix ms.
+    entries_ms: u64,
+    /// The archived entries, and the journal position after them.
+    vector: Vector,
+    position: Position,
+    tables: Option<Uploaded>,
+    snapshots: Snapshots,
+}
+
+/// The table definitions that were uploaded last.
+struct Uploaded {
+    definitions: Definitions,
+    /// The catalogue version in their name.
+    version: u64,
+    /// The latest catalogue version that is known to have the same definitions.
+    same_until: u64,
+}
+
+/// The outcome of [`Log::append`].
+#[derive(PartialEq, Eq)]
+pub enum Appended {
+    /// The archive has every entry.
+    All,
+    /// The journal lacks some entries, so this timeline cannot continue.
+    EntriesGone,
+}
+
+impl Log {
+    /// Begins a timeline at the moment of `state`.
+    pub async fn begin(node: &Node, store: &Store, state: &State) -> Result<Log, Error> {
+        node.set_archived(state.position);
+        if !state.is_fit_for_snapshot {
+            return Err(Error::Asked("waiting for a state transfer, a repair or a rollback to finish".to_owned()));
+        }
+        let mut timeline = timeline_of(node, state);
+        // The newest timeline must sort last, even after the clock went back.
+        let last = timeline.siblings(store).await?.pop();
+        timeline.began_ms = last.map_or(0, |last| last.began_ms + 1).max(state.at_ms);
+        if store.get(MARKER).await?.is_none() {
+            store.put(MARKER, MARKER_TEXT.into()).await?;
+        }
+        Ok(Log::at(store, timeline, state, (state.checkpoint.vector.clone(), state.position)))
+    }
+
+    /// Continues the node's last timeline, if the journal can.
+    pub async fn resume(node: &Node, store: &Store, state: &State) -> Result<Option<Log>, Error> {
+        let Some(timeline) = timeline_of(node, state).siblings(store).await?.pop() else { return Ok(None) };
+        let Some(found) = timeline.restorable(store).await? else { return Ok(None) };
+        let header = match store.read::<SegmentHeader>(&timeline.segment_key(found.last)).await {
+            Ok((header, _)) if header.continuity == state.continuity => header,
+            // A corrupt segment ends its timeline.
+            Ok(_) | Err(Error::Usage(_)) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let Some(position) = node.journal_after(&header.end.vector) else { return Ok(None) };
+        let log = Log::at(store, timeline, state, (header.end.vector, position));
+        let snapshots = Snapshots::after(found.snapshots.last().map(|newest| newest.from_ms));
+        Ok(Some(Log { next: found.last.number + 1, until_ms: found.last.until_ms, snapshots, ..log }))
+    }
+
+    fn at(store: &Store, timeline: Timeline, state: &State, (vector, position): (Vector, Position)) -> Log {
+        Log {
+            store: store.clone(),
+            timeline,
+            continuity: state.continuity.clone(),
+            next: 0,
+            until_ms: 0,
+            entries_ms: state.at_ms,
+            vector,
+            position,
+            tables: None,
+            snapshots: Snapshots::after(None),
+        }
+    }
+
+    /// Whether journal entries alone lead from this log to `state`.
+    pub fn continues_to(&self, state: &State) -> bool {
+        self.continuity == state.continuity
+    }
+
+    /// Whether the log has reached a complete snapshot.
+    pub fn is_restorable(&self) -> bool {
+        self.snapshots.first_ms().is_some_and(|from_ms| from_ms <= self.until_ms)
+    }
+
+    /// The time of the newest snapshot.
+    pub fn snapshot_ms(&self) -> Option<u64> {
+        self.snapshots.newest_ms()
+    }
+
+    /// Takes the result of a finished snapshot, and starts the next one if it is due.
+    pub async fn tend_snapshots(&mut self, node: &Arc<Node>, target: &ArchiveTarget, now_ms: u64) -> Result<(), Error> {
+        self.snapshots.tend(node, target, (&self.timeline, &self.continuity, self.next), now_ms).await
+    }
+
+    /// Uploads the entries up to the moment of `state`. An idle node uploads an empty segment now and then, and always
+    /// if `is_forced`, as proof that it had no writes.
+    pub async fn append(&mut self, node: &Node, state: &State, is_forced: bool) -> Result<Appended, Error> {
+        let catalogue_version = self.upload_tables(state).await?;
+        let is_due = is_forced
+            || self.vector != state.checkpoint.vector
+            || self.until_ms < self.entries_ms + SETTLE_MS
+            || self.until_ms + IDLE_MS <= state.at_ms
+            || self.snapshot_ms().is_some_and(|from_ms| self.until_ms < from_ms);
+        if !is_due {
+            return Ok(Appended::All);
+        }
+        loop {
+            let entries = node.archive_entries(state, self.position, &self.vector).await.map_err(refused)?;
+            let Some(entries) = entries else { return Ok(Appended::EntriesGone) };
+            let is_last = entries.next >= state.position;
+            if is_last && entries.vector != state.checkpoint.vector || !is_last && entries.next <= self.position {
+                return Ok(Appended::EntriesGone);
+            }
+            let (until_ms, complete_ms, end) = match is_last {
+                true => (state.at_ms.max(self.until_ms), state.complete_ms, state.checkpoint.clone()),
+                false => (self.until_ms, None, Checkpoint { vector: entries.vector.clone(), ..Checkpoint::default() }),
+            };
+            let (begin, continuity) = (self.vector.clone(), self.continuity.clone());
+            let header = SegmentHeader { begin, end, complete_ms, catalogue_version, continuity };
+            let key = self.timeline.segment_key(Segment { number: self.next, until_ms });
+            self.store.write(&key, &header, entries.records).await?;
+            if entries.vector != self.vector {
+                self.entries_ms = state.at_ms;
+            }
+            (self.next, self.until_ms) = (self.next + 1, until_ms);
+            (self.vector, self.position) = (entries.vector, entries.next);
+            node.set_archived(self.position);
+            if is_last {
+                return Ok(Appended::All);
+            }
+        }
+    }
+
+    /// Uploads the table definitions if they have changed. Returns the version in their name.
+    async fn upload_tables(&mut self, state: &State) -> Result<u64, Error> {
+        let version = state.catalogue_version();
+        if let Some(uploaded) = self.tables.as_ref().filter(|uploaded| uploaded.same_until == version) {
+            return Ok(uploaded.version);
+        }
+        let definitions = state.definitions();
+        if let Some(uploaded) = self.tables.as_mut().filter(|uploaded| uploaded.definitions == definitions) {
+            uploaded.same_until = version;
+            return Ok(uploaded.version);
+        }
+        self.store.write(&self.timeline.tables_key(version), &definitions, Vec::new()).await?;
+        self.tables = Some(Uploaded { definitions, version, same_until: version });
+        // The next segment dates the change.
+        self.entries_ms = state.at_ms;
+        Ok(version)
+    }
+}
+
+fn timeline_of(node: &Node, state: &State) -> Timeline {
+    let config = node.config();
+    // A restored cluster often has the name and the archive of the old one.
+    let cluster = format!("{}.{}", config.cluster, &state.cluster_id[..8]);
+    Timeline { cluster, region: config.region.clone(), node: config.node_id, began_ms: state.at_ms }
+}
+
+const MARKER_TEXT: &str = "This is a Lightcone archive. `lightcone archive` lists what it can restore.\n";
+/// The interval of empty segments.
+const IDLE_MS: u64 = 10_000;
+/// Empty segments continue for this long after a write, until they prove that no earlier write is still on its way.
+const SETTLE_MS: u64 = 3000;

@@ -1,7 +1,5 @@
 """Tables with `writers=consensus`: declaring and changing them, conditional transactions, failures and backups."""
 
-import shutil
-import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -12,6 +10,7 @@ import pytest
 import redis
 from harness import Cluster, wait_until
 from primaries import Counting, alarms, create, incr
+from restoring import restore_cluster
 
 
 def dials(cluster: Cluster, table: str) -> str:
@@ -155,21 +154,9 @@ def test_a_backup_taken_during_transfers_restores_the_table_and_its_total(cluste
             done.set()
         [payer.result() for payer in payers]
 
-    restore(cluster, tmp_path / "backup")
+    restore_cluster(cluster, "--from", tmp_path / "backup")
     assert dials(cluster, "accounts") == "consensus(segment(2)) majority strong auto"
     balances = wait_until(lambda: cluster.redis("eu-west").mget(keys), "the table serves reads")
     assert sum(map(int, balances)) == 18000 and set(balances) != {"3000"}
     for number, key in enumerate(keys):
         assert transfer(cluster, "eu-west", key, keys[number - 3], f"after-{number}")[0] == 200, "no key stays locked"
-
-
-def restore(cluster: Cluster, backup: Path) -> None:
-    """Replaces the data of every node with a backup, and starts the cluster again."""
-    cluster.stop()
-    for region in cluster.regions:
-        shutil.rmtree(cluster.directory(region) / "data")
-        config = cluster.directory(region) / "node.toml"
-        subprocess.run([cluster.program, "restore", "--from", backup, "--config", config], check=True, timeout=60)
-    cluster.start()
-    cluster.wait_ready()
-    cluster.cli("restore-tables", "--from", str(backup))

@@ -1,13 +1,12 @@
 """No single node's failure blocks a failover while a majority is alive."""
 
-import shutil
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 from harness import Cluster, wait_until
 from primaries import Counting, create, incr, status, temporary
+from restoring import restore_cluster
 
 Start = Callable[..., Cluster]
 
@@ -74,14 +73,7 @@ def test_a_restored_primary_is_replaced_before_its_first_write(cluster: Cluster,
     create(cluster, "orders", "eu-west", "--ack", "all")
     count = incr(cluster, "eu-west", "orders:n")
     cluster.cli("backup", "--region", "eu-west", "--to", str(tmp_path), node="eu-west")
-    cluster.stop()
-    for region in cluster.regions:
-        shutil.rmtree(cluster.directory(region) / "data")
-        config = cluster.directory(region) / "node.toml"
-        subprocess.run([cluster.program, "restore", "--from", tmp_path, "--config", config], check=True)
-    cluster.start()
-    cluster.wait_ready()
-    cluster.cli("restore-tables", "--from", str(tmp_path))
+    restore_cluster(cluster, "--from", tmp_path)
     cluster.cli("table", "alter", "orders", "--ack", "regions(2)")
     cluster.fault("kill", "eu-west")
     wait_until(lambda: temporary(cluster, "orders", "us-east"), "another node is the primary")

@@ -59,30 +59,31 @@ def replacing(folder: Path, own: Path, needed: list[Path]) -> list[str]:
 
 
 class Machine:
-    """A shell of root that stays open, as its operator's."""
+    """A shell of root that stays open, as its operator's. Without a program, it has an empty /usr/local of its own."""
 
-    def __init__(self, name: str, data: Path, program: Path) -> None:
+    def __init__(self, name: str, data: Path, program: Path | None) -> None:
         self.name, self.number = name, NAMES.index(name)
         home = data / name
-        for folder in ("etc/systemd/system", "lib", "tmp", "bin"):
+        for folder in ("etc/systemd/system", "lib", "tmp", "bin", "local"):
             (home / folder).mkdir(parents=True)
         hosts = [f"127.0.0.{11 + number} {name}.example.org" for number, name in enumerate(NAMES)]
         (home / "etc/hosts").write_text("\n".join(["127.0.0.1 localhost", *hosts, ""]))
         (home / "etc/nsswitch.conf").write_text("hosts: files\n")
         (home / "etc/passwd").write_text("root:x:0:0:root:/root:/bin/bash\n")
-        (home / "bin/lightcone").symlink_to(program)
+        if program:
+            (home / "bin/lightcone").symlink_to(program)
         for shim in SHIMS:
             (home / "bin" / shim).write_text(f'#!/bin/sh\nexec {sys.executable} {Path(__file__).parent}/shims.py {shim} "$@"\n')
             (home / "bin" / shim).chmod(0o755)
-        needed = [data, program, Path(__file__), Path(sys.executable), Path(sys.prefix), Path(sys.base_prefix)]
-        folders = (("etc", "/etc"), ("lib", "/var/lib"), ("tmp", "/tmp"))
+        needed = [data, program or data, Path(__file__), Path(sys.executable), Path(sys.prefix), Path(sys.base_prefix)]
+        folders = (("etc", "/etc"), ("lib", "/var/lib"), ("tmp", "/tmp"), *([] if program else [("local", "/usr/local")]))
         mounts = [mount for source, at in folders for mount in replacing(Path(at), home / source, needed)]
         self.shell = subprocess.Popen(
             ["unshare", "-m", "bash", "-c", " && ".join([*mounts, "exec bash --norc 2>&1"])],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
-            env={"PATH": f"{home / 'bin'}:{os.environ['PATH']}", "HOME": "/root", "LANG": "C.UTF-8"},
+            env={"PATH": f"{home / 'bin'}:/usr/local/bin:{os.environ['PATH']}", "HOME": "/root", "LANG": "C.UTF-8"},
         )
 
     def told(self, command: str, promised: str = "") -> Said:

@@ -17,6 +17,8 @@ PATIENCE_S = 30
 def useradd(*words: str) -> None:
     home = words[words.index("--home-dir") + 1]
     Path(home).mkdir()
+    with Path("/etc/passwd").open("a") as users:
+        users.write(f"{words[-1]}:x:0:0::{home}:/usr/sbin/nologin\n")
 
 
 def runuser(*words: str) -> None:

@@ -73,6 +73,13 @@ pub fn check() -> Result<Tally, Failure> {
     counted(command.env("LIGHTCONE_PACKAGES", &out))
 }
 
+/// Packs the check's own binary into a tarball, for a test that installs it.
+pub fn tarball_for_tests() -> Result<PathBuf, Failure> {
+    let out = workspace::target().join("worlds/tarball");
+    let _ = std::fs::remove_dir_all(&out);
+    tarball(&Release::of(&workspace::program("lightcone"), &out, &out.join("scratch"))?)
+}
+
 fn absolute(path: &str) -> Result<PathBuf, Failure> {
     std::path::absolute(path).during(format!("resolve the path {path:?}"))
 }

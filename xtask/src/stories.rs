@@ -8,7 +8,7 @@ use std::process::Command;
 
 use crate::failure::{Failure, While};
 use crate::form::Form;
-use crate::setup::{debian, node, python};
+use crate::setup::{debian, node, python, seaweedfs};
 use crate::tally::{Tally, counted};
 use crate::world::{DEFAULT_REGIONS, World};
 use crate::{process, workspace};
@@ -149,6 +149,16 @@ pub const STORIES: &[Story] = &[
     Story {
         name: "machines",
         usage: "follow docs/start/first-cluster.md verbatim, with a separate shell for each of three machines",
+        ..PLAIN
+    },
+    Story {
+        name: "recovery",
+        usage: "follow the manual from the tarball to a cluster with continuous backup to S3, destroy it, and restore it",
+        prepare: |_, command| {
+            debian::redis()?;
+            command.arg("--tarball").arg(crate::package::tarball_for_tests()?).arg("--weed").arg(seaweedfs::binary()?);
+            Ok(())
+        },
         ..PLAIN
     },
     Story {

@@ -202,6 +202,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("machines", form),
     },
     Step {
+        name: "recovery",
+        purpose: "destroy a cluster that was installed from the tarball, and restore it from S3 by the manual",
+        long: Long::Only,
+        run: |form| stories::check("recovery", form),
+    },
+    Step {
         name: "packages",
         purpose: "build the packages, install each outside the checkout, and run a cluster from it",
         long: Long::Only,

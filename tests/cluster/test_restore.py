@@ -1,0 +1,154 @@
+"""Restoring a whole cluster from a backup, and recovering from the loss of the CA key."""
+
+import json
+import shutil
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+import redis
+from harness import Cluster, wait_converged, wait_until
+from restoring import (
+    Nodes,
+    holds,
+    lightcone,
+    must,
+    restore_cluster,
+    running_nodes,
+    wait_agreeing,
+)
+
+SECRET_KEY = "papers:zq7-nowhere-else"
+
+
+@pytest.fixture
+def nodes(tmp_path: Path) -> Iterator[Nodes]:
+    with running_nodes(tmp_path) as nodes:
+        yield nodes
+
+
+@pytest.fixture(scope="module")
+def backup(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A backup of eu-west, in a cluster with us-east. `papers` is placed in eu-west, and `orders` has its home there."""
+    directory = tmp_path_factory.mktemp("source")
+    with running_nodes(directory) as nodes:
+        us = nodes.init("us-east").start()
+        eu = nodes.join(us, "eu-west").start()
+        us.cli("table", "create", "papers", "--placement", "eu-west")
+        eu.cli("table", "create", "orders", "--writers", "home(eu-west)")
+        us.redis.set("greeting", "hello")
+        wait_until(lambda: eu.redis.set(SECRET_KEY, "signed") and eu.redis.set("orders:n", 7), "eu-west writes")
+        wait_until(lambda: eu.redis.get("greeting"), "eu-west has every write")
+        eu.cli("backup", "--region", "eu-west", "--to", directory / "backup")
+    return directory / "backup"
+
+
+def test_a_node_that_joins_a_restored_cluster_fetches_the_records_and_never_answers_nil(nodes: Nodes, backup: Path) -> None:
+    eu = nodes.init("eu-west")
+    eu.restore("--from", backup)
+    eu.start()
+    # The old cluster has used the first of these node ids, but not the second.
+    for region in ("us-east", "ap-northeast"):
+        joined = nodes.join(eu, region)
+        assert "warning" not in joined.join_output
+        joined.spawn()
+        assert wait_until(lambda joined=joined: [joined.redis.get("greeting")], "an answer") == ["hello"]
+        wait_until(lambda joined=joined: joined.redis.incr("orders:n"), "a forwarded write")
+        joined.redis.incr("visits")
+    wait_until(lambda: eu.redis.mget("visits", "orders:n") == ["2", "9"], "the new writes are replicated")
+    wait_agreeing(*nodes.all)
+    assert not holds(joined.directory, SECRET_KEY)
+
+
+def test_a_placed_table_stays_in_its_region_and_raises_no_alarm(nodes: Nodes, backup: Path) -> None:
+    us = nodes.init("us-east")
+    assert "--may-leave-out papers" in us.refuses_restore("--from", backup)
+    us.restore("--from", backup, "--may-leave-out", "papers")
+    us.start()
+    with pytest.raises(redis.RedisError, match="papers"):
+        us.redis.set("papers:2", "must not be stored here")
+    with pytest.raises(redis.RedisError, match="restored from a backup"):
+        us.redis.incr("orders:n")
+    assert "papers" in us.cli("table", "list") and "eu-west" in us.cli("table", "show", "orders")
+    eu = nodes.join(us, "eu-west")
+    assert "no other region stores these tables: papers" in eu.join_output
+    eu.restore("--from", backup)
+    eu.start()
+    assert wait_until(lambda: us.redis.incr("orders:n"), "the home is back") == 8
+    assert eu.redis.get(SECRET_KEY) == "signed"
+    wait_agreeing(us, eu)
+    assert "already exists" in us.cli("restore-tables", "--from", backup)
+    assert not holds(us.directory, SECRET_KEY) and SECRET_KEY not in us.log.read_text() + json.dumps(us.get("/status"))
+    eu.stop(is_crash=True)
+    assert eu.start().redis.get(SECRET_KEY) == "signed"
+
+
+@pytest.mark.long
+def test_a_region_of_another_name_takes_over_placements_and_homes(nodes: Nodes, backup: Path) -> None:
+    first = nodes.init("sa-east")
+    first.restore("--from", backup, "--in-place-of", "us-east", "--may-leave-out", "papers")
+    second = nodes.join(first.start(), "uk-south")
+    second.restore("--from", backup, "--in-place-of", "eu-west")
+    second.start()
+    assert wait_until(lambda: first.redis.incr("orders:n"), "uk-south is the home") == 8
+    assert second.redis.get(SECRET_KEY) == "signed"
+    wait_agreeing(first, second)
+    assert not holds(first.directory, SECRET_KEY)
+
+
+@pytest.mark.long
+def test_tables_stop_waiting_for_a_region_that_is_removed(nodes: Nodes, backup: Path) -> None:
+    us = nodes.init("us-east")
+    us.restore("--from", backup, "--may-leave-out", "papers")
+    us.start().cli("region", "remove", "eu-west", "--anew-in", "us-east")
+    assert wait_until(lambda: us.redis.incr("orders:n"), "us-east is the home") == 8
+    assert us.redis.get(SECRET_KEY) is None and us.redis.set("papers:2", "new")
+
+
+def test_a_consumer_group_gets_an_entry_that_arrived_late(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
+    cluster = start_cluster(regions=["us-east", "eu-west"])
+
+    def take() -> list[str]:
+        streams = cluster.redis("us-east").xreadgroup("g", "worker", {"log": ">"})
+        return [fields["from"] for _, entries in streams for _, fields in entries]
+
+    us, eu = cluster.redis("us-east"), cluster.redis("eu-west")
+    us.xgroup_create("log", "g", "0", mkstream=True)
+    wait_until(lambda: eu.exists("log"), "eu-west has the stream")
+    cluster.fault("cut", "us-east")
+    far = eu.xadd("log", {"from": "far"})
+    us.xadd("log", {"from": "near"}, id=f"{int(far.split('-')[0]) + 1}-*")
+    assert take() == ["near"]
+    cluster.fault("heal")
+    wait_converged(cluster)
+    cluster.cli("backup", "--region", "us-east", "--to", str(tmp_path / "backup"))
+    restore_cluster(cluster, "--from", tmp_path / "backup")
+    wait_until(lambda: cluster.redis("us-east").xadd("log", {"from": "new"}), "a write")
+    assert (take(), take()) == (["far", "new"], [])
+
+
+@pytest.mark.long
+def test_a_cluster_outlives_the_machine_with_the_ca_key(nodes: Nodes) -> None:
+    lost = nodes.init("us-east").start()
+    eu, ap = nodes.join(lost, "eu-west").start(), nodes.join(lost, "ap-northeast").start()
+    eu.redis.set("greeting", "hello")
+    old_authority = (eu.directory / "authority.pem").read_text()
+    assert "nothing to recover" in lightcone("certificate", "recover-authority", "--config", lost.config).stderr
+    lost.stop(is_crash=True)
+    shutil.rmtree(lost.directory)
+    assert "does not have the CA key" in lightcone("region", "invite", "us-east", "--at", eu.url).stderr
+
+    must("certificate", "recover-authority", "--config", eu.config)
+    eu.stop()
+    eu.start()
+    for step in ("renew", "drop-authority"):
+        must("certificate", step, "--config", eu.config)
+        must("certificate", "renew", "--config", ap.config, "--at", eu.url)
+    assert old_authority.strip() not in (ap.directory / "authority.pem").read_text()
+    for node in (eu, ap):
+        node.stop()
+        node.start()
+    wait_until(lambda: lightcone("region", "remove", "us-east", "--at", eu.url).returncode == 0, "a removal")
+    replacement = nodes.join(eu, "us-east").start()
+    wait_until(lambda: replacement.redis.get("greeting") == "hello", "the new node has the records")
+    wait_agreeing(eu, ap, replacement)

@@ -95,6 +95,10 @@ impl Catalogue {
 
     /// The fenced node is reachable again, and stays the primary.
     pub(super) fn reopen(&mut self, of: NodeId, round: u64) -> Done {
+        // The nodes keep their fences until the round ends, even if none of the fences was recorded.
+        if round == 0 && self.level() >= Level::CONSENSUS && self.active(of).is_ok() {
+            self.primaries.attempts.entry(of.0).or_default();
+        }
         let attempt = self.primaries.attempts.get_mut(&of.0).filter(|attempt| attempt.round == round);
         let changed = attempt.is_some_and(|attempt| {
             *attempt = Attempt { round: round + 1, ..Attempt::default() };

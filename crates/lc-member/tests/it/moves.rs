@@ -8,7 +8,7 @@ use lc_member::{FailoverStep, Settled};
 use lc_policy::{Homes, Moving, Policy, PrimaryStep, Table, Tables};
 
 use crate::cluster::Cluster;
-use crate::homes::{ask, forwarded};
+use crate::homes::{adopt, ask, forwarded};
 
 const OLD: usize = 0;
 const NEW: usize = 1;
@@ -100,6 +100,22 @@ fn a_fence_that_no_majority_will_join_is_lifted_although_the_link_stays_cut() {
     };
     assert!(matches!(steps_after(500)[..], [FailoverStep::Fence { .. }]));
     assert!(steps_after(2100).contains(&FailoverStep::Reopen { of: NodeId(1), round: 0 }));
+}
+
+#[test]
+fn a_fence_of_a_primary_that_is_back_is_reported_only_if_the_round_could_not_end_otherwise() {
+    for (level, is_reported) in [(Level::NEWEST, false), (Level::HANDOVER, true)] {
+        let mut cluster = Cluster::of(3);
+        adopt(&mut cluster, Tables::clone(&tables(2, OLD, false)).at_level(level));
+        cluster.pass(1500);
+        cluster.cut_off = Some(OLD);
+        cluster.pass(1200);
+        cluster.cut_off = None;
+        cluster.pass(400);
+        let now = cluster.now(NEW);
+        let steps = cluster.members[NEW].failover_steps(now);
+        assert_eq!(steps.iter().any(|step| matches!(step, FailoverStep::Fence { .. })), is_reported, "{steps:?}");
+    }
 }
 
 #[test]

@@ -129,6 +129,14 @@ fn the_successor_of_the_new_primary_waits_for_the_previous_one() {
 }
 
 #[test]
+fn the_first_round_can_end_before_any_fence_is_recorded() {
+    let mut catalogue = five();
+    let mut reopen = || apply(&mut catalogue, 50, Change::Reopen { of: NodeId(1), round: 0 }).expect("never refused");
+    assert!(reopen().changed && !reopen().changed);
+    assert_eq!(catalogue.tables().homes().round_of(NodeId(1)), 1);
+}
+
+#[test]
 fn the_last_fence_of_the_live_nodes_promotes_the_successor() {
     let mut catalogue = five();
     let mut fence = |node: u16| {

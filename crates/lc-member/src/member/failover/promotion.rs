@@ -339,8 +339,11 @@ impl Member {
     /// first. Otherwise a new primary could write a record that no other region has, and if that primary failed too, no
     /// node would have the record without its discarded writes.
     fn fence_step(&self, now: Time, of: NodeId, round: &Round) -> Option<FailoverStep> {
-        // A node that asks for its lease again was only paused.
-        if !round.is_asked && (!self.records.missing.is_empty() || self.failover.leases.lock().asks(now, of)) {
+        // A node that asks for its lease again was only paused. Below level 13, the catalogue can end the first round only
+        // once it has recorded a fence.
+        let can_reopen = self.tables.level() >= Level::CONSENSUS || round.number > 0 || !round.fenced.is_empty();
+        let is_back = can_reopen && self.failover.leases.lock().asks(now, of);
+        if !round.is_asked && (!self.records.missing.is_empty() || is_back) {
             return None;
         }
         // This node's last entries are recorded first: the writes of its successor that a fence keeps may depend on them.

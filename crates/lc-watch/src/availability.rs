@@ -18,12 +18,15 @@ pub struct Outcomes {
 pub struct Availability {
     /// When the history began, Unix ms.
     began_ms: Option<u64>,
-    /// For each table and resolution: succeeded and failed commands by the number of their minute, hour or day.
-    tables: BTreeMap<String, [BTreeMap<u64, (u64, u64)>; RESOLUTIONS.len()]>,
+    /// The buckets of each table, in each resolution.
+    tables: BTreeMap<String, [Buckets; RESOLUTIONS.len()]>,
     /// The process's counters as of the last call of [`Availability::record`].
     #[serde(skip)]
     counted: BTreeMap<String, Outcomes>,
 }
+
+/// Succeeded and failed commands, by the number of their minute, hour or day.
+type Buckets = BTreeMap<u64, (u64, u64)>;
 
 /// The commands within a window.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

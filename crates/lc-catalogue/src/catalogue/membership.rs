@@ -80,6 +80,9 @@ impl Catalogue {
         let mut region = self.regions.get(&known.region).cloned().expect("an active node's region is there");
         refresh(&mut region, claim);
         let changed = node != *known || self.regions.get(&region.name) != Some(&region);
+        if node.incarnation != known.incarnation {
+            self.end_fences_of_old_replica(node.id);
+        }
         self.nodes.insert(node.id.0, node);
         self.regions.insert(region.name.clone(), region);
         Ok(Done { changed, outcome })

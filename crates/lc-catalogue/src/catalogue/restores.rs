@@ -109,6 +109,14 @@ impl Catalogue {
         self.restored.as_ref().filter(|_| claim.instance.is_some()).map_or(0, first).max(claim.incarnation)
     }
 
+    /// A node that starts late can be fenced before it registers, and so as its replica in the old cluster. A failover
+    /// would take that replica's last entry for one of the new replica, and wait for it for ever.
+    pub(super) fn end_fences_of_old_replica(&mut self, node: NodeId) {
+        if let Some(round) = self.rounds().get(&node).filter(|_| self.restored.is_some()) {
+            self.reopen(node, round.number);
+        }
+    }
+
     pub(super) fn waiting_tables(&self) -> BTreeSet<String> {
         self.restored.as_ref().map(|restored| restored.waiting.clone()).unwrap_or_default()
     }

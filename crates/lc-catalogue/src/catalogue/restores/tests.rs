@@ -5,7 +5,7 @@ use lc_policy::Primary;
 
 use super::{Restore, RestoredTable};
 use crate::catalogue::testing::{apply, claim, create};
-use crate::{Catalogue, Change, ClusterId, NodeClaim, Secret};
+use crate::{Catalogue, Change, ClusterId, FencedAt, NodeClaim, Secret};
 
 fn table(name: &str, dials: &[(&str, &str)]) -> RestoredTable {
     let Change::CreateTable { name, policy, .. } = create(name, dials) else { panic!("a declaration") };
@@ -55,6 +55,16 @@ fn a_joining_node_reuses_no_replica_of_the_old_cluster() {
     join(&mut catalogue, 2, "kyiv");
     join(&mut catalogue, 3, "paris");
     assert_eq!([2, 3].map(|id| catalogue.node(NodeId(id)).expect("joined").incarnation), [5, 1]);
+}
+
+#[test]
+fn fences_from_before_a_nodes_registration_do_not_count() {
+    let mut catalogue = restored(Vec::new());
+    apply(&mut catalogue, 5, Change::RegisterNode(NodeClaim { instance: None, ..claim(2, "kyiv") })).expect("free");
+    let (node, of, has) = (NodeId(1), NodeId(2), FencedAt { last: (2, 70), version: 3 });
+    assert!(apply(&mut catalogue, 6, Change::Fence { node, of, round: 0, has, live: Vec::new() }).expect("ok").changed);
+    join(&mut catalogue, 2, "kyiv");
+    assert!(!catalogue.is_being_fenced(of));
 }
 
 #[test]

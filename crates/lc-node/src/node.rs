@@ -87,11 +87,9 @@ impl Node {
         let directory = config.data_dir.display().to_string();
         let disk: Arc<dyn lc_env::Disk> =
             Arc::new(open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?);
-        let store: Arc<dyn Store> = lc_member::open_records(
-            &config.data_dir.join("records"),
-            &store_options(&config),
-            config.peers.is_empty(),
-        )?;
+        let records = config.data_dir.join("records");
+        let store: Arc<dyn Store> =
+            lc_member::open_records(&records, &store_options(&config), config.peers.is_empty())?;
         // Opened first, because the tables' rules decide which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
         let known = Arc::new(Known::of(&control_plane.catalogue(), &config, &control_plane));
@@ -147,6 +145,11 @@ impl Node {
             threads: parking_lot::Mutex::default(),
             config,
         });
+        Self::start_tasks(node)
+    }
+
+    /// Starts the threads, links and tasks of a node that is fully built.
+    fn start_tasks(node: Arc<Node>) -> Result<Arc<Node>, Error> {
         let wait = control_plane::why_wait(&node);
         node.member.write().wait_with_writes(wait);
         let threads = disk_threads::start(&node);

@@ -75,7 +75,8 @@ async fn a_collection_too_large_for_one_answer_says_where_its_pages_are() {
     client.node.run(&format!("SADD users:big{members}"));
     let whole = client.get("/v1/tables/users/records/big").await;
     assert_eq!((whole.status, whole.code().as_str()), (413, "too_large"));
-    assert!(whole.json()["detail"].as_str().expect("text").contains(".../members"));
+    assert!(whole.json()["detail"].as_str().expect("text").contains("limit and cursor"));
+    assert_eq!(client.get("/v1/tables/users/records/big?limit=10").await.json()["length"], 10_001);
     client.node.run("SREM users:big m0");
     assert_eq!(client.get("/v1/tables/users/records/big").await.status, 200);
 }

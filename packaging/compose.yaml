@@ -13,7 +13,7 @@ x-node: &node
   ulimits:
     nofile: 65536
   healthcheck:
-    test: [CMD, lightcone, status]
+    test: [CMD, sh, -c, "lightcone status --json | grep -q '\"takes_writes\":true'"]
     interval: 2s
     start_period: 60s
 

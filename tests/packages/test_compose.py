@@ -29,9 +29,10 @@ def test_three_regions_form_a_cluster_and_restart(runtime: Runtime, packages: Pa
         wait_healthy(containers[name])
     secrets = runtime.volume("secrets", "/secrets")
     first, _, third = (tls_client(services[name]["ports"][0]["target"], secrets) for name in containers)
-    assert containers["eu-west"].exec("lightcone", "region", "list").stdout.count("active") == 3
+    second = containers["eu-west"]
+    wait_until(lambda: second.exec("lightcone", "region", "list").stdout.count("active") == 3, "all nodes are listed")
     assert not (secrets / "authority.key").exists()
-    assert first.set("greeting", "hello")
+    assert third.set("ready", "a healthy node accepts writes") and first.set("greeting", "hello")
     wait_until(lambda: third.get("greeting") == "hello", "the write is replicated")
 
     assert [container.stop() for container in containers.values()] == [0, 0, 0]

@@ -118,7 +118,7 @@ def test_two_releases_form_a_cluster(shell: Shell, runtime: Runtime, tmp_path: P
     ports = "--set ports.resp=6479 --set ports.link=7479 --set ports.http=8479"
     must(shell, f"{install_second} {ports} --set zone=b --set extraConfig=$'[limits]\\nvalue_bytes_max = 1024'")
     second = start_pod(shell, runtime, "eu-west")
-    assert second.exec("lightcone", "region", "list").stdout.count("active") == 2
+    wait_until(lambda: second.exec("lightcone", "region", "list").stdout.count("active") == 2, "both nodes are listed")
     assert tls_client(6379, tmp_path).set("greeting", "hello")
     wait_until(lambda: tls_client(6479, tmp_path).get("greeting") == "hello", "the write is replicated")
     with pytest.raises(Exception, match="1024"):

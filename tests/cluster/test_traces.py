@@ -32,8 +32,10 @@ def test_commands_join_the_trace_of_their_caller(node: Node) -> None:
         assert (read["parentSpanId"], read["db.collection.name"]) == ("", "default")
         joined = {span["name"]: span for span in spans(collector) if span["traceId"] == TRACE}
         assert {"set", "del"} <= set(joined) and {span["parentSpanId"] for span in joined.values()} == {CALLER}
-        writes = [{"traceId": it["traceId"], "spanId": it["spanId"]} for it in spans(collector) if it["name"] == "write"]
-        assert joined["set"]["links"][0] in writes
+        [link] = joined["set"]["links"]
+        assert (link["traceId"], link["spanId"], "write") in [
+            (span["traceId"], span["spanId"], span["name"]) for span in spans(collector)
+        ]
         assert not any(span["name"] == "strlen" for span in spans(collector))
         assert collector.paths == {"/otlp/v1/traces"}
         assert "private" not in str(collector.accepted)

@@ -70,7 +70,7 @@ class Cluster:
             told.append(first.cli("region", "invite", region))
             return told[-1].code == 0
 
-        # A node takes writes a moment before its new cluster can decide anything.
+        # The control plane may be electing a leader.
         if not comes(is_invited, PATIENCE_S):
             return told[-1]
         machine, words = self.planned(region)

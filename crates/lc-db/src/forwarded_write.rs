@@ -343,8 +343,9 @@ pub fn primary_of<'a>(tables: &'a Tables, keys: &[&[u8]]) -> Result<Primary<'a>,
     Ok(if is_split { Primary::Changing } else { first.map_or(Primary::Anybody, |(_, primary)| primary) })
 }
 
-/// Redisson's scripts declare a lock's channel and latch as keys, and name them `redisson_...:{lock}`. They belong to the
-/// default table. Unless a coordinator can run the script, they are written at the lock's primary, like undeclared keys.
+/// Redisson's scripts declare a lock's channel and latch as keys, and name them `redisson_...:{lock}`. They belong to
+/// the default table. Unless a coordinator can run the script, they are written at the lock's primary, like undeclared
+/// keys.
 const REDISSON_PREFIX: &[u8] = b"redisson_";
 
 fn shared_home(tables: &Tables, one: &[u8], other: &[u8]) -> Option<Vec<u8>> {

@@ -28,7 +28,8 @@ pub(super) async fn raise(node: Arc<Node>) {
 }
 
 /// Waits until a node that is its cluster's only one uses the newest level. Such a node takes writes without the
-/// catalogue, so it must not serve clients earlier. A node whose control plane does not start serves them after a timeout.
+/// catalogue, so it must not serve clients earlier. A node whose control plane does not start serves them after a
+/// timeout.
 pub(crate) async fn wait_if_alone(node: &Node) {
     let control_plane = &node.control_plane;
     let is_alone = control_plane.founds_alone(&node.config) && node.known().peers.is_empty();

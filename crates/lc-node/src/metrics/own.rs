@@ -12,7 +12,13 @@ pub(super) const METRICS: &[Metric] = &[
     gauge(Section::Writes, "lightcone_takes_writes", "1 while the node accepts writes.", |_, status| {
         Some(f64::from(u8::from(status.takes_writes)))
     })
-    .alert_rule("RejectingWrites", Severity::Critical, "{} == 0", "1m", "is rejecting writes: `lightcone status` shows the cause"),
+    .alert_rule(
+        "RejectingWrites",
+        Severity::Critical,
+        "{} == 0",
+        "1m",
+        "is rejecting writes: `lightcone status` shows the cause",
+    ),
     counter(Section::Writes, "lightcone_entries_decided_total", "Writes committed on this node.", |_, status| {
         Some(status.counters.entries_decided as f64)
     }),
@@ -141,7 +147,13 @@ pub(super) const METRICS: &[Metric] = &[
         "Client connections rejected because the connection limit was reached.",
         |_, status| Some(status.pressure.clients_refused as f64),
     )
-    .alert_rule("RefusingClients", Severity::Critical, "increase({}[5m]) > 0", "0m", "is refusing clients at its connection limit"),
+    .alert_rule(
+        "RefusingClients",
+        Severity::Critical,
+        "increase({}[5m]) > 0",
+        "0m",
+        "is refusing clients at its connection limit",
+    ),
     gauge(Section::Records, "lightcone_keys", "Keys that exist.", |_, status| Some(status.keys as f64)),
     counter(Section::Records, "lightcone_keys_expired_total", "Expired keys that were deleted.", |_, status| {
         Some(status.counters.keys_expired as f64)
@@ -174,7 +186,13 @@ pub(super) const METRICS: &[Metric] = &[
         "1 while a state transfer from another region is in progress. `lightcone status` shows the reason.",
         |_, status| Some(f64::from(u8::from(status.filling.is_some()))),
     )
-    .alert_rule("StateTransferSlow", Severity::Warning, "{} == 1", "6h", "has had a state transfer in progress for hours"),
+    .alert_rule(
+        "StateTransferSlow",
+        Severity::Warning,
+        "{} == 1",
+        "6h",
+        "has had a state transfer in progress for hours",
+    ),
     gauge(
         Section::Records,
         "lightcone_records_arriving_bytes",
@@ -193,7 +211,13 @@ pub(super) const METRICS: &[Metric] = &[
         "Nodes that have applied the same writes as this node but have different records. Any value above 0 requires a repair.",
         |_, status| Some(status.diverged.len() as f64),
     )
-    .alert_rule("RegionsDiverged", Severity::Critical, "{} > 0", "0m", "has diverged from a region that applied the same writes"),
+    .alert_rule(
+        "RegionsDiverged",
+        Severity::Critical,
+        "{} > 0",
+        "0m",
+        "has diverged from a region that applied the same writes",
+    ),
     counter(
         Section::Records,
         "lightcone_catch_ups_total",
@@ -227,7 +251,13 @@ pub(super) const METRICS: &[Metric] = &[
         "Scrubs that found rows that differ from the data written. Any value above 0 requires a repair.",
         |_, status| Some(status.counters.recounts_differed as f64),
     )
-    .alert_rule("ScrubFoundCorruption", Severity::Critical, "increase({}[1d]) > 0", "0m", "found corrupt rows in a scrub"),
+    .alert_rule(
+        "ScrubFoundCorruption",
+        Severity::Critical,
+        "increase({}[1d]) > 0",
+        "0m",
+        "found corrupt rows in a scrub",
+    ),
     counter(Section::Disk, "lightcone_journal_syncs_total", "Journal syncs.", |_, status| {
         Some(status.counters.syncs as f64)
     }),
@@ -243,14 +273,26 @@ pub(super) const METRICS: &[Metric] = &[
     gauge(Section::Disk, "lightcone_disk_free_bytes", "Free disk space available to the node.", |_, status| {
         status.disk.free_bytes.map(|value| value as f64)
     })
-    .alert_rule("DiskFillingUp", Severity::Warning, "predict_linear({}[6h], 86400) < 0", "30m", "will have a full disk within a day"),
+    .alert_rule(
+        "DiskFillingUp",
+        Severity::Warning,
+        "predict_linear({}[6h], 86400) < 0",
+        "30m",
+        "will have a full disk within a day",
+    ),
     gauge(Section::Disk, "lightcone_journal_oldest_seconds", "Age of the oldest retained journal entry.", |_, status| {
         status.journal.oldest_s.map(|value| value as f64)
     }),
     counter(Section::Disk, "lightcone_disk_writes_refused_total", "Writes rejected for lack of disk space.", |_, status| {
         Some(status.disk.writes_refused as f64)
     })
-    .alert_rule("DiskFull", Severity::Critical, "increase({}[5m]) > 0", "0m", "is rejecting writes because its disk is full"),
+    .alert_rule(
+        "DiskFull",
+        Severity::Critical,
+        "increase({}[5m]) > 0",
+        "0m",
+        "is rejecting writes because its disk is full",
+    ),
     counter(
         Section::Disk,
         "lightcone_disk_corrupt_reads_total",
@@ -310,7 +352,13 @@ pub(super) const METRICS: &[Metric] = &[
         "Keys lost on this node that have not yet been recovered from another region.",
         |_, status| Some(status.disk.mending.as_ref().map_or(0, |mending| mending.keys) as f64),
     )
-    .alert_rule("KeysLost", Severity::Critical, "{} > 0", "5m", "has lost records that have not been recovered from another region"),
+    .alert_rule(
+        "KeysLost",
+        Severity::Critical,
+        "{} > 0",
+        "5m",
+        "has lost records that have not been recovered from another region",
+    ),
     counter(Section::Disk, "lightcone_journal_dropped_bytes_total", "Journal bytes deleted because every node has them.", |_, status| {
         Some(status.journal.dropped_bytes as f64)
     }),
@@ -405,12 +453,24 @@ pub(super) const METRICS: &[Metric] = &[
         "1 while this node knows a control plane leader. Tables serve requests without a leader.",
         |_, status| Some(f64::from(u8::from(status.control_plane.leader.is_some()))),
     )
-    .alert_rule("NoControlPlaneLeader", Severity::Warning, "{} == 0", "5m", "has no control plane leader: table definitions cannot be changed"),
+    .alert_rule(
+        "NoControlPlaneLeader",
+        Severity::Warning,
+        "{} == 0",
+        "5m",
+        "has no control plane leader: table definitions cannot be changed",
+    ),
     counter(
         Section::Catalogue,
         "lightcone_links_refused_total",
         "Link connections from other nodes that were rejected. `lightcone status` shows the source and the reason.",
         |_, status| Some(status.links_refused.count as f64),
     )
-    .alert_rule("LinksRefused", Severity::Warning, "increase({}[10m]) > 10", "0m", "is rejecting link connections: `lightcone status` shows their source"),
+    .alert_rule(
+        "LinksRefused",
+        Severity::Warning,
+        "increase({}[10m]) > 10",
+        "0m",
+        "is rejecting link connections: `lightcone status` shows their source",
+    ),
 ];

@@ -1,4 +1,5 @@
-//! Defects of the certificates that a valid configuration names. `config check` lists all of them, while a start ends at the first.
+//! Defects of the certificates that a valid configuration names. `config check` lists all of them, while a start ends
+//! at the first.
 
 use std::fs::File;
 use std::path::Path;

@@ -1,12 +1,13 @@
 //! Picking elements of a collection at random, for `HRANDFIELD`, `SRANDMEMBER`, `SPOP` and `ZRANDMEMBER`.
 //!
 //! Positions are drawn first, then one pass over the elements collects them: O(n) time, and memory for the picked
-//! elements only.
+//! elements only. A few elements of a large collection are found by seeking instead, and are only about equally likely,
+//! as in Redis.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use lc_crdt::{Cell, Kind};
+use lc_crdt::{Cell, Kind, RowError};
 
 use crate::arguments::int;
 use crate::{Error, View};
@@ -20,6 +21,13 @@ pub(super) fn one(view: &View<'_>, key: &[u8], kind: Kind) -> Result<Option<(Byt
 /// repetitions.
 pub(super) fn several(view: &View<'_>, key: &[u8], kind: Kind, count: i64) -> Result<Vec<(Bytes, Cell)>, Error> {
     let length = view.length(key, kind)? as usize;
+    let wanted = count.unsigned_abs() as usize;
+    if length >= SEEK_LENGTH_MIN && wanted <= length / (2 * SKIPPED_MAX) {
+        return by_seeking(view, (key, kind), wanted, count < 0);
+    }
+    if view.has_budget() && (if count < 0 { wanted } else { wanted.min(length) }) > BUDGETED_PICKS_MAX {
+        return Err(RowError::over_budget().into());
+    }
     let positions = positions(view, length, count);
     let found = collect(view, key, kind, positions.iter().copied().collect(), count < 0)?;
     if count >= 0 {
@@ -41,6 +49,36 @@ pub(super) fn count(argument: &[u8]) -> Result<i64, Error> {
         return Err(Error::caller(text));
     }
     Ok(count)
+}
+
+fn by_seeking(
+    view: &View<'_>,
+    (key, kind): (&[u8], Kind),
+    wanted: usize,
+    repeats: bool,
+) -> Result<Vec<(Bytes, Cell)>, Error> {
+    let (mut picked, mut fields) = (Vec::new(), BTreeSet::new());
+    while picked.len() < wanted {
+        // Elements are ordered by hash. One that follows a large gap is hit more often, and skipping evens that out.
+        let (mut from, mut skipped, mut found) = (view.random(1 << 32) as u32, view.random(SKIPPED_MAX), None);
+        for _ in 0..2 {
+            view.each_element(key, kind, std::mem::take(&mut from), &mut |_, field, cell| {
+                if skipped == 0 && (repeats || !fields.contains(field)) {
+                    found = Some((Bytes::copy_from_slice(field), cell));
+                }
+                skipped = skipped.saturating_sub(1);
+                found.is_none()
+            })?;
+            if found.is_some() {
+                break;
+            }
+        }
+        let Some((field, cell)) = found else { break };
+        view.take(field.len() + cell_bytes(&cell))?;
+        fields.insert(field.clone());
+        picked.push((field, cell));
+    }
+    Ok(picked)
 }
 
 fn positions(view: &View<'_>, length: usize, count: i64) -> Vec<usize> {
@@ -96,6 +134,11 @@ fn cell_bytes(cell: &Cell) -> usize {
 
 /// A reply with this many short members takes some tens of megabytes; a client that wants more can ask again.
 const REPEATED_PICKS_MAX: i64 = 1 << 20;
+/// A shorter collection is scanned.
+const SEEK_LENGTH_MIN: usize = 256;
+const SKIPPED_MAX: usize = 32;
+/// Drawing more positions takes too long to hold the node's lock.
+const BUDGETED_PICKS_MAX: usize = 16_384;
 
 #[cfg(test)]
 mod tests {
@@ -119,5 +162,19 @@ mod tests {
         }
         assert_eq!(times.len(), 5);
         assert!(times.values().all(|&times| (1_800..2_200).contains(&times)), "{times:?}");
+    }
+
+    #[test]
+    fn seeking_picks_different_members_and_reaches_all_about_equally_often() {
+        let mut paris = Replica::new(1);
+        paris.run(&format!("SADD numbers{}", (0..300).map(|number| format!(" {number}")).collect::<String>()));
+        let mut times = std::collections::BTreeMap::new();
+        for seed in 0..7_500 {
+            let picked = several(&View::new(&paris.rows, paris.now_ms, seed), b"numbers", Kind::Set, 4).unwrap();
+            let members: std::collections::BTreeSet<_> = picked.into_iter().map(|(member, _)| member).collect();
+            assert_eq!(members.len(), 4);
+            members.into_iter().for_each(|member| *times.entry(member).or_insert(0) += 1);
+        }
+        assert!(times.len() == 300 && times.values().all(|times| (40..200).contains(times)), "{times:?}");
     }
 }

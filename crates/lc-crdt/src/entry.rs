@@ -65,15 +65,7 @@ impl Entry {
     /// Reads the output of [`Entry::encode`]. Every bound is checked, and bytes left over are an error.
     pub fn decode(bytes: Bytes) -> Result<Entry, Malformed> {
         let mut reader = Reader::new(bytes);
-        reader.version(ENTRY_VERSION, "entry version")?;
-        let replica = ReplicaId(reader.bounded(u64::from(u16::MAX), "replica")? as u16);
-        let seq = reader.varint("sequence")?;
-        let gap = reader.varint("sequence gap")?;
-        let prev_seq = seq
-            .checked_sub(1)
-            .and_then(|below| below.checked_sub(gap))
-            .ok_or(Malformed::OutOfBounds("sequence gap"))?;
-        let hlc = Hlc(reader.fixed_u64("hlc")?);
+        let (dot, prev_seq, hlc) = decode_start(&mut reader)?;
         let deps = VersionVector::decode(&mut reader)?;
         let length = reader.bounded(limits::ENTRY_BYTES_MAX as u64, "ops")?;
         let mut ops = Vec::with_capacity((length as usize).min(64));
@@ -81,8 +73,26 @@ impl Entry {
             ops.push(Op::decode(&mut reader)?);
         }
         reader.end("entry")?;
-        Ok(Entry { dot: Dot::new(replica, seq), prev_seq, hlc, deps, ops })
+        Ok(Entry { dot, prev_seq, hlc, deps, ops })
     }
+
+    /// The timestamp of an encoded entry. Its ops are not read.
+    pub fn decode_hlc(bytes: Bytes) -> Result<Hlc, Malformed> {
+        decode_start(&mut Reader::new(bytes)).map(|(_, _, hlc)| hlc)
+    }
+}
+
+/// Reads an entry's dot, the sequence number of its predecessor, and its timestamp.
+#[inline]
+fn decode_start(reader: &mut Reader) -> Result<(Dot, u64, Hlc), Malformed> {
+    reader.version(ENTRY_VERSION, "entry version")?;
+    let replica = ReplicaId(reader.bounded(u64::from(u16::MAX), "replica")? as u16);
+    let seq = reader.varint("sequence")?;
+    let gap = reader.varint("sequence gap")?;
+    let prev_seq =
+        seq.checked_sub(1).and_then(|below| below.checked_sub(gap)).ok_or(Malformed::OutOfBounds("sequence gap"))?;
+    let hlc = Hlc(reader.fixed_u64("hlc")?);
+    Ok((Dot::new(replica, seq), prev_seq, hlc))
 }
 
 struct EntryHeader<'a> {

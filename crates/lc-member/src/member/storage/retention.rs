@@ -224,7 +224,7 @@ impl Member {
             let mut decided_ms = None;
             // An unreadable segment has no age. The error is reported when a peer requests it.
             let _ = self.write_path.journal.read(start, 1, |record| {
-                decided_ms = Entry::decode(record.payload).ok().map(|entry| entry.hlc.ms());
+                decided_ms = Entry::decode_hlc(record.payload).ok().map(|hlc| hlc.ms());
                 ControlFlow::Break(())
             });
             if let Some(decided_ms) = decided_ms {

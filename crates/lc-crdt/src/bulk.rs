@@ -78,9 +78,14 @@ pub(crate) fn remove_elements(
 pub(crate) fn remove_keys(rows: &mut dyn Rows, stamp: &Stamp<'_>, resets: &Resets<'_>) -> Result<(), RowError> {
     let Some(rows_min) = rows.bulk().map(|bulk| bulk.rows_min()) else { return Ok(()) };
     let records = b"e".to_vec()..b"i".to_vec();
-    let mut counter = Counter::over([records.clone()]);
-    counter.advance(rows, rows_min)?;
-    let unseen = if counter.count >= rows_min { unseen_rows(rows, stamp, resets, &records) } else { None };
+    // Removed rows count too, because the ordinary deletion would have to step over them.
+    let (mut count, mut dead_rows_left) = (0, rows_min);
+    rows.scan_within(&records.start..&records.end, false, &mut dead_rows_left, &mut |_, _| {
+        count += 1;
+        count < rows_min
+    })?;
+    let is_large = count >= rows_min || dead_rows_left == 0;
+    let unseen = if is_large { unseen_rows(rows, stamp, resets, &records) } else { None };
     let Some(unseen) = unseen else { return Ok(()) };
     let mut keys: BTreeMap<Vec<u8>, KeptKey> = BTreeMap::new();
     for (row, value) in read_all(rows, unseen)? {
@@ -159,7 +164,8 @@ pub fn count_rows(rows: &dyn Rows, prefix: &[u8], range: &RowRange, length: u64)
     Ok(count_rows_within(rows, prefix, range, length, u64::MAX)?.unwrap_or(length))
 }
 
-/// Like [`count_rows`], but returns `None` if both sides have more than about `rows_max` rows.
+/// Like [`count_rows`], but returns `None` if both sides have more than about `rows_max` rows, or one has as many
+/// removed ones.
 pub(crate) fn count_rows_within(
     rows: &dyn Rows,
     prefix: &[u8],
@@ -167,9 +173,12 @@ pub(crate) fn count_rows_within(
     length: u64,
     rows_max: u64,
 ) -> Result<Option<u64>, RowError> {
-    let mut inside = Counter::over([range.clone()]);
-    let mut outside = Counter::over([prefix.to_vec()..range.start.clone(), range.end.clone()..past(prefix)]);
-    while inside.count < rows_max {
+    let mut inside = Counter::over([range.clone()], rows_max);
+    let mut outside = Counter::over([prefix.to_vec()..range.start.clone(), range.end.clone()..past(prefix)], rows_max);
+    if outside.left.is_empty() && length > COUNTED_AT_ONCE {
+        return Ok(Some(length));
+    }
+    while inside.count < rows_max && inside.dead_rows_left > 0 && outside.dead_rows_left > 0 {
         if inside.advance(rows, COUNTED_AT_ONCE.min(rows_max))? {
             return Ok(Some(inside.count));
         }
@@ -184,26 +193,29 @@ pub(crate) fn count_rows_within(
 struct Counter {
     left: Vec<RowRange>,
     count: u64,
+    dead_rows_left: u64,
 }
 
 impl Counter {
-    fn over(ranges: impl IntoIterator<Item = RowRange>) -> Counter {
-        Counter { left: ranges.into_iter().filter(|range| range.start < range.end).collect(), count: 0 }
+    fn over(ranges: impl IntoIterator<Item = RowRange>, dead_rows_left: u64) -> Counter {
+        Counter { left: ranges.into_iter().filter(|range| range.start < range.end).collect(), count: 0, dead_rows_left }
     }
 
     /// Counts up to `more` rows. Returns whether all are counted.
     fn advance(&mut self, rows: &dyn Rows, more: u64) -> Result<bool, RowError> {
         let limit = self.count + more;
         while let Some(range) = self.left.pop() {
-            rows.scan(&range.start, &range.end, &mut |row, _| {
-                if self.count == limit {
-                    self.left.push(row.to_vec()..range.end.clone());
-                    return false;
-                }
-                self.count += 1;
-                true
-            })?;
-            if self.count == limit {
+            let stopped_at =
+                rows.scan_within(&range.start..&range.end, false, &mut self.dead_rows_left, &mut |row, _| {
+                    if self.count == limit {
+                        self.left.push(row.to_vec()..range.end.clone());
+                        return false;
+                    }
+                    self.count += 1;
+                    true
+                })?;
+            self.left.extend(stopped_at.map(|edge| edge.to_vec()..range.end));
+            if self.count == limit || self.dead_rows_left == 0 {
                 break;
             }
         }

@@ -57,7 +57,7 @@ pub use range_counts::{CountedRange, Counts, RangeCounts};
 pub use reconcile::{Incoming, install, merge, settling};
 pub use row::{
     Meeting, RowError, RowKind, Rows, element_of, element_prefix, element_row, expiry_of, expiry_row, expiry_span,
-    head_of, head_row, head_span, score_bytes, score_from_bytes, score_of, score_prefix, score_row,
+    head_of, head_row, head_span, put_head_row, score_bytes, score_from_bytes, score_of, score_prefix, score_row,
 };
 pub use slicing::{remove_slice, rows_changed_by};
 pub use span_rows::{FINGERPRINT_BYTES, Known, Room, SpanRows, SpanWriter, digest_rows, fingerprints};

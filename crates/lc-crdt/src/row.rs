@@ -84,6 +84,21 @@ pub trait Rows {
         Ok(())
     }
 
+    /// Like [`Rows::scan`] or [`Rows::scan_back`], in a store that keeps removed rows for a while. The scan steps over at most
+    /// `dead_rows_left` of them, and subtracts their number. If that ends it, returns the edge between the visited rows and the
+    /// rest.
+    fn scan_within(
+        &self,
+        range: std::ops::Range<&[u8]>,
+        down: bool,
+        _dead_rows_left: &mut u64,
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+    ) -> Result<Option<Bytes>, RowError> {
+        let scanned =
+            if down { self.scan_back(range.start, range.end, visit) } else { self.scan(range.start, range.end, visit) };
+        scanned.map(|()| None)
+    }
+
     /// Replaces a row. `old` is the row's value from [`Rows::get`]; a `new` of `None` removes the row.
     fn replace(&mut self, row: Vec<u8>, old: Option<&Bytes>, new: Option<Bytes>);
 
@@ -192,7 +207,7 @@ pub fn head_row(key: &[u8]) -> Vec<u8> {
 }
 
 /// Appends the row of a key's head.
-pub(crate) fn put_head_row(key: &[u8], out: &mut Vec<u8>) {
+pub fn put_head_row(key: &[u8], out: &mut Vec<u8>) {
     out.push(b'h');
     out.extend_from_slice(&hash32(key));
     out.extend_from_slice(key);

@@ -5,10 +5,10 @@ use bytes::Bytes;
 use crate::apply::{StoredHead, apply_op};
 use crate::bulk::{RowRange, count_rows_within};
 use crate::cell::plain_at;
-use crate::row::{element_key_kind, element_of, element_prefix, past};
-use crate::{Address, Kind, Op, RowError, Rows, Stamp};
+use crate::row::{element_key_kind, element_of, element_prefix, past, score_span};
+use crate::{Address, Kind, Op, RowError, RowKind, Rows, Stamp};
 
-/// About how many rows applying an op would change one by one. A result above `rows_max` may be far too high.
+/// About how many rows applying an op would change one by one, or step over because they were removed before. A result above `rows_max` may be far too high.
 pub fn rows_changed_by(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op, rows_max: u64) -> Result<u64, RowError> {
     let (Op::Delete { key, .. } | Op::RemoveSpan { key, .. }) = op else { return Ok(1) };
     let head = StoredHead::read(rows, key)?.head;
@@ -17,7 +17,11 @@ pub fn rows_changed_by(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op, rows_max
         let Some(range) = removed_range(op, kind) else { continue };
         let length = head.length(kind);
         if length < rows_max {
-            total += length;
+            let mut dead_rows_left = rows_max;
+            for range in [range].into_iter().chain(index_range(op, kind)) {
+                rows.scan_within(&range.start..&range.end, false, &mut dead_rows_left, &mut |_, _| true)?;
+            }
+            total += length + rows_max - dead_rows_left;
             continue;
         }
         // A bulk removal has to count the rows too, but that is much faster than changing them.
@@ -41,26 +45,40 @@ pub fn remove_slice(
     from: &[u8],
     rows_max: u64,
 ) -> Result<Option<Vec<u8>>, RowError> {
-    let (mut left, mut next, mut seen) = (rows_max, None, Vec::new());
-    for range in Kind::COLLECTIONS.into_iter().filter_map(|kind| removed_range(op, kind)) {
-        let start = from.max(&range.start);
-        if next.is_some() || start >= range.end.as_slice() {
-            continue;
-        }
-        rows.scan(start, &range.end, &mut |row, value| {
+    let mut ranges: Vec<RowRange> = Kind::COLLECTIONS.into_iter().filter_map(|kind| removed_range(op, kind)).collect();
+    ranges.extend(index_range(op, Kind::Sorted));
+    let (mut left, mut dead_rows_left) = (rows_max, rows_max);
+    for range in ranges.iter().filter(|range| from < range.end.as_slice()) {
+        let (start, mut next, mut seen) = (from.max(&range.start), None, Vec::new());
+        let stopped_at = rows.scan_within(start..&range.end, false, &mut dead_rows_left, &mut |row, value| {
             if left == 0 {
                 next = Some(row.to_vec());
                 return false;
             }
             left -= 1;
-            if plain_at(value).is_ok_and(|plain| plain.is_some_and(|(dot, _)| stamp.saw(dot))) {
+            let is_seen = || plain_at(value).is_ok_and(|plain| plain.is_some_and(|(dot, _)| stamp.saw(dot)));
+            if RowKind::of(row) == RowKind::Element && is_seen() {
                 seen.extend(address_of_element(row));
             }
             true
         })?;
+        let next = next.or(stopped_at.map(Vec::from));
+        if !seen.is_empty() {
+            seen.into_iter().try_for_each(|at| apply_op(rows, stamp, &Op::Remove { at, resets: Vec::new() }))?;
+            // The store learns from a scan that it can skip these rows. Otherwise the op would step over all of them at once.
+            rows.scan(start, next.as_ref().unwrap_or(&range.end), &mut |_, _| true)?;
+        }
+        if next.is_some() {
+            return Ok(next);
+        }
     }
-    seen.into_iter().try_for_each(|at| apply_op(rows, stamp, &Op::Remove { at, resets: Vec::new() }))?;
-    Ok(next)
+    Ok(None)
+}
+
+/// The rows of the index by score that an op scans when it removes elements of this kind.
+fn index_range(op: &Op, kind: Kind) -> Option<RowRange> {
+    let (Op::Delete { key, .. }, Kind::Sorted) = (op, kind) else { return None };
+    Some(score_span(key)).map(|(from, to)| from..to)
 }
 
 /// The rows of the elements of one kind that an op may remove.
@@ -84,5 +102,5 @@ fn address_of_element(row: &[u8]) -> Option<Address> {
     Some(Address { key: Bytes::copy_from_slice(key), kind, field: Bytes::copy_from_slice(field) })
 }
 
-/// Scanning this many rows takes about as long as changing one.
-const READS_PER_CHANGE: u64 = 8;
+/// Scanning this many rows on each side of a range takes about as long as changing one.
+const READS_PER_CHANGE: u64 = 2;

@@ -14,7 +14,7 @@ use lc_env::Disk;
 use lc_journal::{Position, SyncJob};
 use lc_policy::Tables;
 use lc_repl::{Arrival, Input, Message, Output, Replicator, Time};
-use lc_store::Store;
+use lc_store::{PREFETCH_ROWS, Store};
 
 use crate::ledger::Ledger;
 use crate::log::{Cursors, JournalLog};
@@ -522,7 +522,7 @@ impl Member {
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
         let waits = waits || self.commits.has_waiting_replies();
-        let waits = waits || self.has_locked_keys() || self.has_long_requests();
+        let waits = waits || self.has_slice_ticks() || self.has_long_requests();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments();
@@ -553,7 +553,11 @@ impl Member {
             return;
         }
         let mut last: Option<(Message, Bytes)> = None;
-        for output in outputs {
+        let mut outputs = outputs.into_iter();
+        while let Some(output) = outputs.next() {
+            if outputs.len() % PREFETCH_ROWS == PREFETCH_ROWS - 1 {
+                self.prefetch(&mut [&output].into_iter().chain(outputs.as_slice()).map_while(first_key));
+            }
             match output {
                 Output::Send { to, mut message } => {
                     self.limit_acknowledgement(to, &mut message);
@@ -633,6 +637,12 @@ impl Member {
         self.note_fresh(now, &entry.ops);
         applied.map_err(|error| error.to_string())
     }
+}
+
+/// The first key of an entry that is to be applied, for [`Member::prefetch`].
+fn first_key(output: &Output<(Entry, Bytes)>) -> Option<(&[u8], bool)> {
+    let Output::Apply(arrival) = output else { return None };
+    Some((arrival.payload.0.ops.first()?.key()?, true))
 }
 
 /// A batch that goes to several peers is encoded once.

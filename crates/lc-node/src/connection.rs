@@ -157,6 +157,11 @@ impl Connection {
         self.node.clients.count_lookups(std::mem::take(&mut session.lookups));
     }
 
+    /// See [`Member::prefetch`].
+    pub fn prefetch(&self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
+        self.node.member.read().prefetch(keys);
+    }
+
     /// Requests begin to be executed.
     pub fn begins(&mut self, session: &mut Session) {
         self.began = self.node.now();

@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Sleep, sleep, timeout};
 
 use crate::buffers::{Buffers, OWN_BYTES, Share};
+use crate::request::likely_keys;
 use crate::{Error, Limits, Parser, Protocol, Settings, encode, errors};
 
 /// The node behind the door, as one connection needs it.
@@ -69,6 +70,11 @@ pub trait Client: Send + 'static {
     /// Called after each batch, for details that change with every command: the last command, queued commands, watched keys, lookups.
     fn worked(&mut self, session: &mut Session) {
         let _ = session;
+    }
+
+    /// Announces the keys that the next requests of a pipeline probably use, each with whether it may be written.
+    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
+        let _ = keys;
     }
 
     /// Called when a batch of requests begins to be executed, or goes on after a wait.
@@ -487,6 +493,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             }
             match self.parser.parse(&input[done..], &limits) {
                 Ok(Some(length)) => {
+                    if count % PREFETCH_EVERY == 0 && done + length < input.len() && authenticated {
+                        self.client.prefetch(&mut likely_keys(&input[done..], &limits).take(PREFETCH_EVERY));
+                    }
                     self.execute(&input[done..done + length]);
                     if std::mem::take(&mut self.later) {
                         next = Next::Settle;
@@ -775,6 +784,8 @@ async fn send_bytes(
 /// How long, and how much, a closing connection is still read.
 const DRAIN_MAX: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The requests of a pipeline whose keys are announced together.
+const PREFETCH_EVERY: usize = 16;
 /// Bytes that a client must send or take within the time-out. A slower client would occupy memory for nothing.
 const PROGRESS_BYTES: usize = 1024 * 1024;
 /// Encoding and freeing a reply with more elements takes milliseconds. A few large values are quick.

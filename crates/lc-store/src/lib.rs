@@ -22,7 +22,8 @@ pub use fjall_store::{FjallOptions, FjallStore};
 pub use frozen::Frozen;
 pub use memory_store::MemoryStore;
 pub use row_table::{
-    FlushDone, FlushJob, Flushed, KeyRange, RangeId, RangeSums, RowTable, Snapshot, TableOptions, Trailer, Work,
+    FlushDone, FlushJob, Flushed, KeyRange, PREFETCH_ROWS, RangeId, RangeSums, RowTable, Snapshot, TableOptions,
+    Trailer, Work,
 };
 pub use store::{Aside, ChangeIter, ROW_KEY_BYTES_MAX, Row, RowChange, RowIter, Sink, Store};
 pub use survey::{Gap, survey};

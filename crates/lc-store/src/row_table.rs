@@ -11,6 +11,7 @@ mod layer;
 mod merge;
 mod order;
 mod packed;
+mod prefetch;
 mod scan;
 mod slots;
 mod snapshot;
@@ -31,6 +32,7 @@ use gaps::Gaps;
 use layer::{Hints, Layer, key_hash};
 use merge::Base;
 use packed::Packed;
+pub use prefetch::PREFETCH_ROWS;
 use scan::{Scan, Stack};
 pub use snapshot::Snapshot;
 
@@ -215,13 +217,44 @@ impl<S: Store + ?Sized> RowTable<S> {
         down: bool,
         visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
     ) -> Result<(), Error> {
-        let Some(rows) = &mut self.rows(from, Some(to), down) else { return Ok(()) };
-        for row in rows {
-            if !row?.show(&mut *visit) {
-                break;
-            }
+        self.visit_within(from..to, down, &mut { u64::MAX }, visit).map(drop)
+    }
+
+    /// Like [`RowTable::visit`], but steps over at most `dead_rows_left` removed rows that no earlier scan has recorded as a
+    /// gap, and subtracts their number. If that ends the scan, returns the edge between the visited rows and the rest.
+    ///
+    /// # Errors
+    /// As [`RowTable::visit`].
+    pub fn visit_within(
+        &self,
+        range: std::ops::Range<&[u8]>,
+        down: bool,
+        dead_rows_left: &mut u64,
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+    ) -> Result<Option<Bytes>, Error> {
+        let Some(mut rows) = self.rows(range.start, Some(range.end), down) else { return Ok(None) };
+        rows.limit(*dead_rows_left);
+        let mut wants_more = true;
+        while wants_more && let Some(row) = rows.next() {
+            wants_more = row?.show(&mut *visit);
         }
-        Ok(())
+        *dead_rows_left = rows.dead_rows_left();
+        Ok(rows.stopped_at().filter(|_| wants_more))
+    }
+
+    /// Whether [`RowTable::extend_gaps`] has work.
+    pub fn has_unfinished_gap(&self) -> bool {
+        self.gaps.lock().unfinished.is_some()
+    }
+
+    /// Continues the last scan that has reached its limit, for up to `rows_max` removed rows, so that later scans can skip
+    /// them. It gives up where most rows exist.
+    pub fn extend_gaps(&mut self, rows_max: u64) {
+        let Some((bounds, down)) = self.gaps.get_mut().unfinished.take() else { return };
+        let Some(mut rows) = self.rows(&bounds.from, bounds.to.as_deref(), down) else { return };
+        rows.limit(rows_max);
+        // The commands that read an unreadable row report it.
+        rows.take(rows_max as usize).for_each(drop);
     }
 
     fn rows(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> Option<Scan<'_>> {

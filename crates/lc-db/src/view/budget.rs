@@ -38,6 +38,19 @@ impl Budgeted<'_> {
     fn check(&self, cost: u32) -> Result<(), RowError> {
         if self.spend(cost) { Ok(()) } else { Err(RowError::over_budget()) }
     }
+
+    fn visit(
+        &self,
+        range: std::ops::Range<&[u8]>,
+        down: bool,
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+    ) -> Result<(), RowError> {
+        // A scan that stops at this limit has used up the budget.
+        let allowed = self.left.get() / DEAD_ROW_COST + 1;
+        let mut left = u64::from(allowed);
+        self.rows.scan_within(range, down, &mut left, &mut |row, value| self.spend(1) && visit(row, value))?;
+        self.check(LOOKUP_COST + DEAD_ROW_COST * (allowed - left as u32))
+    }
 }
 
 impl Rows for Budgeted<'_> {
@@ -47,13 +60,11 @@ impl Rows for Budgeted<'_> {
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
-        self.rows.scan(from, to, &mut |row, value| self.spend(1) && visit(row, value))?;
-        self.check(LOOKUP_COST)
+        self.visit(from..to, false, visit)
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
-        self.rows.scan_back(from, to, &mut |row, value| self.spend(1) && visit(row, value))?;
-        self.check(LOOKUP_COST)
+        self.visit(from..to, true, visit)
     }
 
     fn range_counts(&self) -> Option<&lc_crdt::RangeCounts> {
@@ -75,7 +86,9 @@ impl Rows for Budgeted<'_> {
     fn touched(&mut self, _key: Option<&[u8]>) {}
 }
 
-/// In scanned rows: about 15 ms. A lower limit would take snapshots often, and each one brings the next flush nearer.
-const BUDGET: u32 = 40_000;
+/// In scanned rows: about 10 ms. A lower limit would take snapshots often, and each one brings the next flush nearer.
+const BUDGET: u32 = 20_000;
 /// A lookup or a seek costs as much as scanning this many rows.
 const LOOKUP_COST: u32 = 4;
+/// A removed row has a tombstone and an older version.
+const DEAD_ROW_COST: u32 = 2;

@@ -29,7 +29,8 @@ use write_locks::WriteLocks;
 /// How much work may be done in one hold of the member.
 #[derive(Clone, Copy, Debug)]
 pub struct SliceSettings {
-    /// The work after which a write is repeated on a snapshot. A scanned row counts 2, a lookup or a change 3.
+    /// The work after which a write is repeated on a snapshot. A scanned row, a lookup or a change counts 3, and a
+    /// removed row that a scan steps over 6.
     pub write_budget: u32,
     /// An entry of another node that changes more rows than this is applied in slices.
     pub entry_rows_max: u64,
@@ -38,9 +39,9 @@ pub struct SliceSettings {
 }
 
 impl Default for SliceSettings {
-    /// About 20 ms, 10 ms and 2 ms.
+    /// About 15 ms, 10 ms and 2 ms.
     fn default() -> SliceSettings {
-        SliceSettings { write_budget: 64_000, entry_rows_max: 4096, slice_rows: 512 }
+        SliceSettings { write_budget: 48_000, entry_rows_max: 4096, slice_rows: 512 }
     }
 }
 
@@ -80,6 +81,11 @@ impl Member {
     /// Whether any key is locked, or may become locked.
     pub fn has_locked_keys(&self) -> bool {
         self.slices.running > 0 || !self.records.locked.is_empty()
+    }
+
+    /// Whether [`Member::tick_slices`] has work.
+    pub(super) fn has_slice_ticks(&self) -> bool {
+        self.has_locked_keys() || self.records.table.has_unfinished_gap()
     }
 
     /// Whether [`Member::apply_slice`] or [`Member::take_long_jobs`] has work.
@@ -125,6 +131,9 @@ impl Member {
 
     /// Call with each tick, after the expiry watermark is set.
     pub(super) fn tick_slices(&mut self) {
+        if let Some(slices) = self.settings.slices {
+            self.records.table.extend_gaps(slices.entry_rows_max);
+        }
         // Peers must not remove expired keys while a long write runs. It goes by the time at which it began, and a key
         // that it writes in several parts looks expired until the last one.
         if self.slices.locking > 0 {

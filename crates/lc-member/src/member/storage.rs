@@ -4,6 +4,7 @@ pub(crate) mod disk;
 pub(crate) mod disk_repair;
 pub(crate) mod flush;
 pub(crate) mod missing;
+mod prefetch;
 pub(crate) mod records;
 pub(crate) mod retention;
 pub(crate) mod salvage;

@@ -241,6 +241,41 @@ fn with_large_set(members: usize) -> Cluster {
     cluster
 }
 
+/// A set with one member, whose 59 other members are still tombstones in every member's store.
+fn with_removed_members() -> Cluster {
+    let mut cluster = with_large_set(3);
+    (0..3).for_each(|at| drop(cluster.stored_rows(at, b"e")));
+    (1..60).for_each(|number| drop(write(&mut cluster, 1, &format!("SREM big {number}")).unwrap()));
+    cluster.pass(1000);
+    cluster
+}
+
+#[test]
+fn removed_rows_count_against_the_budget_until_a_scan_has_passed_them() {
+    let mut cluster = with_removed_members();
+    let is_long = |cluster: &mut Cluster| {
+        let wall_ms = cluster.wall_ms();
+        let store = &mut |txn: &mut Txn<'_>| run(txn, "SUNIONSTORE copy big");
+        cluster.members[0]
+            .within_budget(|member| member.write(wall_ms, 1, store))
+            .0
+            .is_err_and(|error| error.is_over_budget())
+    };
+    assert!(is_long(&mut cluster));
+    cluster.pass(200);
+    assert!(!is_long(&mut cluster));
+}
+
+#[test]
+fn another_region_passes_the_removed_rows_of_a_small_key_in_slices() {
+    let mut cluster = with_removed_members();
+    write(&mut cluster, 1, "DEL big").unwrap();
+    let mut was_sliced = false;
+    cluster.pass_with(1000, |cluster| was_sliced |= cluster.members[2].has_backlog());
+    assert!(was_sliced);
+    (0..3).for_each(|at| assert_eq!(cluster.stored_rows(at, b"eh"), []));
+}
+
 #[test]
 fn a_long_write_locks_only_its_own_keys() {
     let mut cluster = with_large_set(3);

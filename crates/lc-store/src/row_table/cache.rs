@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::layer::spread;
 use super::packed::Packed;
@@ -52,6 +52,11 @@ impl Cache {
         self.shards.iter().map(|shard| shard.read().bytes).sum()
     }
 
+    /// The caller may hold several shards, and one several times, because a writer holds only one.
+    pub(super) fn lock_shard(&self, hash: u64) -> RwLockReadGuard<'_, Shard> {
+        self.shard(hash).read_recursive()
+    }
+
     fn shard(&self, hash: u64) -> &RwLock<Shard> {
         // The table inside uses the low half of the hash.
         &self.shards[(hash >> 40) as usize & (self.shards.len() - 1)]
@@ -59,7 +64,7 @@ impl Cache {
 }
 
 #[derive(Default)]
-struct Shard {
+pub(super) struct Shard {
     slots: HashTable<Slot>,
     /// The next bucket that eviction looks at.
     hand: usize,
@@ -86,6 +91,11 @@ fn cost(row: &Packed) -> usize {
 }
 
 impl Shard {
+    /// Some row whose key has this hash.
+    pub(super) fn row_with_hash(&self, hash: u64) -> Option<&Packed> {
+        self.slots.find(spread(hash as u32), |slot| slot.hash == hash as u32).map(|slot| &slot.row)
+    }
+
     fn get(&self, hash: u32, key: &[u8]) -> Option<Option<Bytes>> {
         let Some(slot) = self.slots.find(spread(hash), |slot| slot.is(hash, key)) else {
             return self.absent.get(hash as usize % ABSENT_KEYS).is_some_and(|absent| absent == key).then_some(None);

@@ -10,12 +10,15 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::layer::Layer;
+use super::merge::Bounds;
 
 /// Ranges that neither touch nor overlap, by their first key.
 #[derive(Default)]
 pub(super) struct Gaps {
     gaps: BTreeMap<Bytes, Gap>,
     bytes: usize,
+    /// The rest of the last scan that has reached its limit of removed rows, and whether it descends.
+    pub unfinished: Option<(Bounds, bool)>,
 }
 
 struct Gap {
@@ -54,6 +57,10 @@ impl Gaps {
 
     /// Takes the keys of a layer's rows out of the gaps, because the layer stops being the active one.
     pub(super) fn exclude(&mut self, layer: &Layer) {
+        // Each gap costs up to three seeks in the layer.
+        if layer.len().min(self.gaps.len()) > SPLITS_MAX {
+            self.evict_until(|gaps| gaps.gaps.len() <= SPLITS_MAX);
+        }
         let (mut cursor, mut budget) = (Bytes::new(), SPLITS_MAX);
         while let Some(slot) = layer.range(&cursor, None, false).next() {
             let key = slot.row.key();
@@ -90,14 +97,17 @@ impl Gaps {
         }
     }
 
-    /// Forgets the gaps that are cheapest to find again, if there are too many.
     fn evict(&mut self) {
-        if self.bytes <= BYTES_MAX {
-            return;
+        if self.bytes > BYTES_MAX {
+            self.evict_until(|gaps| gaps.bytes <= BYTES_MAX / 2);
         }
+    }
+
+    /// Forgets the gaps that are cheapest to find again.
+    fn evict_until(&mut self, is_enough: impl Fn(&Gaps) -> bool) {
         let mut gaps: Vec<(u64, Bytes)> = self.gaps.iter().map(|(start, gap)| (gap.dead_rows, start.clone())).collect();
         gaps.sort_by_key(|(dead_rows, _)| std::cmp::Reverse(*dead_rows));
-        while self.bytes > BYTES_MAX / 2
+        while !is_enough(self)
             && let Some((_, start)) = gaps.pop()
         {
             self.remove(&start);
@@ -125,8 +135,8 @@ pub(super) fn behind(key: &[u8]) -> Bytes {
 
 /// Stepping over this many removed rows costs about as much as a seek.
 pub(super) const DEAD_ROWS_MIN: u64 = 8;
-/// The most pieces that sealing one layer creates, which takes a few milliseconds.
-const SPLITS_MAX: usize = 8192;
+/// The most gaps that sealing one layer visits, and the most pieces that it creates. That takes up to 10 ms.
+const SPLITS_MAX: usize = 2048;
 const BYTES_MAX: usize = 4 << 20;
 /// Two handles, two allocations and the map's share.
 const COST_BYTES: usize = 200;

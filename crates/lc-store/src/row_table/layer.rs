@@ -16,7 +16,8 @@ use super::{KeyRange, RangeId};
 
 pub(super) struct Layer {
     hasher: FixedState,
-    index: HashTable<Indexed>,
+    /// In parts, because a hash table grows all at once: 35 ms for a million rows.
+    index: [HashTable<Indexed>; INDEX_PARTS],
     slots: Slots,
     order: Order,
     pub removed: Vec<(RangeId, KeyRange)>,
@@ -34,6 +35,11 @@ struct Indexed {
 /// The index takes a row's position from the low bits of a hash, and its tag from the top seven.
 pub(super) fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
+}
+
+/// The part of the index, from bits that [`spread`] leaves unused.
+fn part_of(hash: u32) -> usize {
+    (hash >> 20) as usize % INDEX_PARTS
 }
 
 /// The hash of a row's key. It is the same in every layer and in the cache, so a lookup hashes once.
@@ -69,7 +75,18 @@ impl Layer {
     fn find(&self, hash: u64, key: &[u8]) -> Option<&Packed> {
         let hash = hash as u32;
         let is_it = |found: &Indexed| found.hash == hash && self.slots.key(found.slot) == key;
-        self.index.find(spread(hash), is_it).map(|found| &self.slots.get(found.slot).row)
+        self.index[part_of(hash)].find(spread(hash), is_it).map(|found| &self.slots.get(found.slot).row)
+    }
+
+    /// Some row whose key has this hash.
+    pub(super) fn row_with_hash(&self, hash: u64) -> Option<&Packed> {
+        let found = self.index[part_of(hash as u32)].find(spread(hash as u32), |found| found.hash == hash as u32)?;
+        Some(&self.slots.get(found.slot).row)
+    }
+
+    /// See [`Order::touch`].
+    pub(super) fn touch_order(&self, key: &[u8]) -> u32 {
+        self.order.touch(key)
     }
 
     /// Writes a row, or removes it.
@@ -77,28 +94,29 @@ impl Layer {
         let hash = key_hash(&self.hasher, key) as u32;
         let slots = &mut self.slots;
         let is_it = |found: &Indexed| found.hash == hash && slots.key(found.slot) == key;
-        let (number, was_ordered) = match self.index.entry(spread(hash), is_it, |found| spread(found.hash)) {
-            Entry::Vacant(vacant) => {
-                let slot =
-                    slots.insert(Slot { row: Packed::new(key, value), is_new: hints.is_new, skips_cache: false });
-                vacant.insert(Indexed { hash, slot });
-                (slot, false)
-            }
-            Entry::Occupied(found) => {
-                let number = found.get().slot;
-                let slot = slots.get_mut(number);
-                let was_ordered = !slot.row.is_tombstone();
-                self.bytes -= cost(&slot.row);
-                self.tombstones -= usize::from(!was_ordered);
-                if value.is_none() && slot.is_new {
-                    found.remove();
-                    self.order.remove(slots, number);
-                    return slots.remove(number);
+        let (number, was_ordered) =
+            match self.index[part_of(hash)].entry(spread(hash), is_it, |found| spread(found.hash)) {
+                Entry::Vacant(vacant) => {
+                    let slot =
+                        slots.insert(Slot { row: Packed::new(key, value), is_new: hints.is_new, skips_cache: false });
+                    vacant.insert(Indexed { hash, slot });
+                    (slot, false)
                 }
-                slot.row.set_value(value);
-                (number, was_ordered)
-            }
-        };
+                Entry::Occupied(found) => {
+                    let number = found.get().slot;
+                    let slot = slots.get_mut(number);
+                    let was_ordered = !slot.row.is_tombstone();
+                    self.bytes -= cost(&slot.row);
+                    self.tombstones -= usize::from(!was_ordered);
+                    if value.is_none() && slot.is_new {
+                        found.remove();
+                        self.order.remove(slots, number);
+                        return slots.remove(number);
+                    }
+                    slot.row.set_value(value);
+                    (number, was_ordered)
+                }
+            };
         let slot = slots.get_mut(number);
         slot.skips_cache = hints.skips_cache;
         self.bytes += cost(&slot.row);
@@ -115,8 +133,13 @@ impl Layer {
         self.bytes + self.removed.iter().map(|(_, range)| range.start.len() + range.end.len()).sum::<usize>()
     }
 
+    /// The number of rows and tombstones.
+    pub(super) fn len(&self) -> usize {
+        self.index.iter().map(HashTable::len).sum()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        self.index.is_empty() && self.removed.is_empty()
+        self.len() == 0 && self.removed.is_empty()
     }
 
     /// The keys of the tombstones, unordered.
@@ -178,3 +201,4 @@ impl Range<'_> {
 }
 
 const NEAR_ROWS: usize = 16;
+const INDEX_PARTS: usize = 32;

@@ -45,6 +45,12 @@ impl Order {
         bucket.insert(at, (hash, row));
     }
 
+    /// Reads from each cache line of a hashed key's bucket, so that the processor loads them.
+    pub(super) fn touch(&self, key: &[u8]) -> u32 {
+        let bucket = hash_of(key).and_then(|hash| self.buckets.get(bucket_of(hash)));
+        bucket.map_or(0, |bucket| bucket.iter().step_by(8).take(8).fold(0, |all, (_, row)| all ^ row))
+    }
+
     /// Removes a row that is there.
     pub(super) fn remove(&mut self, slots: &Slots, row: u32) {
         let key = slots.key(row);

@@ -1,5 +1,6 @@
 //! A scan of the table: the active layer's rows, merged with the visible rows below it. It skips known gaps and records
-//! new ones, so its cost depends on the rows that exist and not on those that were removed.
+//! new ones, so its cost depends on the rows that exist and not on those that were removed. The first scan of a gap has to
+//! step over its rows, and can be limited.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -35,6 +36,21 @@ impl<'a> Scan<'a> {
         let mut active = stack.active.range(from, to, down);
         Scan { next_active: active.next(), active, below: Below::new(stack, from, to, down), next_below: None }
     }
+
+    /// Makes the scan end early once it has stepped over this many removed rows.
+    pub(super) fn limit(&mut self, dead_rows_max: u64) {
+        self.below.dead_rows_left = dead_rows_max;
+    }
+
+    /// How many more removed rows the scan may step over.
+    pub(super) fn dead_rows_left(&self) -> u64 {
+        self.below.dead_rows_left
+    }
+
+    /// The edge between the rows that were scanned and the rest, if the limit has ended the scan.
+    pub(super) fn stopped_at(self) -> Option<Bytes> {
+        self.below.stopped_at
+    }
 }
 
 impl<'a> Iterator for Scan<'a> {
@@ -51,6 +67,9 @@ impl<'a> Iterator for Scan<'a> {
             }
         }
         let Some(active) = self.next_active else { return self.next_below.take().map(Ok) };
+        if self.below.stopped_at.as_ref().is_some_and(|edge| (active.row.key() < edge.as_ref()) == self.below.down) {
+            return None;
+        }
         let older_first = if self.below.down { Ordering::Greater } else { Ordering::Less };
         match self.next_below.as_ref().map(|below| below.key().cmp(active.row.key())) {
             Some(order) if order == older_first => return self.next_below.take().map(Ok),
@@ -72,11 +91,14 @@ struct Below<'a> {
     rows: Option<Merge<'a>>,
     /// The last visible key since that seek; empty if there was none.
     last: Vec<u8>,
+    dead_rows_left: u64,
+    stopped_at: Option<Bytes>,
 }
 
 impl<'a> Below<'a> {
     fn new(stack: Stack<'a>, from: &[u8], to: Option<&[u8]>, down: bool) -> Below<'a> {
-        let mut below = Below { stack, down, bounds: Bounds::new(from, to), rows: None, last: Vec::new() };
+        let (bounds, last) = (Bounds::new(from, to), Vec::new());
+        let mut below = Below { stack, down, bounds, rows: None, last, dead_rows_left: u64::MAX, stopped_at: None };
         let start = if down { to } else { Some(from) };
         let past_gap = start.and_then(|start| stack.gaps.lock().skip(start, down));
         below.seek(past_gap);
@@ -116,17 +138,36 @@ impl<'a> Below<'a> {
                 return Ok(Some(row));
             }
             dead_rows += 1;
-            // A long run of removed rows may lead into a known gap.
-            if dead_rows % DEAD_ROWS_MIN == 0 {
+            self.dead_rows_left = self.dead_rows_left.saturating_sub(1);
+            if self.dead_rows_left == 0 {
+                self.stop(self.edge_past(row.key()), dead_rows);
+            } else if dead_rows % DEAD_ROWS_MIN == 0 {
+                // A long run of removed rows may lead into a known gap.
                 let past_gap = self.stack.gaps.lock().skip(row.key(), self.down);
                 if past_gap.is_some() {
-                    let edge = if self.down { Bytes::copy_from_slice(row.key()) } else { behind(row.key()) };
+                    let edge = self.edge_past(row.key());
                     self.record_to(&edge, std::mem::take(&mut dead_rows));
                     self.seek(past_gap);
                 }
             }
         }
         Ok(None)
+    }
+
+    fn edge_past(&self, key: &[u8]) -> Bytes {
+        if self.down { Bytes::copy_from_slice(key) } else { behind(key) }
+    }
+
+    /// Ends the scan within a gap, and leaves the rest of its range to [`super::RowTable::extend_gaps`].
+    #[cold]
+    fn stop(&mut self, edge: Bytes, dead_rows: u64) {
+        self.record_to(&edge, dead_rows);
+        let rest = match self.down {
+            true => Bounds { from: self.bounds.from.clone(), to: Some(edge.clone()) },
+            false => Bounds { from: edge.clone(), to: self.bounds.to.clone() },
+        };
+        self.stack.gaps.lock().unfinished = Some((rest, self.down));
+        (self.rows, self.stopped_at) = (None, Some(edge));
     }
 
     /// Records the gap from the last visible row to the next one, or to the end of the scan.

@@ -88,6 +88,25 @@ fn removed_rows_between_the_remaining_ones_are_passed_once() {
 }
 
 #[test]
+fn a_limited_scan_stops_within_removed_rows_and_the_rest_is_passed_in_steps() {
+    for down in [false, true] {
+        let mut table = filled();
+        (0..ROWS).filter(|number| *number != ROWS / 2).for_each(|number| table.put(key(number), None));
+        flush(&mut table);
+        let cost = |table: &RowTable<Counting>| table.store().yielded.swap(0, Ordering::Relaxed);
+        let mut left = 1000;
+        let stopped_at = table.visit_within(b"e"..b"f", down, &mut left, &mut |_, _| panic!("too far")).unwrap();
+        assert!(stopped_at.is_some() && left == 0 && cost(&table) < 1010);
+        while table.has_unfinished_gap() {
+            table.extend_gaps(1000);
+            assert!(cost(&table) < 1010);
+        }
+        let (found, cost) = scan(&table, down, u32::MAX);
+        assert!(found == 1 && cost < 30, "{found}, {cost}");
+    }
+}
+
+#[test]
 fn a_queue_in_the_store_costs_the_same_for_each_element() {
     let mut table = filled();
     for number in 0..ROWS {

@@ -117,7 +117,13 @@ impl Run {
             assert_eq!(snapshot.get(&from).unwrap().as_ref(), model.get(&from));
             model
         } else {
-            self.table.visit(&from, &to, down, &mut show).unwrap();
+            self.table.prefetch(&[&from, &to, &from]);
+            let (mut rest, dead_rows_max) = (from.clone()..to.clone(), [1, 10, u64::MAX][self.below(3) as usize]);
+            while let Some(edge) =
+                self.table.visit_within(&rest.start..&rest.end, down, &mut { dead_rows_max }, &mut show).unwrap()
+            {
+                rest = if down { rest.start..edge } else { edge..rest.end };
+            }
             assert_eq!(self.table.get(&from).unwrap().as_ref(), self.model.get(&from));
             &self.model
         };
@@ -136,6 +142,7 @@ fn check(store: Arc<dyn Store>, seed: u64, steps: u64) {
             8 => run.remove_range(),
             9 => run.snapshot = Some((run.table.snapshot().unwrap(), run.model.clone())),
             10..13 => run.flush_step(),
+            13 => run.table.extend_gaps(run.below(30)),
             _ => run.read(),
         }
     }

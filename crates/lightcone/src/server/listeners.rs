@@ -108,6 +108,10 @@ impl Client for NodeClient {
         self.connection.worked(session);
     }
 
+    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
+        self.connection.prefetch(keys);
+    }
+
     fn begins(&mut self, session: &mut Session) {
         self.connection.begins(session);
     }

@@ -83,6 +83,17 @@ impl Rows for ObservedRows<'_> {
         self.records.scan_back(from, to, visit)
     }
 
+    fn scan_within(
+        &self,
+        range: std::ops::Range<&[u8]>,
+        down: bool,
+        dead_rows_left: &mut u64,
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+    ) -> Result<Option<Bytes>, RowError> {
+        self.touched.borrow_mut().scan(range.start);
+        self.records.scan_within(range, down, dead_rows_left, visit)
+    }
+
     fn range_counts(&self) -> Option<&RangeCounts> {
         self.records.range_counts()
     }

@@ -315,22 +315,6 @@ impl Records {
         Err(self.why_missing())
     }
 
-    fn visit(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        down: bool,
-        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
-    ) -> Result<(), RowError> {
-        self.note_touched(|touched, _| touched.scan(from));
-        let rows = self.table.visit(from, to, down, &mut |row, value| {
-            self.progress.note();
-            self.budget.spend(Budget::SCANNED_ROW_COST) && visit(row, value)
-        });
-        rows.map_err(|error| unread(error, self.why_unreadable()))?;
-        self.budget.check(0)
-    }
-
     fn guard_all(&self, from: &[u8], to: &[u8]) -> Result<(), RowError> {
         self.admit(|| Keys::of_scan(from))?;
         if self.missing.is_empty() || self.filling || !self.missing.hides(from..to) {
@@ -553,13 +537,32 @@ impl Rows for Records {
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
-        self.guard_all(from, to)?;
-        self.visit(from, to, false, visit)
+        self.scan_within(from..to, false, &mut { u64::MAX }, visit).map(drop)
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
-        self.guard_all(from, to)?;
-        self.visit(from, to, true, visit)
+        self.scan_within(from..to, true, &mut { u64::MAX }, visit).map(drop)
+    }
+
+    fn scan_within(
+        &self,
+        range: std::ops::Range<&[u8]>,
+        down: bool,
+        dead_rows_left: &mut u64,
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+    ) -> Result<Option<Bytes>, RowError> {
+        self.guard_all(range.start, range.end)?;
+        self.note_touched(|touched, _| touched.scan(range.start));
+        let allowed = self.budget.dead_rows_left().min(*dead_rows_left);
+        let mut left = allowed;
+        let stopped_at = self.table.visit_within(range, down, &mut left, &mut |row, value| {
+            self.progress.note();
+            self.budget.spend(Budget::SCANNED_ROW_COST) && visit(row, value)
+        });
+        *dead_rows_left -= allowed - left;
+        let stopped_at = stopped_at.map_err(|error| unread(error, self.why_unreadable()))?;
+        self.budget.check(Budget::DEAD_ROW_COST * (allowed - left) as i64)?;
+        Ok(stopped_at)
     }
 
     fn replace(&mut self, row: Vec<u8>, old: Option<&Bytes>, new: Option<Bytes>) {

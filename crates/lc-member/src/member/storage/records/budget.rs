@@ -15,7 +15,8 @@ impl Default for Budget {
 }
 
 impl Budget {
-    pub(crate) const SCANNED_ROW_COST: i64 = 2;
+    pub(crate) const SCANNED_ROW_COST: i64 = 3;
+    pub(crate) const DEAD_ROW_COST: i64 = 6;
     pub(crate) const LOOKUP_COST: i64 = 3;
     pub(crate) const CHANGE_COST: i64 = 3;
 
@@ -30,6 +31,11 @@ impl Budget {
     /// Whether some work was not covered. A command may have turned the error into another one.
     pub(crate) fn is_exceeded(&self) -> bool {
         self.0.load(Relaxed) < 0
+    }
+
+    /// The fewest removed rows that a scan cannot step over without exceeding the budget.
+    pub(crate) fn dead_rows_left(&self) -> u64 {
+        (self.0.load(Relaxed).max(0) / Budget::DEAD_ROW_COST + 1) as u64
     }
 
     /// Returns whether the budget has covered the cost.

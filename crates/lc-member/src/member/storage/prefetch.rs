@@ -1,0 +1,33 @@
+//! Loads the heads of the next few commands or entries into the processor's caches, all at once.
+
+use lc_crdt::put_head_row;
+use lc_store::PREFETCH_ROWS;
+
+use crate::member::Member;
+
+impl Member {
+    /// Prepares for the use of the first [`PREFETCH_ROWS`] keys, each with whether it may be written. Changes nothing.
+    pub fn prefetch(&self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
+        if self.records.keys < KEYS_MIN {
+            return;
+        }
+        let (mut bytes, mut ends) = (Vec::with_capacity(PREFETCH_ROWS * 64), [0; PREFETCH_ROWS + 1]);
+        let (mut count, mut writes) = (0, false);
+        for (key, is_written) in keys.take(PREFETCH_ROWS).filter(|(key, _)| key.len() <= KEY_BYTES_MAX) {
+            put_head_row(key, &mut bytes);
+            (count, writes) = (count + 1, writes || is_written);
+            ends[count] = bytes.len();
+        }
+        let rows: [&[u8]; PREFETCH_ROWS] =
+            std::array::from_fn(|at| bytes.get(ends[at]..ends[at + 1]).unwrap_or_default());
+        self.records.table.prefetch(&rows[..count]);
+        if writes {
+            self.records.table.prefetch_order(&rows[..count]);
+        }
+    }
+}
+
+/// Fewer keys stay in the processor's caches anyway.
+const KEYS_MIN: u64 = 20_000;
+/// Hashing a longer key twice costs more than the prefetch saves.
+const KEY_BYTES_MAX: usize = 256;

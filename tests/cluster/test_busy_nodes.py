@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -36,7 +37,6 @@ def test_a_forwarded_script_runs_to_its_limit_without_a_failover(cluster: Cluste
     create(cluster, "jobs", "eu-west")
     before, us = fences(cluster), cluster.redis("us-east", socket_timeout=120)
     assert us.config_get("lua-time-limit") == {"lua-time-limit": "5000"}
-    # The primary's own clients occupy all of its threads, and the others fill its queues.
     with Counting(cluster, "eu-west", "jobs:near") as near, Counting(cluster, "ap-northeast", "jobs:far") as far:
         with pytest.raises(redis.ResponseError, match="script stopped after 5000 ms"):
             us.eval(ENDLESS, 1, "jobs:count")
@@ -49,10 +49,31 @@ def test_a_forwarded_script_runs_to_its_limit_without_a_failover(cluster: Cluste
 
 
 @pytest.mark.long
+def test_a_script_that_blocks_the_whole_node_causes_no_failover(cluster: Cluster) -> None:
+    """A script over keys with and without a home holds the node's lock, so heartbeats must work without it."""
+    create(cluster, "jobs", "eu-west", "--ack", "majority")
+    before, us = fences(cluster), cluster.redis("us-east", socket_timeout=120)
+    port = cluster.redis("eu-west").get_connection_kwargs()["port"]
+    with ThreadPoolExecutor() as pool, Counting(cluster, "ap-northeast", "jobs:far") as far:
+        began = cpu_time(cluster)
+        script = pool.submit(us.eval, ENDLESS, 2, "jobs:count", "plain")
+        wait_until(lambda: cpu_time(cluster) > began + 1, "the script runs")
+        with socket.create_connection(("127.0.0.1", port), timeout=1) as other:
+            other.sendall(b"GET other\r\n")
+            with pytest.raises(TimeoutError):
+                other.recv(1)
+        assert "script stopped" in str(script.exception())
+        far.wait_for_more()
+        assert far.errors == []
+        far.assert_nothing_lost()
+    assert (us.incr("jobs:count"), fences(cluster)) == (1, before)
+
+
+@pytest.mark.long
 def test_a_forwarded_script_outlasts_every_timeout_and_runs_once(cluster: Cluster) -> None:
     create(cluster, "jobs", "eu-west", "--ack", "regions(2)")
     us = cluster.redis("us-east", socket_timeout=300)
-    # Nine scripts of a second or more in one transaction block the primary without a break.
+    # Nine scripts of a second or more in one transaction keep their key locked without a break.
     rounds = 1_000_000
     while cpu_seconds(cluster, lambda n=rounds: us.eval(SLOW, 1, "jobs:trial", n)) < 1:
         rounds *= 2

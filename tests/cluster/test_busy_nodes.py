@@ -53,7 +53,7 @@ def test_a_script_that_blocks_the_whole_node_causes_no_failover(cluster: Cluster
     """A script over keys with and without a home holds the node's lock, so heartbeats must work without it."""
     create(cluster, "jobs", "eu-west", "--ack", "majority")
     before, us = fences(cluster), cluster.redis("us-east", socket_timeout=120)
-    port = cluster.redis("eu-west").get_connection_kwargs()["port"]
+    port = cluster.resp_port("eu-west")
     with ThreadPoolExecutor() as pool, Counting(cluster, "ap-northeast", "jobs:far") as far:
         began = cpu_time(cluster)
         script = pool.submit(us.eval, ENDLESS, 2, "jobs:count", "plain")

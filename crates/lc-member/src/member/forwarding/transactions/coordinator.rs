@@ -320,7 +320,15 @@ impl Member {
         by_anchor.retain(|anchor, entries| {
             let ended = entries.iter().take_while(|(last, _)| self.commit_state(anchor, *last) != CommitState::Pending);
             let ended = ended.count();
-            entries.drain(..ended).for_each(|(_, release)| self.end_attempt(now, release, out));
+            for (last, mut release) in entries.drain(..ended) {
+                // A discarded entry may never become durable, and a participant would wait for it for ever.
+                if self.commit_state(anchor, last) == CommitState::Discarded {
+                    let durable = self.replicator.durable();
+                    release.covers =
+                        release.covers.iter().map(|(replica, seq)| (replica, seq.min(durable.get(replica)))).collect();
+                }
+                self.end_attempt(now, release, out);
+            }
             !entries.is_empty()
         });
         self.coordinator().uncommitted = by_anchor;

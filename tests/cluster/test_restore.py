@@ -60,6 +60,16 @@ def test_a_node_that_joins_a_restored_cluster_fetches_the_records_and_never_answ
     assert not holds(joined.directory, SECRET_KEY)
 
 
+def test_a_second_node_of_a_region_fetches_a_table_that_only_this_region_stores(nodes: Nodes, backup: Path) -> None:
+    """A restored node has no journal of the old writes, so the second node needs a state transfer."""
+    first = nodes.init("eu-west")
+    first.restore("--from", backup)
+    second = nodes.join(first.start(), "eu-west")
+    second.spawn()
+    assert wait_until(lambda: [second.redis.get(SECRET_KEY)], "an answer") == ["signed"]
+    wait_agreeing(first, second)
+
+
 def test_a_placed_table_stays_in_its_region_and_raises_no_alarm(nodes: Nodes, backup: Path) -> None:
     us = nodes.init("us-east")
     assert "--may-leave-out papers" in us.refuses_restore("--from", backup)

@@ -254,7 +254,7 @@ impl Member {
         self.settings.peers = peers;
         self.settings.left = left;
         self.update_guards(&self.tables.clone());
-        let alone = Alone::of(&self.tables, &self.settings.region, self.settings.regions());
+        let alone = Alone::of_node(&self.tables, &self.settings);
         self.state_transfer.ranges.set_alone(alone);
         self.departed_changed();
         self.report_placement();

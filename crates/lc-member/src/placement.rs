@@ -7,6 +7,8 @@ use bytes::Bytes;
 use lc_crdt::{Entry, Op};
 use lc_policy::{Table, Tables};
 
+use crate::settings::Settings;
+
 /// Tables that only this region has, though others may be getting them. Records of other regions say nothing about these tables.
 #[derive(Debug, Default)]
 pub(crate) struct Alone {
@@ -22,6 +24,13 @@ impl Alone {
             |table: &&Arc<Table>| table.receives(region) && !others.iter().any(|other| table.is_held_in(other));
         let names = tables.restricted().iter().filter(nobody_else).map(|table| table.name.clone()).collect();
         Alone { tables: tables.clone(), names }
+    }
+
+    /// The tables that a node has alone. With a second node in its region there are none, because a state transfer
+    /// between the two has to include them.
+    pub(crate) fn of_node(tables: &Arc<Tables>, settings: &Settings) -> Alone {
+        let has_neighbour = settings.peers.iter().any(|peer| peer.region == settings.region);
+        if has_neighbour { Alone::default() } else { Alone::of(tables, &settings.region, settings.regions()) }
     }
 
     pub(crate) fn has(&self, key: &[u8]) -> bool {

@@ -42,7 +42,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
     let mut state_transfer =
         StateTransfer::open(&records, me, standing.applied.is_empty(), settings.replication.catch_up_bytes_per_second)
             .map_err(|error| error.of_rows(&records, NOTES))?;
-    state_transfer.ranges.set_alone(Alone::of(&settings.tables, &settings.region, settings.regions()));
+    state_transfer.ranges.set_alone(Alone::of_node(&settings.tables, &settings));
     let stored = standing.position;
     let entries_replayed =
         replay(&journal, &settings.region, &mut records, &mut ledger, &mut standing, &mut state_transfer.ranges)?;

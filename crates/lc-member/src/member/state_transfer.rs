@@ -421,7 +421,7 @@ impl Member {
         }
         self.replicator
             .retain_waiting(|(entry, _): &(Entry, Bytes)| crate::placement::is_understood(entry, tables, region));
-        self.state_transfer.ranges.set_alone(Alone::of(tables, region, self.settings.regions()));
+        self.state_transfer.ranges.set_alone(Alone::of_node(tables, &self.settings));
         let version = tables.placement_version();
         if before.placement_version() != version {
             self.exchange.answers.placements_changed();

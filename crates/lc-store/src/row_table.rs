@@ -178,7 +178,12 @@ impl<S: Store + ?Sized> RowTable<S> {
         if !self.active.is_empty() {
             self.seal();
         }
-        Ok(Snapshot { layers: self.sealed.clone(), stored, hasher: self.hasher.clone() })
+        Ok(Snapshot {
+            layers: self.sealed.clone(),
+            stored,
+            hasher: self.hasher.clone(),
+            gaps: self.gaps.get_mut().large(),
+        })
     }
 
     fn seal(&mut self) {

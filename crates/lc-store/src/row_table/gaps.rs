@@ -21,6 +21,7 @@ pub(super) struct Gaps {
     pub unfinished: Option<(Bounds, bool)>,
 }
 
+#[derive(Clone)]
 struct Gap {
     end: Bytes,
     /// About how many removed rows the gap holds, which is the cost of forgetting it.
@@ -36,6 +37,36 @@ impl Gaps {
             false => (gap.end > at).then(|| gap.end.clone()),
             true => (gap.end >= at).then(|| start.clone()),
         }
+    }
+
+    /// A copy of the gaps that are worth starting another scan for.
+    pub(super) fn large(&self) -> Gaps {
+        let large = self.gaps.iter().filter(|(_, gap)| gap.dead_rows >= 4 * DEAD_ROWS_MIN);
+        Gaps { gaps: large.map(|(start, gap)| (start.clone(), gap.clone())).collect(), ..Gaps::default() }
+    }
+
+    /// The parts of a range that lie between the gaps, ascending or `down`.
+    pub(super) fn parts_between(&self, bounds: Bounds, down: bool) -> impl Iterator<Item = Bounds> {
+        let mut rest = Some(bounds);
+        std::iter::from_fn(move || {
+            let mut part = rest.take()?;
+            if down {
+                part.to = part.to.map(|to| self.skip(&to, true).unwrap_or(to));
+                let end = part.to.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+                let below = self.gaps.range::<Bytes, _>((Bound::Unbounded, end)).next_back();
+                if let Some((_, gap)) = below.filter(|(_, gap)| gap.end > part.from) {
+                    let from = std::mem::replace(&mut part.from, gap.end.clone());
+                    rest = Some(Bounds { from, to: Some(gap.end.clone()) });
+                }
+            } else {
+                part.from = self.skip(&part.from, false).unwrap_or(part.from);
+                let above = self.gaps.range::<Bytes, _>((Bound::Excluded(&part.from), Bound::Unbounded)).next();
+                if let Some((start, _)) = above.filter(|(start, _)| part.to.as_ref().is_none_or(|to| *start < to)) {
+                    rest = Some(Bounds { from: start.clone(), to: part.to.replace(start.clone()) });
+                }
+            }
+            Some(part)
+        })
     }
 
     /// Records a range, and joins it with the gaps that it touches.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 
+use super::gaps::Gaps;
 use super::layer::{Layer, key_hash};
-use super::merge::{Base, Bounds, Merge};
+use super::merge::{Base, Bounds, Found, Merge};
 use super::packed::Packed;
 use crate::{ChangeIter, Error, Frozen, RowChange, RowIter, Store};
 
@@ -16,6 +17,7 @@ pub struct Snapshot {
     pub(super) layers: Vec<Arc<Layer>>,
     pub(super) stored: Arc<dyn Frozen>,
     pub(super) hasher: FixedState,
+    pub(super) gaps: Gaps,
 }
 
 impl Snapshot {
@@ -36,7 +38,7 @@ impl Snapshot {
         down: bool,
         visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
     ) -> Result<(), Error> {
-        for row in Merge::new(Some(self), &self.layers, None, &Bounds::new(from, Some(to)), down).visible() {
+        for row in self.visible(Bounds::new(from, Some(to)), down) {
             if !row?.show(&mut *visit) {
                 break;
             }
@@ -44,8 +46,13 @@ impl Snapshot {
         Ok(())
     }
 
+    fn visible(&self, bounds: Bounds, down: bool) -> impl Iterator<Item = Result<Found<'_>, Error>> {
+        let parts = self.gaps.parts_between(bounds, down);
+        parts.flat_map(move |part| Merge::new(Some(self), &self.layers, None, &part, down).visible())
+    }
+
     fn rows(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
-        let rows = Merge::new(Some(self), &self.layers, None, &Bounds::new(from, to), down).visible();
+        let rows = self.visible(Bounds::new(from, to), down);
         Box::new(rows.map(|row| Ok(row?.show(|key, value| (Bytes::copy_from_slice(key), value.clone())))))
     }
 }

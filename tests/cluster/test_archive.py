@@ -80,6 +80,8 @@ def test_a_bad_archive_or_time_is_refused_and_nothing_is_restored(nodes: Nodes, 
         assert f"{path.name} is corrupt" in new.refuses_restore("--from", archive)
         path.unlink()
         assert missing in new.refuses_restore("--from", archive)
+        if path in log:
+            assert missing in lightcone("archive", "--from", archive).stderr
         path.write_bytes(good)
     assert new.restore("--from", archive)["keys"] == 1
 

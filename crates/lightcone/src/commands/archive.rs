@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::Error;
-use crate::archive::listing::{self, MARKER, Timeline};
+use crate::archive::listing::{self, MARKER, Restorable, Timeline};
 use crate::archive::objects::SegmentHeader;
 use crate::archive::store::Store;
 use crate::output::terminal;
@@ -34,9 +34,9 @@ pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
     let (store, timelines) = open(options.from.as_deref(), &config.unwrap_or_default()).await?;
     let mut table = TextTable::new(["cluster", "region", "node", "from (UTC)", "until", "complete until", "left out"]);
     let mut listed = Vec::new();
-    for found in listing::restorable(&store, &timelines).await? {
+    for mut found in listing::restorable(&store, &timelines).await? {
+        let header = end_before_damage(&store, &mut found).await?;
         let Timeline { cluster, region, node, .. } = &found.timeline;
-        let (header, _) = store.read::<SegmentHeader>(&found.timeline.segment_key(found.last)).await?;
         let (from_ms, until_ms, left_out) = (found.start_ms(), found.last.until_ms, header.continuity.left_out);
         let complete = header.complete_ms.map_or("unknown".to_owned(), utc);
         let times = [utc(from_ms), utc(until_ms), complete];
@@ -53,6 +53,24 @@ pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
         (false, true) => format!("{} has no complete snapshot yet\n", store.url()),
         (false, false) => table.text(false),
     })
+}
+
+/// Ends a timeline before a missing segment or a corrupt end of its log, with a warning. Returns the header of its last
+/// segment. Only a restore reads the earlier segments.
+async fn end_before_damage(store: &Store, found: &mut Restorable) -> Result<SegmentHeader, Error> {
+    let first = found.snapshots.last().map_or(0, |snapshot| snapshot.first_segment);
+    let mut segments = found.timeline.segments(store, first).await?;
+    if let Some(at) = segments.windows(2).position(|pair| pair[1].number > pair[0].number + 1) {
+        eprintln!("warning: {}/{} lacks segment {}", store.url(), found.timeline.key("log"), segments[at].number + 1);
+        segments.truncate(at + 1);
+    }
+    loop {
+        found.last = segments.pop().unwrap_or(found.last);
+        match store.read(&found.timeline.segment_key(found.last)).await {
+            Err(Error::Usage(why)) if !segments.is_empty() => eprintln!("warning: {why}"),
+            read => return read.map(|(header, _)| header),
+        }
+    }
 }
 
 /// Opens the archive at `from`, or else the configured one, and lists its timelines.

@@ -124,7 +124,7 @@ impl Admitted {
                 text,
                 "\nwarning: this cluster was restored from a backup, and no other region stores these tables: {}\n\
                  Restore this node before its first start, or they will be empty:\n\n    lightcone restore --config \
-                 {path}/node.toml --from BACKUP\n",
+                 {path}/node.toml --to-time TIME\n\nFor a one-time backup, pass --from BACKUP instead of --to-time.\n",
                 self.tables_to_restore.join(", ")
             );
         }

@@ -6,7 +6,9 @@ use std::fmt::Write;
 use std::fs;
 use std::path::PathBuf;
 
-use lc_policy::{Dial, Measured, Placement, Policy, Preset, Region, Topology, Why, explain, explain_towards};
+use lc_policy::{
+    Dial, Measured, Merge, Placement, Policy, Preset, Region, Topology, Why, Writers, explain, explain_towards,
+};
 
 /// Virginia, Ireland, Tokyo; round trips as they are measured between clouds.
 fn three_regions() -> Topology {
@@ -444,16 +446,24 @@ fn a_region_that_is_arriving_costs_bytes_and_counts_for_nothing() {
 }
 
 #[test]
-fn every_preset_that_is_offered_is_explained_without_a_warning() {
+fn every_preset_that_is_offered_is_explained_with_only_the_expected_warnings() {
     let topology = three_regions();
     let classes: Vec<String> = Preset::ALL
         .iter()
         .filter(|preset| preset.is_available(&topology))
         .map(|preset| {
-            let explanation = explain(&preset.policy(&topology), &topology, &Measured::default());
+            let policy = preset.policy(&topology);
+            let explanation = explain(&policy, &topology, &Measured::default());
             // Only a table that is kept in one jurisdiction names its regions, and says so.
             let named = usize::from(preset.name == "partitioned");
-            assert_eq!(explanation.warnings.len(), named, "{}: {:?}", preset.name, explanation.warnings);
+            let loses_increments = usize::from(policy.merge == Merge::Lww && policy.writers == Writers::Any);
+            assert_eq!(
+                explanation.warnings.len(),
+                named + loses_increments,
+                "{}: {:?}",
+                preset.name,
+                explanation.warnings
+            );
             format!("{} {}", preset.name, explanation.pacelc)
         })
         .collect();

@@ -255,9 +255,9 @@ fn removed_rows_count_against_the_budget_until_a_scan_has_passed_them() {
     let mut cluster = with_removed_members();
     let is_long = |cluster: &mut Cluster| {
         let wall_ms = cluster.wall_ms();
-        let store = &mut |txn: &mut Txn<'_>| run(txn, "SUNIONSTORE copy big");
+        let scan = &mut |txn: &mut Txn<'_>| run(txn, "SMEMBERS big");
         cluster.members[0]
-            .within_budget(|member| member.write(wall_ms, 1, store))
+            .within_budget(|member| member.write(wall_ms, 1, scan))
             .0
             .is_err_and(|error| error.is_over_budget())
     };

@@ -241,21 +241,23 @@ fn with_large_set(members: usize) -> Cluster {
     cluster
 }
 
-/// A set with one member, whose 59 other members are still tombstones in every member's store.
-fn with_removed_members() -> Cluster {
-    let mut cluster = with_large_set(3);
+/// A list with one element, behind 59 that are still tombstones in every member's row table.
+fn with_removed_elements() -> Cluster {
+    let mut cluster = cluster(3);
+    write(&mut cluster, 0, &format!("RPUSH big{}", numbers(60))).unwrap();
+    cluster.pass(1000);
     (0..3).for_each(|at| drop(cluster.stored_rows(at, b"e")));
-    (1..60).for_each(|number| drop(write(&mut cluster, 1, &format!("SREM big {number}")).unwrap()));
+    (1..60).for_each(|_| drop(write(&mut cluster, 1, "LPOP big").unwrap()));
     cluster.pass(1000);
     cluster
 }
 
 #[test]
 fn removed_rows_count_against_the_budget_until_a_scan_has_passed_them() {
-    let mut cluster = with_removed_members();
+    let mut cluster = with_removed_elements();
     let is_long = |cluster: &mut Cluster| {
         let wall_ms = cluster.wall_ms();
-        let scan = &mut |txn: &mut Txn<'_>| run(txn, "SMEMBERS big");
+        let scan = &mut |txn: &mut Txn<'_>| run(txn, "LINDEX big 0");
         cluster.members[0]
             .within_budget(|member| member.write(wall_ms, 1, scan))
             .0
@@ -268,7 +270,7 @@ fn removed_rows_count_against_the_budget_until_a_scan_has_passed_them() {
 
 #[test]
 fn another_region_passes_the_removed_rows_of_a_small_key_in_slices() {
-    let mut cluster = with_removed_members();
+    let mut cluster = with_removed_elements();
     write(&mut cluster, 1, "DEL big").unwrap();
     let mut was_sliced = false;
     cluster.pass_with(1000, |cluster| was_sliced |= cluster.members[2].has_backlog());

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -162,3 +163,33 @@ def test_a_cluster_outlives_the_machine_with_the_ca_key(nodes: Nodes) -> None:
     replacement = nodes.join(eu, "us-east").start()
     wait_until(lambda: replacement.redis.get("greeting") == "hello", "the new node has the records")
     wait_agreeing(eu, ap, replacement)
+
+
+@pytest.mark.long
+def test_tables_get_their_primaries_although_a_restored_home_starts_late(nodes: Nodes, tmp_path: Path) -> None:
+    us = nodes.init("us-east").start()
+    eu, ap = nodes.join(us, "eu-west").start(), nodes.join(us, "ap-northeast").start()
+    us.cli("table", "create", "accounts", "--preset", "external", "--home", "segment(2)")
+    us.cli("table", "create", "two", "--placement", "eu-west,ap-northeast", "--home", "ap-northeast")
+    keys = ["accounts:us-east:a", "accounts:ap-northeast:b", "two:c"]
+    for key in keys:
+        wait_until(lambda key=key: eu.redis.set(key, 1), "a write")
+    wait_agreeing(us, eu, ap)
+    eu.cli("backup", "--region", "eu-west", "--to", tmp_path / "backup")
+    for node in (us, eu, ap):
+        node.stop(is_crash=True)
+
+    us = nodes.init("us-east")
+    us.restore("--from", tmp_path / "backup", "--may-leave-out", "two")
+    eu = nodes.join(us.start(), "eu-west")
+    eu.restore("--from", tmp_path / "backup")
+    eu.start()
+    ap = nodes.join(us, "ap-northeast")
+    ap.restore("--from", tmp_path / "backup")
+    # Long enough for the others to treat the missing node as failed.
+    time.sleep(6)
+    ap.start()
+    for node in (eu, ap):
+        for key in keys:
+            assert wait_until(lambda node=node, key=key: node.redis.incr(key), f"a write of {key}") >= 2
+    wait_agreeing(us, eu, ap)

@@ -69,6 +69,7 @@ const ROOMS: &[Room] = &[
             "lc-net",
         ],
     },
+    Room { name: "lc-dns", ring: Ring::World, below: &["lc-env"] },
     Room { name: "lc-resp", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env"] },
     Room {
         name: "lc-http",
@@ -111,6 +112,7 @@ const ROOMS: &[Room] = &[
             "lc-watch",
             "lc-http",
             "lc-plan",
+            "lc-dns",
         ],
     },
     // The targets of fuzz/, as tests.
@@ -150,6 +152,8 @@ const OWNERS: &[(&str, &str)] = &[
     ("fjall", "lc-store"),
     ("axum", "lc-http"),
     ("openraft", "lc-raft"),
+    ("hickory-server", "lc-dns"),
+    ("maxminddb", "lc-dns"),
 ];
 
 /// The crates that a pure room may import: memory, hashing, a keyed hash, text forms, errors. Nothing that opens, waits, or draws lots.

@@ -152,7 +152,7 @@ const OWNERS: &[(&str, &str)] = &[
     ("fjall", "lc-store"),
     ("axum", "lc-http"),
     ("openraft", "lc-raft"),
-    ("hickory-server", "lc-dns"),
+    ("hickory-proto", "lc-dns"),
     ("maxminddb", "lc-dns"),
 ];
 

@@ -74,6 +74,12 @@ const ROOMS: &[Room] = &[
     Room { name: "lc-dns", ring: Ring::World, below: &["lc-env"] },
     Room { name: "lc-resp", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env"] },
     Room {
+        name: "lc-edge",
+        ring: Ring::World,
+        below: &["lc-core", "lc-policy", "lc-db", "lc-env", "lc-journal", "lc-net", "lc-resp"],
+    },
+    Room { name: "lightcone-client", ring: Ring::World, below: &[] },
+    Room {
         name: "lc-http",
         ring: Ring::World,
         below: &["lc-api", "lc-core", "lc-policy", "lc-catalogue", "lc-db", "lc-env", "lc-node", "lc-route"],
@@ -112,6 +118,7 @@ const ROOMS: &[Room] = &[
             "lc-node",
             "lc-resp",
             "lc-watch",
+            "lc-edge",
             "lc-http",
             "lc-plan",
             "lc-route",

@@ -1,0 +1,7 @@
+//! The edge: a cache that speaks the Redis protocol, for places without a replica.
+//!
+//! In:    Redis clients; replies and invalidations from one node of a region.
+//! Out:   cached replies with their age; all other commands, forwarded to that node.
+//! Never: replication or membership, because an edge is an ordinary client; a record whose placement excludes the edge.
+//! Proof: unit tests beside each file; tests/routing/test_edge.py with real processes.
+//! Start: client.rs for one connection, cache.rs for the cache, feed.rs for fills and invalidations.

@@ -33,7 +33,7 @@ CLUSTER = "Redis Cluster and Sentinel are other ways to spread data"
 MODULES = "a module of Redis Stack"
 MONITOR = "needs MONITOR"
 TLS = "needs certificates from a container image"
-CACHE = "needs CLIENT TRACKING"
+CACHE = "needs INFO to report Redis 7.4; tests/routing/test_tracking.py uses the cache"
 CREDENTIALS = "needs ACL users or a cloud's identity service"
 
 NOT_RUN = {

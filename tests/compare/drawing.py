@@ -51,6 +51,9 @@ class Drawing:
         if upper[:2] == [b"CLIENT", b"REPLY"]:
             # A reply that does not come cannot be compared.
             words[2:] = [b"ON"]
+        if upper[:2] == [b"CLIENT", b"TRACKING"]:
+            # Invalidations would arrive between the replies. tests/routing/test_tracking.py compares them.
+            words[2:] = [b"OFF"]
         if upper[0] in TIMEOUT_AT and len(words) > 2 and waits_long(words[TIMEOUT_AT[upper[0]]]):
             words[TIMEOUT_AT[upper[0]]] = b"0.01"
         if upper[0] == b"XADD":

@@ -6,6 +6,7 @@ mod forwarding;
 mod sampler;
 mod tally;
 mod trace_parent;
+mod tracking;
 mod transaction;
 mod waiting;
 
@@ -89,6 +90,8 @@ pub struct Session {
     watched_since: VersionVector,
     /// The connection's subscriptions.
     pub(crate) subscribed: [BTreeSet<Bytes>; Topic::ALL.len()],
+    /// Set after `CLIENT TRACKING ON`.
+    pub(crate) tracking: Option<Box<tracking::Tracking>>,
     routing: Routing,
     /// The command waits for an element.
     waiting: Option<Waiting>,
@@ -160,6 +163,9 @@ impl Session {
         if is_later || !self.routing.is_idle() {
             self.routing.end(is_later);
         }
+        if let Some(tracking) = &mut self.tracking {
+            tracking.command_ended(is_later, self.queue.is_some());
+        }
         self.tally.ends(&reply);
         reply
     }
@@ -220,6 +226,9 @@ impl Session {
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
         self.tally.begins(command, args, self.queue.is_some());
+        if self.tracking.is_some() {
+            self.track(command, args, engine);
+        }
         if !matches!(command.run, Run::Read(_) | Run::Write(_)) {
             // Commands of any other kind may change the session and its consistency levels.
             (self.admitted, self.usual, self.changed) = (false, false, true);

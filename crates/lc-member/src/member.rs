@@ -489,6 +489,7 @@ impl Member {
         self.tick_failover(now, out);
         self.roll_back_discarded();
         let right_ms = self.judge_clock(now, wall_ms);
+        self.records.invalidate_expired(right_ms);
         self.expire_holds(now);
         self.tick_wait_queues(now);
         self.tick_forwarding(now, wall_ms, out);

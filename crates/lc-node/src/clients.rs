@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use lc_db::{Lookups, Session};
+use lc_db::{Invalidations, Lookups, Session};
 use lc_env::{Random, RealRandom};
 use parking_lot::Mutex;
 
@@ -121,6 +121,8 @@ pub(crate) struct Client {
     pub unblock: tokio::sync::Notify,
     /// Messages from channels that the client has subscribed to.
     pub inbox: Inbox,
+    /// Invalidations for its cache, or for the caches of connections that redirect to it.
+    pub invalidations: Arc<Invalidations>,
     /// Channels, patterns and sharded channels that it has subscribed to.
     subscribed: [AtomicU64; 3],
     /// Name and other details, as last reported by the session.
@@ -196,6 +198,7 @@ impl Clients {
             unblocked: AtomicU8::new(NOT_UNBLOCKED),
             unblock: tokio::sync::Notify::new(),
             inbox: Inbox::default(),
+            invalidations: Arc::default(),
             subscribed: Default::default(),
             described: Mutex::default(),
         });

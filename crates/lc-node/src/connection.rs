@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use crate::clients::{Client, NOT_UNBLOCKED, WITH_ERROR};
 use crate::durable::Durable;
 use crate::line::Line;
+use crate::tracking::as_writer;
 use crate::waiting::{Awaited, Hold};
 use crate::write_queue::Slot;
 use crate::{ClientExcess, ClientInfo, Node, Wait};
@@ -241,7 +242,9 @@ impl Connection {
         let (wall_ms, seed) = (self.node.wall_ms(), self.node.seed());
         let mut member = self.node.member.write();
         let now = self.node.now();
-        let outcome = self.request.write(&mut member, now, |member| run(member, wall_ms, seed));
+        let outcome = self
+            .request
+            .write(&mut member, now, |member| as_writer(member, self.client.id, |member| run(member, wall_ms, seed)));
         if let Err(full @ Error::JournalFull { .. }) = outcome {
             // Subscribed with the member locked, so that no sync can end unnoticed.
             let synced = self.node.durable.subscribe();
@@ -318,6 +321,7 @@ fn finish_long_read(again: ControlFlow<Result<Reply, Error>, LongRead>, run: &mu
 impl Drop for Connection {
     fn drop(&mut self) {
         self.node.clients.leave(self.client.id);
+        self.node.remove_tracking_client(self.client.id, lc_db::Tracker::disconnected);
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::fmt::Write;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use lc_db::{Error, Host, Message, Notices, Topic};
+use lc_db::{Error, Host, Invalidations, Message, Notices, Topic, Tracker, TrackingOptions};
 
 use crate::Node;
 
@@ -23,6 +24,9 @@ impl Host for Node {
 
     fn info(&self, section: Option<&str>) -> String {
         let wanted = section.map(str::to_ascii_lowercase);
+        if let Some(text) = wanted.as_deref().and_then(|name| self.routing_section(name)) {
+            return text;
+        }
         let all = wanted.as_deref().is_none_or(|name| matches!(name, "all" | "everything" | "default"));
         let mut text = String::new();
         for (name, lines) in self.sections() {
@@ -152,6 +156,22 @@ impl Host for Node {
     fn subscriber_count(&self, topic: Topic, name: &Bytes) -> usize {
         let own = self.messages.subscriptions.read().subscribers(topic, name).map_or(0, |clients| clients.count());
         own + self.messages.others.count(topic, name)
+    }
+
+    fn tracker(&self) -> Option<&Tracker> {
+        Some(&self.tracking.tracker)
+    }
+
+    fn invalidations(&self, client: u64) -> Option<Arc<Invalidations>> {
+        self.clients.of(client).map(|client| client.invalidations.clone())
+    }
+
+    fn start_tracking(&self, client: u64, options: &TrackingOptions) -> Result<(), Error> {
+        self.add_tracking_client(client, options)
+    }
+
+    fn stop_tracking(&self, client: u64) {
+        self.remove_tracking_client(client, Tracker::stop);
     }
 
     fn reached_at(&self, client: u64) -> Option<SocketAddr> {

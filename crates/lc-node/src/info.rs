@@ -6,6 +6,8 @@ use lc_db::Topic;
 
 use crate::{Node, Status};
 
+mod routing;
+
 /// A section's name, and its fields in order.
 pub(crate) type Section = (&'static str, Vec<(&'static str, String)>);
 
@@ -20,6 +22,7 @@ impl Node {
                     ("connected_clients", self.clients.count().to_string()),
                     ("maxclients", self.config.clients_max.to_string()),
                     ("blocked_clients", self.clients.blocked().to_string()),
+                    ("tracking_clients", self.tracking.tracker.client_count().to_string()),
                 ],
             ),
             ("Memory", memory(&status)),
@@ -71,6 +74,7 @@ impl Node {
         let mut fields = vec![
             ("total_connections_received", count(&clients.accepted)),
             ("total_commands_processed", count(&clients.commands)),
+            ("tracking_total_keys", self.tracking.tracker.key_count().to_string()),
         ];
         fields.extend(clients.rate.lock().per_second().map(|rate| ("instantaneous_ops_per_sec", rate.to_string())));
         let rates = ["instantaneous_input_kbps", "instantaneous_output_kbps"].into_iter().zip(&clients.byte_rates);

@@ -44,6 +44,7 @@ mod restored;
 mod slices;
 mod status;
 mod traces;
+mod tracking;
 mod waiting;
 mod write_queue;
 

@@ -1,14 +1,14 @@
 //! One connection from beginning to end: read, execute complete requests, wait until their writes are durable, reply.
 
 use std::fmt;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use lc_db::{Engine, Reply, Session, put_back};
+use lc_db::{Engine, Invalidations, Reply, Session, put_back};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Sleep, sleep, timeout};
 
@@ -142,6 +142,8 @@ pub(crate) struct Conversation<S, C: Client> {
     stream: S,
     client: C,
     session: Session,
+    /// Sent before and after the replies of a batch, and while the connection waits.
+    invalidations: Arc<Invalidations>,
     parser: Parser,
     input: BytesMut,
     output: Vec<u8>,
@@ -208,10 +210,12 @@ enum Next {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
-    pub(crate) fn new(stream: S, client: C, settings: Arc<Settings>, buffers: &Buffers) -> Self {
+    pub(crate) fn new(stream: S, mut client: C, settings: Arc<Settings>, buffers: &Buffers) -> Self {
+        let id = client.id();
         Conversation {
             stream,
-            session: Session::new(client.id()),
+            session: Session::new(id),
+            invalidations: client.engine().host().invalidations(id).unwrap_or_default(),
             client,
             parser: Parser::default(),
             input: BytesMut::new(),
@@ -233,6 +237,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     /// Serves the connection until one side ends it. If the future is dropped half-way, executed commands stay executed and their replies are lost.
     pub(crate) async fn run(&mut self) -> Result<(), Error> {
+        self.invalidations.set_waker(poll_fn(|context| Poll::Ready(context.waker().clone())).await);
         let ended = self.converse().await;
         if let Err(Error::Excess(excess)) = &ended {
             tracing::info!(client = self.session.id, reason = %excess, "closing a client connection");
@@ -245,6 +250,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         while self.read().await? {
             self.client.begins(&mut self.session);
             loop {
+                push_invalidations(&self.invalidations, &self.session, &mut self.output);
                 let next = self.execute_batch();
                 self.answer().await?;
                 self.client.answered(&mut self.session);
@@ -274,14 +280,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     /// Waits until the first request of the input can be executed again. False: it waits for an element, and its client has hung up, so that nothing must be
     /// taken for it.
     async fn settle(&mut self) -> Result<bool, Error> {
-        if !self.session.is_waiting() {
-            self.client.settle().await;
-            return Ok(true);
-        }
         let mut settled = pin!(self.client.settle());
         loop {
             // Requests that the client sends meanwhile wait for their turn, up to the room that each connection has.
-            let has_room = self.input.len() + READ_BYTES_MIN <= OWN_BYTES;
+            let has_room = self.session.is_waiting() && self.input.len() + READ_BYTES_MIN <= OWN_BYTES;
             self.input.reserve(if has_room { READ_BYTES_MIN } else { 0 });
             tokio::select! {
                 biased;
@@ -290,6 +292,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
                     count => self.read_bytes += count as u64,
                 },
                 () = &mut settled => return Ok(true),
+                () = invalidated(&self.invalidations) => {
+                    let mut output = Vec::new();
+                    push_invalidations(&self.invalidations, &self.session, &mut output);
+                    send_bytes(&mut self.stream, &output, self.settings.stall_timeout).await?;
+                }
             }
         }
     }
@@ -360,13 +367,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         if self.session.has_subscribed() {
             return self.read_or_send_messages().await;
         }
-        let read = self.stream.read_buf(&mut self.input);
         let count = match self.settings.idle_timeout {
-            None => read.await?,
-            Some(limit) => timeout(limit, read).await.map_err(|_| Error::Idle)??,
+            None => self.read_or_invalidate().await?,
+            Some(limit) => timeout(limit, self.read_or_invalidate()).await.map_err(|_| Error::Idle)??,
         };
         self.read_bytes += count as u64;
         Ok(count > 0)
+    }
+
+    /// Reads available bytes, and sends invalidations meanwhile. If the future is dropped, the connection must end.
+    async fn read_or_invalidate(&mut self) -> Result<usize, Error> {
+        loop {
+            tokio::select! {
+                biased;
+                count = self.stream.read_buf(&mut self.input) => return Ok(count?),
+                () = invalidated(&self.invalidations) => {}
+            }
+            push_invalidations(&self.invalidations, &self.session, &mut self.output);
+            self.send_output().await?;
+        }
     }
 
     /// Reads available bytes of a client that has subscribed, which may be silent for as long as it likes. Messages leave meanwhile.
@@ -380,7 +399,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
                     return Ok(count > 0);
                 }
                 () = self.client.has_messages() => {}
+                () = invalidated(&self.invalidations) => {}
             }
+            push_invalidations(&self.invalidations, &self.session, &mut self.output);
             self.send_messages().await?;
         }
     }
@@ -676,6 +697,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             self.retract(&error);
         }
         self.answer_held().await;
+        // In the same packet as the replies, so that a client does not read its cache between a write and its invalidation.
+        push_invalidations(&self.invalidations, &self.session, &mut self.output);
         self.tell_shares();
         self.client.count_bytes(std::mem::take(&mut self.read_bytes), self.output.len() as u64);
         self.send().await?;
@@ -754,6 +777,19 @@ impl<S, C: Client> Drop for Conversation<S, C> {
         self.client.count_buffers(self.shares.told, 0);
         self.session.end_subscriptions(self.client.engine().host());
         self.session.discard(self.client.engine());
+    }
+}
+
+/// Resolves once invalidations are pending. The queue wakes the connection's task, so waiting costs one atomic load.
+fn invalidated(invalidations: &Invalidations) -> impl Future<Output = ()> {
+    poll_fn(|_| if invalidations.is_pending() { Poll::Ready(()) } else { Poll::Pending })
+}
+
+#[inline]
+fn push_invalidations(invalidations: &Invalidations, session: &Session, output: &mut Vec<u8>) {
+    if invalidations.is_pending() {
+        let messages = invalidations.take(session.protocol, session.has_subscribed());
+        messages.iter().for_each(|message| encode(message, Protocol::of(session.protocol), output));
     }
 }
 

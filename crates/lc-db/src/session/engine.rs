@@ -8,7 +8,7 @@ use lc_core::{NodeId, VersionVector};
 use lc_policy::Tables;
 
 use crate::consistency::{AckRequirement, ReadRequirement};
-use crate::{Again, Bounds, Error, Message, Receipt, Reply, Topic, Txn, View};
+use crate::{Again, Bounds, Error, Invalidations, Message, Receipt, Reply, Topic, Tracker, TrackingOptions, Txn, View};
 
 /// The node as a client can query and configure it, apart from records.
 pub trait Host {
@@ -64,6 +64,24 @@ pub trait Host {
     /// How many clients have subscribed to one name.
     fn subscriber_count(&self, topic: Topic, name: &Bytes) -> usize {
         self.subscriptions(topic).into_iter().find(|(other, _)| other == name).map_or(0, |(_, count)| count)
+    }
+    /// The table of keys that clients cache.
+    fn tracker(&self) -> Option<&Tracker> {
+        None
+    }
+    /// The queue of a connection's invalidations; `None` if no connection has this id.
+    fn invalidations(&self, client: u64) -> Option<Arc<Invalidations>> {
+        let _ = client;
+        None
+    }
+    /// Starts tracking for a connection, or replaces its options.
+    fn start_tracking(&self, client: u64, options: &TrackingOptions) -> Result<(), Error> {
+        let _ = (client, options);
+        Err(Error::NotOffered("tracking is not supported on this endpoint; use the Redis protocol".to_owned()))
+    }
+    /// Stops tracking for a connection.
+    fn stop_tracking(&self, client: u64) {
+        let _ = client;
     }
     /// The node's id for clients in cluster mode: 40 hexadecimal digits, the same after every start. `None`: cluster
     /// support is disabled.

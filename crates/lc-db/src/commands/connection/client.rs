@@ -7,13 +7,14 @@ use crate::commands::subcommand::{Subcommand, Subcommands, help};
 use crate::{Arity, Command, Error, Group, Host, KeySpec, Reply, Run, Session};
 
 mod kill;
+mod tracking;
 
 pub(crate) static COMMAND: Command = Command {
     name: "client",
     arity: Arity::AtLeast(1),
     group: Group::Connection,
     keys: KeySpec::NONE,
-    syntax: "ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type] [ID id ...] | INFO | KILL filter ... | REPLY ON|OFF|SKIP | NO-EVICT ON|OFF | NO-TOUCH ON|OFF | UNBLOCK id [TIMEOUT | ERROR] | TRACKINGINFO | GETREDIR | HELP",
+    syntax: "ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type] [ID id ...] | INFO | KILL filter ... | REPLY ON|OFF|SKIP | NO-EVICT ON|OFF | NO-TOUCH ON|OFF | UNBLOCK id [TIMEOUT | ERROR] | TRACKING ON|OFF [REDIRECT id] [PREFIX prefix] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING YES|NO | TRACKINGINFO | GETREDIR | HELP",
     summary: "Lists, configures and closes the node's client connections.",
     concurrent: "",
     run: Run::Session(run),
@@ -33,18 +34,18 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("no-evict", Arity::Exactly(1)),
         ("no-touch", Arity::Exactly(1)),
         ("unblock", Arity::AtLeast(1)),
+        ("tracking", Arity::AtLeast(1)),
+        ("caching", Arity::Exactly(1)),
         ("trackinginfo", Arity::Exactly(0)),
         ("getredir", Arity::Exactly(0)),
         ("help", Arity::Exactly(0)),
     ],
-    left_out: &[
-        (&["tracking", "caching"], "client-side caching is not implemented"),
-        (&["pause", "unpause"], "a node cannot pause its clients"),
-    ],
+    left_out: &[(&["pause", "unpause"], "a node cannot pause its clients")],
 };
 
 fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
     let sub = SUBCOMMANDS.find(args)?;
+    session.tracking.iter_mut().for_each(|tracking| tracking.keeps_exception = true);
     match sub.lower().as_str() {
         "id" => Ok(Reply::Int(session.id as i64)),
         "getname" if session.name.is_empty() => Ok(Reply::Nil),
@@ -56,8 +57,10 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
         "kill" => kill::run(session, host, sub.args),
         "reply" => reply(session, sub.exactly()?),
         "no-evict" | "no-touch" => on_or_off(sub.exactly()?),
-        "trackinginfo" => Ok(tracking_info()),
-        "getredir" => Ok(Reply::Int(-1)),
+        "tracking" => tracking::run(session, host, sub.args),
+        "caching" => tracking::caching(session, sub.exactly()?),
+        "trackinginfo" => Ok(tracking::info(session, host)),
+        "getredir" => Ok(tracking::redirect(session)),
         "help" => Ok(help(HELP)),
         "unblock" => unblock(host, &sub),
         _ => Err(sub.unknown()),
@@ -79,7 +82,7 @@ fn set_info(session: &mut Session, [attribute, value]: [&[u8]; 2]) -> Result<Rep
 }
 
 /// Checks a name for `CLIENT LIST`: printable and without blanks, because blanks separate its fields.
-pub(crate) fn checked_name(name: &[u8], what: &str) -> Result<Bytes, Error> {
+pub fn checked_name(name: &[u8], what: &str) -> Result<Bytes, Error> {
     if name.len() > NAME_BYTES_MAX {
         return Err(Error::TooLarge { what: "client name", bytes: name.len(), max: NAME_BYTES_MAX });
     }
@@ -162,15 +165,6 @@ fn unblock(host: &dyn Host, sub: &Subcommand<'_>) -> Result<Reply, Error> {
     }
 }
 
-fn tracking_info() -> Reply {
-    let fields = [
-        ("flags", Reply::Set(vec![Reply::bulk("off")])),
-        ("redirect", Reply::Int(-1)),
-        ("prefixes", Reply::Array(Vec::new())),
-    ];
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
-}
-
 /// `CLIENT LIST` contains the name of every connection.
 const NAME_BYTES_MAX: usize = 4096;
 
@@ -185,7 +179,10 @@ const HELP: &[&str] = &[
     "REPLY ON|OFF|SKIP -- turns replies on or off",
     "NO-EVICT ON|OFF, NO-TOUCH ON|OFF -- accepted and ignored",
     "UNBLOCK id [TIMEOUT|ERROR] -- unblocks a connection; returns 1 if it was blocked",
-    "TRACKINGINFO, GETREDIR -- client-side caching, always off",
+    "TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] -- sends invalidations for a \
+        client-side cache",
+    "CACHING YES|NO -- tracks the keys of the next command in OPTIN mode, or skips them in OPTOUT mode",
+    "TRACKINGINFO, GETREDIR -- returns this connection's tracking options, or its redirect target",
     "HELP -- this text",
 ];
 

@@ -39,7 +39,7 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
     if let Some(protocol) = protocol {
         session.protocol = protocol;
     }
-    Ok(greeting(session, host))
+    Ok(greeting(session.protocol, session.id, host.cluster_node_id().is_some()))
 }
 
 fn protocol(version: &[u8]) -> Result<u8, Error> {
@@ -77,14 +77,15 @@ impl<'a> Options<'a> {
     }
 }
 
-fn greeting(session: &Session, host: &dyn Host) -> Reply {
-    let mode = if host.cluster_node_id().is_some() { "cluster" } else { "standalone" };
+/// The reply to `HELLO` for the connection with this id.
+pub fn greeting(protocol: u8, id: u64, is_cluster: bool) -> Reply {
+    let mode = if is_cluster { "cluster" } else { "standalone" };
     let fields = [
         // Clients choose their dialect by `server` and `version`.
         ("server", Reply::bulk("redis")),
         ("version", Reply::bulk(REDIS_VERSION)),
-        ("proto", Reply::Int(i64::from(session.protocol.max(2)))),
-        ("id", Reply::Int(session.id as i64)),
+        ("proto", Reply::Int(i64::from(protocol.max(2)))),
+        ("id", Reply::Int(id as i64)),
         ("mode", Reply::bulk(mode)),
         // Every region takes writes, so each node is a master to its clients.
         ("role", Reply::bulk("master")),
@@ -93,8 +94,9 @@ fn greeting(session: &Session, host: &dyn Host) -> Reply {
     Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
-/// The Redis version whose behaviour the commands follow; a node's `INFO` names the same one.
-const REDIS_VERSION: &str = "7.0.15";
+/// redis-py enables its client-side cache only if `HELLO` reports 7.4 or later. `INFO` reports 7.0.15, the version
+/// whose commands are offered, because libraries choose their commands by that one.
+const REDIS_VERSION: &str = "7.4.0";
 
 #[cfg(test)]
 mod tests {
@@ -105,7 +107,7 @@ mod tests {
         let mut paris = Replica::new(1);
         assert_eq!(
             paris.run("HELLO"),
-            "{id=1 mode=standalone modules=[] proto=2 role=master server=redis version=7.0.15}"
+            "{id=1 mode=standalone modules=[] proto=2 role=master server=redis version=7.4.0}"
         );
         assert!(paris.run("HELLO 3 SETNAME ada").contains("proto=3"));
         assert_eq!(paris.run("CLIENT GETNAME"), "ada");

@@ -17,6 +17,7 @@ pub(crate) static COMMAND: Command = Command {
     // The session has already dropped the queue and the watched keys.
     run: Run::Session(|session, host, _| {
         session.end_subscriptions(host);
+        session.stop_tracking(host);
         session.name = Bytes::new();
         session.protocol = 2;
         session.authenticated = false;

@@ -29,6 +29,7 @@ mod ends;
 pub(crate) mod locked_keys;
 mod plain_collections;
 mod recent_rows;
+mod tracking;
 
 use budget::Budget;
 use bulk_removal::BulkRemoval;
@@ -88,6 +89,7 @@ pub(crate) struct Records {
     /// Statistics of the keys that have an expiry.
     pub ends: Ends,
     pub watches: Watches,
+    tracking: Option<tracking::Tracking>,
     range_counts: RangeCounts,
     /// Set at every use of a row, so that a long command keeps the node's lease.
     pub progress: Progress,
@@ -205,6 +207,7 @@ impl Records {
             ended: Ended::default(),
             ends: Ends::default(),
             watches: Watches::default(),
+            tracking: None,
             range_counts: RangeCounts::default(),
             progress: Progress::default(),
             shares: Shares::new(region, &tables),
@@ -234,6 +237,7 @@ impl Records {
         if !self.shares.are_of(&tables) {
             self.shares = Shares::new(region, &tables);
         }
+        self.invalidate_if_changed(&tables);
         self.tables = tables;
         self.may_have_locks = true;
     }
@@ -257,6 +261,7 @@ impl Records {
     pub(crate) fn miss(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         self.missing.add(missing);
         self.misses += 1;
+        self.invalidate_all();
         self.may_have_locks = true;
         self.range_counts = RangeCounts::default();
         self.set_rolled_back(false);
@@ -273,6 +278,7 @@ impl Records {
     /// The store was rebuilt. `was` and `is` are the digest and key count of all its rows before and after.
     pub(crate) fn rebuilt(&mut self, region: &str, was: (Digest, u64), is: (Digest, u64)) {
         self.table.forget_clean();
+        self.invalidate_all();
         self.range_counts = RangeCounts::default();
         self.digest.0 = self.digest.0.wrapping_sub(was.0.0).wrapping_add(is.0.0);
         self.keys = self.keys.saturating_sub(was.1.saturating_sub(is.1));
@@ -480,6 +486,9 @@ impl Records {
         self.progress.note();
         self.budget.spend(Budget::CHANGE_COST);
         self.tell_watchers(row, old, new);
+        if let Some(tracking) = &self.tracking {
+            tracking.row_changed(row, old, new);
+        }
         self.range_counts.replace(row, old, new);
         let kind = RowKind::of(row);
         let (old_bytes, new_bytes) = (old.map(Bytes::as_ref), new.map(Bytes::as_ref));

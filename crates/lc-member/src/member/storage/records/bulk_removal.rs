@@ -141,6 +141,7 @@ impl BulkRows for Records {
             self.tell_watchers(&row, old.as_ref(), None);
         }
         self.remove_from_table(&ranges);
+        self.invalidate_all();
         (self.keys, self.ended.keys) = (0, 0);
         self.ends.put_back((0, 0));
         self.plain_collections = PlainCollections::default();

@@ -1,0 +1,73 @@
+//! Registers the keys that a tracking connection reads.
+
+use lc_policy::Read;
+
+use super::{Engine, Host, Session, refs};
+use crate::arguments::Args;
+use crate::command_spec::{Command, Group, Run};
+use crate::commands::keys_of;
+use crate::{TrackingMode, TrackingOptions};
+
+/// The state of a connection after `CLIENT TRACKING ON`.
+#[derive(Default)]
+pub(crate) struct Tracking {
+    pub options: TrackingOptions,
+    /// Whether `CLIENT CACHING` applies to the current command or transaction.
+    pub is_exception: bool,
+    /// Whether the current command is `CLIENT`, which does not use up `CLIENT CACHING`.
+    pub keeps_exception: bool,
+    /// Whether the current command has returned [`crate::Error::Later`].
+    has_waited: bool,
+}
+
+impl Tracking {
+    pub(super) fn command_ended(&mut self, is_later: bool, in_transaction: bool) {
+        self.has_waited = is_later;
+        self.is_exception &= std::mem::take(&mut self.keeps_exception) || is_later || in_transaction;
+    }
+}
+
+impl Session {
+    /// `CLIENT TRACKING OFF`.
+    pub(crate) fn stop_tracking(&mut self, host: &dyn Host) {
+        if self.tracking.take().is_some() {
+            host.stop_tracking(self.id);
+        }
+    }
+
+    /// Registers the keys that a command is about to read; for `EXEC`, those of the queued commands.
+    #[cold]
+    pub(super) fn track(&self, command: &Command, args: Args<'_>, engine: &dyn Engine) {
+        match &self.queue {
+            None => self.track_one(command, args, self.database, engine),
+            Some(queue) if command.name == "exec" => {
+                queue.iter().for_each(|one| self.track_one(one.command, &refs(&one.args), one.database, engine));
+            }
+            Some(_) => {}
+        }
+    }
+
+    fn track_one(&self, command: &Command, args: Args<'_>, database: u8, engine: &dyn Engine) {
+        let (Some(tracking), Some(tracker)) = (&self.tracking, engine.host().tracker()) else { return };
+        let is_wanted = match tracking.options.mode {
+            TrackingMode::Reads | TrackingMode::Broadcast => true,
+            TrackingMode::OptIn => tracking.is_exception,
+            TrackingMode::OptOut => !tracking.is_exception,
+        };
+        if !is_wanted || !(matches!(command.run, Run::Read(_)) || command.group == Group::Scripts) {
+            return;
+        }
+        let (keys, tables, chosen) = (keys_of(command, args), engine.tables(), self.once.or(self.overrides).read);
+        let is_strict = |key: &&[u8]| {
+            let level = chosen.unwrap_or(tables.of_key(key).policy.read);
+            !matches!(level, Read::Eventual | Read::Causal | Read::Session)
+        };
+        // A cache cannot keep a stricter level. A read that has waited may get its reply from another region, and
+        // then the changes of the local rows say nothing about it.
+        if tracking.has_waited || keys.iter().any(is_strict) {
+            tracker.invalidate_for(self.id, database, &keys);
+        } else if tracking.options.mode != TrackingMode::Broadcast {
+            tracker.track(self.id, database, &keys);
+        }
+    }
+}

@@ -5,3 +5,17 @@
 //! Never: replication or membership, because an edge is an ordinary client; a record whose placement excludes the edge.
 //! Proof: unit tests beside each file; tests/routing/test_edge.py with real processes.
 //! Start: client.rs for one connection, cache.rs for the cache, feed.rs for fills and invalidations.
+
+mod cache;
+mod client;
+mod edge;
+mod feed;
+mod frame;
+mod settings;
+mod tables;
+mod upstream;
+mod write_behind;
+
+pub use edge::Listener;
+pub use settings::{Error, Settings, WriteBehindSettings};
+pub use upstream::Address;

@@ -12,6 +12,7 @@ pub use crate::commands::certificate::options::{CertificateAction, CertificateOp
 pub use crate::commands::cluster::options::{ClusterAction, ClusterOptions, InitOptions};
 pub use crate::commands::conflicts::options::{ConflictsAction, ConflictsOptions};
 pub use crate::commands::drill::options::{DrillAction, DrillOptions};
+pub use crate::commands::edge::options::EdgeOptions;
 pub use crate::commands::home::options::{HomeAction, HomeOptions};
 pub use crate::commands::join::options::JoinOptions;
 pub use crate::commands::monitoring_options::{
@@ -62,6 +63,8 @@ pub enum Command {
     Server(ServerOptions),
     /// Run a dev cluster on this machine, with one process per node and realistic latency between regions.
     Dev(DevOptions),
+    /// Run an edge: a Redis-protocol cache for a place without a replica.
+    Edge(EdgeOptions),
     /// Estimate dials, latency, capacity, failover and cost for planned regions and tables, and show the calculations.
     Plan(PlanOptions),
     /// Inject faults into the dev cluster: partitions, latency, packet loss, and crashes of regions or nodes.

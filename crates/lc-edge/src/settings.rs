@@ -1,0 +1,75 @@
+//! An edge's settings, and the reasons why it may not start.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use lc_net::DoorTls;
+
+use crate::Address;
+
+/// The settings of an edge.
+pub struct Settings {
+    /// The address for Redis clients.
+    pub listen: SocketAddr,
+    /// TLS for clients.
+    pub tls: Option<DoorTls>,
+    /// The nodes to use, in order of preference; at least one.
+    pub nodes: Vec<Address>,
+    /// The password of the nodes. Clients of the edge need the same one.
+    pub password: Option<String>,
+    /// Patterns of the keys to cache; empty: all keys.
+    pub patterns: Vec<String>,
+    /// The memory for cached replies.
+    pub cache_bytes: usize,
+    /// How long a reply is cached; `None`: until the node invalidates it.
+    pub ttl: Option<Duration>,
+    /// The greatest age of an answer.
+    pub max_age: Duration,
+    /// Whether an answer beyond `max_age` is better than an error.
+    pub serve_stale: bool,
+    /// The region whose restricted tables the edge may hold.
+    pub counts_as: Option<String>,
+    /// `None`: every write waits for the node.
+    pub write_behind: Option<WriteBehindSettings>,
+}
+
+/// Which writes an edge acknowledges by itself, and where it keeps them.
+pub struct WriteBehindSettings {
+    /// Patterns of their keys.
+    pub patterns: Vec<String>,
+    /// The directory of the queue.
+    pub directory: PathBuf,
+    /// The size of the queue.
+    pub bytes_max: usize,
+}
+
+/// Why an edge cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The address cannot be used.
+    #[error("cannot listen on {address}: {source}")]
+    Listen {
+        /// The address.
+        address: SocketAddr,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The write-behind queue cannot be opened.
+    #[error("cannot open the write-behind queue in {}: {why}", directory.display())]
+    Queue {
+        /// Its directory.
+        directory: PathBuf,
+        /// The cause.
+        why: String,
+    },
+    /// The first node that answered is not one that an edge can use with these settings.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// Whether a key matches one of the patterns.
+pub(crate) fn matches_any(patterns: &[String], key: &[u8]) -> bool {
+    patterns.iter().any(|pattern| lc_db::matches_pattern(pattern.as_bytes(), key))
+}

@@ -1,0 +1,332 @@
+//! The write-behind queue: `SET`s that the edge has acknowledged, and that no node has yet.
+//!
+//! The journal has two kinds of records, described in docs/formats/edge-queue.md. After a crash, writes that were
+//! replayed just before it are replayed again.
+
+use std::collections::{HashMap, VecDeque};
+use std::io;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_env::{Disk, RealDisk};
+use lc_journal::{Journal, Options, Position};
+use parking_lot::Mutex;
+use tokio::io::AsyncWriteExt;
+use tokio::sync::{Notify, watch};
+
+use crate::edge::Edge;
+use crate::frame;
+use crate::upstream::{SILENCE_MAX, Upstream};
+use crate::{Error, WriteBehindSettings};
+
+pub(crate) struct WriteBehind {
+    queue: Mutex<Queue>,
+    bytes_max: usize,
+    wants_sync: Notify,
+    /// The number of the last write that is on the edge's disk.
+    durable: watch::Sender<u64>,
+    /// The number of the last write that a node has answered.
+    replayed: watch::Sender<u64>,
+}
+
+struct Queue {
+    journal: Journal,
+    writes: VecDeque<Write>,
+    /// The last queued write of each key.
+    latest: HashMap<Bytes, Write>,
+    last_number: u64,
+    bytes: usize,
+    /// Why the journal cannot be synced at the moment.
+    trouble: Option<String>,
+    refused: u64,
+    dropped: u64,
+}
+
+#[derive(Clone)]
+pub(crate) struct Write {
+    pub number: u64,
+    key: Bytes,
+    pub value: Bytes,
+    position: Position,
+}
+
+impl Write {
+    fn decode(number: u64, position: Position, payload: Bytes) -> Option<Write> {
+        let (length, rest) = payload.split_first_chunk()?;
+        let end = 4 + Some(u32::from_le_bytes(*length) as usize).filter(|length| *length <= rest.len())?;
+        Some(Write { number, key: payload.slice(4..end), value: payload.slice(end..), position })
+    }
+
+    fn bytes(&self) -> usize {
+        self.key.len() + self.value.len() + WRITE_OVERHEAD_BYTES
+    }
+}
+
+impl Queue {
+    fn open(disk: Arc<dyn Disk>, bytes_max: usize) -> Result<Queue, String> {
+        let options = Options { segment_bytes: SEGMENT_BYTES, tail_bytes: 0, pending_bytes_max: bytes_max + (1 << 20) };
+        let (journal, _) = Journal::open(disk, options).map_err(|error| error.to_string())?;
+        let (replayed, last_number) = (journal.last_seq(REPLAYED).unwrap_or(0), journal.last_seq(WRITE).unwrap_or(0));
+        let (mut records, mut from) = (Vec::new(), journal.first());
+        while from < journal.durable() {
+            let read = journal.read(from, 1 << 20, |record| {
+                if record.replica == WRITE && record.seq > replayed {
+                    records.push(Write::decode(record.seq, record.position, Bytes::copy_from_slice(&record.payload)));
+                }
+                ControlFlow::Continue(())
+            });
+            from = read.map_err(|error| error.to_string())?;
+        }
+        let (writes, latest) = Default::default();
+        let mut queue = Queue { journal, writes, latest, last_number, bytes: 0, trouble: None, refused: 0, dropped: 0 };
+        for write in records {
+            queue.add(write.ok_or("a record is malformed")?);
+        }
+        Ok(queue)
+    }
+
+    fn add(&mut self, write: Write) {
+        self.bytes += write.bytes();
+        self.latest.insert(write.key.clone(), write.clone());
+        self.writes.push_back(write);
+    }
+
+    fn append(&mut self, key: &[u8], value: &[u8], bytes_max: usize) -> Result<u64, String> {
+        if let Some(trouble) = &self.trouble {
+            return Err(format!("the write-behind queue cannot be written ({trouble})"));
+        }
+        if self.bytes + key.len() + value.len() + WRITE_OVERHEAD_BYTES > bytes_max {
+            return Err(format!("the write-behind queue is full ({bytes_max} bytes)"));
+        }
+        let payload = Bytes::from([&(key.len() as u32).to_le_bytes(), key, value].concat());
+        let (number, position) = (self.last_number + 1, self.journal.appended());
+        self.journal.append(WRITE, number, &payload).map_err(|error| error.to_string())?;
+        self.last_number = number;
+        self.add(Write::decode(number, position, payload).expect("encoded above"));
+        Ok(number)
+    }
+
+    /// Removes the writes up to this number.
+    fn remove_through(&mut self, number: u64) {
+        while self.writes.front().is_some_and(|write| write.number <= number)
+            && let Some(write) = self.writes.pop_front()
+        {
+            self.bytes -= write.bytes();
+            if self.latest.get(&write.key).is_some_and(|latest| latest.number == write.number) {
+                self.latest.remove(&write.key);
+            }
+        }
+        // Without this record, a restart only replays more than it must.
+        let _ = self.journal.append(REPLAYED, number, &[0]);
+    }
+}
+
+impl WriteBehind {
+    pub(crate) fn open(settings: &WriteBehindSettings) -> Result<WriteBehind, Error> {
+        let failed = |why: String| Error::Queue { directory: settings.directory.clone(), why };
+        let disk = RealDisk::open(&settings.directory).map_err(|error| failed(error.to_string()))?;
+        disk.lock().map_err(|error| failed(error.to_string()))?;
+        let queue = Queue::open(Arc::new(disk), settings.bytes_max).map_err(failed)?;
+        Ok(WriteBehind {
+            bytes_max: settings.bytes_max,
+            wants_sync: Notify::new(),
+            durable: watch::Sender::new(queue.last_number),
+            replayed: watch::Sender::new(queue.writes.front().map_or(queue.last_number, |write| write.number - 1)),
+            queue: Mutex::new(queue),
+        })
+    }
+
+    /// Queues a write. Returns its number for [`WriteBehind::wait_until_durable`].
+    pub(crate) fn push(&self, key: &[u8], value: &[u8]) -> Result<u64, String> {
+        let mut queue = self.queue.lock();
+        let appended = queue.append(key, value, self.bytes_max);
+        queue.refused += u64::from(appended.is_err());
+        self.wants_sync.notify_one();
+        appended
+    }
+
+    /// The last queued write of a key.
+    pub(crate) fn latest(&self, key: &[u8]) -> Option<Write> {
+        self.queue.lock().latest.get(key).cloned()
+    }
+
+    pub(crate) fn last_number(&self) -> u64 {
+        self.queue.lock().last_number
+    }
+
+    pub(crate) fn is_replayed(&self, number: u64) -> bool {
+        *self.replayed.borrow() >= number
+    }
+
+    /// False after a timeout.
+    pub(crate) async fn wait_until_durable(&self, number: u64) -> bool {
+        reaches(&self.durable, number).await
+    }
+
+    /// False after a timeout.
+    pub(crate) async fn wait_until_replayed(&self, number: u64) -> bool {
+        reaches(&self.replayed, number).await
+    }
+
+    pub(crate) fn counts(&self) -> [(&'static str, u64); 4] {
+        let queue = self.queue.lock();
+        [
+            ("write_behind_writes", queue.writes.len() as u64),
+            ("write_behind_bytes", queue.bytes as u64),
+            ("write_behind_refused", queue.refused),
+            ("write_behind_dropped", queue.dropped),
+        ]
+    }
+
+    /// Syncs the journal for ever. All waiting writes share one sync.
+    pub(crate) async fn sync(&self) {
+        loop {
+            let (job, number) = {
+                let mut queue = self.queue.lock();
+                // A job that is run again lacks the writes that came after its first attempt.
+                let number = if queue.trouble.is_none() { queue.last_number } else { *self.durable.borrow() };
+                (queue.journal.begin_sync(), number)
+            };
+            let Some(job) = job else {
+                self.durable.send_replace(number);
+                self.truncate().await;
+                self.wants_sync.notified().await;
+                continue;
+            };
+            let Ok(done) = tokio::task::spawn_blocking(move || job.run()).await else { return };
+            let trouble = {
+                let mut queue = self.queue.lock();
+                queue.trouble = queue.journal.finish_sync(done).err().map(|error| error.to_string());
+                queue.trouble.clone()
+            };
+            match trouble {
+                None => {
+                    self.durable.send_replace(number);
+                    self.truncate().await;
+                }
+                Some(error) => {
+                    tracing::error!(error, "cannot sync the write-behind queue");
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            }
+        }
+    }
+
+    async fn truncate(&self) {
+        let job = {
+            let mut queue = self.queue.lock();
+            let needed = queue.writes.front().map_or(queue.journal.durable(), |write| write.position);
+            queue.journal.begin_truncate(needed)
+        };
+        let Some(job) = job else { return };
+        let Ok(done) = tokio::task::spawn_blocking(move || job.run()).await else { return };
+        if let Err(error) = self.queue.lock().journal.finish_truncate(done) {
+            tracing::warn!(%error, "cannot remove replayed writes from the disk");
+        }
+    }
+
+    /// Sends the queued writes to the edge's node, in order, for ever.
+    pub(crate) async fn replay(&self, edge: &Edge) {
+        let (mut connection, mut logged) = (None, String::new());
+        loop {
+            let replayed = *self.replayed.borrow();
+            let _ = self.durable.subscribe().wait_for(|durable| *durable > replayed).await;
+            match self.replay_batch(edge, &mut connection).await {
+                Ok(()) => logged.clear(),
+                Err(error) => {
+                    if logged != error.to_string() {
+                        logged = error.to_string();
+                        tracing::warn!(%error, "cannot replay queued writes; retrying");
+                    }
+                    connection = None;
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn replay_batch(&self, edge: &Edge, connection: &mut Option<(usize, Upstream)>) -> io::Result<()> {
+        let (node, _) = edge.connected().await.ok_or_else(|| io::Error::other("no node is reachable"))?;
+        let upstream = match connection.take().filter(|(used, _)| *used == node) {
+            Some((_, upstream)) => upstream,
+            None => edge.settings.nodes[node].connect(edge.settings.password.as_deref()).await?,
+        };
+        let (_, upstream) = connection.insert((node, upstream));
+        let (durable, mut requests, mut batch) = (*self.durable.borrow(), Vec::new(), Vec::new());
+        for write in self.queue.lock().writes.iter().take_while(|write| write.number <= durable).take(BATCH_WRITES) {
+            if requests.len() < BATCH_BYTES {
+                frame::push_request(&[b"SET", &write.key, &write.value], &mut requests);
+                batch.push(write.clone());
+            }
+        }
+        tokio::time::timeout(SEND_TIMEOUT, async {
+            upstream.stream.write_all(&requests).await?;
+            upstream.stream.flush().await
+        })
+        .await??;
+        for write in &batch {
+            let reply = upstream.replies.next(&mut upstream.stream, Some(SILENCE_MAX)).await?;
+            if frame::is_error(&reply) {
+                let error = frame::text_of(&reply);
+                if !PERMANENT.iter().any(|code| error.starts_with(code)) {
+                    return Err(io::Error::other(error));
+                }
+                tracing::error!(error, key = %write.key.escape_ascii(), "the node refused a queued write; it is lost");
+                self.queue.lock().dropped += 1;
+            }
+            // Reads fall back to the cache as soon as the write has left the queue.
+            edge.state.lock().cache.invalidate(&write.key);
+            self.queue.lock().remove_through(write.number);
+            self.replayed.send_replace(write.number);
+            self.wants_sync.notify_one();
+        }
+        Ok(())
+    }
+}
+
+async fn reaches(progress: &watch::Sender<u64>, number: u64) -> bool {
+    let mut progress = progress.subscribe();
+    tokio::time::timeout(WAIT_MAX, progress.wait_for(|reached| *reached >= number)).await.is_ok()
+}
+
+/// The kinds of records, in the journal's field for the replica.
+const WRITE: u16 = 1;
+const REPLAYED: u16 = 2;
+const SEGMENT_BYTES: u64 = 4 << 20;
+const WRITE_OVERHEAD_BYTES: usize = 256;
+/// The replies to a batch fit into the socket's buffer, so the node never waits for the edge to read them.
+const BATCH_WRITES: usize = 1024;
+const BATCH_BYTES: usize = 1 << 20;
+/// Errors that no retry resolves. They would block all later writes.
+const PERMANENT: [&str; 3] = ["TOOLARGE", "WRONGTYPE", "ERR"];
+const WAIT_MAX: Duration = Duration::from_secs(5);
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use lc_env::MemoryDisk;
+
+    use super::Queue;
+
+    #[test]
+    fn a_restart_keeps_exactly_the_writes_that_were_not_replayed() {
+        let disk = Arc::new(MemoryDisk::new());
+        let mut queue = Queue::open(disk.clone(), 1000).expect("empty");
+        for (key, value) in [("a", "1"), ("b", ""), ("a", "3")] {
+            queue.append(key.as_bytes(), value.as_bytes(), 1000).expect("there is room");
+        }
+        assert!(queue.append(b"c", b"4", 1000).is_err_and(|why| why.contains("full")));
+        queue.remove_through(1);
+        queue.journal.close_clean().expect("synced");
+        drop(queue);
+        let mut queue = Queue::open(disk, 1000).expect("readable");
+        assert_eq!(queue.writes.iter().map(|write| write.number).collect::<Vec<_>>(), [2, 3]);
+        assert_eq!(queue.latest[b"a".as_slice()].value, "3");
+        assert_eq!(queue.append(b"c", b"4", 1000), Ok(4));
+    }
+}

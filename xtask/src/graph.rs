@@ -71,7 +71,7 @@ const ROOMS: &[Room] = &[
             "lc-route",
         ],
     },
-    Room { name: "lc-dns", ring: Ring::World, below: &["lc-env"] },
+    Room { name: "lc-dns", ring: Ring::World, below: &["lc-env", "lc-route"] },
     Room { name: "lc-resp", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env"] },
     Room {
         name: "lc-edge",

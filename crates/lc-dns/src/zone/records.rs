@@ -1,0 +1,124 @@
+//! The names of the zone and their records.
+//!
+//! | name | addresses |
+//! |---|---|
+//! | a service's DNS name | the endpoints of the best region |
+//! | the zone itself, unless a service has that name | the database nodes of the best region |
+//! | `REGION.` before either | the addresses in that region, whatever its health |
+
+use std::net::IpAddr;
+
+use hickory_proto::op::Query;
+use hickory_proto::rr::rdata::{A, AAAA, NS, SOA};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
+use lc_route::{Request, RouteMap, Service, rank};
+
+use super::{Context, Zone, plain};
+
+/// The result of a lookup.
+#[derive(Default)]
+pub(super) struct Found {
+    pub name_exists: bool,
+    pub records: Vec<Record>,
+    pub depends_on_client: bool,
+}
+
+/// What a name stands for.
+struct Target<'a> {
+    /// `None` for the database.
+    service: Option<&'a str>,
+    /// `None` for the best region.
+    region: Option<&'a str>,
+    ttl_s: u32,
+}
+
+impl Zone {
+    pub(super) fn records(&self, question: &Query, client: IpAddr, context: &Context<'_>) -> Found {
+        let (name, map) = (plain(&question.name), context.map);
+        let Some(target) = self.target(&name, map) else {
+            // NXDOMAIN would deny the names below this one too (RFC 8020).
+            let is_below = |other: &String| other.strip_suffix(&name).is_some_and(|rest| rest.ends_with('.'));
+            let name_exists = map.services.values().filter_map(|service| service.dns_name.as_ref()).any(is_below);
+            return Found { name_exists, ..Found::default() };
+        };
+        let record = |ttl_s, data| Record::from_rdata(question.name.clone(), ttl_s, data);
+        let mut found = Found { name_exists: true, ..Found::default() };
+        match question.query_type {
+            // RFC 8482 lets a server answer ANY with one set of records.
+            RecordType::A | RecordType::AAAA | RecordType::ANY => {
+                let wants_v6 = question.query_type == RecordType::AAAA;
+                found.depends_on_client = target.region.is_none();
+                for address in addresses(&target, wants_v6, client, context) {
+                    found.records.push(match address {
+                        IpAddr::V4(address) => record(target.ttl_s, RData::A(A(address))),
+                        IpAddr::V6(address) => record(target.ttl_s, RData::AAAA(AAAA(address))),
+                    });
+                }
+            }
+            RecordType::NS if name == self.name => {
+                found.records.extend(self.name_servers(map).into_iter().map(|it| record(NS_TTL_S, RData::NS(NS(it)))));
+            }
+            RecordType::SOA if name == self.name => found.records.push(self.start_of_authority(map)),
+            _ => {}
+        }
+        found
+    }
+
+    /// The SOA record. Its TTL is also that of negative answers.
+    pub(super) fn start_of_authority(&self, map: &RouteMap) -> Record {
+        let primary = self.name_servers(map).into_iter().next().unwrap_or_else(|| self.origin.clone());
+        let mailbox = self.origin.prepend_label("hostmaster").unwrap_or_else(|_| self.origin.clone());
+        // The three timers are for secondary servers, which this zone cannot have.
+        let data = SOA::new(primary, mailbox, map.catalogue_version as u32, 3600, 600, 86_400, NEGATIVE_TTL_S);
+        Record::from_rdata(self.origin.clone(), NEGATIVE_TTL_S, RData::SOA(data))
+    }
+
+    fn name_servers(&self, map: &RouteMap) -> Vec<Name> {
+        if !self.name_servers.is_empty() {
+            return self.name_servers.clone();
+        }
+        map.regions.keys().filter_map(|region| self.origin.prepend_label(region.as_str()).ok()).collect()
+    }
+
+    fn target<'a>(&self, name: &'a str, map: &'a RouteMap) -> Option<Target<'a>> {
+        let named = |name: &str| match map.services.iter().find(|(_, it)| it.dns_name.as_deref() == Some(name)) {
+            Some((service, it)) => Some(Target { service: Some(service), region: None, ttl_s: it.ttl_s }),
+            None if name == self.name => Some(Target { service: None, region: None, ttl_s: Service::default().ttl_s }),
+            None => None,
+        };
+        named(name).or_else(|| {
+            let (region, parent) = name.split_once('.').filter(|(region, _)| map.regions.contains_key(*region))?;
+            Some(Target { region: Some(region), ..named(parent)? })
+        })
+    }
+}
+
+/// The addresses of one family in the region that the client should use.
+fn addresses(target: &Target<'_>, wants_v6: bool, client: IpAddr, context: &Context<'_>) -> Vec<IpAddr> {
+    let place = (context.locate)(client);
+    let request = Request {
+        service: target.service,
+        address: Some(client),
+        location: place.location,
+        country: place.country.as_deref(),
+        ..Request::default()
+    };
+    let Ok(ranking) = rank(context.map, &request) else { return Vec::new() };
+    let in_region = |region: &str| {
+        let endpoints = context.map.endpoints(target.service, region).into_iter().map(|endpoint| endpoint.ip());
+        let mut addresses: Vec<IpAddr> =
+            endpoints.filter(|it| it.is_ipv6() == wants_v6 && !it.is_unspecified()).collect();
+        addresses.sort_unstable();
+        addresses.dedup();
+        (!addresses.is_empty()).then_some(addresses)
+    };
+    let found = match target.region {
+        Some(region) => ranking.choices.iter().find(|choice| choice.region == region).and_then(|_| in_region(region)),
+        None => ranking.best().find_map(|choice| in_region(choice.region)),
+    };
+    found.unwrap_or_default()
+}
+
+const NS_TTL_S: u32 = 3600;
+/// Short, so that a new service resolves soon.
+const NEGATIVE_TTL_S: u32 = 10;

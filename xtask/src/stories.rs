@@ -113,6 +113,16 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "routing",
+        usage: "test health checks, DNS, gateways, client failover, edges, drains and canaries; -k NAME selects tests",
+        is_pytest: true,
+        prepare: |_, command| {
+            command.env("LIGHTCONE_NODE_MODULES", node::modules()?);
+            debian::routing_tools()
+        },
+        ..PLAIN
+    },
+    Story {
         name: "catchup",
         usage: "test state transfer to regions that are far behind, new or emptied; --short, --long, --json FILE, \
             SCENARIO…",
@@ -231,6 +241,7 @@ impl Story {
         let data = workspace::target().join("worlds").join(world);
         if self.is_pytest {
             std::fs::create_dir_all(&data).during(format!("create {}", workspace::shown(&data)))?;
+            (self.prepare)(arguments, &mut command)?;
             command.env("LIGHTCONE", workspace::program("lightcone"));
             // `P` shows the output of passed tests, which has their measurements.
             command.args(["-u", "-m", "pytest", "-q", "--tb=short", "--color=no", "-rPfE", "--basetemp"]);

@@ -151,6 +151,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("applications", form),
     },
     Step {
+        name: "routing",
+        purpose: "DNS, gateways, clients and edges follow drains, partitions and region failures",
+        long: Long::Only,
+        run: |form| stories::check("routing", form),
+    },
+    Step {
         name: "disk",
         purpose: "a node with a full disk rejects writes, loses nothing and recovers automatically; the journal stays \
             small",

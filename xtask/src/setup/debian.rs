@@ -76,6 +76,19 @@ pub fn package_test_tools() -> Result<(), Failure> {
     install(&["skopeo", "etcd-server", "man-db", "systemd", "curl"])
 }
 
+/// The programs that `tests/routing` needs. No service is started.
+pub fn routing_tools() -> Result<(), Failure> {
+    redis()?;
+    let programs = [("dig", "bind9-dnsutils"), ("openssl", "openssl"), ("unbound", "unbound")];
+    let missing: Vec<&str> =
+        programs.into_iter().filter(|(program, _)| !process::on_path(program)).map(|(_, package)| package).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let _no_services = NoServices::declared()?;
+    install(&missing)
+}
+
 /// `valgrind` and `callgrind_control`.
 pub fn valgrind() -> Result<(), Failure> {
     if process::on_path("callgrind_control") { Ok(()) } else { install(&["valgrind"]) }

@@ -66,7 +66,7 @@ pub struct RegionRoute {
     /// The routing lag: the age of the oldest write that the region may lack, counting only origins that a majority of
     /// regions hears. `None` if it is unknown.
     pub lag_ms: Option<u64>,
-    /// From 0 to 100. A canary or a recent recovery lowers it.
+    /// From 0 to 100. An operator or a canary sets it.
     pub weight: u32,
     /// The region's nodes.
     pub nodes: Vec<NodeRoute>,

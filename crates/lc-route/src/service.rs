@@ -1,5 +1,7 @@
 //! A service: an application that runs in several regions, and the policy that routes its users.
 
+mod validation;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
@@ -34,7 +36,7 @@ pub struct Service {
     pub rules: Vec<Rule>,
     /// For a region, the percentages of its clients that other regions take when it fails.
     pub lost_to: BTreeMap<String, BTreeMap<String, u32>>,
-    /// How endpoints are probed: an HTTP path, or `tcp`. `None` means that they are not probed.
+    /// How endpoints are probed, as the text of a [`crate::Probe`]. `None` means that they are not probed.
     pub probe: Option<String>,
     /// A region whose routing lag is greater is degraded.
     pub lag_ms_max: u64,
@@ -95,7 +97,7 @@ impl Service {
         rules: Vec::new(),
         lost_to: BTreeMap::new(),
         probe: None,
-        lag_ms_max: 5000,
+        lag_ms_max: crate::health::LAG_MS_MAX,
         ttl_s: 10,
     };
 

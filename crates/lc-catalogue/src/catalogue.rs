@@ -16,6 +16,7 @@ mod preparations;
 pub(crate) mod restores;
 #[cfg(test)]
 mod testing;
+mod traffic;
 mod witnesses;
 #[cfg(test)]
 mod zones;
@@ -28,7 +29,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Answer, Change, ClusterId, Command, Invitation, Node, Outcome, Refused, Region, Secret, SessionKey, SessionKeys,
-    TableHistory, TokenHash, dials, format, limits, names, placements,
+    TableHistory, TokenHash, Traffic, dials, format, limits, names, placements,
 };
 
 /// Regions, nodes, tables, invitations and keys of one cluster. The same commands in the same order produce the same catalogue on every member.
@@ -58,6 +59,9 @@ pub struct Catalogue {
     /// Present if the cluster was restored from a backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored: Option<restores::Restored>,
+    /// Services, weights, drains, canaries and latencies.
+    #[serde(default, skip_serializing_if = "Traffic::is_empty")]
+    traffic: Traffic,
     /// Size of all tables' versions when encoded, bytes.
     #[serde(skip)]
     versions_bytes: usize,
@@ -310,6 +314,7 @@ impl Catalogue {
             Change::Reopen { of, round } => Ok(self.reopen(*of, *round)),
             Change::Primary(step) => self.primary_step(command, step),
             Change::Restore(restore) => self.add_restore(command, restore),
+            Change::Traffic(change) => self.change_traffic(command, change),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),
         }
     }

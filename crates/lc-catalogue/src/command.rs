@@ -6,7 +6,7 @@ use lc_core::{Level, NodeId};
 use lc_policy::{Ack, Failback, Failover, Home, Policy, PolicyChange, PrimaryStep, Writers};
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterId, Coordinates, Restore, Secret, TokenHash};
+use crate::{ClusterId, Coordinates, Restore, Secret, TokenHash, TrafficChange};
 
 /// One change, with its proposer and time, so that members need no clock to apply it.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -226,6 +226,8 @@ pub enum Change {
     },
     /// Declares the tables of a backup in the cluster that was restored from it. Proposed by each restored node.
     Restore(Restore),
+    /// Changes a service, a weight, a drain, a canary or the latencies.
+    Traffic(TrafficChange),
     /// Raises the format level, because every node can read a newer one. Has no effect if the level is reached already, or if there is an active node that is
     /// not in `nodes`.
     Level {
@@ -263,6 +265,7 @@ impl Change {
             Change::MoveHomes { .. } | Change::Restore(_) | Change::Primary(PrimaryStep::Release { .. }) => {
                 Level::CONSENSUS
             }
+            Change::Traffic(_) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }

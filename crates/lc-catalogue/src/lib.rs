@@ -23,6 +23,7 @@ mod region;
 mod secret;
 mod session_keys;
 mod table_history;
+mod traffic;
 
 pub use answer::{Answer, Outcome};
 pub use catalogue::restores::{Restore, RestoredTable};
@@ -36,3 +37,4 @@ pub use region::{Coordinates, Region};
 pub use secret::{ClusterId, Secret, TokenHash};
 pub use session_keys::{SessionKey, SessionKeys};
 pub use table_history::{TableHistory, Version};
+pub use traffic::{Canary, CanaryPlan, CanaryState, Drain, Traffic, TrafficChange};

@@ -18,8 +18,8 @@ pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 pub const TABLES_MAX: usize = 1000;
 /// Versions kept of one table; older ones are counted.
 pub const VERSIONS_MAX: usize = 100;
-/// All versions of all tables, encoded. A snapshot must stay below the 8 MiB that one message carries, and the rest of the catalogue takes less than
-/// 256 KiB.
+/// All versions of all tables, encoded. A snapshot must stay below the 8 MiB that one message carries, services and latencies take at most
+/// 1.4 MiB, and the rest of the catalogue less than 256 KiB.
 pub const VERSIONS_BYTES_MAX: usize = 6 * 1024 * 1024;
 /// A replica's id has room for 1024 incarnations of a node.
 pub const INCARNATION_MAX: u16 = 1023;
@@ -30,3 +30,7 @@ pub const EXPIRED_INVITATIONS_MAX: usize = 64;
 pub const COMMAND_BYTES_MAX: usize = 128 * 1024;
 /// The largest snapshot that [`crate::Catalogue::restore`] reads.
 pub const SNAPSHOT_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Declared services.
+pub const SERVICES_MAX: usize = 64;
+/// A service as JSON: enough for about 150 rules.
+pub const SERVICE_BYTES_MAX: usize = 8 * 1024;

@@ -292,6 +292,14 @@ pub enum Refused {
     /// A session key that was used before.
     #[error("the new session key was used before: generate a new one")]
     KeyReused,
+    /// A change of routing that is invalid, or that the present state prevents.
+    #[error("{why}")]
+    Routing {
+        /// The problem, and the next step.
+        why: String,
+        /// Whether the same change could succeed in another state.
+        is_conflict: bool,
+    },
 }
 
 impl Refused {
@@ -312,6 +320,7 @@ impl Refused {
             | Refused::InvitationSpent { .. }
             | Refused::AddressTaken { .. }
             | Refused::InvitationExists { .. }
+            | Refused::Routing { is_conflict: true, .. }
             | Refused::KeyChanged { .. } => Fault::Conflict,
             Refused::Malformed { .. }
             | Refused::Name { .. }
@@ -330,6 +339,7 @@ impl Refused {
             | Refused::NoInvitation
             | Refused::InvitationExpired { .. }
             | Refused::InvitationRevoked
+            | Refused::Routing { is_conflict: false, .. }
             | Refused::KeyReused => Fault::Caller,
         }
     }

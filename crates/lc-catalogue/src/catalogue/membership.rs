@@ -292,6 +292,7 @@ impl Catalogue {
     fn forget_region(&mut self, name: &str, at_ms: u64) {
         self.regions.remove(name);
         self.inherit(name);
+        self.traffic.forget(name);
         self.preparation = None;
         self.invitations.retain(|_, invitation| invitation.region != name || !invitation.is_open(at_ms));
     }

@@ -92,6 +92,7 @@ impl Refusal {
             | Refused::Reserved { .. }
             | Refused::Last { .. }
             | Refused::InvitationSpent { .. }
+            | Refused::Routing { is_conflict: true, .. }
             | Refused::TwoDirectories { .. } => RefusalKind::Conflict,
             Refused::NoInvitation
             | Refused::InvitationExpired { .. }

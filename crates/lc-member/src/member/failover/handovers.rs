@@ -1,4 +1,4 @@
-//! A primary's side of handovers: before an orderly stop, when it cannot write, and to return a table to its home.
+//! A primary's side of handovers: before an orderly stop, in a drain, when it cannot write, and to return a table to its home.
 //!
 //! ```text
 //! begin -> the catalogue shows the handover, so no more writes are executed here -> the next primaries have the last entry -> finish
@@ -102,6 +102,7 @@ impl Member {
             Readiness::Stopping if self.stopping_for(now) >= Some(STOP_ANNOUNCED_WITHIN) => {
                 self.moves_away(now, Cause::Stop)
             }
+            Readiness::Busy if self.is_draining() => self.moves_away(now, Cause::Stop),
             Readiness::DiskLow | Readiness::ClockApart if has_lasted => self.moves_away(now, Cause::Fault),
             Readiness::Ready | Readiness::DiskLow | Readiness::ClockApart => {
                 self.tables.homes().temporary.iter().filter_map(|temporary| self.failback(now, temporary)).collect()
@@ -166,10 +167,10 @@ impl Member {
         self.primary_tables().filter_map(step).collect()
     }
 
-    /// The healthy peers that may become a table's primary. A table with manual failover never leaves its region, and
-    /// moves only in an orderly stop.
+    /// The healthy peers that may become a table's primary. A table with manual failover moves only in an orderly
+    /// stop, within its region, or in a drain.
     fn successors<'a>(&'a self, now: Time, table: &'a Table, cause: Cause) -> impl Iterator<Item = &'a Peer> {
-        let is_auto = table.policy.failover.is_auto();
+        let is_auto = table.policy.failover.is_auto() || self.is_draining();
         self.settings.peers.iter().filter(move |peer| {
             let is_allowed = match peer.region == self.settings.region {
                 true => is_auto || cause == Cause::Stop,
@@ -214,6 +215,14 @@ impl Member {
             && view.placement >= self.tables.placement_version()
             && view.have.get(self.me) >= self.failover.handovers.marks[0].1
             && self.tables.homes().floors.get(&table.name).is_none_or(|floor| floor.iter().all(has))
+    }
+
+    /// True if a message or a lease heartbeat of a peer has arrived within `limit` plus a round trip.
+    pub fn was_heard_within(&self, now: Time, node: NodeId, limit: Time) -> bool {
+        self.view_of(node).filter(|view| view.up).is_some_and(|view| {
+            let silences = [view.heard_at.map(|at| now.saturating_sub(at)), self.silent_for(now, node)];
+            silences.into_iter().flatten().any(|silence| silence < limit + view.rtt)
+        })
     }
 
     pub(super) fn view_of(&self, node: NodeId) -> Option<PeerView> {

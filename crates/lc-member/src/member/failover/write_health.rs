@@ -19,6 +19,7 @@ pub(crate) struct WriteHealth {
     flush: Option<(u64, Time)>,
     fault_since: Option<Time>,
     stopping_since: Option<Time>,
+    is_draining: bool,
     resigns: bool,
 }
 
@@ -42,7 +43,7 @@ impl Member {
             () if self.failover.health.stopping_since.is_some() => Readiness::Stopping,
             () if room.is_low() => Readiness::DiskLow,
             () if self.health.clock_apart().is_some() => Readiness::ClockApart,
-            () if self.health.executes_writes().is_err() || is_behind() => Readiness::Busy,
+            () if self.health.executes_writes().is_err() || is_behind() || self.is_draining() => Readiness::Busy,
             () => Readiness::Ready,
         }
     }
@@ -56,6 +57,16 @@ impl Member {
     pub fn begin_stop(&mut self) {
         let now = self.last_time();
         self.failover.health.stopping_since.get_or_insert(now);
+    }
+
+    /// While its region is drained, a node hands its tables over and is not offered new ones. Unlike a stopping node,
+    /// it still takes part in the failover of other nodes.
+    pub fn set_draining(&mut self, is_draining: bool) {
+        self.failover.health.is_draining = is_draining;
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.failover.health.is_draining
     }
 
     /// How long ago this node began to stop.

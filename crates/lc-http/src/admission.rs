@@ -7,6 +7,8 @@ use axum::extract::{Request, State};
 use axum::http::header;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use lc_db::Credential;
 
 use crate::Problem;
@@ -60,7 +62,11 @@ impl Admission {
         let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
         match &self.token {
             Some(token) => {
-                let shown = header(header::AUTHORIZATION).and_then(bearer).unwrap_or_default();
+                let authorization = header(header::AUTHORIZATION);
+                // The health check of Redis clients can send only a user and a password.
+                let is_bdbs = request.uri().path().starts_with("/v1/bdbs");
+                let password = authorization.filter(|_| is_bdbs).and_then(basic_password);
+                let shown = password.as_deref().or(authorization.and_then(bearer)).unwrap_or_default();
                 let is_shown = |token: &Option<Credential>| token.as_ref().is_some_and(|it| it.is(shown.as_bytes()));
                 if token.is(shown.as_bytes()) {
                     Ok(Access::Full)
@@ -113,6 +119,13 @@ pub(crate) async fn admit(State(admission): State<Admission>, mut request: Reque
 fn bearer(value: &str) -> Option<&str> {
     let (scheme, token) = value.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim_start_matches(' '))
+}
+
+/// The password in an `Authorization` header of the scheme `Basic`.
+fn basic_password(value: &str) -> Option<String> {
+    let (_, encoded) = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
+    let pair = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
+    pair.split_once(':').map(|(_, password)| password.to_owned())
 }
 
 /// Whether a `Host` header contains an IP address or `localhost`.

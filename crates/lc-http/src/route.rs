@@ -66,6 +66,7 @@ pub(crate) enum Group {
     Tables,
     Conflicts,
     Regions,
+    Routing,
     Backups,
     Repairs,
     Watching,
@@ -121,7 +122,7 @@ impl Verb {
 }
 
 impl Group {
-    pub(crate) const ALL: [Group; 12] = [
+    pub(crate) const ALL: [Group; 13] = [
         Group::Records,
         Group::Fields,
         Group::Members,
@@ -130,6 +131,7 @@ impl Group {
         Group::Tables,
         Group::Conflicts,
         Group::Regions,
+        Group::Routing,
         Group::Backups,
         Group::Repairs,
         Group::Watching,
@@ -147,6 +149,7 @@ impl Group {
             Group::Tables => "Tables",
             Group::Conflicts => "Conflicts",
             Group::Regions => "Regions",
+            Group::Routing => "Routing",
             Group::Backups => "Backups",
             Group::Repairs => "Repairs",
             Group::Watching => "Watching",
@@ -213,7 +216,8 @@ impl Route {
     /// Whether the route changes something other than records, which operators want to find in the log.
     fn is_operators_change(&self) -> bool {
         let is_of_clients = self.group.of_records() || matches!(self.group, Group::Sessions | Group::Backups);
-        self.verb != Verb::Get && !is_of_clients
+        let is_report = self.verb == Verb::Post && self.path.starts_with("/v1/routes/");
+        self.verb != Verb::Get && !is_of_clients && !is_report
     }
 
     fn patience(&self) -> Duration {

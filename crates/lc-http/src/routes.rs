@@ -15,6 +15,7 @@ use crate::route::{self, Guard, Route};
 
 mod actions;
 mod backups;
+mod bdbs;
 mod collections;
 mod conflicts;
 mod fields;
@@ -27,16 +28,18 @@ mod parameters;
 mod records;
 mod regions;
 mod repairs;
+mod routing;
 mod scores;
 mod sessions;
 mod stamps;
 mod tables;
+mod traffic;
 mod transactions;
 mod watching;
 
 /// Every route, in the order of the description.
 pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
-    let lists: [&[Route]; 15] = [
+    let lists: [&[Route]; 18] = [
         records::ROUTES,
         transactions::ROUTES,
         fields::ROUTES,
@@ -48,6 +51,9 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         stamps::ROUTES,
         regions::ROUTES,
         homes::ROUTES,
+        routing::ROUTES,
+        traffic::ROUTES,
+        bdbs::ROUTES,
         backups::ROUTES,
         repairs::ROUTES,
         watching::ROUTES,

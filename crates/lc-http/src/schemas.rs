@@ -1,5 +1,7 @@
 //! The bodies of requests and answers, as JSON Schema. Bodies that only the node makes and reads are described as far as the door knows them.
 
+mod routing;
+
 use serde_json::{Map, Value, json};
 
 /// All schemas, by the names that routes use.
@@ -13,6 +15,8 @@ pub(crate) fn all() -> Map<String, Value> {
         control(),
         losses(),
         homes(),
+        routing::routes(),
+        routing::traffic(),
         stamps(),
         backups(),
         repairs(),
@@ -420,6 +424,8 @@ fn drill() -> Value {
             "for_ms": { "type": "integer", "description": "The planned duration of the outage." },
             "away_ms": { "type": ["integer", "null"], "description": "The actual duration of the outage." },
             "detected_ms": { "type": ["integer", "null"], "description": "The time until the other regions agreed that the region had failed." },
+            "rerouted_ms": { "type": ["integer", "null"], "description": "The time until the route map showed the region as unreachable." },
+            "dns_moved_ms": { "type": ["integer", "null"], "description": "`rerouted_ms` plus the longest DNS TTL." },
             "returned_ms": { "type": ["integer", "null"], "description": "The time from the request to return until the region was available again." },
             "would_have_lost": { "type": ["object", "null"], "description": "The writes that a real failure would have lost, as in `Rpo`." },
             "tables": list_of(json!({ "type": "object", "description": "`table`, whether another region `takes_over`, the region that executed the writes (`decided_by`), the time until the first write there (`first_write_ms`) and its target (`promised_ms`), `longest_pause_ms`, counts of `writes`, `refused`, `unknown`, `lost`, `reads` and `stale_reads`, and whether the region executes the writes again (`is_back`)." })),
@@ -707,7 +713,7 @@ fn operations() -> Value {
         }),
     );
     json!({
-        "Health": object(&["status"], json!({ "status": { "const": "ok" } })),
+        "Health": object(&["status"], json!({ "status": { "const": "ok" }, "routing": text("The node's routing health: `healthy`, `degraded`, `draining` or `down`.") })),
         "Status": { "type": "object" },
         "Emulation": exact(&["links"], json!({ "links": list_of(link) })),
         "Description": { "type": "object" },

@@ -14,14 +14,17 @@ mod regions;
 mod releases;
 mod repairs;
 mod rpo;
+pub(crate) mod services;
 mod stamps;
 pub(crate) mod stranded;
 pub(crate) mod table_sizes;
 mod tables;
+mod traffic;
 
 pub(crate) use backups::Backups;
 pub(crate) use conflicts::text_or_base64;
 pub use invitation::Invitation;
 pub use refusal::{Refusal, RefusalKind};
 pub(crate) use rpo::{Told, ask_around};
+pub use services::Declaration;
 pub(crate) use stranded::removed_region::Witness;

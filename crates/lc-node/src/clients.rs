@@ -102,6 +102,8 @@ pub(crate) struct Client {
     pub since_ms: u64,
     /// When the client's last commands were answered.
     last_ms: AtomicU64,
+    /// Whether a request is being executed, or waits for its reply.
+    pub is_in_request: AtomicBool,
     /// Name of the last command; empty before the first.
     last: Mutex<&'static str>,
     /// Commands that wait for `EXEC`; -1 outside `MULTI`.
@@ -188,6 +190,7 @@ impl Clients {
             info,
             since_ms: now_ms,
             last_ms: AtomicU64::new(now_ms),
+            is_in_request: AtomicBool::new(false),
             last: Mutex::new(""),
             queued: AtomicI64::new(-1),
             watched: AtomicU64::new(0),
@@ -275,6 +278,19 @@ impl Client {
         for (count, now) in self.subscribed.iter().zip(session.subscriptions()) {
             count.store(now as u64, Ordering::Relaxed);
         }
+    }
+
+    /// Whether the client is connected to the Redis listener.
+    pub(crate) fn is_redis(&self) -> bool {
+        self.info.descriptor.is_some()
+    }
+
+    /// Whether the client has sent nothing since this time, and has no request, transaction or subscription open.
+    pub(crate) fn is_idle_since(&self, since_ms: u64) -> bool {
+        self.last_ms.load(Ordering::Relaxed) <= since_ms
+            && !self.is_in_request.load(Ordering::Relaxed)
+            && self.queued.load(Ordering::Relaxed) < 0
+            && self.subscribed.iter().chain([&self.watched]).all(|count| count.load(Ordering::Relaxed) == 0)
     }
 
     /// The client's line in the format of Redis; fields that are unknown here are left out.

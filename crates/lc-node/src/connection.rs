@@ -90,6 +90,7 @@ impl Connection {
     /// Returns once the last command can be executed again: the answers or the journal room it waited for are there, or cannot be had. If the future
     /// is dropped, the next call goes on waiting for another node's answer.
     pub async fn settle(&mut self) {
+        self.client.is_in_request.store(true, Ordering::Relaxed);
         if self.pending.is_none() && self.long.is_waiting() {
             return self.long.wait().await;
         }
@@ -165,6 +166,7 @@ impl Connection {
 
     /// Requests begin to be executed.
     pub fn begins(&mut self, session: &mut Session) {
+        self.client.is_in_request.store(true, Ordering::Relaxed);
         self.began = self.node.now();
         if let Some(traces) = &self.node.config.traces {
             session.tally.enable_tracing(traces.one_in, || self.node.random_id());
@@ -173,6 +175,7 @@ impl Connection {
 
     /// The replies of these requests have been sent; the next ones begin now.
     pub fn answered(&mut self, session: &mut Session) {
+        self.client.is_in_request.store(false, Ordering::Relaxed);
         let now = self.node.now();
         let took = now.saturating_sub(std::mem::replace(&mut self.began, now));
         if self.node.config.traces.is_some() {

@@ -41,6 +41,7 @@ mod reclaiming;
 mod relayed_commands;
 mod reports;
 mod restored;
+mod routing;
 mod slices;
 mod status;
 mod traces;
@@ -63,6 +64,7 @@ pub use metrics::{Alert, Metric, Sample, SampleKind, Section, Severity, all as m
 pub use node::{Node, check_data_owner};
 pub use peer_queries::{Monitor, PeerResponse};
 pub use restored::{Draft, Lacking, Restored, Source, Target, discard_draft, lacking, placed_elsewhere};
+pub use routing::Locator;
 pub use status::{PeerStatus, RepairStatus, Status};
 pub use traces::{Span, TraceConfig};
 pub use waiting::Hold;

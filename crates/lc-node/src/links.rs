@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use crate::divergence_log::DivergenceLog;
 use crate::heartbeats::{self, LinkRuntime};
 use crate::{
-    Error, LinkConfig, Node, audience, control_plane, drill, messages, peer_queries, relayed_commands, reports,
+    Error, LinkConfig, Node, audience, control_plane, drill, messages, peer_queries, relayed_commands, reports, routing,
 };
 
 /// The links, and the WAN emulation of a development world.
@@ -139,6 +139,10 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
             }
             if reports::is_report_frame(frame) {
                 reports::on_frame(&node, *peer, frame);
+                continue;
+            }
+            if routing::is_health_frame(frame) {
+                routing::on_frame(&node, *peer, frame);
                 continue;
             }
             if peer_queries::is_query_frame(frame) {

@@ -59,6 +59,7 @@ pub struct Node {
     pub(crate) latencies: crate::latencies::Latencies,
     pub(crate) traces: crate::traces::Traces,
     pub(crate) reports: crate::reports::Reports,
+    pub(crate) routing: crate::routing::Routing,
     pub(crate) peer_queries: crate::peer_queries::PeerQueries,
     pub(crate) glances: crate::overview::Glances,
     pub(crate) size_count: crate::admin::table_sizes::SizeCount,
@@ -138,6 +139,7 @@ impl Node {
             latencies: crate::latencies::Latencies::default(),
             traces: crate::traces::Traces::default(),
             reports: crate::reports::Reports::default(),
+            routing: crate::routing::Routing::default(),
             peer_queries: crate::peer_queries::PeerQueries::default(),
             glances: crate::overview::Glances::default(),
             size_count: crate::admin::table_sizes::SizeCount::default(),
@@ -158,6 +160,7 @@ impl Node {
         *node.threads.lock() = threads;
         links::start(&node)?;
         control_plane::follow(&node);
+        crate::routing::start(&node);
         tokio::spawn(crate::admin::ask_around(node.clone()));
         Ok(node)
     }

@@ -62,6 +62,11 @@ impl Node {
         self.query_peers(COUNTS_TOPIC, b"").await
     }
 
+    /// Every peer's [`Node::load`]. Safe to cancel.
+    pub(crate) async fn query_loads(&self) -> Vec<PeerResponse<crate::routing::Load>> {
+        self.query_peers(LOAD_TOPIC, b"").await
+    }
+
     async fn query_peers<T: DeserializeOwned>(&self, topic: u8, query: &[u8]) -> Vec<PeerResponse<T>> {
         let number = self.peer_queries.next_number.fetch_add(1, Ordering::Relaxed);
         let mut frame = vec![QUERY_FRAME];
@@ -112,6 +117,7 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
     }
     let response = match body.split_first() {
         Some((&COUNTS_TOPIC, _)) => serde_json::to_value(node.command_counts()).ok(),
+        Some((&LOAD_TOPIC, _)) => serde_json::to_value(node.load()).ok(),
         Some((&MONITOR_TOPIC, query)) => {
             node.peer_queries.monitor.get().and_then(|monitor| monitor(query, node.wall_ms()))
         }
@@ -127,5 +133,6 @@ const QUERY_FRAME: u8 = 25;
 const RESPONSE_FRAME: u8 = 26;
 const COUNTS_TOPIC: u8 = 0;
 const MONITOR_TOPIC: u8 = 1;
+const LOAD_TOPIC: u8 = 2;
 /// Several of the longest round trips.
 const TIMEOUT: Duration = Duration::from_secs(2);

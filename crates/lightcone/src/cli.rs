@@ -8,6 +8,7 @@ use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use crate::client::options::{DEFAULT_AT, DoorOptions};
 pub use crate::commands::archive::ArchiveOptions;
 pub use crate::commands::backup::options::{BackupOptions, RestoreOptions, RestoreTablesOptions};
+pub use crate::commands::canary::options::CanaryOptions;
 pub use crate::commands::certificate::options::{CertificateAction, CertificateOptions};
 pub use crate::commands::cluster::options::{ClusterAction, ClusterOptions, InitOptions};
 pub use crate::commands::conflicts::options::{ConflictsAction, ConflictsOptions};
@@ -22,6 +23,7 @@ pub use crate::commands::new_node::options::NewNodeOptions;
 pub use crate::commands::plan::options::PlanOptions;
 pub use crate::commands::region::options::{RegionAction, RegionOptions};
 pub use crate::commands::repair::options::RepairOptions;
+pub use crate::commands::route::options::RouteOptions;
 pub use crate::commands::rpo::options::RpoOptions;
 pub use crate::commands::session::options::{SessionAction, SessionOptions};
 pub use crate::commands::shell_help::{CompletionsOptions, ManOptions};
@@ -91,8 +93,12 @@ pub enum Command {
     Stamps(StampsOptions),
     /// Repair a node by replacing divergent records with another region's copies. Writes continue meanwhile.
     Repair(RepairOptions),
-    /// List, invite and remove regions and nodes.
+    /// List, invite, drain and remove regions and nodes.
     Region(RegionOptions),
+    /// Declare services, and show where clients are routed and why.
+    Route(RouteOptions),
+    /// Return traffic to a region in steps, with an automatic rollback.
+    Canary(CanaryOptions),
     /// Simulate a region failure and measure the failover.
     Drill(DrillOptions),
     /// Show the writes that would be lost if a region failed now (recovery point objective).

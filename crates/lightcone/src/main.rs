@@ -70,6 +70,8 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Stamps(options) => on(Builder::new_current_thread(), stamps::run(options)),
         Command::Repair(options) => on(Builder::new_current_thread(), repair::run(options)),
         Command::Region(options) => on(Builder::new_current_thread(), region::run(options)),
+        Command::Route(options) => on(Builder::new_current_thread(), commands::route::run(options)),
+        Command::Canary(options) => on(Builder::new_current_thread(), commands::canary::run(options)),
         Command::Stranded(options) => on(Builder::new_current_thread(), stranded::run(options)),
         Command::Session(options) => on(Builder::new_current_thread(), session::run(options)),
         Command::Certificate(options) => on(Builder::new_current_thread(), certificate::run(options)),

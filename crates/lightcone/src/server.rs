@@ -59,6 +59,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     let metrics_token =
         secret("http metrics token", http.metrics_token_file.as_deref(), http_door.door.metrics_token());
     let node = Node::start(node).await?;
+    node.set_listeners(resp.listen, http.listen);
     let of_links: Box<dyn Source> = Box::new(LinkCertificate(node.clone()));
     let read = certificates.into_iter().chain([password, token, read_token, metrics_token, Some(of_links)]);
     let reloads = Reloads::new(read.flatten().collect());

@@ -4,6 +4,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
+use super::routing::SERVICE;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::inside::Emulation;
@@ -17,11 +18,11 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/health",
         group: Group::Operations,
         summary: "Health check: reports whether the node accepts reads and writes, or the kind of request that `for` names. Needs no token.",
-        query: &[FOR],
+        query: &[FOR, SERVICE, IF_ISOLATED],
         headers: &[],
         takes: Takes::Nothing,
         gives: &[Gives { status: 200, meaning: "The node accepts these requests.", body: Body::Json("Health") }],
-        problems: &[Kind::UNAVAILABLE],
+        problems: &[Kind::NOT_FOUND, Kind::UNAVAILABLE],
         answer: |asked| Box::pin(health(asked)),
     },
     Route {
@@ -75,14 +76,22 @@ pub(super) static ROUTES: &[Route] = &[
 ];
 
 async fn health(asked: &mut Asked) -> Result<Response, Problem> {
-    let inside = &asked.behind.inside;
+    let (inside, service, if_isolated) = (&asked.behind.inside, asked.parameter("service"), asked.flag("if_isolated")?);
     let outcome = match asked.parameter("for") {
+        Some("traffic") => Ok(asked.exchange.node()?.accepts_traffic(service, if_isolated)?),
+        _ if service.is_some() || if_isolated => {
+            return Err(Problem::invalid("service and if_isolated need for=traffic"));
+        }
         None | Some("writes") => inside.health(),
         Some("reads") => inside.serves_reads(),
-        Some(other) => return Err(Problem::invalid(format!("for={other}: must be reads or writes"))),
+        Some(other) => return Err(Problem::invalid(format!("for={other}: must be reads, writes or traffic"))),
     };
     outcome.map_err(Problem::unavailable)?;
-    asked.answer(StatusCode::OK, &json!({ "status": "ok" }))
+    let mut body = json!({ "status": "ok" });
+    if let Ok(node) = asked.exchange.node() {
+        body["routing"] = node.routing_health().0.to_string().into();
+    }
+    asked.answer(StatusCode::OK, &body)
 }
 
 async fn status(asked: &mut Asked) -> Result<Response, Problem> {
@@ -117,5 +126,10 @@ async fn description(asked: &mut Asked) -> Result<Response, Problem> {
 const FOR: Parameter = Parameter {
     name: "for",
     kind: ParameterKind::Text,
-    meaning: "`writes` (the default): returns `unavailable` while writes are refused, with the reason in `detail`. `reads`: fails only while reads are refused too, so a node with a full disk stays in use.",
+    meaning: "`writes` (the default): returns `unavailable` while writes are refused, with the reason in `detail`. `reads`: fails only while reads are refused too, so a node with a full disk stays in use. `traffic`: for load balancers; fails while another region is healthier, or this node is isolated.",
+};
+const IF_ISOLATED: Parameter = Parameter {
+    name: "if_isolated",
+    kind: ParameterKind::Flag,
+    meaning: "With `for=traffic`: passes even if the node is isolated from most regions.",
 };

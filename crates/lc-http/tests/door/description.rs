@@ -29,6 +29,10 @@ fn body(schema: &str) -> Value {
         "Replay" => json!({ "over": true }),
         "TakeOver" => json!({ "to": "kyiv" }),
         "DrillOrder" => json!({ "region": "kyiv" }),
+        "Service" | "Latencies" | "NewCanary" => json!({}),
+        "LatencyReport" => json!({ "network": "10.0.0.0/24", "rtt_ms": { "oslo": 3.5 } }),
+        "RequestReport" => json!({ "succeeded": 9, "failed": 1 }),
+        "Weight" => json!({ "weight": 50 }),
         "Silence" => json!({ "for_ms": 1000 }),
         "CommandOrder" => json!({ "words": ["GET", 42], "region": "oslo" }),
         "Plan" => json!({ "plan": "" }),
@@ -58,6 +62,8 @@ fn filled(path: &str, made: &Made) -> String {
         ("invitation", &made.invitation),
         ("backup", &made.backup),
         ("alarm", "lag:kyiv"),
+        ("service", "shop"),
+        ("uid", "1"),
     ];
     places.into_iter().fold(path.to_owned(), |path, (name, value)| path.replace(&format!("{{{name}}}"), value))
 }
@@ -95,6 +101,7 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "POST /v1/tables/{table}/take-over" => "invalid_request",
         "POST /v1/drill" => "conflict",
         "DELETE /v1/drill" => "not_found",
+        "GET /v1/services/{service}" | "PATCH /v1/services/{service}" | "DELETE /v1/services/{service}" => "not_found",
         "POST /v1/repairs" => "unreachable",
         _ => return None,
     })

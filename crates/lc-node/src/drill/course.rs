@@ -205,8 +205,13 @@ async fn be_away(
         let is_fenced =
             |lost: &u16| tables.homes().rounds.get(&NodeId(*lost)).is_some_and(|round| !round.fenced.is_empty());
         let is_detected = nodes.iter().any(is_fenced) || nodes.iter().map(round_of).ne(rounds.iter().copied());
+        let is_rerouted = node.route_map().regions.get(region).is_some_and(|it| it.why == lc_route::UNREACHABLE);
+        let ttl_ms = node.control_plane.catalogue().traffic().ttl_ms(region);
         node.note_drill(|drill| {
             drill.away_ms = Some(ms(away));
+            if is_rerouted {
+                drill.dns_moved_ms = Some(*drill.rerouted_ms.get_or_insert(ms(away)) + ttl_ms);
+            }
             if is_detected {
                 drill.detected_ms.get_or_insert(ms(away));
             }
@@ -295,6 +300,9 @@ async fn give_back(node: &Arc<Node>, planned: &Planned, region: &str) -> bool {
 /// Sets what was measured beside what is promised.
 fn finish(drill: &mut Drill) {
     let mut missed = Vec::new();
+    if drill.rerouted_ms.or(drill.away_ms).is_some_and(|ms| ms >= REROUTED_WITHIN_MS) {
+        missed.push(format!("traffic was still routed to {} after {REROUTED_WITHIN_MS} ms", drill.region));
+    }
     for of in &drill.tables {
         let table = &of.table;
         match (of.promised_ms, of.first_write_ms) {
@@ -330,6 +338,7 @@ fn ms(time: Duration) -> u64 {
 }
 
 const LEAD_TOLD_FOR: Duration = Duration::from_secs(3);
+const REROUTED_WITHIN_MS: u64 = 5_000;
 const USUAL_MS: u64 = 60_000;
 /// A failover takes a few seconds.
 const SHORTEST_MS: u64 = 5_000;

@@ -81,6 +81,8 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
         for_ms,
         away_ms: None,
         detected_ms: None,
+        rerouted_ms: None,
+        dns_moved_ms: None,
         returned_ms: None,
         would_have_lost: Value::Null,
         failed_commands: None,

@@ -24,6 +24,10 @@ pub(crate) struct Drill {
     pub away_ms: Option<u64>,
     /// From its going until the asked node agreed that it was lost, ms.
     pub detected_ms: Option<u64>,
+    /// From the start of the outage until the route map showed the region as unreachable, ms.
+    pub rerouted_ms: Option<u64>,
+    /// `rerouted_ms` plus the longest DNS TTL, after which no resolver should name the region, ms.
+    pub dns_moved_ms: Option<u64>,
     /// From the order to return until it answered again, ms.
     pub returned_ms: Option<u64>,
     /// The acknowledged writes that a real failure at the start would have lost, in the format of `/v1/rpo`.

@@ -127,6 +127,8 @@ fn title(drill: &Value) -> String {
 fn times(drill: &Value) -> Vec<[String; 2]> {
     let times = [
         ("time to detect the failure", &drill["detected_ms"]),
+        ("time to reroute traffic", &drill["rerouted_ms"]),
+        ("time until DNS answers expire", &drill["dns_moved_ms"]),
         ("outage duration", &drill["away_ms"]),
         ("time to rejoin", &drill["returned_ms"]),
     ];
@@ -236,15 +238,18 @@ mod tests {
                 "table": "orders", "takes_over": true, "decided_by": "rome", "first_write_ms": 1_640, "promised_ms": 3_000, "longest_pause_ms": 2_050,
                 "writes": 900, "refused": 0, "unknown": 1, "lost": 0, "reads": 900, "stale_reads": 12, "is_back": true,
             }],
+            "rerouted_ms": 1200, "dns_moved_ms": 11_200,
             "missed": ["orders: 1 acknowledged write is missing"],
         });
         let right = "\
 Drill: outage of oslo for 60.0 s: oslo executes writes as before
 
-                            measured
-time to detect the failure     1.1 s
-outage duration               60.0 s
-time to rejoin                 0.4 s
+                               measured
+time to detect the failure        1.1 s
+time to reroute traffic           1.2 s
+time until DNS answers expire    11.2 s
+outage duration                  60.0 s
+time to rejoin                    0.4 s
 
 table   failed over to  first write after failover  target  longest pause  writes  refused  unknown  lost  stale reads
 orders  rome                                 1.6 s   3.0 s          2.0 s     900        0        1     0    12 of 900

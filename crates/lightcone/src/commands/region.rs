@@ -1,5 +1,6 @@
-//! `lightcone region`: lists, invites and removes regions.
+//! `lightcone region`: lists, invites, drains and removes regions.
 
+mod drain;
 pub(crate) mod options;
 
 use std::path::Path;
@@ -35,6 +36,11 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
             let text = invitation(&answer, region, &options.door)?;
             (body, text + &advice(&door, region).await + &overlap_lost(&answer["overlap_lost"], region))
         }
+        RegionAction::Drain { region, timeout, no_wait } => {
+            drain::run(&door, region, (!no_wait).then_some(*timeout)).await?
+        }
+        RegionAction::Undrain { region } => drain::end(&door, region).await?,
+        RegionAction::Weight { region, weight } => drain::set_weight(&door, region, *weight).await?,
         RegionAction::Invitations => {
             let body = door.ask("GET", "/v1/invitations", None, &[]).await?;
             let text = invitations(&body.list("invitations")?, bold);

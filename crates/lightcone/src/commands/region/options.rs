@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 
 use crate::cli::DoorOptions;
+use crate::commands::stamps::options::duration_ms;
 
 /// `lightcone region`.
 #[derive(Args, Debug)]
@@ -35,6 +36,31 @@ pub enum RegionAction {
         /// The invitation's id (not its token), as shown by `region invitations`.
         #[arg(value_name = "ID")]
         invitation: String,
+    },
+    /// Move a region's traffic and primaries to other regions, and wait until it is safe to stop. Replication and
+    /// voting continue. The drain continues if this command is interrupted.
+    Drain {
+        /// The region.
+        region: String,
+        /// Exit with status 1 if the drain is not complete after this time.
+        #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration_ms)]
+        timeout: u64,
+        /// Return as soon as the drain has started.
+        #[arg(long, conflicts_with = "timeout")]
+        no_wait: bool,
+    },
+    /// End a drain: the region's traffic and primaries return.
+    Undrain {
+        /// The region.
+        region: String,
+    },
+    /// Set the percentage of its clients that a region takes, in all services. Aborts the region's canary.
+    Weight {
+        /// The region.
+        region: String,
+        /// From 0 to 100.
+        #[arg(value_parser = clap::value_parser!(u32).range(0..=100))]
+        weight: u32,
     },
     /// Remove a region and all its nodes from the cluster.
     Remove {

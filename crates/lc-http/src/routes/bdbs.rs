@@ -1,0 +1,83 @@
+//! The two routes of Redis Enterprise's REST API that the lag-aware health check of redis-py's `MultiDBClient` uses.
+
+use axum::http::{StatusCode, header};
+use axum::response::Response;
+use serde_json::json;
+
+use crate::Problem;
+use crate::asked::Asked;
+use crate::errors::Kind;
+use crate::parameter::{Parameter, ParameterKind};
+use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        verb: Verb::Get,
+        path: "/v1/bdbs",
+        group: Group::Routing,
+        summary: "Lists this region as one database, for the lag-aware health check of Redis clients. Also accepts the token as the password of basic authentication.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "A list of one database.", body: Body::Json("Databases") }],
+        problems: &[],
+        answer: |asked| Box::pin(list(asked)),
+    },
+    Route {
+        verb: Verb::Get,
+        path: "/v1/bdbs/{uid}/availability",
+        group: Group::Routing,
+        summary: "Reports whether clients should use this node, like `/health?for=traffic`. Also accepts the token as the password of basic authentication.",
+        query: &[EXTEND_CHECK, AVAILABILITY_LAG_TOLERANCE_MS],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "Clients should use this node.", body: Body::Json("Health") }],
+        problems: &[Kind::NOT_FOUND],
+        answer: |asked| Box::pin(availability(asked)),
+    },
+];
+
+/// A client looks for the host that it was configured with, so every name that may mean this region is listed.
+async fn list(asked: &mut Asked) -> Result<Response, Problem> {
+    let node = asked.exchange.node()?;
+    let map = node.routes().borrow().clone();
+    let nodes = map.regions.get(&map.region).into_iter().flat_map(|region| &region.nodes);
+    let requested = asked.headers.get(header::HOST).and_then(|value| value.to_str().ok());
+    let mut hosts: Vec<&str> = nodes.filter_map(|node| node.resp.as_deref()).chain(requested).map(host_of).collect();
+    hosts.sort_unstable();
+    hosts.dedup();
+    let endpoints: Vec<_> = hosts.iter().map(|host| json!({ "dns_name": host, "addr": [host] })).collect();
+    asked.answer(StatusCode::OK, &json!([{ "uid": 1, "name": node.config().cluster, "endpoints": endpoints }]))
+}
+
+async fn availability(asked: &mut Asked) -> Result<Response, Problem> {
+    if asked.place_text("uid")? != "1" {
+        return Err(Problem::not_found("the only database has uid 1"));
+    }
+    let tolerance_ms = asked.number("availability_lag_tolerance_ms", 0, u64::MAX)?;
+    let tolerance_ms = match asked.parameter("extend_check") {
+        None => None,
+        Some("lag") => tolerance_ms,
+        Some(other) => return Err(Problem::invalid(format!("extend_check={other}: must be lag"))),
+    };
+    let node = asked.exchange.node()?;
+    node.accepts_traffic(None, false)?;
+    tolerance_ms.map(|ms| node.check_routing_lag(ms)).transpose()?;
+    asked.answer(StatusCode::OK, &json!({ "status": "ok" }))
+}
+
+/// The host of `host:port`, `[address]:port` or `host`.
+fn host_of(address: &str) -> &str {
+    match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((host, _)) => host,
+        None => address.rsplit_once(':').map_or(address, |(host, _)| host),
+    }
+}
+
+const EXTEND_CHECK: Parameter =
+    Parameter { name: "extend_check", kind: ParameterKind::Text, meaning: "`lag`: also checks the routing lag." };
+const AVAILABILITY_LAG_TOLERANCE_MS: Parameter = Parameter {
+    name: "availability_lag_tolerance_ms",
+    kind: ParameterKind::Whole,
+    meaning: "The check fails if this node lags by more, while another healthy region does not.",
+};

@@ -1,0 +1,282 @@
+//! The route map, services, and the reports of clients and gateways.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use lc_api::to_json;
+use lc_node::admin::Declaration;
+use lc_route::{Latencies, Location, Request};
+
+use super::actions::{carry_out, change, look};
+use crate::Problem;
+use crate::asked::Asked;
+use crate::errors::Kind;
+use crate::parameter::{Parameter, ParameterKind};
+use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        verb: Verb::Get,
+        path: "/v1/routes",
+        group: Group::Routing,
+        summary: "Returns the route map: the health of regions, services, placements and primaries.",
+        query: &[AFTER, WAIT_MS],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The map as this node sees it.", body: Body::Json("RouteMap") }],
+        problems: &[],
+        answer: |asked| Box::pin(map(asked)),
+    },
+    Route {
+        verb: Verb::Get,
+        path: "/v1/routes/explain",
+        group: Group::Routing,
+        summary: "Ranks the regions for a client, with the reason for each.",
+        query: &[SERVICE, FROM, LOCATION, COUNTRY, KEY, WRITE, AFFINITY, DOWN],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives {
+            status: 200,
+            meaning: "The permitted regions, best first, and the forbidden ones.",
+            body: Body::Json("RouteExplanation"),
+        }],
+        problems: &[Kind::NOT_FOUND],
+        answer: |asked| Box::pin(explain(asked)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/routes/latencies",
+        group: Group::Routing,
+        summary: "Reports the round trips that a client has measured, for the `latency` policy.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Json("LatencyReport"),
+        gives: &[Gives { status: 204, meaning: "The samples were accepted.", body: Body::Nothing }],
+        problems: &[Kind::NOT_FOUND],
+        answer: |asked| Box::pin(report_latencies(asked)),
+    },
+    Route {
+        verb: Verb::Put,
+        path: "/v1/routes/latencies",
+        group: Group::Routing,
+        summary: "Imports median round trips of client networks. Other networks keep theirs.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Json("Latencies"),
+        gives: &[Gives { status: 204, meaning: "The round trips were stored.", body: Body::Nothing }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
+        answer: |asked| Box::pin(import_latencies(asked)),
+    },
+    Route {
+        verb: Verb::Delete,
+        path: "/v1/routes/latencies",
+        group: Group::Routing,
+        summary: "Removes all stored round trips.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 204, meaning: "The round trips were removed.", body: Body::Nothing }],
+        problems: &[],
+        answer: |asked| Box::pin(set_latencies(asked, None)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/routes/requests",
+        group: Group::Routing,
+        summary: "Reports how many of an application's requests succeeded and failed in this region, for canaries.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Json("RequestReport"),
+        gives: &[Gives { status: 204, meaning: "The requests were counted.", body: Body::Nothing }],
+        problems: &[],
+        answer: |asked| Box::pin(report_requests(asked)),
+    },
+    Route {
+        verb: Verb::Get,
+        path: "/v1/services",
+        group: Group::Routing,
+        summary: "Lists the services.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The services, by name.", body: Body::Json("Services") }],
+        problems: &[],
+        answer: |asked| Box::pin(list(asked)),
+    },
+    Route {
+        verb: Verb::Get,
+        path: "/v1/services/{service}",
+        group: Group::Routing,
+        summary: "Returns the declaration of a service.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The service.", body: Body::Json("Service") }],
+        problems: &[Kind::NOT_FOUND],
+        answer: |asked| Box::pin(show(asked)),
+    },
+    Route {
+        verb: Verb::Put,
+        path: "/v1/services/{service}",
+        group: Group::Routing,
+        summary: "Declares a service, or replaces its declaration. Settings that are left out get their defaults.",
+        query: &[CREATE],
+        headers: &[],
+        takes: Takes::Json("Service"),
+        gives: &[Gives { status: 200, meaning: "The service.", body: Body::Json("Service") }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT, Kind::ALREADY_EXISTS],
+        answer: |asked| Box::pin(put(asked)),
+    },
+    Route {
+        verb: Verb::Patch,
+        path: "/v1/services/{service}",
+        group: Group::Routing,
+        summary: "Replaces the given settings of a service, and keeps the others.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Json("Service"),
+        gives: &[Gives { status: 200, meaning: "The service.", body: Body::Json("Service") }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
+        answer: |asked| Box::pin(declare(asked, Declaration::Alter)),
+    },
+    Route {
+        verb: Verb::Delete,
+        path: "/v1/services/{service}",
+        group: Group::Routing,
+        summary: "Removes a service.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The removed service.", body: Body::Json("Service") }],
+        problems: &[Kind::NOT_FOUND],
+        answer: |asked| Box::pin(delete(asked)),
+    },
+];
+
+async fn map(asked: &mut Asked) -> Result<Response, Problem> {
+    let node = asked.exchange.node()?;
+    let wait = Duration::from_millis(asked.number("wait_ms", 0, WAIT_MS_MAX)?.unwrap_or(WAIT_MS_DEFAULT));
+    if let Some(version) = asked.number("after", 0, u64::MAX)? {
+        let mut routes = node.routes();
+        let _ = tokio::time::timeout(wait, routes.wait_for(|map| map.version != version)).await;
+    }
+    asked.answer(StatusCode::OK, &to_json(&node.current_routes()))
+}
+
+async fn explain(asked: &mut Asked) -> Result<Response, Problem> {
+    let address =
+        |text: &str| text.parse().map_err(|_| Problem::invalid(format!("from={text}: must be an IP address")));
+    let request = Request {
+        service: asked.parameter("service"),
+        address: asked.parameter("from").map(address).transpose()?,
+        location: asked.parameter("location").map(location).transpose()?,
+        country: asked.parameter("country"),
+        key: asked.parameter("key").map(str::as_bytes),
+        write: asked.flag("write")?,
+        affinity: asked.parameter("affinity"),
+        ..Request::default()
+    };
+    let down: Vec<&str> = asked.parameter("down").unwrap_or_default().split(',').filter(|it| !it.is_empty()).collect();
+    asked.answer(StatusCode::OK, &to_json(&asked.exchange.node()?.explain_route(&request, &down)?))
+}
+
+fn location(text: &str) -> Result<Location, Problem> {
+    let parsed = text.split_once(',').and_then(|(latitude, longitude)| {
+        Some(Location { latitude: latitude.trim().parse().ok()?, longitude: longitude.trim().parse().ok()? })
+    });
+    let invalid = || Problem::invalid(format!("location={text}: must be a latitude and a longitude, as in 48.9,2.4"));
+    parsed.filter(|location| location.is_valid()).ok_or_else(invalid)
+}
+
+async fn report_latencies(asked: &mut Asked) -> Result<Response, Problem> {
+    let report = asked.order_json().await?;
+    asked.exchange.node()?.report_latencies(&report, asked.caller.map(|caller| caller.0.ip()))?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+async fn import_latencies(asked: &mut Asked) -> Result<Response, Problem> {
+    let latencies = asked.order_json().await?;
+    set_latencies(asked, Some(latencies)).await
+}
+
+async fn set_latencies(asked: &mut Asked, latencies: Option<Latencies>) -> Result<Response, Problem> {
+    carry_out(asked, async move |node| node.set_latencies(latencies).await).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+async fn report_requests(asked: &mut Asked) -> Result<Response, Problem> {
+    let report = asked.order_json().await?;
+    asked.exchange.node()?.report_requests(&report);
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+async fn list(asked: &mut Asked) -> Result<Response, Problem> {
+    let map = asked.exchange.node()?.routes().borrow().clone();
+    asked.answer(StatusCode::OK, &serde_json::json!({ "services": map.services }))
+}
+
+async fn show(asked: &mut Asked) -> Result<Response, Problem> {
+    let name = asked.place_text("service")?;
+    look(asked, async move |node| node.service(&name)).await
+}
+
+async fn put(asked: &mut Asked) -> Result<Response, Problem> {
+    let declaration = if asked.flag("create")? { Declaration::Create } else { Declaration::Replace };
+    declare(asked, declaration).await
+}
+
+async fn declare(asked: &mut Asked, declaration: Declaration) -> Result<Response, Problem> {
+    let (name, settings) = (asked.place_text("service")?, asked.order_json().await?);
+    change(asked, StatusCode::OK, async move |node| node.declare_service(&name, settings, declaration).await).await
+}
+
+async fn delete(asked: &mut Asked) -> Result<Response, Problem> {
+    let name = asked.place_text("service")?;
+    change(asked, StatusCode::OK, async move |node| node.delete_service(&name).await).await
+}
+
+/// Below the time limit of a request.
+const WAIT_MS_MAX: u64 = 50_000;
+const WAIT_MS_DEFAULT: u64 = 25_000;
+
+const AFTER: Parameter = Parameter {
+    name: "after",
+    kind: ParameterKind::Whole,
+    meaning: "The `version` of the caller's map. The response waits until the version differs, or until `wait_ms` has passed.",
+};
+const WAIT_MS: Parameter = Parameter {
+    name: "wait_ms",
+    kind: ParameterKind::Whole,
+    meaning: "How long to wait with `after`, 0 to 50000. Default: 25000.",
+};
+pub(super) const SERVICE: Parameter =
+    Parameter { name: "service", kind: ParameterKind::Text, meaning: "The service. Default: the database itself." };
+const FROM: Parameter = Parameter {
+    name: "from",
+    kind: ParameterKind::Text,
+    meaning: "The client's IP address. A node with a geo database looks up its location and country.",
+};
+const LOCATION: Parameter = Parameter {
+    name: "location",
+    kind: ParameterKind::Text,
+    meaning: "The client's latitude and longitude, as in `48.9,2.4`.",
+};
+const COUNTRY: Parameter =
+    Parameter { name: "country", kind: ParameterKind::Text, meaning: "The client's country, as in `DE`." };
+const KEY: Parameter =
+    Parameter { name: "key", kind: ParameterKind::Text, meaning: "The key that the request is about." };
+const WRITE: Parameter = Parameter {
+    name: "write",
+    kind: ParameterKind::Flag,
+    meaning: "The request writes the key, and so prefers its primary.",
+};
+const AFFINITY: Parameter =
+    Parameter { name: "affinity", kind: ParameterKind::Text, meaning: "The region that served the client before." };
+const DOWN: Parameter = Parameter {
+    name: "down",
+    kind: ParameterKind::Text,
+    meaning: "Comma-separated regions that are assumed to have failed.",
+};
+const CREATE: Parameter =
+    Parameter { name: "create", kind: ParameterKind::Flag, meaning: "Refuses to replace an existing service." };

@@ -1,0 +1,278 @@
+//! Keeps this node's route map current, and exchanges health reports with the peers. `lc-route` has the rules.
+//!
+//! ```text
+//! 27  JSON: the rest    a health report, sent when it changes and at least once a second
+//! ```
+
+mod canaries;
+mod drain;
+mod load;
+mod probes;
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_catalogue::Catalogue;
+use lc_core::{Level, NodeId};
+use lc_member::{Outgoing, Readiness};
+use lc_net::Address;
+use lc_policy::Table;
+use lc_route::{Health, LatencySamples, Location, Observer, RegionRoute, Report, RouteMap, TableRoute};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::Node;
+pub(crate) use load::Load;
+
+/// Finds the location and the country of an address.
+pub type Locator = Arc<dyn Fn(IpAddr) -> (Option<Location>, Option<String>) + Send + Sync>;
+
+/// A node's routing state.
+#[derive(Default)]
+pub(crate) struct Routing {
+    map: watch::Sender<Arc<RouteMap>>,
+    observer: Mutex<Observer>,
+    /// The lag of each region. It changes all the time, so it does not cause a new map.
+    lags: Mutex<BTreeMap<String, Option<u64>>>,
+    listeners: OnceLock<[String; 2]>,
+    probes: probes::Probes,
+    pub(crate) usage: load::Usage,
+    pub(crate) locator: Mutex<Option<Locator>>,
+    pub(crate) latencies: Mutex<LatencySamples>,
+}
+
+impl Node {
+    /// Watches the route map. The map is empty until the cluster is initialized, and its lags are those of the moment
+    /// at which it last changed.
+    pub fn routes(&self) -> watch::Receiver<Arc<RouteMap>> {
+        self.routing.map.subscribe()
+    }
+
+    /// A copy of the route map with current lags.
+    pub fn current_routes(&self) -> RouteMap {
+        let mut map = RouteMap::clone(&self.route_map());
+        let lags = self.routing.lags.lock();
+        map.regions.iter_mut().for_each(|(name, region)| region.lag_ms = lags.get(name).copied().flatten());
+        map
+    }
+
+    /// This node's health for routing, and its routing lag in ms.
+    pub fn routing_health(&self) -> (Health, Option<u64>) {
+        let map = self.route_map();
+        let observer = self.routing.observer.lock();
+        let (own, region) = (observer.own(), map.regions.get(&self.config.region));
+        let is_up = |region: &RegionRoute| region.nodes.iter().any(|node| node.id == own.node && node.up);
+        let health =
+            region.map_or(Health::Down, |it| if is_up(it) { it.health } else { it.health.max(Health::Degraded) });
+        (health.max(own.health), own.lag_ms)
+    }
+
+    /// Lets `route explain` locate addresses.
+    pub fn set_locator(&self, locator: Locator) {
+        *self.routing.locator.lock() = Some(locator);
+    }
+
+    /// Announces the client listeners. One that listens on all addresses gets the host that the links advertise.
+    pub fn set_listeners(&self, resp: SocketAddr, http: SocketAddr) {
+        let advertised = |listen: SocketAddr| match self.config.link.advertised() {
+            _ if !listen.ip().is_unspecified() => listen.to_string(),
+            Address::Ip(link) => SocketAddr::new(link.ip(), listen.port()).to_string(),
+            Address::Name { host, .. } => format!("{host}:{}", listen.port()),
+        };
+        let _ = self.routing.listeners.set([resp, http].map(advertised));
+    }
+
+    /// The route map, with every change of the catalogue that this node knows.
+    pub(crate) fn route_map(&self) -> Arc<RouteMap> {
+        let version = self.routing.map.borrow().catalogue_version;
+        if version != self.control_plane.catalogue().version() {
+            self.refresh_routes();
+        }
+        self.routing.map.borrow().clone()
+    }
+
+    /// Why this node should get no traffic although its region may, if that is so.
+    pub(crate) fn routing_trouble(&self) -> Option<String> {
+        let observer = self.routing.observer.lock();
+        Some(observer.own().why.clone()).filter(|why| !why.is_empty())
+    }
+
+    /// Brings the route map up to date.
+    pub(crate) fn refresh_routes(&self) {
+        let observer = self.routing.observer.lock();
+        let catalogue = self.control_plane.catalogue();
+        let mut regions = regions_of(&catalogue);
+        for (name, region) in &mut regions {
+            observer.judge(name, region, &catalogue.traffic().services);
+        }
+        let lags: BTreeMap<_, _> = regions.iter_mut().map(|(name, it)| (name.clone(), it.lag_ms.take())).collect();
+        let (before, isolated) = (self.routing.map.borrow().clone(), observer.is_isolated());
+        let is_same = |((name, old), (other, new)): ((&String, &RegionRoute), (&String, &RegionRoute))| {
+            name == other && RegionRoute { lag_ms: None, ..old.clone() } == *new
+        };
+        let is_current = before.catalogue_version == catalogue.version() && before.isolated == isolated;
+        if !is_current || !before.regions.iter().zip(&regions).all(is_same) {
+            log_changes(&before, &regions);
+            let mut map = map_of(&catalogue, &self.config.region, isolated, regions);
+            map.regions.iter_mut().for_each(|(name, region)| region.lag_ms = lags[name]);
+            self.routing.map.send_replace(Arc::new(map));
+        }
+        *self.routing.lags.lock() = lags;
+    }
+
+    /// Gives the observer this node's state and its measurements of the peers.
+    fn observe(&self) {
+        let (known, probes) = (self.known(), self.routing.probes.results(self.now()));
+        let member = self.member.read();
+        let now = self.now();
+        let peer = |peer: &crate::Peer| {
+            let id = NodeId(peer.node_id);
+            let measured = lc_route::Peer {
+                region: peer.region.clone(),
+                is_heard: member.was_heard_within(now, id, SILENCE_MAX),
+                is_old: !self.reads_health_reports(id.0),
+                staleness_ms: member.staleness_of(now, id).map(|age| age.as_millis() as u64),
+            };
+            (id.0, measured)
+        };
+        let peers = known.peers.iter().map(peer).collect();
+        let readiness = member.readiness();
+        let (health, why) = match (member.readable(), readiness.fault(), member.health().executes_writes()) {
+            (Err(error), ..) => (Health::Down, error.to_string()),
+            _ if readiness == Readiness::Stopping => (Health::Draining, "stopping".to_owned()),
+            (_, Some(fault), _) => (Health::Degraded, fault.to_owned()),
+            (_, _, Err(why)) => (Health::Degraded, why),
+            _ => (Health::Healthy, String::new()),
+        };
+        drop(member);
+        let [resp, http] = self.routing.listeners.get().map_or([None, None], |both| both.clone().map(Some));
+        let own = Report { node: self.config.node_id, health, why, resp, http, probes, ..Report::default() };
+        self.routing.observer.lock().observe(now, &self.config.region, own, peers);
+    }
+
+    fn reads_health_reports(&self, peer: u16) -> bool {
+        self.links.get().is_some_and(|wired| wired.links.speaks(peer, Level::CONSENSUS.0))
+    }
+
+    /// Sends this node's report if it has changed or `is_due`, with the reports that each peer cannot get directly.
+    fn send_health_reports(&self, last: &mut Report, is_due: bool) {
+        let observer = self.routing.observer.lock();
+        let own = Report { lag_ms: None, ..observer.own().clone() };
+        if !is_due && own == *last {
+            return;
+        }
+        let mut frames = Vec::new();
+        // A peer that this node does not hear may still hear this node.
+        for peer in self.known().peers.iter().map(|peer| peer.node_id).filter(|id| self.reads_health_reports(*id)) {
+            let reports = [observer.own()].into_iter().chain(observer.relayed_to(peer));
+            frames.extend(reports.map(|report| Outgoing::metadata(NodeId(peer), encode(report))));
+        }
+        drop(observer);
+        *last = own;
+        self.send(frames);
+    }
+}
+
+/// Starts the routing tasks. They end when the node stops.
+pub(crate) fn start(node: &Arc<Node>) {
+    node.observe();
+    node.refresh_routes();
+    tokio::spawn(follow(node.clone()));
+    tokio::spawn(probes::run(node.clone()));
+    tokio::spawn(drain::run(node.clone()));
+    tokio::spawn(canaries::run(node.clone()));
+    tokio::spawn(crate::admin::services::store_latencies(node.clone()));
+}
+
+async fn follow(node: Arc<Node>) {
+    let (mut last, mut ticks, mut has_waited) = (Report::default(), 0u64, false);
+    while !node.stopping.load(Ordering::Relaxed) {
+        let slept_at = node.now();
+        tokio::time::sleep(TICK).await;
+        drop(node.member.read());
+        // If this node was blocked, the peers only seem silent. Their messages are read before the next tick.
+        has_waited = !has_waited && node.now().saturating_sub(slept_at) > TICK * 3;
+        if !has_waited {
+            node.observe();
+            node.send_health_reports(&mut last, ticks.is_multiple_of(TICKS_PER_REPORT));
+            node.refresh_routes();
+            ticks += 1;
+        }
+    }
+}
+
+/// Whether a frame is a health report.
+pub(crate) fn is_health_frame(frame: &[u8]) -> bool {
+    frame.first() == Some(&HEALTH_FRAME)
+}
+
+pub(crate) fn on_frame(node: &Node, peer: u16, frame: &[u8]) {
+    match serde_json::from_slice(&frame[1..]) {
+        Ok(report) => node.routing.observer.lock().receive(peer, report),
+        Err(error) => tracing::warn!(peer, %error, "ignored a malformed health report from a peer"),
+    }
+}
+
+fn encode(report: &Report) -> Bytes {
+    let mut frame = vec![HEALTH_FRAME];
+    // Writing plain data to a vector cannot fail.
+    let _ = serde_json::to_writer(&mut frame, report);
+    frame.into()
+}
+
+/// The regions, as far as the catalogue describes them.
+fn regions_of(catalogue: &Catalogue) -> BTreeMap<String, RegionRoute> {
+    let traffic = catalogue.traffic();
+    let route = |region: &lc_catalogue::Region| RegionRoute {
+        location: region.coordinates.map(|at| Location { latitude: at.latitude(), longitude: at.longitude() }),
+        jurisdictions: region.jurisdictions.iter().cloned().collect(),
+        drained: traffic.drains.contains_key(&region.name),
+        weight: traffic.weight(&region.name),
+        ..RegionRoute::default()
+    };
+    catalogue.regions().map(|region| (region.name.clone(), route(region))).collect()
+}
+
+fn map_of(catalogue: &Catalogue, region: &str, isolated: bool, regions: BTreeMap<String, RegionRoute>) -> RouteMap {
+    let (tables, traffic, catalogue_version) = (catalogue.tables(), catalogue.traffic(), catalogue.version());
+    let mut hasher = DefaultHasher::new();
+    hasher.write(&serde_json::to_vec(&(catalogue_version, isolated, &regions)).unwrap_or_default());
+    let route = |table: &Table| TableRoute::new(table, &tables, regions.keys().map(String::as_str));
+    RouteMap {
+        // JavaScript reads 53 bits exactly.
+        version: hasher.finish() >> 11,
+        catalogue_version,
+        region: region.to_owned(),
+        isolated,
+        services: traffic.services.clone(),
+        tables: tables.iter().map(|table| (table.name.clone(), route(table))).collect(),
+        latencies: traffic.latencies.clone(),
+        regions,
+    }
+}
+
+fn log_changes(before: &RouteMap, regions: &BTreeMap<String, RegionRoute>) {
+    for (region, now) in regions {
+        let Some(then) = before.regions.get(region) else { continue };
+        if then.health != now.health {
+            tracing::info!(region, health = %now.health, why = now.why, "the routing health of a region changed");
+            continue;
+        }
+        for (service, state) in &now.services {
+            if then.services.get(service).is_some_and(|then| then.health != state.health) {
+                tracing::info!(region, service, health = %state.health, why = state.why, "the health of a service changed");
+            }
+        }
+    }
+}
+
+const HEALTH_FRAME: u8 = 27;
+const TICK: Duration = Duration::from_millis(100);
+const TICKS_PER_REPORT: u64 = 10;
+/// Seven heartbeats of an idle peer. A round trip is added, for the retransmission of a lost packet.
+const SILENCE_MAX: Duration = Duration::from_millis(700);

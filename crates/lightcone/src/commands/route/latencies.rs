@@ -1,0 +1,70 @@
+//! `lightcone route latencies`.
+
+use std::path::Path;
+
+use lc_route::{Latencies, Network, RouteMap};
+
+use crate::Error;
+use crate::client::endpoint::NodeDoor;
+use crate::output::terminal;
+use crate::output::text_table::TextTable;
+
+pub(super) async fn run(node: &NodeDoor, import: Option<&Path>, clear: bool, json: bool) -> Result<(), Error> {
+    let map = async || node.ask("GET", "/v1/routes", None, &[]).await?.parse::<RouteMap>();
+    if let Some(file) = import {
+        let text = std::fs::read_to_string(file).map_err(Error::system(format!("read {}", file.display())))?;
+        let networks = parse(&text, &map().await?).map_err(|why| Error::Usage(format!("{}: {why}", file.display())))?;
+        let networks: Vec<_> = networks.into_iter().collect();
+        let regions_max = networks.iter().map(|(_, regions)| regions.len()).max().unwrap_or(1);
+        for part in networks.chunks(ROUND_TRIPS_PER_REQUEST / regions_max) {
+            let part: Latencies = part.iter().cloned().collect();
+            node.ask("PUT", PATH, Some(&lc_api::to_json(&part)), &[]).await?;
+        }
+    }
+    if clear {
+        node.ask("DELETE", PATH, None, &[]).await?;
+    }
+    let latencies = map().await?.latencies;
+    if json {
+        return terminal::print(&format!("{}\n", lc_api::to_json(&latencies)));
+    }
+    if import.is_some() || latencies.is_empty() {
+        return terminal::print(&format!("networks with round trips: {}\n", latencies.len()));
+    }
+    let mut table = TextTable::new(["network", "region", "round trip"]);
+    for (network, regions) in &latencies {
+        regions.iter().for_each(|(region, ms)| table.row([network.to_string(), region.clone(), format!("{ms} ms")]));
+    }
+    terminal::print(&table.text(terminal::bold()))
+}
+
+/// Checks the whole file first, so that an invalid line imports nothing.
+fn parse(text: &str, map: &RouteMap) -> Result<Latencies, String> {
+    let mut latencies = Latencies::new();
+    for (line, number) in text.lines().map(str::trim).zip(1..).filter(|(it, _)| !it.is_empty() && !it.starts_with('#'))
+    {
+        let wrong = |why: &str| format!("line {number}: {why}");
+        let [network, region, ms] = line.split(',').map(str::trim).collect::<Vec<_>>()[..] else {
+            return Err(wrong("expected NETWORK,REGION,MILLISECONDS"));
+        };
+        let network = network.parse::<Network>().map_err(|error| wrong(&error.to_string()))?;
+        if network.prefix() > Network::of_client(network.address()).prefix() {
+            return Err(wrong("the smallest network is a /24, or a /48 in IPv6"));
+        }
+        if !map.regions.contains_key(region) {
+            return Err(wrong(&format!("region {region:?} does not exist")));
+        }
+        let ms = ms.parse::<f64>().ok().filter(|ms| (0.0..=60_000.0).contains(ms));
+        let ms = ms.ok_or_else(|| wrong("the round trip must be from 0 to 60000 ms"))?;
+        latencies.entry(network).or_default().insert(region.to_owned(), ms.round() as u32);
+    }
+    let pairs = latencies.iter().chain(&map.latencies).flat_map(|(network, it)| it.keys().map(move |it| (network, it)));
+    if pairs.collect::<std::collections::BTreeSet<_>>().len() > lc_route::LATENCIES_MAX {
+        return Err(format!("the cluster stores at most {} round trips; use larger networks", lc_route::LATENCIES_MAX));
+    }
+    Ok(latencies)
+}
+
+const PATH: &str = "/v1/routes/latencies";
+/// Fits into the body of a request.
+const ROUND_TRIPS_PER_REQUEST: usize = 600;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use lc_db::Credential;
 use lc_env::{Clock, RealClock};
 use parking_lot::Mutex;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -112,6 +113,8 @@ fn tasks_of(edge: &Arc<Edge>) -> JoinSet<Error> {
 
 async fn serve_client(edge: Arc<Edge>, tcp: TcpStream, id: u64) -> io::Result<()> {
     tcp.set_nodelay(true)?;
+    // A client that has vanished would otherwise keep its connection for ever.
+    SockRef::from(&tcp).set_tcp_keepalive(&TcpKeepalive::new().with_time(Duration::from_secs(300)))?;
     let stream: Box<dyn Stream> = match &edge.settings.tls {
         None => Box::new(tcp),
         Some(tls) => Box::new(tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(tcp)).await??),

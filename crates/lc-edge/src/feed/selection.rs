@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use crate::edge::Edge;
 use crate::frame;
 use crate::tables::Tables;
-use crate::upstream::{NodeState, Upstream};
+use crate::upstream::{NodeState, Upstream, refusal};
 
 /// A connection that is ready to become the feed.
 pub(super) struct Candidate {
@@ -93,7 +93,15 @@ async fn probe(edge: &Edge, node: usize) -> io::Result<Candidate> {
     if frame::is_error(&tracking) {
         return Err(io::Error::other(frame::text_of(&tracking)));
     }
-    let tables = Tables::parse(&frame::text_of(&tables), settings.counts_as.as_deref());
+    let tables = frame::text_of(&tables);
+    let regions = tables.lines().find_map(|line| line.strip_prefix("regions:")).unwrap_or_default();
+    // Only at the start: if the region is removed later, the edge stops caching its tables and goes on.
+    if let Some(region) = settings.counts_as.as_ref().filter(|_| edge.state.lock().node.is_none())
+        && !regions.split('|').any(|known| known == region)
+    {
+        return Err(refusal(format!("--counts-as {region}: the cluster's regions are {}", regions.replace('|', ", "))));
+    }
+    let tables = Tables::parse(&tables, settings.counts_as.as_deref());
     Ok(Candidate { node, upstream, state, asked_at_ms, tables })
 }
 

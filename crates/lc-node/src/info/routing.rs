@@ -1,6 +1,9 @@
 //! `INFO routing` and `INFO tables`, which edges and failover clients poll. They are not part of a plain `INFO`.
 
+use std::collections::BTreeSet;
+
 use lc_policy::{Placement, Table, Writers};
+use lc_route::Health;
 
 use crate::Node;
 
@@ -21,9 +24,24 @@ impl Node {
         let tables = self.tables();
         lines.push(format!("tables_version:{}", tables.version));
         if name == "tables" {
+            let known = self.known();
+            let peers = known.peers.iter().map(|peer| peer.region.as_str());
+            let regions: BTreeSet<&str> = peers.chain([self.config.region.as_str()]).collect();
+            lines.push(format!("regions:{}", Vec::from_iter(regions).join("|")));
             lines.extend(tables.iter().enumerate().map(|(number, table)| format!("table{number}:{}", fields(table))));
         }
         Some(lines.join("\r\n") + "\r\n")
+    }
+
+    /// The node's health, and a bound on the age of its data for edges.
+    fn health_and_lag(&self) -> (Health, Option<u64>) {
+        let (health, lag_ms) = self.routing_health();
+        // The routing lag leaves out the regions that this node cannot hear. An isolated node must count them.
+        if matches!(health, Health::Degraded | Health::Down) || self.routes().borrow().isolated {
+            let staleness = self.member.read().staleness_of_keys::<&[u8]>(self.now(), &[]);
+            return (health, staleness.map(|staleness| staleness.as_millis() as u64));
+        }
+        (health, lag_ms.map(|lag_ms| lag_ms + LAG_SAMPLE_AGE_MS))
     }
 }
 
@@ -47,10 +65,5 @@ fn fields(table: &Table) -> String {
     )
 }
 
-impl Node {
-    fn health_and_lag(&self) -> (&'static str, Option<u128>) {
-        let member = self.member.read();
-        let health = if member.readable().is_ok() && member.health().writable().is_ok() { "healthy" } else { "down" };
-        (health, member.staleness_of_keys::<&[u8]>(self.now(), &[]).map(|lag| lag.as_millis()))
-    }
-}
+/// The routing lag is measured this often.
+const LAG_SAMPLE_AGE_MS: u64 = 100;

@@ -12,6 +12,7 @@ import { lossIsForetold } from "./loss.mjs";
 import { mapShowsCuts } from "./map.mjs";
 import { pictures } from "./pictures.mjs";
 import { plansAreReckoned } from "./plan.mjs";
+import { mapShowsRoutes } from "./routing.mjs";
 import { tokensAreAsked } from "./sign_in.mjs";
 import { strandedWriteIsReplayed } from "./stranded.mjs";
 import { dialsAreTurned } from "./tables.mjs";
@@ -29,6 +30,7 @@ try {
   page.setDefaultTimeout(15_000);
   const watch = new Watch(page);
   for (const story of [
+    mapShowsRoutes,
     mapShowsCuts,
     conflictIsPutBack,
     dialsAreTurned,

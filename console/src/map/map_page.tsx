@@ -8,11 +8,13 @@ import { Alarms } from "./alarms.tsx";
 import { headline } from "./headline.ts";
 import { History } from "./history.tsx";
 import { isTold, type Pair, pairs, placed, quality, slower } from "./pairs.ts";
+import { RoutingCard, useRouting } from "./routing.tsx";
 import { WorldMap } from "./world_map.tsx";
 
 export function MapPage() {
   const overview = useOverview();
   const [chosen, choose] = useState(overview.region);
+  const routing = useRouting();
   const { mood, title, detail } = headline(overview);
   const unplaced = overview.regions.length - placed(overview.regions).length;
   return (
@@ -28,7 +30,7 @@ export function MapPage() {
       </div>
       <Alarms />
       <section class="card flush">
-        <WorldMap overview={overview} chosen={chosen} choose={choose} />
+        <WorldMap overview={overview} chosen={chosen} choose={choose} routing={routing} />
         <Legend chosen={chosen} />
       </section>
       {unplaced > 0 && (
@@ -37,6 +39,7 @@ export function MapPage() {
           <code>longitude</code> at the top of their <code>node.toml</code>.
         </p>
       )}
+      <RoutingCard routing={routing} regions={overview.regions.map(({ name }) => name)} />
       <Links overview={overview} chosen={chosen} />
       <History />
     </>

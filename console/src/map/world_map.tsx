@@ -1,5 +1,5 @@
 import { type GeoProjection, geoCircle, geoInterpolate, geoPath } from "d3-geo";
-import { useMemo } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { feature } from "topojson-client";
 import type { GeometryCollection, Topology } from "topojson-specification";
 import atlas from "world-atlas/land-110m.json";
@@ -8,6 +8,7 @@ import { duration } from "../format.ts";
 import { useWidth } from "../parts/size.ts";
 import { FEW_REGIONS, isTold, lost, type Pair, type Placed, pairs, placed, quality } from "./pairs.ts";
 import { type Place, projection } from "./projection.ts";
+import { pointAt, type Routing } from "./routing.tsx";
 
 const topology = atlas as unknown as Topology<{ land: GeometryCollection }>;
 const LAND = feature(topology, topology.objects.land);
@@ -19,27 +20,43 @@ interface Properties {
   choose: (region: string) => void;
   /** Lower where something else is to be seen at the same time. */
   heightMax?: number;
+  /** Draws the route of a place, and lets a click choose that place. */
+  routing?: Routing;
 }
 
 /** Regions where they are, and the links between them. */
-export function WorldMap({ overview, chosen, choose, heightMax = HEIGHT_MAX }: Properties) {
+export function WorldMap({ overview, chosen, choose, heightMax = HEIGHT_MAX, routing }: Properties) {
   const [element, width] = useWidth<HTMLDivElement>();
   const height = Math.round(Math.max(HEIGHT_MIN, Math.min(heightMax, width * 0.5)));
   const [regions, away] = [placed(overview.regions), lost(overview)];
   const [between, told] = [pairs(overview), isTold(overview, chosen)];
   // Places hardly ever change, and numbers do twice a second.
-  const view = useView(regions.map(place), width, height);
+  // A city may be outside the frame. A clicked point is inside, and the map must not move under the pointer.
+  const [city, setCity] = useState<Place | null>(null);
+  const origin = routing?.origin ?? null;
+  useEffect(() => {
+    if (origin?.country !== null) setCity(origin?.place ?? null);
+  }, [origin]);
+  const view = useView([...regions.map(place), ...(city === null ? [] : [city])], width, height);
+  const pick = (event: MouseEvent) => {
+    const frame = element.current?.getBoundingClientRect();
+    if (view === null || frame === undefined || (event.target as Element).closest(".region") !== null) return;
+    const point = placeAt(view, [event.clientX - frame.left, event.clientY - frame.top]);
+    if (point !== null) routing?.change({ origin: pointAt(point) });
+  };
   return (
     <div class="map" ref={element} style={{ height }}>
       {view !== null && (
         // biome-ignore lint/a11y/noSvgWithoutTitle: its parts have names of their own, and a title would cover the map.
-        <svg width={width} height={height}>
+        // biome-ignore lint/a11y/useKeyWithClickEvents: the list of cities is the way for keyboards.
+        <svg width={width} height={height} onClick={pick}>
           <path class="ocean" d={view.ocean} />
           <path class="land" d={view.land} />
           <Light view={view} from={regions.find((region) => region.name === chosen)} height={height} />
           {[...between.filter((pair) => !told(pair)), ...between.filter(told)].map((pair) => (
             <LinkLine key={`${pair.a} ${pair.b}`} pair={pair} regions={regions} view={view} told={told(pair)} />
           ))}
+          {routing !== undefined && <Route routing={routing} regions={regions} view={view} />}
           {regions.map((region) => (
             <RegionDot
               key={region.name}
@@ -81,6 +98,14 @@ function at(view: View, place: Place): [number, number] {
   return view.at(place) ?? [0, 0];
 }
 
+/** The place at a point of the frame; null beside the globe. */
+function placeAt(view: View, [x, y]: [number, number]): Place | null {
+  const found = view.at.invert?.([x, y]) ?? null;
+  if (found === null) return null;
+  const [backX, backY] = at(view, found);
+  return Math.hypot(backX - x, backY - y) < 1 ? found : null;
+}
+
 function place({ longitude, latitude }: Placed): Place {
   return [longitude, latitude];
 }
@@ -116,6 +141,27 @@ function lowestInside(circle: number[][], view: View, height: number): [number, 
   const points = circle.map(([longitude = 0, latitude = 0]) => at(view, [longitude, latitude]));
   const inside = points.filter(([x, y]) => x > 30 && x < view.width - 30 && y > 20 && y < height - 12);
   return inside.reduce<[number, number] | null>((low, at) => (low === null || at[1] > low[1] ? at : low), null);
+}
+
+/** A line from the chosen place to its region, and a dashed one to the region that is assumed to have failed. */
+function Route({ routing, regions, view }: { routing: Routing; regions: Placed[]; view: View }) {
+  const { origin, to, instead_of } = routing;
+  if (origin === null) return null;
+  const line = (name: string | null) => {
+    const region = regions.find((region) => region.name === name);
+    return region === undefined ? "" : view.draw({ type: "LineString", coordinates: [origin.place, place(region)] });
+  };
+  const [x, y] = at(view, origin.place);
+  return (
+    <g class="route" data-route={to ?? ""}>
+      <path class="before" d={line(instead_of)} />
+      <path d={line(to)} />
+      <circle cx={x} cy={y} r={5} />
+      <text x={x} y={y - 11}>
+        {origin.name}
+      </text>
+    </g>
+  );
 }
 
 interface LineProperties {

@@ -173,7 +173,8 @@ impl Member {
         let is_auto = table.policy.failover.is_auto() || self.is_draining();
         self.settings.peers.iter().filter(move |peer| {
             let is_allowed = match peer.region == self.settings.region {
-                true => is_auto || cause == Cause::Stop,
+                // A neighbour is drained too, even if it has not announced that yet.
+                true => (is_auto || cause == Cause::Stop) && !self.is_draining(),
                 false => {
                     let homes = self.tables.homes();
                     is_auto

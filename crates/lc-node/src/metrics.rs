@@ -2,6 +2,7 @@
 
 mod of_others;
 mod own;
+mod routing;
 mod transactions;
 
 use lc_db::Outcome;
@@ -112,7 +113,8 @@ pub enum SampleKind {
 
 /// Every metric of a node.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
-    own::METRICS.iter().chain(transactions::METRICS).chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
+    let of_node = own::METRICS.iter().chain(transactions::METRICS).chain(routing::METRICS);
+    of_node.chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
 }
 
 impl Node {

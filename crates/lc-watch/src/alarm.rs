@@ -67,6 +67,10 @@ pub enum Kind {
     Locks,
     /// Continuous backup is behind, or cannot store a snapshot.
     ArchiveLag,
+    /// A canary was rolled back, and its region still has weight 0.
+    Canary,
+    /// Endpoints of a service in this region fail their probe.
+    Probe,
     /// The node refuses connections at its limit.
     Clients,
     /// Many writes of a table lose conflicts.
@@ -134,6 +138,8 @@ impl Kind {
             Kind::Stranded => "stranded",
             Kind::Locks => "locks",
             Kind::ArchiveLag => "archive-lag",
+            Kind::Canary => "canary",
+            Kind::Probe => "probe",
             Kind::Clients => "clients",
             Kind::Conflicts => "conflicts",
             Kind::PacketLoss => "packet-loss",

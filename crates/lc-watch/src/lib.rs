@@ -24,4 +24,5 @@ pub use reading::{
     BrokenDisk, Budget, Certificate, Peer, PeerState, PoppedTwice, Reading, Shortfall, TemporaryPrimary, Thresholds,
 };
 pub use rules::archive::Archive;
+pub use rules::routing::Routing;
 pub use watch::Watch;

@@ -71,6 +71,8 @@ pub struct Reading {
     pub oldest_lock_ms: u64,
     /// Continuous backup, if the node has it.
     pub archive: Option<crate::Archive>,
+    /// Rollbacks of canaries, and failing probes.
+    pub routing: crate::Routing,
     /// Connections refused at the connection limit since start.
     pub clients_refused: u64,
     /// For every table, the writes that have lost a conflict.

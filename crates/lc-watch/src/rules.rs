@@ -3,6 +3,7 @@
 pub(crate) mod archive;
 mod failover;
 mod monitoring;
+pub(crate) mod routing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +46,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(disk(reading));
     found.extend(damage(reading));
     found.extend(reading.archive.as_ref().and_then(archive::finding));
+    found.extend(routing::findings(&reading.routing));
     found.extend(certificates(reading));
     found.extend(budgets(reading));
     found.extend(popped_twice(reading));

@@ -77,6 +77,18 @@ impl Node {
         Canaries { canaries: canaries.map(|(region, it)| canary_status(&catalogue, region, it, requests)).collect() }
     }
 
+    /// The regions that still have weight 0 after the rollback of a canary and are not drained, each with the reason.
+    pub fn rollbacks(&self) -> Vec<(String, String)> {
+        let catalogue = self.control_plane.catalogue();
+        let traffic = catalogue.traffic();
+        let is_waiting = |region: &str| traffic.weight(region) == 0 && !traffic.drains.contains_key(region);
+        let rollback = |(region, canary): (&String, &Canary)| match &canary.state {
+            CanaryState::RolledBack(why) if is_waiting(region) => Some((region.clone(), why.clone())),
+            _ => None,
+        };
+        traffic.canaries.iter().filter_map(rollback).collect()
+    }
+
     /// The requests of a region since its nodes started.
     async fn requests_of(&self, region: &str) -> Requests {
         let mut sum = Requests::default();

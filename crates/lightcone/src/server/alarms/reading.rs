@@ -1,7 +1,8 @@
 //! One reading of the node for the alarms.
 
 use lc_node::{Node, Status};
-use lc_watch::{BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, Shortfall, TemporaryPrimary};
+use lc_route::RouteMap;
+use lc_watch::{BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, Routing, Shortfall, TemporaryPrimary};
 
 use super::month::Month;
 use crate::server::config;
@@ -17,6 +18,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
     });
     let popped = node.popped_twice().into_iter();
     let files = reloads.status();
+    let routes = node.routes().borrow().clone();
     let to_others = status.peers.iter().filter(|peer| peer.region != status.region);
     Reading {
         now_ms: node.right_ms(),
@@ -50,7 +52,8 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         disk_failure: status.disk.failure.clone(),
         refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
         broken_disks: broken_disks(&status),
-        temporary_primaries: temporary_primaries(&status),
+        temporary_primaries: temporary_primaries(&status, &routes),
+        routing: Routing { rollbacks: node.rollbacks(), failing_probes: failing_probes(&routes) },
         oldest_lock_ms: status.homes.as_ref().map_or(0, |homes| homes.transactions.oldest_lock_ms),
         stranded_writes: node.stranded_counts(),
         clients_refused: status.pressure.clients_refused,
@@ -66,8 +69,18 @@ fn broken_disks(status: &Status) -> Vec<BrokenDisk> {
     broken.collect()
 }
 
-fn temporary_primaries(status: &Status) -> Vec<TemporaryPrimary> {
+/// A drained region's endpoints may be stopped on purpose.
+fn failing_probes(routes: &RouteMap) -> Vec<(String, Vec<String>)> {
+    let services =
+        routes.regions.get(&routes.region).filter(|own| !own.drained).into_iter().flat_map(|own| &own.services);
+    let failing = services.filter(|(_, state)| !state.failing.is_empty());
+    failing.map(|(name, state)| (name.clone(), state.failing.iter().map(ToString::to_string).collect())).collect()
+}
+
+/// The tables of a drained region are elsewhere on purpose.
+fn temporary_primaries(status: &Status, routes: &RouteMap) -> Vec<TemporaryPrimary> {
     let all = status.homes.iter().flat_map(|homes| &homes.temporary_primaries).cloned();
+    let all = all.filter(|it| routes.regions.get(&it.home).is_none_or(|home| !home.drained));
     let all = all.map(|it| TemporaryPrimary {
         table: it.table,
         home: it.home,

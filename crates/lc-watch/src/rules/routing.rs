@@ -1,0 +1,27 @@
+//! The alarms about routing.
+
+use super::Finding;
+use crate::alarm::{Kind, Severity};
+
+/// The routing state that needs an operator.
+#[derive(Clone, Debug, Default)]
+pub struct Routing {
+    /// The regions that have weight 0 after the rollback of a canary, each with the reason.
+    pub rollbacks: Vec<(String, String)>,
+    /// The services with endpoints in this node's region that fail their probe, each with these endpoints.
+    pub failing_probes: Vec<(String, Vec<String>)>,
+}
+
+pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ {
+    let rollbacks = routing.rollbacks.iter().map(|(region, why)| {
+        let text = format!("the canary of {region} was rolled back, and the region has weight 0: {why}");
+        let action = format!("fix the cause, then run `lightcone canary start {region}`: docs/routing/drain.md");
+        Finding::new(Kind::Canary, Severity::Warning, region, text, &action)
+    });
+    let probes = routing.failing_probes.iter().map(|(service, endpoints)| {
+        let text = format!("service {service}: these endpoints fail their probe: {}", endpoints.join(", "));
+        let action = format!("`lightcone route show {service}` shows the regions that serve its users");
+        Finding::new(Kind::Probe, Severity::Warning, service, text, &action)
+    });
+    rollbacks.chain(probes)
+}

@@ -81,7 +81,7 @@ async fn a_balancer_asks_for_what_it_sends() {
     let (status, _, body) = get(address, "/health?for=writes").await;
     assert_eq!((status, body.contains("disk full")), (503, true), "{body}");
     let (status, _, body) = get(address, "/health?for=lunch").await;
-    assert_eq!((status, body.contains("reads or writes")), (400, true), "{body}");
+    assert_eq!((status, body.contains("reads, writes or traffic")), (400, true), "{body}");
     let (address, _) = open(Node { sick: Some("rows are missing"), ..Node::default() }, None).await;
     assert_eq!(get(address, "/health?for=reads").await.0, 503);
 }

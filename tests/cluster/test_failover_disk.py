@@ -78,6 +78,8 @@ def test_a_failed_disk_causes_a_failover_and_an_alarm(cluster: Cluster, faults: 
     code, health = cluster.http("GET", "/health", node=home)
     assert code == 503
     assert "disk has failed" in str(health)
+    wait_until(lambda: cluster.http("GET", "/health?for=traffic", node=home)[0] == 503, "the region gets no traffic")
+    wait_until(lambda: "disk has failed" in cluster.cli("route", "list", node=other), "a peer sees it as degraded")
     assert str(cluster.directory(home)) in wait_until(lambda: alarms(cluster, home).get("disk"), "the node's alarm")
     wait_until(lambda: any(name.startswith(f"disk:{home}/") for name in alarms(cluster, other)), "a peer's alarm")
     assert temporary(cluster, "manual", other) == []

@@ -3,7 +3,18 @@
 from collections.abc import Callable
 
 from harness import Cluster, wait_until
-from route_map import AP, EU, PARIS, US, endpoint, health, order, routes, traffic_status, wait_health
+from route_map import (
+    AP,
+    EU,
+    PARIS,
+    US,
+    endpoint,
+    health,
+    order,
+    routes,
+    traffic_status,
+    wait_health,
+)
 
 
 def test_a_dead_region_leaves_the_others_healthy_and_an_isolated_one_is_not(cluster: Cluster) -> None:
@@ -55,6 +66,7 @@ def test_failed_probes_take_a_region_out_unless_all_fail(cluster: Cluster) -> No
         eu.status = 500
         explain = ("route", "explain", "shop", "--location", PARIS)
         wait_until(lambda: cluster.json(*explain)["choices"][0]["endpoints"] == [eu2.address], "one endpoint is out")
+        wait_until(lambda: "probe:shop" in cluster.cli("alarms", "--json", node=EU), "the alarm fires")
         eu2.status = 500
         wait_health(cluster, US, "shop", eu="down")
         assert health(cluster)[EU] == "healthy"

@@ -42,6 +42,13 @@ fn table_sizes_are_written_as_clients_know_them() {
 }
 
 #[test]
+fn routing_bodies_are_compatible() {
+    assert_compatible_since::<lc_api::routing::Explanation>(&[], "explanation");
+    assert_compatible_since::<lc_api::routing::DrainStatus>(&[], "drain");
+    assert_compatible_since::<lc_api::routing::Canaries>(&[], "canaries");
+}
+
+#[test]
 fn an_alarm_of_a_new_kind_is_read() {
     let newer = golden("current", "alarms").replace("region-lost", "flood").replace("critical", "fatal");
     let alarm = serde_json::from_str::<Alarms>(&newer).expect("readable").alarms.remove(0);

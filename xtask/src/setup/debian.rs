@@ -79,7 +79,7 @@ pub fn package_test_tools() -> Result<(), Failure> {
 /// The programs that `tests/routing` needs. No service is started.
 pub fn routing_tools() -> Result<(), Failure> {
     redis()?;
-    let programs = [("dig", "bind9-dnsutils"), ("openssl", "openssl"), ("unbound", "unbound")];
+    let programs = [("dig", "bind9-dnsutils"), ("haproxy", "haproxy"), ("openssl", "openssl"), ("unbound", "unbound")];
     let missing: Vec<&str> =
         programs.into_iter().filter(|(program, _)| !process::on_path(program)).map(|(_, package)| package).collect();
     if missing.is_empty() {

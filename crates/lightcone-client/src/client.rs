@@ -29,6 +29,8 @@ pub struct Options {
     pub probe_timeout: Duration,
     /// The limit for one request with all its retries. Default: 10 s.
     pub request_timeout: Duration,
+    /// How long the next node may take to get this session's writes after a node has failed. Default: 500 ms.
+    pub session_wait: Duration,
     /// Fail with `BEHIND` if a failed region has taken writes of this session with it, instead of continuing without
     /// them. Default: false.
     pub strict_session: bool,
@@ -43,6 +45,7 @@ impl Default for Options {
             probe_interval: Duration::from_millis(250),
             probe_timeout: Duration::from_millis(750),
             request_timeout: Duration::from_secs(10),
+            session_wait: Duration::from_millis(500),
             strict_session: false,
             retry_writes: true,
         }
@@ -361,41 +364,55 @@ impl Cluster {
         {
             kept = None;
         }
-        let open = slot.insert(match kept {
-            Some(open) => Open { used_at: now(), ..open },
-            None => {
-                let id = self.counter.fetch_add(1, Ordering::Relaxed);
-                Open { connection: self.open(node).await?, id, failures, used_at: now() }
+        loop {
+            let open = slot.insert(match kept.take() {
+                Some(open) => Open { used_at: now(), ..open },
+                None => {
+                    let id = self.counter.fetch_add(1, Ordering::Relaxed);
+                    Open { connection: self.open(node).await?, id, failures, used_at: now() }
+                }
+            });
+            let tokens = self.session.lock().foreign_to(open.id);
+            if tokens.is_empty() {
+                return Ok(open.clone());
             }
-        });
-        let tokens = self.session.lock().foreign_to(open.id);
-        if !tokens.is_empty() {
-            self.resume(open, &tokens).await?;
+            match timeout(self.session_wait(node), resume(&mut open.connection, &tokens)).await {
+                Ok(Ok(())) => {
+                    self.session.lock().resumed(open.id, &tokens);
+                    return Ok(open.clone());
+                }
+                Ok(Err(error)) if self.options.strict_session || error.code().is_none() => return Err(error),
+                // The connection would go on waiting for these writes, so a new one replaces it.
+                _ => {
+                    *slot = None;
+                    self.session.lock().forget(&tokens);
+                    self.sessions_lost.fetch_add(1, Ordering::Relaxed);
+                }
+            }
         }
-        Ok(open.clone())
     }
 
-    /// Resumes tokens, and waits until a read can see their writes.
-    async fn resume(&self, open: &mut Open, tokens: &[String]) -> RedisResult<()> {
-        let mut pipeline = Pipeline::new();
-        tokens.iter().for_each(|token| _ = pipeline.cmd("SESSION").arg("RESUME").arg(token));
-        pipeline.cmd("WITH").arg("READ").arg("session").arg("EXISTS").arg("lightcone-client");
-        let replies = open.connection.send_packed_commands(&pipeline, 0, pipeline.len()).await?;
-        let mut refusals = replies.iter().enumerate().filter_map(|(at, reply)| match reply {
-            Value::ServerError(error) if at < tokens.len() || error.code() == "BEHIND" => Some(error),
-            _ => None,
-        });
-        match refusals.next() {
-            None => self.session.lock().resumed(open.id, tokens),
-            Some(refusal) if self.options.strict_session => return Err(refusal.clone().into()),
-            Some(_) => {
-                cmd("SESSION").arg("RESET").exec_async(&mut open.connection).await?;
-                self.session.lock().forget(tokens);
-                self.sessions_lost.fetch_add(1, Ordering::Relaxed);
-            }
+    /// How long a node may take to get the session's writes. While all nodes answer, none can be lost, and the
+    /// server's own limit applies.
+    fn session_wait(&self, node: usize) -> Duration {
+        let statuses = self.statuses.borrow();
+        if self.options.strict_session || statuses.iter().all(|status| status.health != Health::Unreachable) {
+            return Duration::MAX;
         }
-        Ok(())
+        self.options.session_wait.saturating_add(statuses[node].round_trip.unwrap_or_default())
     }
+}
+
+/// Resumes tokens, and waits until a read can see their writes.
+async fn resume(connection: &mut MultiplexedConnection, tokens: &[String]) -> RedisResult<()> {
+    let mut pipeline = Pipeline::new();
+    tokens.iter().for_each(|token| _ = pipeline.cmd("SESSION").arg("RESUME").arg(token));
+    pipeline.cmd("WITH").arg("READ").arg("session").arg("EXISTS").arg("lightcone-client");
+    let replies = connection.send_packed_commands(&pipeline, 0, pipeline.len()).await?;
+    replies.into_iter().enumerate().try_for_each(|(at, reply)| match reply {
+        Value::ServerError(error) if at < tokens.len() || error.code() == "BEHIND" => Err(error.into()),
+        _ => Ok(()),
+    })
 }
 
 fn code_of(reply: &Value) -> Option<&str> {

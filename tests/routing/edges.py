@@ -62,12 +62,7 @@ class Raw:
         """The keys that were invalidated since the last call; `*` stands for all keys."""
         self("PING")
         pushes, self.pushes = self.pushes, []
-        return {
-            key
-            for kind, keys in pushes
-            if kind == "invalidate"
-            for key in keys or ["*"]
-        }
+        return {key for kind, keys in pushes if kind == "invalidate" for key in keys or ["*"]}
 
     def wait_invalidated(self, key: str) -> None:
         """Waits, without sending anything, until this key or all keys are invalidated."""
@@ -84,9 +79,7 @@ class Raw:
 class Edge:
     """A `lightcone edge` process. `of` are the Redis ports of its nodes."""
 
-    def __init__(
-        self, of: list[int], *options: str, scheme: str = "redis", **client: Any
-    ) -> None:
+    def __init__(self, of: list[int], *options: str, scheme: str = "redis", **client: Any) -> None:
         self.port, self.client_options = free_port(), client
         urls = ",".join(f"{scheme}://127.0.0.1:{port}" for port in of)
         program = Path(os.environ["LIGHTCONE"]).resolve()
@@ -115,12 +108,7 @@ class Edge:
         self.process.communicate()
 
     def redis(self, **options: Any) -> redis.Redis:
-        defaults = {
-            "decode_responses": True,
-            "socket_timeout": 30,
-            "retry": None,
-            **self.client_options,
-        }
+        defaults = {"decode_responses": True, "socket_timeout": 30, "retry": None, **self.client_options}
         return redis.Redis(host="127.0.0.1", port=self.port, **{**defaults, **options})
 
     def info(self) -> dict[str, Any]:
@@ -157,24 +145,16 @@ class Link:
                 for source, sink in ((near, far), (far, near)):
                     sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                     parts: queue.Queue[tuple[float, bytes]] = queue.Queue(1024)
-                    threading.Thread(
-                        target=self.receive, args=(source, parts), daemon=True
-                    ).start()
-                    threading.Thread(
-                        target=self.deliver, args=(sink, parts), daemon=True
-                    ).start()
+                    threading.Thread(target=self.receive, args=(source, parts), daemon=True).start()
+                    threading.Thread(target=self.deliver, args=(sink, parts), daemon=True).start()
 
-    def receive(
-        self, source: socket.socket, parts: "queue.Queue[tuple[float, bytes]]"
-    ) -> None:
+    def receive(self, source: socket.socket, parts: "queue.Queue[tuple[float, bytes]]") -> None:
         with contextlib.suppress(OSError):
             while part := source.recv(1 << 16):
                 parts.put((time.monotonic() + self.delay_s, part))
         parts.put((time.monotonic() + self.delay_s, b""))
 
-    def deliver(
-        self, sink: socket.socket, parts: "queue.Queue[tuple[float, bytes]]"
-    ) -> None:
+    def deliver(self, sink: socket.socket, parts: "queue.Queue[tuple[float, bytes]]") -> None:
         with contextlib.suppress(OSError):
             while True:
                 due, part = parts.get()

@@ -5,6 +5,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -44,29 +45,16 @@ ZRANGEBYLEX z - +; ZRANK z b; ZRANK z c; ZRANK z c WITHSCORE; GET; NOSUCH a; PIN
 
 
 @pytest.mark.parametrize(("protocol", "database"), [(2, 0), (3, 0), (2, 5)])
-def test_misses_and_hits_are_the_bytes_that_the_region_sends(
-    port: int, protocol: int, database: int
-) -> None:
+def test_misses_and_hits_are_the_bytes_that_the_region_sends(port: int, protocol: int, database: int) -> None:
     def transcript(port: int) -> bytes:
         client = Raw(port, protocol)
         # In a pipeline, the reads behind a forwarded command are forwarded too, up to the next PING.
-        client.send(
-            f"SELECT {database}",
-            *READS.replace("\n", "; ").replace("; ", "; PING; ").split("; "),
-            "QUIT",
-        )
+        client.send(f"SELECT {database}", *READS.replace("\n", "; ").replace("; ", "; PING; ").split("; "), "QUIT")
         return client.file.read()
 
     with Edge([port]) as edge:
         writer = Raw(edge.port)
-        writer.send(
-            f"SELECT {database}",
-            "DEL l x",
-            "SET s text",
-            "HSET h a 1 b 2",
-            "RPUSH l a b",
-            "SADD t a b",
-        )
+        writer.send(f"SELECT {database}", "DEL l x", "SET s text", "HSET h a 1 b 2", "RPUSH l a b", "SADD t a b")
         writer.send("ZADD z 1.5 a inf b", "XADD x 1-1 f v")
         assert [writer.reply() for _ in range(8)][-1] == "1-1"
         expected = transcript(port)
@@ -75,21 +63,12 @@ def test_misses_and_hits_are_the_bytes_that_the_region_sends(
         assert edge.info()["hits"] >= 40
 
 
-def test_a_write_in_another_region_invalidates_and_the_age_is_reported(
-    shared: Cluster, port: int
-) -> None:
+def test_a_write_in_another_region_invalidates_and_the_age_is_reported(shared: Cluster, port: int) -> None:
     with Edge([port], "--cache", "catalog:*") as edge:
         client = Raw(edge.port)
-        assert [read(client, "GET catalog:1") for _ in range(2)] == [
-            (None, "miss"),
-            (None, "hit"),
-        ]
+        assert [read(client, "GET catalog:1") for _ in range(2)] == [(None, "miss"), (None, "hit")]
         receipt = client("RECEIPT ON")[1] and client("GET catalog:1")[1]
-        assert (
-            receipt["read"] == "edge"
-            and receipt["regions"] == ["us-east"]
-            and 0 <= receipt["staleness-ms"] <= 5000
-        )
+        assert receipt["read"] == "edge" and receipt["regions"] == ["us-east"] and 0 <= receipt["staleness-ms"] <= 5000
         client("RECEIPT OFF")
         shared.redis("ap-northeast").set("catalog:1", "new", px=3000)
         wait_until(lambda: client("GET catalog:1") == "new", "the write arrives")
@@ -105,21 +84,13 @@ def test_concurrent_misses_share_one_fill(port: int) -> None:
             client.send("GET popular")
         wait_until(lambda: edge.info()["misses"] == 20, "all clients wait")
         link.heal()
-        assert [client.reply() for client in clients] == [None] * 20 and edge.info()[
-            "fills"
-        ] == 1
+        assert [client.reply() for client in clients] == [None] * 20 and edge.info()["fills"] == 1
 
 
-def test_with_a_ttl_only_writes_through_the_edge_evict(
-    shared: Cluster, port: int
-) -> None:
+def test_with_a_ttl_only_writes_through_the_edge_evict(shared: Cluster, port: int) -> None:
     with Edge([port], "--ttl", "1h") as edge, Edge([port], "--ttl", "300ms") as brief:
         client, other, region = Raw(edge.port), Raw(brief.port), shared.redis("us-east")
-        assert (
-            is_cached(client, "ttl")
-            and other("GET ttl") is None
-            and region.info()["tracking_total_keys"] == 0
-        )
+        assert is_cached(client, "ttl") and other("GET ttl") is None and region.info()["tracking_total_keys"] == 0
         region.set("ttl", "unseen")
         wait_until(lambda: other("GET ttl") == "unseen", "the reply expires")
         assert client("GET ttl") is None
@@ -134,37 +105,20 @@ def test_with_a_ttl_only_writes_through_the_edge_evict(
                 client(line)
             assert read(client, "GET ttl") == (str(number), "miss")
         client.send("GET ttl", "SET ttl 5", "GET ttl", "PING", "FLUSHDB", "GET ttl")
-        assert [client.reply() for _ in range(6)] == [
-            "4",
-            "OK",
-            "5",
-            "PONG",
-            "OK",
-            None,
-        ]
+        assert [client.reply() for _ in range(6)] == ["4", "OK", "5", "PONG", "OK", None]
         assert client("GET ttl") is None
 
 
-def test_transactions_sessions_subscriptions_and_blocking_commands_pass_through(
-    shared: Cluster, port: int
-) -> None:
+def test_transactions_sessions_subscriptions_and_blocking_commands_pass_through(shared: Cluster, port: int) -> None:
     with Edge([port]) as edge:
         client, region = Raw(edge.port), shared.redis("us-east")
         assert [client("WATCH w"), read(client, "GET w")] == ["OK", (None, None)]
         region.set("w", 1)
-        assert [client(line) for line in ("MULTI", "GET w", "PING", "EXEC")] == [
-            "OK",
-            "QUEUED",
-            "QUEUED",
-            None,
-        ]
+        assert [client(line) for line in ("MULTI", "GET w", "PING", "EXEC")] == ["OK", "QUEUED", "QUEUED", None]
         assert is_cached(client, "w")
         far = Raw(shared.resp_port("ap-northeast"))
         far("SET w far")
-        assert [
-            client(f"SESSION RESUME {far('SESSION TOKEN')}"),
-            read(client, "GET w")[1],
-        ] == ["OK", None]
+        assert [client(f"SESSION RESUME {far('SESSION TOKEN')}"), read(client, "GET w")[1]] == ["OK", None]
 
         subscriber = Raw(edge.port, protocol=2)
         assert subscriber("SUBSCRIBE news") == ["subscribe", "news", 1]
@@ -174,15 +128,9 @@ def test_transactions_sessions_subscriptions_and_blocking_commands_pass_through(
         leaves, stays = Raw(edge.port), Raw(edge.port)
         for count, blocked in enumerate((leaves, stays), 1):
             blocked.send("BLPOP jobs 0", "PING")
-            wait_until(
-                lambda count=count: region.info()["blocked_clients"] == count,
-                "the client is blocked",
-            )
+            wait_until(lambda count=count: region.info()["blocked_clients"] == count, "the client is blocked")
         leaves.close()
-        wait_until(
-            lambda: region.info()["blocked_clients"] == 1,
-            "the region notices the disconnect",
-        )
+        wait_until(lambda: region.info()["blocked_clients"] == 1, "the region notices the disconnect")
         region.rpush("jobs", "one")
         assert [stays.reply(), stays.reply()] == [["jobs", "one"], "PONG"]
 
@@ -190,48 +138,25 @@ def test_transactions_sessions_subscriptions_and_blocking_commands_pass_through(
 def test_the_cache_stays_within_its_size(port: int) -> None:
     with Edge([port], "--cache-bytes", "200000") as edge:
         client = edge.redis()
-        client.mset(
-            {f"many:{number}": number for number in range(3000)}
-            | {"large": "x" * 3_000_000}
-        )
+        client.mset({f"many:{number}": number for number in range(3000)} | {"large": "x" * 3_000_000})
         pipeline = client.pipeline(transaction=False)
         for number in range(3000):
             pipeline.get(f"many:{number}")
-        assert pipeline.get("large").execute() == [
-            *map(str, range(3000)),
-            "x" * 3_000_000,
-        ]
+        assert pipeline.get("large").execute() == [*map(str, range(3000)), "x" * 3_000_000]
         assert edge.info()["cache_bytes"] <= 200_000 and edge.info()["evictions"] > 2000
 
 
-def test_restricted_and_strict_tables_are_not_cached(
-    shared: Cluster, port: int, tmp_path: Path
-) -> None:
+def test_restricted_and_strict_tables_are_not_cached(shared: Cluster, port: int, tmp_path: Path) -> None:
     shared.create_table("us", "--placement", "us-east,eu-west")
     shared.create_table("strict", "--read", "quorum(2)")
     shared.create_table("later")
     shared.redis("us-east").set("us:1", "private")
-    refused = run_edge(
-        "--of",
-        f"redis://127.0.0.1:{port}",
-        "--listen",
-        "127.0.0.1:0",
-        "--counts-as",
-        "eu",
-    )
-    assert (
-        refused.returncode == 1
-        and "regions are ap-northeast, eu-west, us-east" in refused.stderr
-    )
+    refused = run_edge("--of", f"redis://127.0.0.1:{port}", "--listen", "127.0.0.1:0", "--counts-as", "eu")
+    assert refused.returncode == 1 and "regions are ap-northeast, eu-west, us-east" in refused.stderr
     queue = ("--write-behind", "*", "--data", str(tmp_path))
-    with (
-        Edge([port], *queue) as plain,
-        Edge([port], "--counts-as", "eu-west", "--ttl", "1h") as inside,
-    ):
+    with Edge([port], *queue) as plain, Edge([port], "--counts-as", "eu-west", "--ttl", "1h") as inside:
         anywhere, within = Raw(plain.port), Raw(inside.port)
-        assert [
-            read(anywhere, line) for line in ("GET us:1", "MGET a us:1", "SET us:2 x")
-        ] == [
+        assert [read(anywhere, line) for line in ("GET us:1", "MGET a us:1", "SET us:2 x")] == [
             ("private", None),
             ([None, "private"], None),
             ("OK", None),
@@ -241,16 +166,11 @@ def test_restricted_and_strict_tables_are_not_cached(
         assert is_cached(anywhere, "later:1") and is_cached(within, "later:1")
         shared.cli("table", "alter", "later", "--placement", "us-east")
         for edge, client in ((plain, anywhere), (inside, within)):
-            wait_until(
-                lambda edge=edge: edge.info()["cache_entries"] == 0,
-                "the edge drops the table",
-            )
+            wait_until(lambda edge=edge: edge.info()["cache_entries"] == 0, "the edge drops the table")
             assert not is_cached(client, "later:1")
 
 
-def test_an_edge_without_its_region_answers_stale_unless_told_otherwise(
-    shared: Cluster, port: int
-) -> None:
+def test_an_edge_without_its_region_answers_stale_unless_told_otherwise(shared: Cluster, port: int) -> None:
     region = shared.redis("us-east")
     region.set("aging", "old")
     with (
@@ -263,36 +183,21 @@ def test_an_edge_without_its_region_answers_stale_unless_told_otherwise(
         link.cut()
         region.set("aging", "new")
         assert client("GET aging") == "old"
+        wait_until(lambda: client("GET aging").startswith("-STALE"), "the answer is too old")
         wait_until(
-            lambda: client("GET aging").startswith("-STALE"), "the answer is too old"
-        )
-        wait_until(
-            lambda: (
-                not edge.info()["upstream_connected"]
-                and not lax.info()["upstream_connected"]
-            ),
-            "the edges give up",
+            lambda: not edge.info()["upstream_connected"] and not lax.info()["upstream_connected"], "the edges give up"
         )
         assert lax_client("GET aging") == "old"
         receipt = lax_client("RECEIPT LAST")
         assert receipt["staleness-ms"] > 2000 and "max-age" in receipt["fallback"]
-        assert client("GET uncached").startswith(
-            "-UNAVAILABLE"
-        ) and "not executed" in client("INCR n")
+        assert client("GET uncached").startswith("-UNAVAILABLE") and "not executed" in client("INCR n")
         client.send("MULTI", "INCR n")
-        assert client.file.read().count(b"-UNAVAILABLE") == 2, (
-            "a transaction that did not begin ends its connection"
-        )
+        assert client.file.read().count(b"-UNAVAILABLE") == 2, "a transaction that did not begin ends its connection"
         link.heal()
-        wait_until(
-            lambda: Raw(edge.port)("GET aging") == lax_client("GET aging") == "new",
-            "the edges reconnect",
-        )
+        wait_until(lambda: Raw(edge.port)("GET aging") == lax_client("GET aging") == "new", "the edges reconnect")
 
 
-def test_the_age_grows_while_the_region_is_isolated_but_not_while_another_one_is(
-    shared: Cluster, port: int
-) -> None:
+def test_the_age_grows_while_the_region_is_isolated_but_not_while_another_one_is(shared: Cluster, port: int) -> None:
     with (
         Edge([port], "--max-age", "4s") as edge,
         Edge([shared.resp_port("ap-northeast")], "--max-age", "4s") as isolated,
@@ -300,21 +205,13 @@ def test_the_age_grows_while_the_region_is_isolated_but_not_while_another_one_is
         client, other = Raw(edge.port), Raw(isolated.port)
         shared.fault("cut", "ap-northeast")
         try:
-            wait_until(
-                lambda: isolated.info()["age_ms"] > 6000,
-                "the isolated region's edge ages",
-            )
-            assert (
-                other("GET nothing").startswith("-STALE")
-                and client("GET nothing") is None
-            )
+            wait_until(lambda: isolated.info()["age_ms"] > 6000, "the isolated region's edge ages")
+            assert other("GET nothing").startswith("-STALE") and client("GET nothing") is None
         finally:
             shared.fault("heal")
 
 
-def test_write_behind_survives_a_crash_and_refuses_when_full(
-    shared: Cluster, port: int, tmp_path: Path
-) -> None:
+def test_write_behind_survives_a_crash_and_refuses_when_full(shared: Cluster, port: int, tmp_path: Path) -> None:
     region = shared.redis("us-east")
     shared.create_table("homed", "--home", "us-east")
     options = (
@@ -329,70 +226,41 @@ def test_write_behind_survives_a_crash_and_refuses_when_full(
     )
     with Link(port) as link, Edge([link.port], *options) as edge:
         client = Raw(edge.port)
-        wait_until(
-            lambda: read(client, "SET homed:1 x") == ("OK", None),
-            "a table with a primary is written through",
-        )
+        wait_until(lambda: read(client, "SET homed:1 x") == ("OK", None), "a table with a primary is written through")
         assert read(client, "SET seen:ttl x EX 100") == ("OK", None)
-        client.send(
-            "GET seen:n", "SET seen:n 1", "GET seen:n", "INCR seen:n", "GET seen:n"
-        )
+        client.send("GET seen:n", "SET seen:n 1", "GET seen:n", "INCR seen:n", "GET seen:n")
         assert [client.reply() for _ in range(5)] == [None, "OK", "1", 2, "2"]
         link.cut()
         wait_until(lambda: not edge.info()["upstream_connected"], "the edge gives up")
-        assert (
-            client("SET seen:0 first") == "OK"
-            and client("RECEIPT LAST")["ack"] == "edge"
-        )
+        assert client("SET seen:0 first") == "OK" and client("RECEIPT LAST")["ack"] == "edge"
         replies = [client(f"SET seen:{number % 50} {number}") for number in range(200)]
         accepted = replies.count("OK")
         assert 50 < accepted < 200 and all(
-            reply.startswith("-UNAVAILABLE") and "is full" in reply
-            for reply in replies[accepted:]
+            reply.startswith("-UNAVAILABLE") and "is full" in reply for reply in replies[accepted:]
         )
         expected = {f"seen:{number % 50}": str(number) for number in range(accepted)}
-        assert (
-            read(client, "GET seen:0") == (expected["seen:0"], "queue")
-            and region.get("seen:0") is None
-        )
+        assert read(client, "GET seen:0") == (expected["seen:0"], "queue") and region.get("seen:0") is None
         assert "write-behind queue" in client("DEL seen:0")
         second = subprocess.run(
-            [*edge.command[:5], f"127.0.0.1:{free_port()}", *options],
-            capture_output=True,
-            timeout=30,
-            check=False,
+            [*edge.command[:5], f"127.0.0.1:{free_port()}", *options], capture_output=True, timeout=30, check=False
         )
-        assert (
-            second.returncode == 1
-            and b"cannot open the write-behind queue" in second.stderr
-        )
+        assert second.returncode == 1 and b"cannot open the write-behind queue" in second.stderr
         edge.kill()
         edge.start()
         link.heal()
-        wait_until(
-            lambda: edge.info()["write_behind_writes"] == 0, "the queue is replayed"
-        )
-        assert (
-            region.mget(list(expected)) == list(expected.values())
-            and region.get("seen:n") == "2"
-        )
+        wait_until(lambda: edge.info()["write_behind_writes"] == 0, "the queue is replayed")
+        assert region.mget(list(expected)) == list(expected.values()) and region.get("seen:n") == "2"
 
 
-def test_replayed_writes_leave_the_disk(
-    shared: Cluster, port: int, tmp_path: Path
-) -> None:
+def test_replayed_writes_leave_the_disk(shared: Cluster, port: int, tmp_path: Path) -> None:
     with Edge([port], "--write-behind", "*", "--data", str(tmp_path)) as edge:
         client = edge.redis()
         for number in range(60):
             client.set("churn", f"{number:0500000}")
         wait_until(
-            lambda: sum(file.stat().st_size for file in tmp_path.iterdir()) < 10 << 20,
-            "the journal is truncated",
+            lambda: sum(file.stat().st_size for file in tmp_path.iterdir()) < 10 << 20, "the journal is truncated"
         )
-        wait_until(
-            lambda: shared.redis("us-east").getrange("churn", -2, -1) == "59",
-            "the last write arrives",
-        )
+        wait_until(lambda: shared.redis("us-east").getrange("churn", -2, -1) == "59", "the last write arrives")
 
 
 def test_the_edge_moves_to_the_next_node_and_back(cluster: Cluster) -> None:
@@ -405,51 +273,53 @@ def test_the_edge_moves_to_the_next_node_and_back(cluster: Cluster) -> None:
         wait_until(lambda: client.get("k") == "2", "the edge follows the second region")
         assert client.incr("k") == 3 and edge.info()["upstream_region"] == "eu-west"
         cluster.fault("start", "us-east")
-        wait_until(
-            lambda: (
-                client.get("k") == "3" and edge.info()["upstream_region"] == "us-east"
-            ),
-            "the edge returns",
-        )
+        wait_until(lambda: client.get("k") == "3" and edge.info()["upstream_region"] == "us-east", "the edge returns")
+
+
+def test_under_churn_clients_read_their_writes_and_the_cache_converges(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=["us-east", "eu-west"], nodes_per_region=2)
+    cluster.create_table("homed", "--home", "eu-west")
+    wait_until(lambda: cluster.redis("us-east").set("homed:0", 0), "the table takes writes")
+    keys = [f"{table}:{number}" for table in ("plain", "homed") for number in range(3)]
+    with Link(cluster.resp_port("us-east"), 2) as link, Edge([link.port]) as edge, ThreadPoolExecutor() as pool:
+
+        def write(client: redis.Redis) -> None:
+            for key in keys * 20:
+                assert client.incr(key) <= int(client.get(key))
+
+        clients = [edge.redis(), edge.redis(), cluster.redis("us-east/2"), cluster.redis("eu-west/2")]
+        writers, reader = [pool.submit(write, client) for client in clients], edge.redis()
+        while not all(writer.done() for writer in writers):
+            reader.mget(keys)
+            for key in keys:
+                reader.get(key)
+            time.sleep(0.002)
+        for writer in writers:
+            writer.result()
+        wait_until(lambda: [reader.get(key) for key in keys] == reader.mget(keys) == ["80"] * 6, "the cache converges")
+        assert edge.info()["hits"] > 100 and edge.info()["invalidations"] > 100
 
 
 def test_a_drain_fails_no_request(cluster: Cluster) -> None:
     with Edge([cluster.resp_port("us-east"), cluster.resp_port("eu-west")]) as edge:
         client, count = edge.redis(), 0
-        drain = subprocess.Popen(
-            [
-                cluster.program,
-                "region",
-                "drain",
-                "us-east",
-                "--at",
-                cluster.url("eu-west"),
-            ]
-        )
+        drain = subprocess.Popen([cluster.program, "region", "drain", "us-east", "--at", cluster.url("eu-west")])
         while drain.poll() is None:
             time.sleep(0.002)
             count += 1
             client.incr("drained")
             client.get(f"missing:{count}")
         assert drain.returncode == 0 and edge.info()["upstream_region"] == "eu-west"
-        wait_until(
-            lambda: client.get("drained") == str(count), "every increment counts once"
-        )
+        wait_until(lambda: client.get("drained") == str(count), "every increment counts once")
 
 
 def run_edge(*options: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [os.environ["LIGHTCONE"], "edge", *options],
-        capture_output=True,
-        text=True,
-        timeout=30,
-        check=False,
+        [os.environ["LIGHTCONE"], "edge", *options], capture_output=True, text=True, timeout=30, check=False
     )
 
 
-def test_the_password_guards_hits_and_tls_works_on_both_sides(
-    new_node: Callable[..., Node], tmp_path: Path
-) -> None:
+def test_the_password_guards_hits_and_tls_works_on_both_sides(new_node: Callable[..., Node], tmp_path: Path) -> None:
     certificate, key = str(tmp_path / "certificate.pem"), str(tmp_path / "key.pem")
     request = [
         "openssl",
@@ -463,29 +333,15 @@ def test_the_password_guards_hits_and_tls_works_on_both_sides(
         "-subj",
         "/CN=test",
     ]
-    request += [
-        "-addext",
-        "subjectAltName=IP:127.0.0.1",
-        "-addext",
-        "basicConstraints=critical,CA:FALSE",
-    ]
-    subprocess.run(
-        [*request, "-keyout", key, "-out", certificate], capture_output=True, check=True
-    )
+    request += ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=critical,CA:FALSE"]
+    subprocess.run([*request, "-keyout", key, "-out", certificate], capture_output=True, check=True)
     node = new_node()
     node.write_secret("password", "correct horse battery staple")
     password = str(node.directory / "password")
     settings = f'[resp]\npassword_file = "{password}"\ncertificate_file = "{certificate}"\nkey_file = "{key}"\n'
     node.config.write_text(node.config.read_text().replace("[resp]\n", settings))
     node.start()
-    refused = run_edge(
-        "--of",
-        f"rediss://127.0.0.1:{node.port}",
-        "--authority",
-        certificate,
-        "--listen",
-        "127.0.0.1:0",
-    )
+    refused = run_edge("--of", f"rediss://127.0.0.1:{node.port}", "--authority", certificate, "--listen", "127.0.0.1:0")
     assert refused.returncode == 1 and "--password-file" in refused.stderr
 
     options = (
@@ -499,19 +355,9 @@ def test_the_password_guards_hits_and_tls_works_on_both_sides(
         key,
     )
     tls: dict[str, Any] = {"ssl": True, "ssl_ca_certs": certificate}
-    with Edge(
-        [node.port],
-        *options,
-        scheme="rediss",
-        password="correct horse battery staple",
-        **tls,
-    ) as edge:
+    with Edge([node.port], *options, scheme="rediss", password="correct horse battery staple", **tls) as edge:
         client = edge.redis()
-        assert [client.set("k", "v"), client.get("k"), client.get("k")] == [
-            True,
-            "v",
-            "v",
-        ] and edge.info()["hits"] >= 1
+        assert [client.set("k", "v"), client.get("k"), client.get("k")] == [True, "v", "v"] and edge.info()["hits"] >= 1
         for wrong in (None, "wrong"):
             with pytest.raises(redis.AuthenticationError):
                 edge.redis(password=wrong, protocol=2).get("k")
@@ -534,11 +380,5 @@ def test_bad_options_are_refused(options: str, message: str) -> None:
     # Both addresses are this test's own socket, so that a missing check reaches nothing else.
     with socket.create_server(("127.0.0.1", 0)) as held:
         options += "" if "--listen" in options else " --listen HELD"
-        done = run_edge(
-            *options.replace("HELD", "127.0.0.1:PORT")
-            .replace("PORT", str(held.getsockname()[1]))
-            .split()
-        )
-    assert (
-        done.returncode == 2 and message in done.stderr and "secret" not in done.stderr
-    )
+        done = run_edge(*options.replace("HELD", "127.0.0.1:PORT").replace("PORT", str(held.getsockname()[1])).split())
+    assert done.returncode == 2 and message in done.stderr and "secret" not in done.stderr

@@ -54,19 +54,11 @@ def play(port: int) -> list[Any]:
     connections, seen = {"A": Raw(port), "B": Raw(port)}, []
     for step in SCRIPT.strip().replace("\n", "; ").split("; "):
         replies = [(connections[step[0]](line), line) for line in step[2:].split("|")]
-        seen.append(
-            (
-                step,
-                [reply for reply, line in replies if line != "HELLO 3"],
-                connections["A"].invalidated(),
-            )
-        )
+        seen.append((step, [reply for reply, line in replies if line != "HELLO 3"], connections["A"].invalidated()))
     return seen
 
 
-def test_replies_and_invalidations_equal_those_of_redis(
-    shared: Cluster, tmp_path: Path
-) -> None:
+def test_replies_and_invalidations_equal_those_of_redis(shared: Cluster, tmp_path: Path) -> None:
     port = free_port()
     command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""]
     with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.DEVNULL) as server:
@@ -76,24 +68,15 @@ def test_replies_and_invalidations_equal_those_of_redis(
         finally:
             server.kill()
     assert sum(bool(keys) for _, _, keys in expected) > 15
-    assert [
-        pair
-        for pair in zip(expected, play(shared.resp_port("us-east")), strict=True)
-        if pair[0] != pair[1]
-    ] == []
+    assert [pair for pair in zip(expected, play(shared.resp_port("us-east")), strict=True) if pair[0] != pair[1]] == []
 
 
-def test_a_redirect_reaches_its_target_and_ends_with_either_connection(
-    shared: Cluster,
-) -> None:
+def test_a_redirect_reaches_its_target_and_ends_with_either_connection(shared: Cluster) -> None:
     port, writer = shared.resp_port("us-east"), shared.redis("us-east")
     target, source = Raw(port, protocol=2), Raw(port, protocol=2)
     number = target("CLIENT ID")
     target("SUBSCRIBE __redis__:invalidate")
-    assert [
-        source(f"CLIENT TRACKING ON REDIRECT {number}"),
-        source("GET redirected"),
-    ] == ["OK", None]
+    assert [source(f"CLIENT TRACKING ON REDIRECT {number}"), source("GET redirected")] == ["OK", None]
     writer.set("redirected", 1)
     assert target.read() == ["message", "__redis__:invalidate", ["redirected"]]
     source.close()
@@ -110,9 +93,7 @@ def test_a_redirect_reaches_its_target_and_ends_with_either_connection(
     assert "broken_redirect" in source("CLIENT TRACKINGINFO")["flags"]
 
 
-def test_writes_of_other_regions_invalidate_also_a_blocked_connection(
-    shared: Cluster,
-) -> None:
+def test_writes_of_other_regions_invalidate_also_a_blocked_connection(shared: Cluster) -> None:
     reader = tracking(shared.resp_port("us-east"))
     reader("GET far")
     reader.send("BLPOP jobs 0")
@@ -122,13 +103,9 @@ def test_writes_of_other_regions_invalidate_also_a_blocked_connection(
     assert [reader.reply(), reader("GET far")] == [["jobs", "x"], "1"]
 
 
-def test_a_key_is_invalidated_when_it_expires_although_its_removal_waits(
-    shared: Cluster,
-) -> None:
+def test_a_key_is_invalidated_when_it_expires_although_its_removal_waits(shared: Cluster) -> None:
     port = shared.resp_port("us-east")
-    shared.redis("eu-west").execute_command(
-        "WITH", "ACK", "all", "SET", "brief", "1", "PX", 3000
-    )
+    shared.redis("eu-west").execute_command("WITH", "ACK", "all", "SET", "brief", "1", "PX", 3000)
     reader, listener = tracking(port), tracking(port, "BCAST PREFIX bri")
     assert reader("GET brief") == "1"
     shared.fault("cut", "eu-west")
@@ -140,12 +117,8 @@ def test_a_key_is_invalidated_when_it_expires_although_its_removal_waits(
         shared.fault("heal")
 
 
-@pytest.mark.parametrize(
-    "command", ["DEL big", "RENAME big other", "COPY big other", "FLUSHDB", "FLUSHALL"]
-)
-def test_long_writes_and_bulk_removals_invalidate(
-    shared: Cluster, command: str
-) -> None:
+@pytest.mark.parametrize("command", ["DEL big", "RENAME big other", "COPY big other", "FLUSHDB", "FLUSHALL"])
+def test_long_writes_and_bulk_removals_invalidate(shared: Cluster, command: str) -> None:
     writer = shared.redis("us-east")
     writer.delete("other")
     writer.sadd("big", *range(12_000))
@@ -163,31 +136,22 @@ def test_long_writes_and_bulk_removals_invalidate(
         assert size == 12_000 - before
 
 
-def test_a_policy_change_flushes_and_strict_reads_are_never_cached(
-    shared: Cluster,
-) -> None:
+def test_a_policy_change_flushes_and_strict_reads_are_never_cached(shared: Cluster) -> None:
     shared.create_table("stock")
     reader = tracking(shared.resp_port("eu-west"))
     reader("GET stock:1")
     assert reader.invalidated() == set()
     shared.cli("table", "alter", "stock", "--read", "quorum(2)")
     reader.wait_invalidated("*")
-    for line, key in (
-        ("GET stock:1", "stock:1"),
-        ("WITH READ bounded(60s) GET plain", "plain"),
-    ):
+    for line, key in (("GET stock:1", "stock:1"), ("WITH READ bounded(60s) GET plain", "plain")):
         reader(line)
         assert key in reader.invalidated()
 
 
-def test_a_forwarded_write_invalidates_and_so_does_its_rollback(
-    shared: Cluster,
-) -> None:
+def test_a_forwarded_write_invalidates_and_so_does_its_rollback(shared: Cluster) -> None:
     shared.create_table("t", "--home", "eu-west", "--failover", "manual")
     remote = tracking(shared.resp_port("us-east"))
-    wait_until(
-        lambda: remote("WITH ACK all SET t:1 first") == "OK", "the table takes writes"
-    )
+    wait_until(lambda: remote("WITH ACK all SET t:1 first") == "OK", "the table takes writes")
     remote("GET t:1")
     remote.invalidated()
     assert remote("WITH ACK all SET t:1 kept") == "OK" and "t:1" in remote.invalidated()
@@ -198,13 +162,7 @@ def test_a_forwarded_write_invalidates_and_so_does_its_rollback(
     cached = reader("GET t:1")
     assert cached == "discarded"
     wait_until(
-        lambda: (
-            shared.run(
-                "home", "take", "t", "--to", "us-east", "--accept-loss"
-            ).returncode
-            == 0
-        ),
-        "the failover",
+        lambda: shared.run("home", "take", "t", "--to", "us-east", "--accept-loss").returncode == 0, "the failover"
     )
     shared.fault("heal")
     while cached == "discarded":
@@ -223,9 +181,7 @@ def test_a_state_transfer_invalidates(new_node: Callable[..., Node]) -> None:
     second.start()
     writer = first.redis()
     writer.set("moved", "old")
-    wait_until(
-        lambda: second.redis().get("moved") == "old", "the second region has the key"
-    )
+    wait_until(lambda: second.redis().get("moved") == "old", "the second region has the key")
     reader = tracking(second.port)
     assert reader("GET moved") == "old" and second.process is not None
     transfers = second.metric("lightcone_catch_ups_total")
@@ -236,25 +192,17 @@ def test_a_state_transfer_invalidates(new_node: Callable[..., Node]) -> None:
         for number in range(16):
             writer.set(f"filler:{number}", "x" * 500_000)
         wait_until(
-            lambda: (
-                writer.set("filler:0", "x" * 100_000)
-                and writer.info()["journal_bytes"] < 4 << 20
-            ),
+            lambda: writer.set("filler:0", "x" * 100_000) and writer.info()["journal_bytes"] < 4 << 20,
             "the journal is cut",
         )
     finally:
         second.process.send_signal(signal.SIGCONT)
     reader.wait_invalidated("moved")
     wait_until(lambda: reader("GET moved") == "new", "the record arrives")
-    wait_until(
-        lambda: second.metric("lightcone_catch_ups_total") > transfers,
-        "a state transfer is counted",
-    )
+    wait_until(lambda: second.metric("lightcone_catch_ups_total") > transfers, "a state transfer is counted")
 
 
-def test_the_cache_of_redis_py_follows_concurrent_writes_in_other_regions(
-    shared: Cluster,
-) -> None:
+def test_the_cache_of_redis_py_follows_concurrent_writes_in_other_regions(shared: Cluster) -> None:
     cached = shared.redis("us-east", protocol=3, cache_config=CacheConfig())
     plain = shared.redis("us-east")
     keys = [f"py:{number}" for number in range(5)]
@@ -264,18 +212,13 @@ def test_the_cache_of_redis_py_follows_concurrent_writes_in_other_regions(
         for number in range(200):
             client.incr(keys[number % 5])
 
-    writers = [
-        threading.Thread(target=write, args=(region,)) for region in shared.regions
-    ]
+    writers = [threading.Thread(target=write, args=(region,)) for region in shared.regions]
     for writer in writers:
         writer.start()
     while any(writer.is_alive() for writer in writers):
         for key in keys:
             cached.get(key)
-    wait_until(
-        lambda: [cached.get(key) for key in keys] == ["120"] * 5,
-        "the cache has every increment",
-    )
+    wait_until(lambda: [cached.get(key) for key in keys] == ["120"] * 5, "the cache has every increment")
     lookups = plain.info("stats")["keyspace_hits"]
     assert {cached.get(keys[0]) for _ in range(100)} == {"120"}
     assert plain.info("stats")["keyspace_hits"] - lookups < 10
@@ -284,17 +227,10 @@ def test_the_cache_of_redis_py_follows_concurrent_writes_in_other_regions(
         assert cached.get("py:own") == str(number)
 
 
-def test_the_cache_of_node_redis_follows_a_write_in_another_region(
-    shared: Cluster,
-) -> None:
+def test_the_cache_of_node_redis_follows_a_write_in_another_region(shared: Cluster) -> None:
     modules = Path(os.environ.get("LIGHTCONE_NODE_MODULES", ROOT / "target/node"))
     ports = [str(shared.resp_port(region)) for region in ("us-east", "eu-west")]
     script = (ROOT / "tests/routing/cache.mjs").read_text()
     subprocess.run(
-        ["node", "--input-type=module", "-", *ports],
-        input=script,
-        text=True,
-        cwd=modules,
-        timeout=60,
-        check=True,
+        ["node", "--input-type=module", "-", *ports], input=script, text=True, cwd=modules, timeout=60, check=True
     )

@@ -20,6 +20,7 @@ pub mod alarms;
 pub mod availability;
 pub mod cost;
 pub mod routing;
+pub mod sessions;
 pub mod stranded;
 pub mod table_sizes;
 pub mod transactions;

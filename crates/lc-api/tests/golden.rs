@@ -4,6 +4,7 @@
 use lc_api::alarms::{Alarms, Silence, Silenced};
 use lc_api::availability::Availability;
 use lc_api::cost::Cost;
+use lc_api::sessions::{NewSession, SessionWaited};
 use lc_api::stranded::StrandedWrites;
 use lc_api::table_sizes::TableSizes;
 use lc_api::to_json;
@@ -46,6 +47,12 @@ fn routing_bodies_are_compatible() {
     assert_compatible_since::<lc_api::routing::Explanation>(&[], "explanation");
     assert_compatible_since::<lc_api::routing::DrainStatus>(&[], "drain");
     assert_compatible_since::<lc_api::routing::Canaries>(&[], "canaries");
+}
+
+#[test]
+fn session_bodies_are_compatible() {
+    assert_compatible_since::<NewSession>(&[], "new_session");
+    assert_compatible_since::<SessionWaited>(&[], "session_waited");
 }
 
 #[test]

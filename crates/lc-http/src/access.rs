@@ -19,9 +19,9 @@ pub(crate) enum Access {
 pub(crate) struct Caller(pub SocketAddr);
 
 impl Access {
-    /// Whether a request with this method may pass.
-    pub(crate) fn allows(self, method: &Method) -> bool {
-        self == Access::Full || method == Method::GET || method == Method::HEAD
+    /// Whether a request may pass.
+    pub(crate) fn allows(self, method: &Method, path: &str) -> bool {
+        self == Access::Full || method == Method::GET || method == Method::HEAD || CHANGE_NOTHING.contains(&path)
     }
 
     pub(crate) fn name(self) -> &'static str {
@@ -31,3 +31,6 @@ impl Access {
         }
     }
 }
+
+/// Paths whose `POST` changes nothing. A gateway faces the internet, and should not need the full token for them.
+pub(crate) const CHANGE_NOTHING: [&str; 2] = ["/v1/sessions", "/v1/sessions/wait"];

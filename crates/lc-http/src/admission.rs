@@ -104,7 +104,7 @@ fn check_stranger(request: &Request, knocks: &RateLimit) -> Result<(), Problem> 
 /// Passes a request on, or answers with the reason for refusing it.
 pub(crate) async fn admit(State(admission): State<Admission>, mut request: Request, next: Next) -> Response {
     match admission.check(&request) {
-        Ok(access) if !access.allows(request.method()) && admission.knocks.is_none() => {
+        Ok(access) if !access.allows(request.method(), request.uri().path()) && admission.knocks.is_none() => {
             Problem::read_only().into_response()
         }
         Ok(access) => {

@@ -8,7 +8,7 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 
-use crate::access::Caller;
+use crate::access::{CHANGE_NOTHING, Caller};
 use crate::asked::{Asked, Behind};
 use crate::errors::Kind;
 use crate::parameter::Parameter;
@@ -182,7 +182,9 @@ impl Route {
         let guarded: &[Kind] = match self.guard() {
             Guard::Nothing => &[],
             Guard::Invitation => &[Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN, Kind::TOO_MANY_TRIES],
-            Guard::Token if self.verb == Verb::Get => &[Kind::UNAUTHORIZED, Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN],
+            Guard::Token if self.verb == Verb::Get || CHANGE_NOTHING.contains(&self.path) => {
+                &[Kind::UNAUTHORIZED, Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN]
+            }
             Guard::Token => &[Kind::UNAUTHORIZED, Kind::READ_ONLY, Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN],
         };
         let any: &[Kind] = &[Kind::INVALID, Kind::TIMEOUT];

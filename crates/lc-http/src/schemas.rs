@@ -327,6 +327,11 @@ fn control() -> Value {
             "key_id": { "type": "integer", "description": "The new key's sequence number among the cluster's keys: 1, 2, 3 and so on." },
         })),
         "Session": object(&["session"], json!({ "session": { "type": "string" } })),
+        "SessionWait": object(&["session"], json!({
+            "session": { "type": "string" },
+            "timeout_ms": { "type": "integer", "description": "How long to wait: 1,000 by default, and at most 30,000." },
+        })),
+        "SessionWaited": object(&["covered"], json!({ "covered": { "type": "boolean" } })),
         "Conflict": { "type": "object", "description": "Both writes, with their dots, values and timestamps, the merge rule, and the gap between the clocks." },
         "Conflicts": object(&["conflicts"], json!({ "conflicts": list_of(reference("Conflict")), "next": next() })),
         "Region": { "type": "object", "description": "A region with its nodes: id, address, `zone` (null while it is not known), `state` (`active`, `left`), and whether it ever `started`." },

@@ -15,6 +15,7 @@ mod releases;
 mod repairs;
 mod rpo;
 pub(crate) mod services;
+pub(crate) mod sessions;
 mod stamps;
 pub(crate) mod stranded;
 pub(crate) mod table_sizes;

@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use crate::{CommandCounts, Node};
+use crate::{CommandCounts, Node, Peer};
 
 /// Answers a query of [`Node::query_monitors`] at a time, Unix ms.
 /// It runs on the task that receives frames, so it must not wait.
@@ -67,18 +67,38 @@ impl Node {
         self.query_peers(LOAD_TOPIC, b"").await
     }
 
+    /// The [`Node::session_progress`] of these peers. Safe to cancel.
+    pub(crate) async fn query_session_progress(
+        &self,
+        peers: &[Peer],
+        limit: Duration,
+        wanted: &[(u16, u64)],
+    ) -> Vec<PeerResponse<crate::admin::sessions::Progress>> {
+        self.query_some(peers, limit, SESSION_TOPIC, &serde_json::to_vec(wanted).unwrap_or_default()).await
+    }
+
     async fn query_peers<T: DeserializeOwned>(&self, topic: u8, query: &[u8]) -> Vec<PeerResponse<T>> {
+        self.query_some(&self.known().peers, TIMEOUT, topic, query).await
+    }
+
+    async fn query_some<T: DeserializeOwned>(
+        &self,
+        peers: &[Peer],
+        limit: Duration,
+        topic: u8,
+        query: &[u8],
+    ) -> Vec<PeerResponse<T>> {
         let number = self.peer_queries.next_number.fetch_add(1, Ordering::Relaxed);
         let mut frame = vec![QUERY_FRAME];
         put_varint(&mut frame, number);
         frame.push(topic);
         frame.extend_from_slice(query);
-        let (frame, known) = (Bytes::from(frame), self.known());
+        let frame = Bytes::from(frame);
         self.peer_queries.waiting.lock().retain(|_, sender| !sender.is_closed());
-        let receivers: Vec<_> = known.peers.iter().map(|peer| self.send_query(peer.node_id, number, &frame)).collect();
-        let deadline = self.now() + TIMEOUT;
+        let receivers: Vec<_> = peers.iter().map(|peer| self.send_query(peer.node_id, number, &frame)).collect();
+        let deadline = self.now() + limit;
         let mut responses = Vec::new();
-        for (peer, receiver) in known.peers.iter().zip(receivers) {
+        for (peer, receiver) in peers.iter().zip(receivers) {
             let bytes = match receiver {
                 Some(receiver) => tokio::time::timeout(deadline.saturating_sub(self.now()), receiver).await.ok(),
                 None => None,
@@ -118,6 +138,7 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
     let response = match body.split_first() {
         Some((&COUNTS_TOPIC, _)) => serde_json::to_value(node.command_counts()).ok(),
         Some((&LOAD_TOPIC, _)) => serde_json::to_value(node.load()).ok(),
+        Some((&SESSION_TOPIC, query)) => serde_json::to_value(node.session_progress(query)).ok(),
         Some((&MONITOR_TOPIC, query)) => {
             node.peer_queries.monitor.get().and_then(|monitor| monitor(query, node.wall_ms()))
         }
@@ -134,5 +155,6 @@ const RESPONSE_FRAME: u8 = 26;
 const COUNTS_TOPIC: u8 = 0;
 const MONITOR_TOPIC: u8 = 1;
 const LOAD_TOPIC: u8 = 2;
+const SESSION_TOPIC: u8 = 4;
 /// Several of the longest round trips.
 const TIMEOUT: Duration = Duration::from_secs(2);

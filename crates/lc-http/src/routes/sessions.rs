@@ -1,12 +1,14 @@
-//! Sessions: a first token for clients that write before they read.
+//! Sessions: tokens for clients that write before they read, and for gateways.
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_api::sessions::SessionWait;
 
 use super::actions::{carry_out, change};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::parameter::{Parameter, ParameterKind};
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 
 pub(super) static ROUTES: &[Route] = &[
@@ -15,7 +17,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/v1/sessions",
         group: Group::Sessions,
         summary: "Starts a session. Every reply about records carries a token as well, so this is seldom needed.",
-        query: &[],
+        query: &[SCOPE],
         headers: &[],
         takes: Takes::Nothing,
         gives: &[Gives {
@@ -25,6 +27,22 @@ pub(super) static ROUTES: &[Route] = &[
         }],
         problems: &[],
         answer: |asked| Box::pin(start(asked)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/sessions/wait",
+        group: Group::Sessions,
+        summary: "Waits until every reachable node of this region has the writes of a session token. Afterwards, reads in the region see those writes without the token.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Json("SessionWait"),
+        gives: &[Gives {
+            status: 200,
+            meaning: "Whether the writes arrived in time.",
+            body: Body::Json("SessionWaited"),
+        }],
+        problems: &[Kind::BAD_TOKEN],
+        answer: |asked| Box::pin(wait(asked)),
     },
     Route {
         verb: Verb::Post,
@@ -45,13 +63,30 @@ pub(super) static ROUTES: &[Route] = &[
 ];
 
 async fn start(asked: &mut Asked) -> Result<Response, Problem> {
-    let session = carry_out(asked, async |node| node.new_session().await).await?;
+    let covers_region = match asked.parameter("scope") {
+        None | Some("node") => false,
+        Some("region") => true,
+        Some(other) => return Err(Problem::invalid(format!("scope={other}: must be node or region"))),
+    };
+    let session = carry_out(asked, async move |node| node.new_session(covers_region).await).await?;
     if let Some(token) = session["session"].as_str() {
         asked.exchange.resume(token);
     }
     asked.answer(StatusCode::CREATED, &session)
 }
 
+async fn wait(asked: &mut Asked) -> Result<Response, Problem> {
+    let request: SessionWait = asked.order_json().await?;
+    let waited = asked.exchange.node()?.wait_for_session(&request).await?;
+    asked.answer(StatusCode::OK, &lc_api::to_json(&waited))
+}
+
 async fn rotate(asked: &mut Asked) -> Result<Response, Problem> {
     change(asked, StatusCode::CREATED, async |node| node.rotate_session_key().await).await
 }
+
+const SCOPE: Parameter = Parameter {
+    name: "scope",
+    kind: ParameterKind::Text,
+    meaning: "`node` (the default): the token covers the writes that this node has applied. `region`: also those of the region's other reachable nodes.",
+};

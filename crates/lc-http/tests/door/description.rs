@@ -32,6 +32,7 @@ fn body(schema: &str) -> Value {
         "Service" | "Latencies" | "NewCanary" => json!({}),
         "LatencyReport" => json!({ "network": "10.0.0.0/24", "rtt_ms": { "oslo": 3.5 } }),
         "RequestReport" => json!({ "succeeded": 9, "failed": 1 }),
+        "SessionWait" => json!({ "session": "unsigned" }),
         "Weight" => json!({ "weight": 50 }),
         "Silence" => json!({ "for_ms": 1000 }),
         "CommandOrder" => json!({ "words": ["GET", 42], "region": "oslo" }),
@@ -95,6 +96,7 @@ impl Made {
 /// The code with which a node refuses that reaches no other region, and has lost none; `None`: it does as it is asked.
 fn refusal(operation: &str) -> Option<&'static str> {
     Some(match operation {
+        "POST /v1/sessions/wait" => "bad_token",
         "POST /v1/conflicts/{id}/restore" => "not_found",
         "POST /v1/stranded-writes/{table}/{id}/replay" | "DELETE /v1/stranded-writes/{table}/{id}" => "not_found",
         "POST /v1/regions/{region}/loss" => "conflict",

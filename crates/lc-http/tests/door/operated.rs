@@ -22,7 +22,7 @@ impl Operated {
     pub async fn start() -> Operated {
         let directory = tempfile::tempdir().expect("a directory");
         let node = lc_node::Node::start(config(directory.path())).await.expect("a node");
-        while node.new_session().await.is_err() {
+        while node.new_session(false).await.is_err() {
             // The first node founds its cluster right after its start.
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

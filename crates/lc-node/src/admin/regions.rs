@@ -233,16 +233,6 @@ impl Node {
             other => Err(Refusal::unavailable(format!("unexpected catalogue response to a key rotation: {other:?}"))),
         }
     }
-
-    /// A token for a session that has seen everything that is applied here.
-    pub async fn new_session(&self) -> Result<Value, Refusal> {
-        let (vector, wait) = self.member.read().session_vector(&lc_core::VersionVector::new());
-        let token = self.seal(&vector).map_err(|error| Refusal::unavailable(error.to_string()))?;
-        if let Some(wait) = wait {
-            self.durable(wait).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
-        }
-        Ok(json!({ "session": token }))
-    }
 }
 
 /// An election, and the news that the next leader spreads.

@@ -1,0 +1,101 @@
+//! Session tokens for a whole region. With them, a gateway gives read-your-writes to an application that may use any
+//! of the region's nodes and knows nothing of sessions.
+
+use std::time::Duration;
+
+use lc_api::sessions::{NewSession, SessionWait, SessionWaited};
+use lc_core::{ReplicaId, VersionVector};
+use serde::{Deserialize, Serialize};
+
+use super::{Refusal, RefusalKind};
+use crate::{Node, Peer};
+
+/// How far a node is, as it reports to the other nodes of its region.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Progress {
+    /// The latest write of each replica that a reader may have seen. During a state transfer, this is more than all
+    /// keys have.
+    visible: Vec<(u16, u64)>,
+    /// Whether the node has applied all writes that the query named.
+    has_applied: bool,
+}
+
+impl Node {
+    /// A token for everything that is applied on this node, or on any reachable node of its region. Safe to cancel.
+    pub async fn new_session(&self, covers_region: bool) -> Result<NewSession, Refusal> {
+        let mut seen = VersionVector::new();
+        if covers_region {
+            for progress in self.neighbours_progress(&VersionVector::new()).await {
+                let silent = || Refusal::unavailable("another node of this region did not respond; retry shortly");
+                seen.merge(&from_pairs(progress.ok_or_else(silent)?.visible));
+            }
+        }
+        let (vector, wait) = self.member.read().session_vector(&seen);
+        let session = self.seal(&vector).map_err(|error| Refusal::unavailable(error.to_string()))?;
+        if let Some(wait) = wait {
+            self.durable(wait).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        }
+        Ok(NewSession { session })
+    }
+
+    /// Waits until every reachable node of this region has applied the writes of a token. Safe to cancel.
+    pub async fn wait_for_session(&self, request: &SessionWait) -> Result<SessionWaited, Refusal> {
+        let timeout_ms = request.timeout_ms.unwrap_or(WAIT_MS_DEFAULT);
+        if timeout_ms > WAIT_MS_MAX {
+            return Err(Refusal::invalid(format!("timeout_ms = {timeout_ms}: must be at most {WAIT_MS_MAX}")));
+        }
+        let wanted = self.open(request.session.as_bytes()).map_err(|error| match error {
+            lc_db::Error::Token(_) => Refusal::new(RefusalKind::Token, error.to_string()),
+            _ => Refusal::unavailable(error.to_string()),
+        })?;
+        let deadline = self.now() + Duration::from_millis(timeout_ms);
+        let has_applied = |progress: &Option<Progress>| progress.as_ref().is_some_and(|it| it.has_applied);
+        loop {
+            let is_here = self.member.read().has_applied(&wanted);
+            let covered = is_here && self.neighbours_progress(&wanted).await.iter().all(has_applied);
+            if covered || self.now() >= deadline {
+                return Ok(SessionWaited { covered });
+            }
+            // Polling keeps these rare waits out of the path that applies entries.
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// The response to a neighbour's query, which is a version vector as JSON.
+    pub(crate) fn session_progress(&self, query: &[u8]) -> Option<Progress> {
+        let wanted = from_pairs(serde_json::from_slice(query).ok()?);
+        let member = self.member.read();
+        let visible = to_pairs(&member.session_vector(&VersionVector::new()).0);
+        Some(Progress { visible, has_applied: member.has_applied(&wanted) })
+    }
+
+    /// Asks each other node of this region that is up. `None` for a node that did not respond.
+    async fn neighbours_progress(&self, wanted: &VersionVector) -> Vec<Option<Progress>> {
+        let known = self.known();
+        if !known.has_neighbours {
+            return Vec::new();
+        }
+        let map = self.routes().borrow().clone();
+        let nodes = map.regions.get(&self.config().region).map_or(&[][..], |region| &region.nodes);
+        let is_up = |peer: &&Peer| nodes.iter().any(|node| node.id == peer.node_id && node.up);
+        let neighbours: Vec<Peer> = known.peers.iter().filter(is_up).cloned().collect();
+        let responses = self.query_session_progress(&neighbours, NEIGHBOUR_TIMEOUT, &to_pairs(wanted)).await;
+        responses.into_iter().map(|response| response.body).collect()
+    }
+}
+
+fn to_pairs(vector: &VersionVector) -> Vec<(u16, u64)> {
+    vector.iter().map(|(replica, seq)| (replica.0, seq)).collect()
+}
+
+fn from_pairs(pairs: Vec<(u16, u64)>) -> VersionVector {
+    let mut vector = VersionVector::new();
+    pairs.into_iter().for_each(|(replica, seq)| vector.raise(ReplicaId(replica), seq));
+    vector
+}
+
+const WAIT_MS_DEFAULT: u64 = 1000;
+const WAIT_MS_MAX: u64 = 30_000;
+const POLL: Duration = Duration::from_millis(3);
+/// Far more than a round trip within a region, and less than a gateway waits for its node.
+const NEIGHBOUR_TIMEOUT: Duration = Duration::from_millis(500);

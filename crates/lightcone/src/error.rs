@@ -25,6 +25,9 @@ pub enum Error {
     /// The HTTP door did not open.
     #[error("HTTP listener: {0}; stop the process that uses this address, or change http.listen")]
     Http(#[from] lc_http::Error),
+    /// The name server did not start.
+    #[error(transparent)]
+    Dns(#[from] lc_dns::Error),
     /// An operation with a file, a process or a signal failed.
     #[error("{what}: {source}")]
     System {
@@ -53,7 +56,8 @@ impl Error {
         match self {
             Error::Config(error) => error.fault(),
             Error::Plan(error) => error.fault(),
-            Error::Usage(_) => Fault::Caller,
+            Error::Dns(lc_dns::Error::Listen { .. }) => Fault::Stop,
+            Error::Usage(_) | Error::Dns(_) => Fault::Caller,
             Error::Asked(_) => Fault::Unavailable,
             Error::Node(_) | Error::Certificates(_) | Error::Resp(_) | Error::Http(_) | Error::System { .. } => {
                 Fault::Stop

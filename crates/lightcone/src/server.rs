@@ -3,6 +3,7 @@
 pub(crate) mod alarms;
 pub(crate) mod archiver;
 pub(crate) mod config;
+pub(crate) mod dns;
 pub(crate) mod listeners;
 pub(crate) mod logging;
 pub(crate) mod metrics;
@@ -42,7 +43,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     logging::start(&config.log_filter)?;
     logging::stop_on_panic();
     let stop = stop_signal::of_node(options.exit_with_stdin)?;
-    let Prepared { webhooks, exporter, resp_tls, http_tls } = startup::prepare(&mut config)?;
+    let Prepared { webhooks, exporter, resp_tls, http_tls, dns } = startup::prepare(&mut config)?;
     let Config { node, resp, http, alarms, archive, budgets, world_port, .. } = config;
     let spans = exporter.map(Exporter::start);
     let node = lc_node::Config { only_copy: options.only_copy, has_archive: archive.target.is_some(), ..node };
@@ -54,12 +55,14 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     // The doors' ports are bound first, so that a port in use is reported before the journal is replayed.
     let resp_door = RespDoor::open(&resp, resp_tls).await?;
     let http_door = open_http(&http, http_tls).await?;
+    let dns_listener = dns.as_ref().map(dns::Dns::bind).transpose()?;
     let token = secret("http token", http.token_file.as_deref(), http_door.door.token());
     let read_token = secret("http read token", http.read_token_file.as_deref(), http_door.door.read_token());
     let metrics_token =
         secret("http metrics token", http.metrics_token_file.as_deref(), http_door.door.metrics_token());
     let node = Node::start(node).await?;
     node.set_listeners(resp.listen, http.listen);
+    dns.as_ref().zip(dns_listener).map(|(dns, listener)| dns.start(listener, &node)).transpose()?;
     let of_links: Box<dyn Source> = Box::new(LinkCertificate(node.clone()));
     let read = certificates.into_iter().chain([password, token, read_token, metrics_token, Some(of_links)]);
     let reloads = Reloads::new(read.flatten().collect());
@@ -75,6 +78,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
         archiver: archiver.clone(),
         watcher: watcher.clone(),
         spans,
+        dns,
         world: world_port.map(Target::local),
     };
     let mut is_alone = false;

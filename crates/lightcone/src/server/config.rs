@@ -1,6 +1,7 @@
 //! A node's configuration: read from TOML and checked against the list of settings. Nothing is started if it is invalid.
 
 mod archive;
+mod dns;
 mod error;
 mod files;
 mod memory;
@@ -20,6 +21,7 @@ use lc_net::LinkShape;
 use lc_node::{LinkConfig, Peer, Queues};
 
 pub use archive::{ArchiveConfig, ArchiveTarget};
+pub use dns::DnsConfig;
 pub use error::Error;
 pub use files::troubles;
 use memory::Memory;
@@ -36,6 +38,8 @@ pub struct Config {
     pub resp: RespConfig,
     /// The HTTP door.
     pub http: HttpConfig,
+    /// The name server, if there is one.
+    pub dns: Option<DnsConfig>,
     /// Where alarms are sent.
     pub alarms: AlarmsConfig,
     /// Where traces of writes are sent.
@@ -168,6 +172,7 @@ pub fn parse(path: &Path, text: &str) -> Result<Config, Error> {
         node,
         resp,
         http,
+        dns: dns::dns(&file.section("dns"))?,
         alarms: monitoring::alarms(&file)?,
         traces: monitoring::traces(&file.section("traces"))?,
         archive: archive::archive(&file.section("archive"))?,

@@ -166,6 +166,8 @@ pub struct Operated {
     pub archiver: Option<Arc<Archiver>>,
     /// `None` while tracing is off.
     pub spans: Option<Arc<SpanCounts>>,
+    /// `None` without a name server.
+    pub dns: Option<super::dns::Dns>,
     /// The dev world that the node belongs to.
     pub world: Option<Target>,
 }
@@ -196,7 +198,8 @@ impl Inside for Operated {
     fn samples(&self) -> Vec<Sample> {
         let spans = self.spans.as_deref().map(SpanCounts::samples).unwrap_or_default();
         let archive = self.archiver.as_deref().map(Archiver::samples).unwrap_or_default();
-        [self.node.metrics(), self.reloads.samples(), self.watcher.samples(), spans, archive].concat()
+        let dns = self.dns.as_ref().map(super::dns::Dns::samples).unwrap_or_default();
+        [self.node.metrics(), self.reloads.samples(), self.watcher.samples(), spans, archive, dns].concat()
     }
 
     fn watch(&self, request: WatchRequest) -> BoxFuture<'_, Result<Value, Problem>> {

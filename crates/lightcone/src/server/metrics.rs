@@ -41,6 +41,8 @@ const OF_SERVER: &[Metric] = &[
     FILE_NOT_TAKEN,
     ARCHIVE_LAG,
     ARCHIVE_FAILURES,
+    DNS_QUERIES,
+    DNS_UNLOCATED,
 ];
 
 pub const ALARM_ACTIVE: Metric =
@@ -48,7 +50,7 @@ pub const ALARM_ACTIVE: Metric =
         name: "AlarmActive",
         severity: Severity::Warning,
         // The other alarms have rules of their own.
-        condition: "{}{kind=~\"conflicts|packet-loss|config|webhook|archive-lag\"} == 1",
+        condition: "{}{kind=~\"conflicts|packet-loss|config|webhook|archive-lag|canary|probe\"} == 1",
         lasts: "0m",
         text: "has the alarm {{ $labels.alarm }}: see `lightcone alarms`",
     });
@@ -98,6 +100,12 @@ pub const ARCHIVE_LAG: Metric = gauge(
 );
 pub const ARCHIVE_FAILURES: Metric =
     counter("lightcone_archive_failures_total", "Failed attempts to write to the archive. Each is retried.");
+pub const DNS_QUERIES: Metric = counter(
+    "lightcone_dns_queries_total",
+    "DNS queries by result: `answered`, `no_such_name`, `refused`, `invalid`, `not_ready` or `rate_limited`.",
+);
+pub const DNS_UNLOCATED: Metric =
+    counter("lightcone_dns_unlocated_total", "DNS address queries whose client has no known location.");
 
 impl Metric {
     /// One value of the metric.

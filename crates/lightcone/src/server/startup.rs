@@ -10,6 +10,7 @@ use lc_net::{DoorTls, Identity, NodeName};
 
 use super::alarms::{Sender, Webhook};
 use super::config::{Config, TlsFiles};
+use super::dns::Dns;
 use super::traces::Exporter;
 use super::{logging, open_files};
 use crate::Error;
@@ -24,6 +25,8 @@ pub struct Prepared {
     pub resp_tls: Option<DoorTls>,
     /// TLS for the HTTP API.
     pub http_tls: Option<DoorTls>,
+    /// The name server.
+    pub dns: Option<Dns>,
 }
 
 /// Loads the files that a configuration names, and adapts the configuration to the limit of open files.
@@ -41,6 +44,7 @@ pub fn prepare(config: &mut Config) -> Result<Prepared, Error> {
         exporter,
         resp_tls: config.resp.tls.as_ref().map(TlsFiles::load).transpose()?,
         http_tls: config.http.tls.as_ref().map(TlsFiles::load).transpose()?,
+        dns: config.dns.as_ref().map(Dns::load).transpose()?,
     })
 }
 
@@ -53,7 +57,7 @@ pub fn webhooks(config: &Config) -> Result<Vec<Arc<Webhook>>, Error> {
 /// running, so a port that is in use and a directory that is locked are no errors.
 pub fn check_machine(config: &Config) -> Result<(), Error> {
     let addresses = [("resp", config.resp.listen), ("http", config.http.listen), ("link", config.node.link.listen)];
-    for (section, mut address) in addresses {
+    for (section, mut address) in addresses.into_iter().chain(config.dns.as_ref().map(|dns| ("dns", dns.listen))) {
         let shown = address.to_string();
         address.set_port(0);
         UdpSocket::bind(address).map_err(|error| {

@@ -72,6 +72,7 @@ const ROOMS: &[Room] = &[
         ],
     },
     Room { name: "lc-dns", ring: Ring::World, below: &["lc-env", "lc-route"] },
+    Room { name: "lc-gateway", ring: Ring::World, below: &["lc-api", "lc-env", "lc-net", "lc-route"] },
     Room { name: "lc-resp", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env"] },
     Room {
         name: "lc-edge",
@@ -123,6 +124,7 @@ const ROOMS: &[Room] = &[
             "lc-plan",
             "lc-route",
             "lc-dns",
+            "lc-gateway",
         ],
     },
     // The targets of fuzz/, as tests.

@@ -14,6 +14,7 @@ pub use crate::commands::cluster::options::{ClusterAction, ClusterOptions, InitO
 pub use crate::commands::conflicts::options::{ConflictsAction, ConflictsOptions};
 pub use crate::commands::drill::options::{DrillAction, DrillOptions};
 pub use crate::commands::edge::options::EdgeOptions;
+pub use crate::commands::gateway::options::GatewayOptions;
 pub use crate::commands::home::options::{HomeAction, HomeOptions};
 pub use crate::commands::join::options::JoinOptions;
 pub use crate::commands::monitoring_options::{
@@ -63,6 +64,8 @@ pub enum Command {
     Cluster(ClusterOptions),
     /// Run one node.
     Server(ServerOptions),
+    /// Run a reverse proxy that routes an HTTP application's requests between regions.
+    Gateway(Box<GatewayOptions>),
     /// Run a dev cluster on this machine, with one process per node and realistic latency between regions.
     Dev(DevOptions),
     /// Run an edge: a Redis-protocol cache for a place without a replica.
@@ -178,6 +181,9 @@ pub struct DevOptions {
     /// Bandwidth of each link in each direction, in megabits per second. Default: unlimited.
     #[arg(long, value_name = "MBIT")]
     pub bandwidth_mbit: Option<f64>,
+    /// Name servers, gateways and an edge.
+    #[command(flatten)]
+    pub routing: Box<crate::dev::RoutingOptions>,
 }
 
 /// `lightcone fault`.
@@ -232,7 +238,7 @@ pub enum Fault {
         #[arg(long, value_name = "PERCENT")]
         percent: f64,
     },
-    /// Kill all nodes of a region, or a single node, with SIGKILL.
+    /// Kill all nodes and the gateway of a region, or a single node, with SIGKILL.
     Kill {
         /// A region, or a single node such as eu-west/2.
         region: String,

@@ -12,6 +12,7 @@ pub(crate) mod cost;
 pub(crate) mod dashboards;
 pub(crate) mod drill;
 pub(crate) mod edge;
+pub(crate) mod gateway;
 pub(crate) mod home;
 pub(crate) mod join;
 pub(crate) mod monitoring_options;

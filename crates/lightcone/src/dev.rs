@@ -3,8 +3,11 @@
 mod control;
 pub(crate) mod fault;
 mod faults;
+mod frontends;
 mod orders;
 mod plan;
+mod relay;
+mod routing;
 mod world;
 
 use std::fs;
@@ -18,6 +21,7 @@ use tokio::sync::Mutex;
 
 pub use self::orders::{Done, LinkView, Order, WorldView};
 use self::plan::Plan;
+pub use self::routing::RoutingOptions;
 use self::world::World;
 use crate::Error;
 use crate::cli::DevOptions;
@@ -26,9 +30,10 @@ use crate::server::stop_signal;
 
 /// Runs a world until it is told to stop, then stops all its nodes. If this process is killed, the nodes notice that the pipe to them has closed, and stop by
 /// themselves.
-pub async fn run(options: DevOptions) -> Result<(), Error> {
+pub async fn run(mut options: DevOptions) -> Result<(), Error> {
     let stop = stop_signal::of_world()?;
     let directory = Directory::open(options.data.as_deref())?;
+    options.routing.prepare(options.regions.len(), &directory.path)?;
     let (plan, claimed) = Plan::make(&options, &directory.path)?;
     let faults = plan.faults(&options)?;
     directory.remember(&plan.regions(), options.nodes_per_region)?;
@@ -37,7 +42,7 @@ pub async fn run(options: DevOptions) -> Result<(), Error> {
     let control = listener(claimed.keep_control())?;
     let outcome = tokio::select! {
         () = stop => Ok(()),
-        outcome = live(&world, control, &directory.path) => outcome,
+        outcome = live(&world, control, &directory.path, options.rtt_scale) => outcome,
     };
     // A hanging order must not keep the world from stopping; dropping the processes kills them.
     if let Ok(mut world) = tokio::time::timeout(LAST_ORDER_MAX, world.lock()).await {
@@ -46,11 +51,12 @@ pub async fn run(options: DevOptions) -> Result<(), Error> {
     outcome
 }
 
-async fn live(world: &Arc<Mutex<World>>, control: TcpListener, directory: &Path) -> Result<(), Error> {
+async fn live(world: &Arc<Mutex<World>>, control: TcpListener, directory: &Path, rtt_scale: f64) -> Result<(), Error> {
     let bold = terminal::bold();
     let (text, view) = {
         let mut world = world.lock().await;
         world.start_all().await?;
+        world.start_frontends(rtt_scale).await?;
         (world.text(bold), world.view())
     };
     println!("{text}");

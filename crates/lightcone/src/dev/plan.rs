@@ -9,6 +9,7 @@ use lc_plan::Place;
 
 use super::faults::{Faults, Weather};
 use super::orders::node_name;
+use super::routing::RoutingOptions;
 use crate::Error;
 use crate::cli::DevOptions;
 use crate::output::text_table::TextTable;
@@ -20,6 +21,8 @@ pub struct Plan {
     pub members: Vec<Member>,
     /// The world's directory.
     pub directory: PathBuf,
+    /// Name servers, gateways and an edge.
+    pub routing: RoutingOptions,
     /// The port on which the world takes orders.
     control_port: u16,
 }
@@ -76,7 +79,10 @@ impl Plan {
         let members = members(options, &places, directory)?;
         let claimed = claim(options, &members)?;
         let control_port = options.control_port;
-        Ok((Plan { members, directory: directory.to_owned(), control_port }, claimed))
+        Ok((
+            Plan { members, directory: directory.to_owned(), routing: (*options.routing).clone(), control_port },
+            claimed,
+        ))
     }
 
     /// The positions of all nodes of a region, or of the one node with this name; empty if nothing has this name.
@@ -151,6 +157,7 @@ impl Plan {
             own.link_port,
             MEMORY_PERCENT / self.members.len() as f64,
         );
+        text += &self.routing.dns_toml(own.resp_port - self.members[0].resp_port);
         for (to, peer) in self.members.iter().enumerate().filter(|(to, _)| *to != at) {
             let link = faults.emulation(at, to, peer.node_id);
             // Writing to a String cannot fail.

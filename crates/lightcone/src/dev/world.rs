@@ -11,6 +11,7 @@ use serde_json::Value;
 use tokio::process::{Child, Command};
 
 use super::faults::Faults;
+use super::frontends::Frontends;
 use super::orders::{LinkView, Order, RegionView, WorldView};
 use super::plan::{Member, Plan};
 use crate::Error;
@@ -23,6 +24,7 @@ pub struct World {
     faults: Faults,
     executable: PathBuf,
     processes: Vec<Process>,
+    frontends: Frontends,
 }
 
 /// The state of a node's process.
@@ -44,7 +46,7 @@ impl World {
             issued.write(&member.directory.join("node.pem"), &member.directory.join("node.key"))?;
         }
         let processes = plan.members.iter().map(|_| Process::Ended).collect();
-        Ok(World { plan, faults, executable, processes })
+        Ok(World { plan, faults, executable, processes, frontends: Frontends::default() })
     }
 
     /// Starts every node and returns once all are healthy and all links are up.
@@ -77,6 +79,12 @@ impl World {
                 self.plan.directory.display()
             ))
         })
+    }
+
+    /// Starts the gateways and the edge that the options ask for.
+    pub async fn start_frontends(&mut self, rtt_scale: f64) -> Result<(), Error> {
+        self.frontends = Frontends::start(&self.plan, rtt_scale).await?;
+        Ok(())
     }
 
     /// Carries out an order and returns its result in words.
@@ -129,12 +137,13 @@ impl World {
 
     /// The plan, and the current state of the links.
     pub fn text(&self, bold: bool) -> String {
-        self.plan.text(&self.faults, bold)
+        let routing = self.frontends.text() + &self.plan.routing.dns_text();
+        self.plan.text(&self.faults, bold) + if routing.is_empty() { "" } else { "\n" } + &routing
     }
 
     /// A line for each process that ended without an order since the last call.
     pub fn ended(&mut self) -> Vec<String> {
-        let mut lines = Vec::new();
+        let mut lines = self.frontends.ended();
         for (member, process) in self.plan.members.iter().zip(&mut self.processes) {
             if let Process::Running(child) = process
                 && let Ok(Some(status)) = child.try_wait()
@@ -152,6 +161,7 @@ impl World {
 
     /// Stops every process by closing its standard input, and kills those that take too long.
     pub async fn stop_all(&mut self) {
+        self.frontends.stop().await;
         for process in &mut self.processes {
             if let Process::Running(child) = process {
                 drop(child.stdin.take());
@@ -263,6 +273,7 @@ impl World {
                 dying.push(child);
             }
         }
+        self.frontends.kill(name).await;
         for mut child in dying {
             child.wait().await.map_err(failed)?;
         }
@@ -282,6 +293,7 @@ impl World {
         }
         for at in nodes {
             self.healthy(at).await.map_err(failed)?;
+            self.frontends.restart(&self.plan.members[at].place.region).await.map_err(failed)?;
         }
         Ok(format!("{name} is running"))
     }

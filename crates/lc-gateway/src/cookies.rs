@@ -1,0 +1,151 @@
+//! The gateway's two cookies.
+//!
+//! They are separate so that the response to a slow read cannot overwrite the token of a newer write.
+
+use hyper::HeaderMap;
+use hyper::header::{COOKIE, HeaderValue};
+
+use crate::signer::Signer;
+
+/// Reads and writes the cookies of one service.
+pub(crate) struct Cookies {
+    affinity_name: String,
+    session_name: String,
+    attributes: String,
+}
+
+/// The cookies of one request.
+#[derive(Default, PartialEq, Eq, Debug)]
+pub(crate) struct Presented {
+    /// The region that served the user recently.
+    pub affinity: Option<String>,
+    pub session: Session,
+    /// How many cookies had an invalid signature.
+    pub invalid: u64,
+}
+
+/// What the user has written.
+#[derive(Default, PartialEq, Eq, Debug)]
+pub(crate) enum Session {
+    /// Nothing.
+    #[default]
+    None,
+    /// The writes that this session token covers.
+    Token(String),
+    /// Writes in this region for which there is no token, so that only this region is known to have them.
+    Pinned(String),
+    /// Unknown, because the cookie's signature is invalid.
+    Invalid,
+}
+
+impl Cookies {
+    pub(crate) fn new(service: &str, domain: Option<&str>) -> Cookies {
+        let domain = domain.map(|domain| format!("; Domain={domain}")).unwrap_or_default();
+        Cookies {
+            affinity_name: format!("lightcone-region-{service}"),
+            session_name: format!("lightcone-session-{service}"),
+            attributes: format!("; Path=/; HttpOnly; SameSite=Lax{domain}"),
+        }
+    }
+
+    pub(crate) fn read(&self, signer: &Signer, headers: &HeaderMap, now_s: u64) -> Presented {
+        let mut presented = Presented::default();
+        let verified = |name: &str, purpose| {
+            let value = find(headers, name)?;
+            Some(str::from_utf8(value).ok().and_then(|text| signer.verify(&[purpose], text)))
+        };
+        match verified(&self.affinity_name, AFFINITY) {
+            Some(Some((region, expiry))) if expiry.parse().is_ok_and(|expiry_s: u64| now_s < expiry_s) => {
+                presented.affinity = Some(region.to_owned());
+            }
+            Some(None) => presented.invalid += 1,
+            _ => {}
+        }
+        presented.session = match verified(&self.session_name, SESSION) {
+            Some(Some((region, ""))) => Session::Pinned(region.to_owned()),
+            Some(Some((_, token))) => Session::Token(token.to_owned()),
+            Some(None) => Session::Invalid,
+            None => Session::None,
+        };
+        presented.invalid += u64::from(presented.session == Session::Invalid);
+        presented
+    }
+
+    /// A `Set-Cookie` value that keeps the user in `region` for `lifetime_s`.
+    pub(crate) fn affinity(
+        &self,
+        signer: &Signer,
+        region: &str,
+        (now_s, lifetime_s): (u64, u64),
+        is_https: bool,
+    ) -> Option<HeaderValue> {
+        let value = signer.sign(&[AFFINITY], region, &(now_s + lifetime_s).to_string());
+        self.set(&self.affinity_name, &value, lifetime_s, is_https)
+    }
+
+    /// A `Set-Cookie` value with a session token. Without a token, it pins the user to `region` for a short time.
+    pub(crate) fn session(
+        &self,
+        signer: &Signer,
+        region: &str,
+        token: Option<&str>,
+        is_https: bool,
+    ) -> Option<HeaderValue> {
+        let lifetime_s = if token.is_some() { SESSION_LIFETIME_S } else { PIN_LIFETIME_S };
+        self.set(&self.session_name, &signer.sign(&[SESSION], region, token.unwrap_or_default()), lifetime_s, is_https)
+    }
+
+    fn set(&self, name: &str, value: &str, lifetime_s: u64, is_https: bool) -> Option<HeaderValue> {
+        let secure = if is_https { "; Secure" } else { "" };
+        let parts = [name, "=", value, "; Max-Age=", &lifetime_s.to_string(), &self.attributes, secure];
+        HeaderValue::try_from(parts.concat()).ok()
+    }
+}
+
+/// The value of the first cookie with this name. Other cookies of the request need not be ASCII.
+pub(crate) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a [u8]> {
+    let mut pairs = headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    pairs.find_map(|pair| pair.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"="))
+}
+
+/// Browsers keep cookies of up to 4,096 bytes, with their name and attributes.
+pub(crate) const TOKEN_BYTES_MAX: usize = 3500;
+const SESSION_LIFETIME_S: u64 = 24 * 60 * 60;
+/// Far longer than replication usually takes.
+const PIN_LIFETIME_S: u64 = 60;
+const AFFINITY: &str = "affinity";
+const SESSION: &str = "session";
+
+#[cfg(test)]
+mod tests {
+    use hyper::HeaderMap;
+    use hyper::header::{COOKIE, HeaderValue};
+
+    use super::{Cookies, Presented, Session};
+    use crate::signer::tests::signer;
+
+    fn returned(set_cookie: Option<HeaderValue>, change: fn(&str) -> String, now_s: u64) -> Presented {
+        let set_cookie = set_cookie.expect("a header");
+        let pair = set_cookie.to_str().expect("ASCII").split(';').next().expect("a pair");
+        let line = HeaderValue::try_from(format!("name=Zoë; {}; x=1", change(pair))).expect("a header");
+        Cookies::new("shop", None).read(&signer("shop", "a"), &HeaderMap::from_iter([(COOKIE, line)]), now_s)
+    }
+
+    #[test]
+    fn affinity_expires_and_cannot_be_edited() {
+        let set = || Cookies::new("shop", None).affinity(&signer("shop", "a"), "eu", (100, 10), false);
+        assert_eq!(returned(set(), str::to_owned, 109).affinity.as_deref(), Some("eu"));
+        assert_eq!(returned(set(), str::to_owned, 110), Presented::default());
+        let edited = returned(set(), |pair| pair.replace("=eu", "=us"), 100);
+        assert_eq!(edited, Presented { invalid: 1, ..Presented::default() });
+        assert_eq!(returned(set(), |pair| pair.replace("-region-", "-session-"), 100).session, Session::Invalid);
+    }
+
+    #[test]
+    fn a_session_has_a_token_or_a_region() {
+        let set = |token| Cookies::new("shop", Some("shop.test")).session(&signer("shop", "a"), "eu", token, true);
+        assert_eq!(returned(set(Some("AQ-_")), str::to_owned, 0).session, Session::Token("AQ-_".to_owned()));
+        assert_eq!(returned(set(None), str::to_owned, 0).session, Session::Pinned("eu".to_owned()));
+        assert!(set(None).expect("a header").as_bytes().ends_with(b"HttpOnly; SameSite=Lax; Domain=shop.test; Secure"));
+    }
+}

@@ -1,0 +1,115 @@
+//! The responses that the gateway makes itself. Each names its code in the header `Lightcone-Gateway-Error`.
+
+use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use hyper::{HeaderMap, Response, StatusCode};
+
+use crate::body::Body;
+use crate::headers::GATEWAY_ERROR;
+
+/// Why a request has no response from the application.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Refusal {
+    BadRequest,
+    BadHop,
+    Loop,
+    ForbiddenRegion,
+    UnknownService,
+    Unavailable,
+    SessionBehind,
+    OutcomeUnknown,
+    Timeout,
+}
+
+impl Refusal {
+    pub(crate) const ALL: [Refusal; 9] = [
+        Refusal::BadRequest,
+        Refusal::BadHop,
+        Refusal::Loop,
+        Refusal::ForbiddenRegion,
+        Refusal::UnknownService,
+        Refusal::Unavailable,
+        Refusal::SessionBehind,
+        Refusal::OutcomeUnknown,
+        Refusal::Timeout,
+    ];
+
+    /// The refusal in another gateway's response.
+    pub(crate) fn of_response(headers: &HeaderMap) -> Option<Refusal> {
+        let code = headers.get(GATEWAY_ERROR)?;
+        // A newer gateway may have more codes, and nothing is known about their effect.
+        Some(Refusal::ALL.into_iter().find(|known| code == known.code()).unwrap_or(Refusal::OutcomeUnknown))
+    }
+
+    pub(crate) fn code(self) -> &'static str {
+        self.describe().1
+    }
+
+    /// Whether the application certainly has not received the request, and another destination might accept it.
+    pub(crate) fn is_undelivered(self) -> bool {
+        !matches!(self, Refusal::BadRequest | Refusal::OutcomeUnknown | Refusal::Timeout)
+    }
+
+    /// Whether the destination is at fault, and not this one request.
+    pub(crate) fn is_destination_failure(self) -> bool {
+        !matches!(self, Refusal::BadRequest | Refusal::ForbiddenRegion | Refusal::SessionBehind)
+    }
+
+    pub(crate) fn response(self) -> Response<Body> {
+        let (status, code, text) = self.describe();
+        let mut response = Response::new(Body::Full(format!("{text}\n").into()));
+        *response.status_mut() = status;
+        let headers = response.headers_mut();
+        headers.insert(GATEWAY_ERROR, HeaderValue::from_static(code));
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        if status == StatusCode::SERVICE_UNAVAILABLE {
+            headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
+    }
+
+    fn describe(self) -> (StatusCode, &'static str, &'static str) {
+        let unavailable = StatusCode::SERVICE_UNAVAILABLE;
+        match self {
+            Refusal::BadRequest => {
+                (StatusCode::BAD_REQUEST, "bad_request", "The request has no path, or its body is incomplete.")
+            }
+            Refusal::BadHop => (
+                StatusCode::FORBIDDEN,
+                "bad_hop",
+                "The Lightcone-Hop header is invalid. All gateways need the same secret and correct clocks.",
+            ),
+            Refusal::Loop => (
+                StatusCode::LOOP_DETECTED,
+                "loop",
+                "The request reached the wrong gateway. Check --upstream and the service's addresses.",
+            ),
+            Refusal::ForbiddenRegion => (
+                StatusCode::MISDIRECTED_REQUEST,
+                "forbidden_region",
+                "The placement of the data or the service does not permit this request here. It was not processed.",
+            ),
+            Refusal::UnknownService => {
+                (unavailable, "unknown_service", "The service is no longer declared. The request was not processed.")
+            }
+            Refusal::Unavailable => {
+                (unavailable, "unavailable", "No permitted region is reachable. The request was not processed; retry.")
+            }
+            Refusal::SessionBehind => (
+                unavailable,
+                "session_behind",
+                "Your earlier changes have not reached this region yet. The request was not processed; retry.",
+            ),
+            Refusal::OutcomeUnknown => (
+                StatusCode::BAD_GATEWAY,
+                "outcome_unknown",
+                "The connection to the application failed. The request may have been processed.",
+            ),
+            Refusal::Timeout => (
+                StatusCode::GATEWAY_TIMEOUT,
+                "timeout",
+                "The application did not respond in time. The request may have been processed.",
+            ),
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! The settings of a gateway.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::str::FromStr;
+use std::time::Duration;
+
+use hyper::Uri;
+use hyper::http::uri::Authority;
+use lc_net::VisitorTls;
+
+use crate::{Error, KeyTemplate};
+
+/// Everything that the operator chooses.
+pub struct Settings {
+    /// The service's name in the catalogue.
+    pub service: String,
+    /// The region in which this gateway runs.
+    pub region: String,
+    /// The HTTP APIs of nodes, each with its TLS settings. At least one node must be in `region`.
+    pub nodes: Vec<(Address, Option<VisitorTls>)>,
+    /// The token of the nodes' HTTP API.
+    pub node_token: Option<String>,
+    /// The instances of the application in this region.
+    pub upstreams: Vec<Address>,
+    /// The secrets that all gateways of the service share. The first one signs, and all are accepted.
+    pub secrets: Vec<String>,
+    /// The first template that matches a request gives its key.
+    pub keys: Vec<KeyTemplate>,
+    /// If set, unsafe requests for other regions are redirected instead of forwarded.
+    pub redirect: Option<Redirect>,
+    /// How long a user stays with a region. Zero turns affinity off.
+    pub affinity: Duration,
+    /// Whether users read their own writes in every region.
+    pub sessions: SessionMode,
+    /// How long a request waits for its user's writes to arrive.
+    pub session_wait: Duration,
+    /// The `Domain` attribute of the cookies.
+    pub cookie_domain: Option<String>,
+    /// Whether to trust the `X-Forwarded-*` headers of clients.
+    pub is_behind_proxy: bool,
+    /// TLS for connections to other gateways.
+    pub peer_tls: Option<VisitorTls>,
+    /// Whether requests may go to other machines' gateways without TLS.
+    pub allows_plaintext_peers: bool,
+    /// The time limit for a connection, including TLS.
+    pub connect_timeout: Duration,
+    /// The time limit for the head of a response, from the last progress of the request.
+    pub response_timeout: Duration,
+    /// The limit of client connections, including WebSockets.
+    pub connections_max: u32,
+}
+
+/// What happens if a user's writes have not reached the region in time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SessionMode {
+    /// The gateway does not track writes.
+    Off,
+    /// The request proceeds, with the header `Lightcone-Session-Lost`.
+    Lenient,
+    /// The request is refused.
+    Strict,
+}
+
+/// A host and a port.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Address {
+    /// A name, or an IP address without brackets.
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+impl Address {
+    pub(crate) fn ip(&self) -> Option<IpAddr> {
+        self.host.parse().ok()
+    }
+
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.ip().is_some_and(|ip| ip.is_loopback())
+    }
+}
+
+impl FromStr for Address {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Address, Error> {
+        let authority = text.parse::<Authority>().ok().filter(|it| !it.host().is_empty() && !text.contains('@'));
+        let address = authority.and_then(|authority| {
+            let port = authority.port_u16().filter(|port| *port > 0)?;
+            Some(Address { host: authority.host().trim_matches(['[', ']']).to_owned(), port })
+        });
+        address.ok_or_else(|| Error::Invalid(format!("'{text}' is not a host and a port, such as 127.0.0.1:3000")))
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.host.contains(':') {
+            true => write!(f, "[{}]:{}", self.host, self.port),
+            false => write!(f, "{}:{}", self.host, self.port),
+        }
+    }
+}
+
+/// The URL of each region, such as `https://{region}.shop.example.org`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Redirect(String);
+
+impl Redirect {
+    pub(crate) fn origin(&self, region: &str) -> String {
+        self.0.replace("{region}", region)
+    }
+
+    /// Whether a request with this `Host` header was addressed to `region` by name.
+    pub(crate) fn names(&self, region: &str, host: &[u8]) -> bool {
+        let origin = self.origin(region);
+        let authority = origin.split_once("://").map_or("", |(_, authority)| authority);
+        let without_default_port = authority.strip_suffix(":443").or(authority.strip_suffix(":80"));
+        [Some(authority), without_default_port].iter().flatten().any(|it| it.as_bytes().eq_ignore_ascii_case(host))
+    }
+}
+
+impl FromStr for Redirect {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Redirect, Error> {
+        let redirect = Redirect(text.trim_end_matches('/').to_owned());
+        let is_origin =
+            |uri: Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.path() == "/" && uri.query().is_none();
+        match text.contains("{region}") && redirect.origin("region").parse().is_ok_and(is_origin) {
+            true => Ok(redirect),
+            false => Err(Error::Invalid("must be a URL without a path, such as https://{region}.example.org".into())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Address, Redirect};
+
+    #[test]
+    fn an_address_is_a_host_and_a_port() {
+        for text in ["127.0.0.1:3000", "[::1]:80", "app.internal:8080"] {
+            assert_eq!(text.parse::<Address>().expect(text).to_string(), text);
+        }
+        for text in ["", "app", "app:0", "app:70000", ":80", "me@app:80", "http://app:80", "app:80/x"] {
+            assert!(text.parse::<Address>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_redirect_is_an_origin_for_each_region() {
+        let redirect: Redirect = "https://{region}.shop.test:443/".parse().expect("valid");
+        assert_eq!(redirect.origin("eu"), "https://eu.shop.test:443");
+        assert!(redirect.names("eu", b"EU.shop.test") && !redirect.names("eu", b"shop.test"));
+        for text in ["https://shop.test", "{region}.shop.test", "https://shop.test/{region}"] {
+            assert!(text.parse::<Redirect>().is_err(), "{text}");
+        }
+    }
+}

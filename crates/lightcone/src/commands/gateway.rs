@@ -1,0 +1,115 @@
+//! `lightcone gateway`: reads the gateway's files, and runs it until it is told to stop.
+
+pub(crate) mod options;
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use lc_gateway::{Address, Gateway, SessionMode, Settings};
+use lc_net::VisitorTls;
+use tokio::net::{TcpListener, TcpSocket};
+
+use self::options::GatewayOptions;
+use crate::Error;
+use crate::client::endpoint::first_line;
+use crate::client::http::{Target, Trust};
+use crate::server::config::{NoSecret, TlsFiles, read_secret};
+use crate::server::reload::{DoorCertificate, Reloads};
+use crate::server::{logging, readiness, stop_signal};
+
+/// Runs a gateway. Cancelling breaks the requests that are running.
+pub async fn run(options: GatewayOptions) -> Result<(), Error> {
+    let (hangups, stop) = (stop_signal::hangups()?, stop_signal::of_node(options.exit_with_stdin)?);
+    logging::start("info")?;
+    let settings = settings(&options)?;
+    let mut tls = None;
+    if let (Some(certificate), Some(key)) = (options.tls_certificate, options.tls_key) {
+        let files = TlsFiles { certificate, key, client_authority: None };
+        let source = DoorCertificate { name: "gateway certificate", tls: files.load()?, files };
+        tls = Some(source.tls.clone());
+        tokio::spawn(Reloads::new(vec![Box::new(source)]).run(hangups));
+    }
+    let mut gateway = Gateway::start(settings).await.map_err(|error| match error {
+        lc_gateway::Error::Invalid(text) => Error::Usage(text),
+        lc_gateway::Error::Unreachable(text) => Error::Asked(text),
+    })?;
+    if let Some(address) = options.metrics_listen {
+        gateway.serve_metrics(listen("--metrics-listen", address)?);
+    }
+    // The port opens last, so that a TCP health check passes only when requests can be served.
+    let listener = listen("--listen", options.listen)?;
+    tracing::info!(service = options.service, region = options.region, listen = %options.listen, "ready");
+    readiness::tell();
+    gateway.serve(listener, tls, async { _ = stop.await }).await;
+    tracing::info!("stopped");
+    Ok(())
+}
+
+fn settings(options: &GatewayOptions) -> Result<Settings, Error> {
+    let nodes = options.at.iter().map(|url| node(url, options.authority.as_deref()));
+    Ok(Settings {
+        service: options.service.clone(),
+        region: options.region.clone(),
+        nodes: nodes.collect::<Result<_, _>>()?,
+        node_token: options.token_file.as_deref().map(first_line).transpose()?,
+        upstreams: options.upstream.clone(),
+        secrets: secrets(&options.secret_file)?,
+        keys: options.key.clone(),
+        redirect: options.redirect.clone(),
+        affinity: Duration::from_millis(options.affinity),
+        sessions: match (options.no_sessions, options.strict) {
+            (true, _) => SessionMode::Off,
+            (_, true) => SessionMode::Strict,
+            _ => SessionMode::Lenient,
+        },
+        session_wait: Duration::from_millis(options.session_wait),
+        cookie_domain: options.cookie_domain.clone(),
+        is_behind_proxy: options.behind_proxy,
+        peer_tls: options.peer_authority.as_deref().map(VisitorTls::load).transpose()?,
+        allows_plaintext_peers: options.plaintext_peers,
+        connect_timeout: Duration::from_millis(options.connect_timeout),
+        response_timeout: Duration::from_millis(options.response_timeout),
+        connections_max: fit_connections(options.connections_max),
+    })
+}
+
+fn node(url: &str, authority: Option<&Path>) -> Result<(Address, Option<VisitorTls>), Error> {
+    let shown = Target::parse("--at", url, authority.map_or(Trust::Nobody, Trust::Signer), None)?.shown();
+    let (scheme, address) = shown.split_once("://").unwrap_or_default();
+    let address = address.parse().map_err(|error| Error::Usage(format!("--at {url}: {error}")))?;
+    Ok((address, authority.filter(|_| scheme == "https").map(VisitorTls::load).transpose()?))
+}
+
+fn secrets(path: &Path) -> Result<Vec<String>, Error> {
+    let unusable = |why: String| Error::Usage(format!("--secret-file {}: {why}", path.display()));
+    read_secret(path).map_err(|error| match error {
+        NoSecret::Unreadable(error) => unusable(error.to_string()),
+        NoSecret::Unfit(why) => unusable(why),
+    })?;
+    let text = lc_env::read_text(path).map_err(|error| unusable(error.to_string()))?;
+    Ok(text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect())
+}
+
+/// Each client needs a second socket towards its destination.
+fn fit_connections(wanted: u32) -> u32 {
+    let possible = (lc_env::raise_open_files_max().saturating_sub(OWN_FILES) / 2).clamp(1, wanted.into()) as u32;
+    if possible < wanted {
+        tracing::warn!(connections_max = possible, "the open file limit allows fewer than --connections-max");
+    }
+    possible
+}
+
+fn listen(option: &str, address: SocketAddr) -> Result<TcpListener, Error> {
+    let bind = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(BACKLOG)
+    };
+    bind().map_err(Error::system(format!("{option} {address}")))
+}
+
+/// For listeners, nodes and idle connections.
+const OWN_FILES: u64 = 512;
+const BACKLOG: u32 = 4096;

@@ -245,3 +245,29 @@ fn commands_that_change_placements_and_a_catalogue_in_the_middle_of_them() {
         assert_eq!(Catalogue::restore(bytes), Catalogue::restore(snapshot));
     }
 }
+
+#[test]
+fn commands_that_change_routing_and_the_catalogue_that_they_make() {
+    let earlier = serde_json::json!({"commands": {"total": 9, "failed": 1}, "durations": {"100": 9}});
+    let plan = serde_json::json!({"steps": [5, 100], "step_ms": 1000, "requests_min": 1});
+    let service =
+        serde_json::json!({"endpoints": {"oslo": ["192.0.2.1:80"]}, "rules": [{"from": "NO", "region": "oslo"}]});
+    let traffic = serde_json::json!([
+        {"PutService": {"name": "shop", "service": service, "replaces": null}},
+        {"Drain": {"region": "kyiv", "earlier": earlier}},
+        {"StartCanary": {"region": "oslo", "plan": plan, "earlier": earlier}},
+        {"EndStep": {"region": "oslo", "version": 5, "failure": "slow"}},
+        {"Latencies": {"203.0.113.0/24": {"oslo": 12}}},
+    ]);
+    let traffic: Vec<_> = serde_json::from_value(traffic).expect("changes of routing");
+    let first = [changes().remove(0), Change::Level { level: 13, nodes: [1, 2, 3].map(NodeId).to_vec() }];
+    let all = first.into_iter().chain(traffic.into_iter().map(Change::Traffic));
+    let commands: Vec<Command> = all.map(|change| Command { at_ms: 1000, actor: "ann".to_owned(), change }).collect();
+    let mut catalogue = Catalogue::default();
+    let stored = golden("commands_13_routing", &commands.iter().map(encode_command).collect::<Vec<_>>());
+    for (bytes, command) in stored.iter().zip(&commands) {
+        assert_eq!(decode_command(bytes).as_ref(), Ok(command));
+        assert_eq!(catalogue.apply(command).map(|answer| answer.changed), Ok(true));
+    }
+    assert_eq!(Catalogue::restore(&golden("snapshot_13_routing", &[catalogue.snapshot()])[0]), Ok(catalogue));
+}

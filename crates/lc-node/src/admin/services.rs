@@ -164,7 +164,7 @@ impl Node {
         Err(Refusal::unavailable("too many networks have reported latencies to this node; retry in 5 s"))
     }
 
-    /// Stores round trips as they are, or removes all if there are `None`. If the future is dropped, that may still happen.
+    /// Stores round trips as they are; `None` removes all. If the future is dropped, that may still happen.
     pub async fn set_latencies(&self, latencies: Option<Latencies>) -> Result<(), Refusal> {
         self.change_traffic(latencies.map_or(TrafficChange::ClearLatencies, TrafficChange::Latencies)).await
     }

@@ -76,18 +76,10 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
         region: region.to_owned(),
         state: State::Planned,
         step: format!("a drill of {region} can run: its tables can fail over to other regions"),
-        began_ms: None,
-        ended_ms: None,
         for_ms,
-        away_ms: None,
-        detected_ms: None,
-        rerouted_ms: None,
-        dns_moved_ms: None,
-        returned_ms: None,
         would_have_lost: Value::Null,
-        failed_commands: None,
         tables: decided.iter().map(of_table).collect(),
-        missed: Vec::new(),
+        ..Drill::default()
     };
     let planned = |(table, key): (&Arc<Table>, String)| Planned {
         table: table.name.clone(),

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 /// A drill: planned, running or over.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Drill {
     /// The region that acts as lost.
     pub region: String,
@@ -41,9 +41,10 @@ pub(crate) struct Drill {
 }
 
 /// The state of a drill.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum State {
+    #[default]
     Planned,
     Running,
     Done,

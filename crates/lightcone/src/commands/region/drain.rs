@@ -31,7 +31,8 @@ pub(super) async fn run(node: &NodeDoor, region: &str, timeout_ms: Option<u64>) 
         let line = progress(&status);
         if clock.monotonic() >= deadline {
             return Err(Error::Asked(format!(
-                "{region} is still draining: {line}\nrepeat the command to wait longer, or run `lightcone region undrain {region}`"
+                "{region} is still draining: {line}\nrepeat the command to wait longer, or run \
+                 `lightcone region undrain {region}`"
             )));
         }
         if line != shown {

@@ -61,7 +61,8 @@ pub enum RouteAction {
     },
     /// Show where a client would be routed, and why.
     Explain(ExplainOptions),
-    /// Exit with status 0 if the node at --at should get traffic, and with 1 if not. For ExaBGP and other health checks.
+    /// Exit with status 0 if the node at --at should get traffic, and with 1 if not. For ExaBGP and other health
+    /// checks.
     Check {
         /// The service. Default: the database itself.
         service: Option<String>,

@@ -67,6 +67,16 @@ fn a_handover_finishes_only_once_the_successor_has_the_last_write() {
 }
 
 #[test]
+fn a_drained_primary_hands_over_to_a_node_that_is_not_drained() {
+    let mut cluster = started(3, Homes::default());
+    cluster.members[1].set_draining(true);
+    cluster.pass(500);
+    cluster.members[PRIMARY].set_draining(true);
+    let PrimaryStep::BeginHandover { moves, .. } = next_handover_step(&mut cluster).0 else { panic!("no handover") };
+    assert_eq!(moves.iter().map(|step| (step.to, step.cause)).collect::<Vec<_>>(), [(3, Cause::Stop)]);
+}
+
+#[test]
 fn nodes_that_stop_together_begin_no_handover() {
     let mut cluster = started(3, Homes::default());
     cluster.members.iter_mut().for_each(lc_member::Member::begin_stop);

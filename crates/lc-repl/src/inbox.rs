@@ -80,12 +80,12 @@ impl<P> Inbox<P> {
         self.waiting.retain(|_, of_origin| !of_origin.is_empty());
     }
 
-    /// Takes out everything that can be applied now, in causal order, raising `applied` as it goes.
-    pub(crate) fn deliver(&mut self, applied: &mut VersionVector, out: &mut Vec<Arrival<P>>) {
+    /// Takes out up to `max` entries that can be applied now, in causal order, raising `applied` as it goes.
+    pub(crate) fn deliver(&mut self, applied: &mut VersionVector, max: usize, out: &mut Vec<Arrival<P>>) {
         loop {
             let before = out.len();
             for of_origin in self.waiting.values_mut() {
-                deliver_origin(of_origin, &mut self.bytes, applied, out);
+                deliver_origin(of_origin, &mut self.bytes, applied, max, out);
             }
             if out.len() == before {
                 break;
@@ -99,9 +99,12 @@ fn deliver_origin<P>(
     of_origin: &mut BTreeMap<u64, Arrival<P>>,
     bytes: &mut usize,
     applied: &mut VersionVector,
+    max: usize,
     out: &mut Vec<Arrival<P>>,
 ) {
-    while let Some(first) = of_origin.first_entry() {
+    while out.len() < max
+        && let Some(first) = of_origin.first_entry()
+    {
         let arrival = first.get();
         let applied_seq = applied.get(arrival.dot.replica);
         let stale = arrival.dot.seq <= applied_seq;
@@ -129,7 +132,7 @@ mod tests {
 
     fn deliver(inbox: &mut Inbox<u64>, applied: &mut VersionVector) -> Vec<String> {
         let mut out = Vec::new();
-        inbox.deliver(applied, &mut out);
+        inbox.deliver(applied, 3, &mut out);
         out.iter().map(|arrival| arrival.dot.to_string()).collect()
     }
 
@@ -144,6 +147,15 @@ mod tests {
         inbox.offer(arrival(1, 1, 0, &[]), &applied).unwrap();
         assert!(deliver(&mut inbox, &mut applied).is_empty());
         assert_eq!(inbox.bytes(), 0);
+    }
+
+    #[test]
+    fn many_waiting_entries_are_delivered_in_batches() {
+        let (mut inbox, mut applied) = (Inbox::new(100), VersionVector::new());
+        (1..=4).for_each(|seq| inbox.offer(arrival(2, seq, seq - 1, &[(1, 1)]), &applied).unwrap());
+        inbox.offer(arrival(1, 1, 0, &[]), &applied).unwrap();
+        assert_eq!(deliver(&mut inbox, &mut applied), ["r1:1", "r2:1", "r2:2"]);
+        assert_eq!(deliver(&mut inbox, &mut applied), ["r2:3", "r2:4"]);
     }
 
     #[test]

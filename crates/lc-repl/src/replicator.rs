@@ -36,6 +36,8 @@ pub struct Replicator<P> {
     applied: VersionVector,
     durable: VersionVector,
     inbox: Inbox<P>,
+    /// Whether the last delivery from the inbox stopped at its limit.
+    has_ready: bool,
     peers: BTreeMap<NodeId, Peer>,
     routes: Routes,
     gaps: BTreeMap<ReplicaId, Gap>,
@@ -70,6 +72,7 @@ impl<P> Replicator<P> {
             durable: applied.clone(),
             applied,
             inbox: Inbox::new(settings.inbox_bytes),
+            has_ready: false,
             peers: BTreeMap::new(),
             routes: Routes::default(),
             gaps: BTreeMap::new(),
@@ -197,6 +200,11 @@ impl<P> Replicator<P> {
         self.peers.get(&node).is_some_and(|peer| peer.up && peer.greeted)
     }
 
+    /// Whether waiting entries may be ready, which [`Input::Deliver`] applies.
+    pub fn has_ready(&self) -> bool {
+        self.has_ready
+    }
+
     /// Drops waiting entries for which `keep` is false. Peers send them again.
     pub fn retain_waiting(&mut self, keep: impl Fn(&P) -> bool) {
         self.inbox.retain(keep);
@@ -228,6 +236,7 @@ impl<P> Replicator<P> {
                 self.tell_at_once |= urgent;
                 self.on_entries(now, peer, arrivals, out);
             }
+            Input::Deliver => self.deliver(0, out),
             Input::Hurry { seq } => self.hurried = self.hurried.max(seq),
             Input::Help { peer, has } => self.on_help(now, peer, &has, log, out),
             Input::Adopted { applied } => self.on_adopted(now, &applied, log, out),
@@ -397,13 +406,17 @@ impl<P> Replicator<P> {
         if let Some(last) = arrivals.last() {
             self.forward(now, from, last.dot.replica);
         }
+        let count = arrivals.len();
         for arrival in arrivals.into_iter().filter(|arrival| arrival.dot.replica != self.me) {
             if let Err(forked) = self.inbox.offer(arrival, &self.applied) {
                 let crate::inbox::Forked { dot, prev_seq, applied_seq } = forked;
                 out.push(Output::Alarm(Alarm::Forked { dot, prev_seq, applied_seq }));
             }
         }
-        self.deliver(out);
+        // The caller passes no entries while it must not apply any.
+        if count > 0 || !self.has_ready {
+            self.deliver(count, out);
+        }
     }
 
     fn on_durable(&mut self, now: Time, durable: VersionVector, log: &dyn Log, out: &mut Vec<Output<P>>) {
@@ -423,13 +436,15 @@ impl<P> Replicator<P> {
         self.applied.merge(applied);
         self.durable.merge(applied);
         self.untold_since = self.untold_since.or(Some(now));
-        self.deliver(out);
+        self.deliver(0, out);
         self.pump_all(now, log, out);
     }
 
-    fn deliver(&mut self, out: &mut Vec<Output<P>>) {
-        let mut ready = Vec::new();
-        self.inbox.deliver(&mut self.applied, &mut ready);
+    /// Applies more entries than have just `arrived`, so that the inbox drains under any load.
+    fn deliver(&mut self, arrived: usize, out: &mut Vec<Output<P>>) {
+        let (mut ready, max) = (Vec::new(), arrived + self.settings.deliver_max);
+        self.inbox.deliver(&mut self.applied, max, &mut ready);
+        self.has_ready = ready.len() == max;
         self.freshness.advance(&self.applied);
         self.watermarks.advance(&self.applied);
         out.extend(ready.into_iter().map(Output::Apply));

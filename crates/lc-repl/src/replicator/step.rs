@@ -22,6 +22,8 @@ pub struct Settings {
     pub batch_bytes: usize,
     /// Most bytes of entries that wait for their dependencies.
     pub inbox_bytes: usize,
+    /// Most waiting entries that one step applies once their dependencies have arrived.
+    pub deliver_max: usize,
     /// Shortest wait before missing entries are requested from another peer.
     pub hedge_after_min: Time,
     /// Most bytes of records per second, sent to all peers together, and received; 0: no limit.
@@ -85,6 +87,8 @@ pub enum Input<P> {
         /// The sender wants an acknowledgement as soon as the entries are durable.
         urgent: bool,
     },
+    /// Applies the next waiting entries, while [`Replicator::has_ready`](crate::Replicator::has_ready) holds.
+    Deliver,
     /// A client waits until peers have this replica's entries up to `seq`.
     Hurry {
         /// The sequence of the last entry that the client waits for.
@@ -189,6 +193,7 @@ impl Default for Settings {
             window_bytes: 16 << 20,
             batch_bytes: 256 << 10,
             inbox_bytes: 64 << 20,
+            deliver_max: 2048,
             hedge_after_min: Time::from_millis(200),
             catch_up_bytes_per_second: 0,
         }

@@ -2,7 +2,6 @@
 
 import os
 import signal
-import socket
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -49,19 +48,15 @@ def test_a_forwarded_script_runs_to_its_limit_without_a_failover(cluster: Cluste
 
 
 @pytest.mark.long
-def test_a_script_that_blocks_the_whole_node_causes_no_failover(cluster: Cluster) -> None:
-    """A script over keys with and without a home holds the node's lock, so heartbeats must work without it."""
+def test_a_script_that_needs_a_coordinator_blocks_only_its_keys(cluster: Cluster) -> None:
     create(cluster, "jobs", "eu-west", "--ack", "majority")
     before, us = fences(cluster), cluster.redis("us-east", socket_timeout=120)
-    port = cluster.resp_port("eu-west")
     with ThreadPoolExecutor() as pool, Counting(cluster, "ap-northeast", "jobs:far") as far:
         began = cpu_time(cluster)
         script = pool.submit(us.eval, ENDLESS, 2, "jobs:count", "plain")
         wait_until(lambda: cpu_time(cluster) > began + 1, "the script runs")
-        with socket.create_connection(("127.0.0.1", port), timeout=1) as other:
-            other.sendall(b"GET other\r\n")
-            with pytest.raises(TimeoutError):
-                other.recv(1)
+        assert cluster.redis("eu-west").incr("jobs:other") == 1
+        assert not script.done()
         assert "script stopped" in str(script.exception())
         far.wait_for_more()
         assert far.errors == []

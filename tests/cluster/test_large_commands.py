@@ -25,10 +25,11 @@ def twice(numbers: Iterable[int]) -> list[int]:
     return [number for number in numbers for _ in range(2)]
 
 
-def fill(cluster: Cluster, kind: str, count: int) -> None:
+def fill(cluster: Cluster, kind: str, count: int, key: str = "big") -> None:
     with Pipeline(cluster.resp_port(REGIONS[0])) as client:
         for first in range(0, count, 1000):
-            client.run(FILLS[kind](range(first, first + 1000)))
+            commands = FILLS[kind](range(first, first + 1000))
+            client.run([[key if word == "big" else word for word in command] for command in commands])
     cluster.wait_converged()
 
 
@@ -149,7 +150,7 @@ def test_a_long_write_outlives_its_client_and_a_crash_leaves_all_or_nothing(
         assert sorted(cluster.redis(region).hlen(key) for key in ("first", "second")) == [0, 500_000]
 
 
-def longest_wait(cluster: Cluster, command: Command) -> float:
+def longest_wait(cluster: Cluster, command: Command, regions: list[str] = REGIONS) -> float:
     """Runs a command, and returns the longest wait of another client in any region until the regions agree."""
     done, waits = threading.Event(), [0.0]
 
@@ -160,7 +161,7 @@ def longest_wait(cluster: Cluster, command: Command) -> float:
                 client.run([["DEL", "db1:absent"]])
                 waits.append(time.monotonic() - start)
 
-    bystanders = [threading.Thread(target=stand_by, args=[region]) for region in REGIONS]
+    bystanders = [threading.Thread(target=stand_by, args=[region]) for region in regions]
     for bystander in bystanders:
         bystander.start()
     try:
@@ -201,3 +202,45 @@ def test_a_million_elements_delay_no_other_client(
     fill(cluster, kind, 1_000_000)
     for command in commands:
         assert longest_wait(cluster, command.split()) < 0.4, command
+
+
+@pytest.mark.long
+def test_a_long_write_over_two_primaries_delays_no_other_client(cluster: Cluster) -> None:
+    cluster.create_table("t", "--preset", "external", "--home", "segment(2)")
+    wait_until(lambda: cluster.redis("us-east").mset({"t:us-east:a": 1, "t:eu-west:a": 1}), "the table takes writes")
+    fill(cluster, "set", 300_000, "t:us-east:big")
+    regions = [*REGIONS, "ap-northeast"]
+    for command in ["SUNIONSTORE t:eu-west:union t:us-east:big", "RENAME t:eu-west:union t:ap-northeast:renamed"]:
+        assert longest_wait(cluster, command.split(), regions) < 0.4, command
+    for region in regions:
+        client = cluster.redis(region)
+        assert [client.scard(key) for key in ("t:eu-west:union", "t:ap-northeast:renamed")] == [0, 300_000]
+        wait_until(lambda node=region: cluster.metric("lightcone_locked_keys", node) == 0, "no lock is left")
+
+
+@pytest.mark.long
+def test_a_long_write_during_a_state_transfer_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    cluster.create_table("t", "--placement", "us-east")
+    fill(cluster, "hash", 1_000_000, "t:big")
+    fill(cluster, "set", 300_000)
+    cluster.cli("table", "alter", "t", "--placement", "us-east,eu-west")
+
+    def is_transferring() -> bool:
+        return cluster.http("GET", "/status", node="eu-west")[1]["filling"] is not None
+
+    wait_until(is_transferring, "the transfer begins")
+    assert longest_wait(cluster, ["SUNIONSTORE", "copy", "big"]) < 0.4
+    wait_until(lambda: not is_transferring(), "the transfer ends", timeout_s=120)
+    assert (cluster.redis("eu-west").hlen("t:big"), cluster.redis("eu-west").scard("copy")) == (1_000_000, 300_000)
+
+
+@pytest.mark.long
+def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    create(cluster, "t", "eu-west")
+    fill(cluster, "set", 1_000_000, "t:big")
+    # Only the primary is this fresh.
+    count: Command = ["WITH", "READ", "bounded(1ms)", "SINTERCARD", 2, "t:big", "t:big"]
+    assert longest_wait(cluster, count) < 0.4
+    assert cluster.redis("us-east", socket_timeout=60).execute_command(*count) == 1_000_000

@@ -408,7 +408,7 @@ impl Member {
             wire::Frame::Commit(report) => self.on_commit_report(now, peer, report, out),
             wire::Frame::Ranges(message) => {
                 let latest_ms = self.clocks.latest(wall_ms);
-                self.on_ranges(now, latest_ms, peer, message, out);
+                self.on_ranges(now, latest_ms, peer, (message, bytes), out);
             }
             wire::Frame::Ask { id, ask } => self.on_ask(now, wall_ms, peer, id, &ask, out),
             wire::Frame::Forwarding(message) => self.on_forwarding((now, wall_ms), peer, message, out)?,
@@ -485,6 +485,7 @@ impl Member {
         self.tick_slices();
         self.note_standing(now);
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
+        self.apply_ready_entries(now, out);
         self.look_at_write_health(now);
         self.tick_failover(now, out);
         self.roll_back_discarded();
@@ -523,7 +524,7 @@ impl Member {
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
         let waits = waits || self.commits.has_waiting_replies();
-        let waits = waits || self.has_slice_ticks() || self.has_long_requests();
+        let waits = waits || self.replicator.has_ready() || self.has_slice_ticks() || self.has_long_requests();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments();

@@ -172,6 +172,9 @@ impl Request {
         keys: &[&[u8]],
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> ControlFlow<Result<Reply, Error>, LongRead> {
+        if member.snapshots_wait_for_flush() {
+            return ControlFlow::Break(Err(lc_crdt::RowError::locked().into()));
+        }
         let long_read = member.long_read(moment, keys);
         let mut run_unless_deferred = |view: &View<'_>| if long_read.is_some() { Ok(Reply::Nil) } else { run(view) };
         let (outcome, wait) = member.read_observed(moment, keys, &mut run_unless_deferred, &mut self.read_dependency);

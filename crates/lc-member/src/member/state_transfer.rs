@@ -3,13 +3,14 @@
 //! `crate::member::state_transfer::ranges` applies it to rows. This file chooses when a transfer begins and which
 //! records it may touch, and delays its effects until a flush has made the records durable.
 
+pub(crate) mod claims;
 pub(crate) mod departed;
 pub(crate) mod newcomer;
 pub(crate) mod ranges;
 pub(crate) mod repair;
 pub(crate) mod returning;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -41,6 +42,8 @@ pub(super) struct StateTransfer {
     /// Effects that wait for a flush, and whether that flush has begun.
     waiting: Vec<(AfterFlush, bool)>,
     flushed: Vec<AfterFlush>,
+    /// Answers that arrived while there was a backlog, with their senders and sizes.
+    postponed: VecDeque<(NodeId, RangeMessage, usize)>,
     /// Tables that arrived here, and the version of their placement.
     arrived: BTreeMap<String, u64>,
     /// The placement version of the table that is being transferred.
@@ -128,6 +131,7 @@ impl StateTransfer {
             adopted,
             waiting: Vec::new(),
             flushed,
+            postponed: VecDeque::new(),
             arrived: BTreeMap::new(),
             version: 0,
             paused: new,
@@ -264,35 +268,9 @@ impl Member {
         here.map(|table| (table.name.clone(), table.placement_version)).collect()
     }
 
-    /// The vector that a write may claim to have seen of the keys that it touches; `None`: it may touch any key.
-    pub(super) fn claimed(&self, keys: Option<&[Bytes]>) -> VersionVector {
-        let applied = self.state_transfer.standing(self.replicator.applied());
-        let claimed = match keys {
-            None => self.state_transfer.ranges.claim(&[], &applied),
-            Some([]) => applied,
-            Some(keys) => {
-                let keys: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
-                self.state_transfer.ranges.claim(&keys, &applied)
-            }
-        };
-        self.of_others(&claimed)
-    }
-
     /// A vector without this replica's own entries, on which an entry depends implicitly.
     pub(super) fn of_others(&self, vector: &VersionVector) -> VersionVector {
         vector.iter().filter(|&(replica, seq)| replica != self.me && seq > 0).collect()
-    }
-
-    /// The vector that a write should have claimed instead of `deps`, given the ops that it produced; `None` if `deps`
-    /// was right. With another claim the write may touch other keys, so the last of a few attempts claims the least.
-    pub(super) fn other_claim(&self, deps: &VersionVector, ops: &[Op], attempt: usize) -> Option<VersionVector> {
-        let changes = ops.iter().filter(|op| !matches!(op, Op::Anchor { .. }));
-        let keys: Option<Vec<Bytes>> = changes.map(|op| op.key().cloned()).collect();
-        let claim = match keys {
-            Some(keys) if attempt + 1 < ATTEMPTS => self.claimed(Some(&keys)),
-            _ => self.claimed(None),
-        };
-        (claim != *deps && attempt < ATTEMPTS).then_some(claim)
     }
 
     /// The version vector of the rows of these keys, if it is the same for all of them. Quorum reads need it to join rows.
@@ -358,7 +336,7 @@ impl Member {
         now: Time,
         wall_ms: u64,
         from: NodeId,
-        message: RangeMessage,
+        (message, bytes): (RangeMessage, usize),
         out: &mut Vec<Outgoing>,
     ) {
         if let RangeMessage::Answer { answer: RangeAnswer::Rows(rows), .. } = &message
@@ -369,8 +347,35 @@ impl Member {
             self.health.clock_ahead(ReplicaId::new(from, 0), ahead.ahead_ms);
             return;
         }
+        // A request is only queued, and reads no rows yet.
+        if !self.has_backlog() || matches!(message, RangeMessage::Ask(_) | RangeMessage::SumsAsk(_)) {
+            return self.hear_ranges(now, from, message, out);
+        }
+        let postponed = &mut self.state_transfer.postponed;
+        if postponed.iter().map(|(.., bytes)| bytes).sum::<usize>() + bytes <= POSTPONED_BYTES_MAX {
+            postponed.push_back((from, message, bytes.max(POSTPONED_BYTES_MIN)));
+        }
+    }
+
+    fn hear_ranges(&mut self, now: Time, from: NodeId, message: RangeMessage, out: &mut Vec<Outgoing>) {
         let mut todo = Vec::new();
         let outcome = self.lend(|ranges, here| ranges.hear(now, from, message, here, &mut todo));
+        self.carry_out(todo, outcome, out);
+    }
+
+    /// Reads and installs some records. That needs rows which reflect the applied vector, so it waits for the backlog.
+    fn tick_ranges(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        let is_due = !self.state_transfer.ranges.is_idle() || !self.state_transfer.postponed.is_empty();
+        if self.backlog_delays_transfer(is_due) || !is_due {
+            return;
+        }
+        self.settle_contexts();
+        for _ in 0..POSTPONED_AT_ONCE {
+            let Some((from, message, _)) = self.state_transfer.postponed.pop_front() else { break };
+            self.hear_ranges(now, from, message, out);
+        }
+        let mut todo = Vec::new();
+        let outcome = self.lend(|ranges, here| ranges.tick(now, here, &mut todo));
         self.carry_out(todo, outcome, out);
     }
 
@@ -389,17 +394,14 @@ impl Member {
             self.look_at_missed(now);
             self.look_for_gaps(now);
         }
-        if !self.state_transfer.ranges.is_idle() {
-            let mut todo = Vec::new();
-            let outcome = self.lend(|ranges, here| ranges.tick(now, here, &mut todo));
-            self.carry_out(todo, outcome, out);
-        }
+        self.tick_ranges(now, out);
         self.note_conflicts();
     }
 
-    /// Forgets the range versions that the applied vector covers by now.
+    /// Forgets the range versions that the applied vector covers by now. The entries of the backlog still need them.
     pub(super) fn settle_contexts(&mut self) {
         if self.state_transfer.ranges.is_uneven()
+            && !self.has_backlog()
             && let Err(error) = self.state_transfer.ranges.settle(&mut self.records, self.replicator.applied())
         {
             self.transfer_failed(&error.to_string());
@@ -455,12 +457,13 @@ impl Member {
         }
     }
 
-    /// Whether a merged cell may be rewritten now. Its record must not be lost, and as for any write, this node's
-    /// identity and clock must be trusted and the disk must have space. Otherwise the cell waits, because no client
-    /// will retry it.
+    /// Whether a merged cell may be rewritten now. Its record must not be lost or locked, and as for any write, this
+    /// node's identity and clock must be trusted and the disk must have space. Otherwise the cell waits, because no
+    /// client will retry it.
     fn may_settle(&self) -> bool {
         let fits = self.has_room_for_pending(limits::ENTRY_BYTES_MAX);
         fits && self.records.missing.is_empty()
+            && !self.has_locked_keys()
             && self.health.executes_writes().is_ok()
             && !self.upkeep.room.is_used_up()
     }
@@ -629,6 +632,7 @@ impl Member {
 
     /// Ends a transfer that no region can continue under the current placements, if the missing entries are available instead.
     pub(super) fn leave_to_journal(&mut self, applied: &VersionVector) {
+        self.finish_backlog();
         if let Err(error) = self.state_transfer.ranges.leave_to_journal(&mut self.records, applied) {
             self.transfer_failed(&error.to_string());
         }
@@ -661,7 +665,6 @@ impl Member {
 
     /// Lends this member's records to the sending and the receiving side of the protocol.
     fn lend<T>(&mut self, run: impl FnOnce(&mut Ranges, &mut Here<'_>) -> T) -> T {
-        self.finish_backlog();
         let Member { state_transfer, records, replicator, write_path, tables, settings, .. } = self;
         let adopted = &state_transfer.adopted;
         // The adopted vector counts while its flush is still in progress, because the rows already include it.
@@ -819,8 +822,12 @@ fn adopted_in(bytes: Bytes) -> Result<VersionVector, lc_core::wire::Malformed> {
 }
 
 const ADOPTED_VERSION: u8 = 1;
-/// How often a write is executed again because it turned out to touch other keys.
-const ATTEMPTS: usize = 4;
+/// Further answers are dropped, and requested again.
+const POSTPONED_BYTES_MAX: usize = 32 << 20;
+/// A smaller answer counts as this much, which limits their number.
+const POSTPONED_BYTES_MIN: usize = 32 << 10;
+/// A few milliseconds.
+const POSTPONED_AT_ONCE: usize = 4;
 /// How often a member checks whether it needs a state transfer.
 const LOOK_EVERY: Time = Time::from_millis(50);
 /// How long the missing entries must have been unavailable: longer than a new link needs to report its peer's entries.

@@ -169,7 +169,7 @@ impl Member {
                 Ok(reply) => reply,
             };
             // The claim depends on the keys that the write touches, and these are only known once it is decided.
-            if !even && let Some(claim) = self.other_claim(&deps, &ops, attempt) {
+            if !even && let Some(claim) = self.claims().instead_of(&deps, &ops, attempt) {
                 self.records.undo();
                 deps = claim;
                 continue;

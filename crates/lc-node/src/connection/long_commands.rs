@@ -69,7 +69,8 @@ impl Connection {
         (self.hold, self.slot) = (None, None);
         self.request.waits_for_key();
         let mut unlocked = self.node.slices.unlocked.subscribe();
-        if !self.node.member.read().has_locked_keys() && self.long.attempts.is_none() {
+        let member = self.node.member.read();
+        if !member.has_locked_keys() && !member.snapshots_wait_for_flush() && self.long.attempts.is_none() {
             // The key was unlocked before the subscription.
             unlocked.mark_changed();
         }

@@ -71,6 +71,11 @@ pub(crate) struct Delays {
 }
 
 impl Delays {
+    /// One node was blocked for this long.
+    pub(crate) fn of(node: NodeId, delay: Time) -> Delays {
+        Delays { own: Time::ZERO, peers: BTreeMap::from([(node, delay)]) }
+    }
+
     /// The delay of a request to these peers.
     pub(crate) fn with(&self, peers: impl IntoIterator<Item = NodeId>) -> Time {
         peers.into_iter().filter_map(|peer| self.peers.get(&peer).copied()).fold(self.own, Time::max)

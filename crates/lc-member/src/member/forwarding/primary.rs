@@ -33,7 +33,7 @@ pub(super) struct Primary {
     unanswered: Vec<(Origin, Executed)>,
     pub(super) blocked: Blocked,
     pub(super) large_replies: LargeReplies,
-    long: long_requests::LongRequests,
+    pub(super) long: long_requests::LongRequests,
     /// Messages that the current forwarded script has published.
     messages: Vec<Message>,
     /// Nodes to which `process` has been sent.
@@ -108,6 +108,12 @@ impl Execution {
 
 /// An earlier attempt may have been executed, and its reply is lost.
 struct UnknownOutcome;
+
+impl Origin {
+    fn request_id(&self) -> long_requests::RequestId {
+        (self.route.node, self.asker, self.id)
+    }
+}
 
 impl Executed {
     /// The reply of a command that has written nothing.
@@ -253,7 +259,7 @@ impl Member {
 
     fn answer_again(&mut self, now: Time, origin: Origin, cached: Bytes, out: &mut Vec<Outgoing>) {
         let large = &mut self.exchange.forwarding.primary.large_replies;
-        let request = (origin.route.node, origin.asker, origin.id);
+        let request = origin.request_id();
         if !large.has(request) {
             self.send_along(origin.route, cached, origin.label, out);
         } else if let Some(frame) = large.resend(now, request) {
@@ -479,7 +485,7 @@ impl Member {
             Ok(reply) => {
                 primary.messages.extend(execution.messages);
                 if let Some(bytes) = execution.large_bytes {
-                    primary.large_replies.reserve(now, (origin.route.node, origin.asker, origin.id), bytes);
+                    primary.large_replies.reserve(now, origin.request_id(), bytes);
                 }
                 Ok((reply, wait))
             }
@@ -524,7 +530,7 @@ impl Member {
             }
             let primary = &mut self.exchange.forwarding.primary;
             let frame = primary.frame(origin.id, ForwardOutcome::Reply { reply, entry, held_by });
-            let request = (origin.route.node, origin.asker, origin.id);
+            let request = origin.request_id();
             let is_small = frame.len() <= CACHED_BYTES_MAX + ENVELOPE_BYTES_MAX;
             let cached = if is_small { frame.clone() } else { primary.frame(origin.id, ForwardOutcome::Unknown) };
             primary.set_state(&origin, State::Answered(cached));

@@ -1,11 +1,14 @@
 //! Requests from other regions. An answer is sent once everything that it shows is durable here, and committed.
 
+mod long_answers;
+
 use std::collections::VecDeque;
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::KeyRows;
-use lc_db::{View, Work};
+use lc_db::{Reply, View, Work};
 use lc_journal::Position;
 use lc_repl::Time;
 
@@ -22,6 +25,8 @@ pub(crate) struct Answers {
     uncommitted: Vec<(Dependency, Waiting)>,
     bytes: usize,
     deferred: VecDeque<Deferred>,
+    /// How many reads run on snapshots.
+    long: usize,
 }
 
 /// An answer that is sent once the journal is durable up to a position.
@@ -40,6 +45,26 @@ struct Deferred {
     ask: Ask,
     since: Time,
     since_wall_ms: u64,
+}
+
+/// An answer with the position that must be durable before it is sent. `Break`: the read is long, and has been stopped.
+type Answered = ControlFlow<ReadState, (Answer, Option<Position>)>;
+
+/// What an answer says about the rows that a read has seen.
+#[derive(Clone)]
+struct ReadState {
+    applied: VersionVector,
+    staleness_ms: Option<u64>,
+}
+
+impl ReadState {
+    fn answer(self, outcome: Result<Reply, lc_db::Error>) -> Answer {
+        match outcome {
+            // Another region can serve the records that this node cannot read.
+            Err(error @ lc_db::Error::Rows(_)) => Answer::Refused { why: error.to_string() },
+            reply => Answer::Reply { reply: reply.into(), applied: self.applied, staleness_ms: self.staleness_ms },
+        }
+    }
 }
 
 impl Answers {
@@ -130,8 +155,15 @@ impl Member {
             .err()
             .filter(|_| reads_rows)
             .map(|error| (Answer::Refused { why: error.to_string() }, None));
-        let ((answer, wait), touched) =
-            self.observe(|member| refusal.unwrap_or_else(|| member.answered(now, wall_ms, to, ask)));
+        let (answered, touched) = self.observe(|member| match refusal {
+            Some(refusal) => Continue(refusal),
+            None => member.answered(now, wall_ms, to, ask),
+        });
+        let question = || Deferred { to, id, ask: ask.clone(), since: now, since_wall_ms: wall_ms };
+        let (answer, wait) = match answered {
+            Continue(answered) => answered,
+            Break(read) => return self.answer_on_snapshot(question(), read, out),
+        };
         let dependency = self.dependency_of(&touched);
         let frame = wire::encode_answer(id, &answer);
         let label = match &answer {
@@ -143,9 +175,12 @@ impl Member {
         if wait.is_none() && dependency.is_empty() {
             return out.push(answer);
         }
-        let question = Some(Deferred { to, id, ask: ask.clone(), since: now, since_wall_ms: wall_ms });
-        let (answers, waiting) =
-            (&mut self.exchange.answers, Waiting { position: wait.unwrap_or_default(), answer, question });
+        self.send_later(dependency, Waiting { position: wait.unwrap_or_default(), answer, question: Some(question()) });
+    }
+
+    /// Sends an answer once it is durable, and the writes that it shows are committed.
+    fn send_later(&mut self, dependency: Dependency, waiting: Waiting) {
+        let answers = &mut self.exchange.answers;
         if dependency.is_empty() {
             answers.wait(waiting);
         } else if answers.uncommitted.len() < DEFERRED_MAX
@@ -156,8 +191,8 @@ impl Member {
         }
     }
 
-    fn answered(&self, now: Time, wall_ms: u64, to: NodeId, ask: &Ask) -> (Answer, Option<Position>) {
-        match ask {
+    fn answered(&self, now: Time, wall_ms: u64, to: NodeId, ask: &Ask) -> Answered {
+        Continue(match ask {
             Ask::Rows { keys } => match self.may_have(to, keys) {
                 Ok(()) => self.answer_rows(keys),
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
@@ -170,11 +205,11 @@ impl Member {
             Ask::Read { work, covers, fresh_ms, .. } => match self.may_answer(to, work) {
                 Ok(_) => {
                     let staleness = self.staleness_of_keys(now, &work.keys());
-                    self.answer_read(staleness, wall_ms, work, covers, *fresh_ms)
+                    self.answer_read(staleness, wall_ms, work, covers, *fresh_ms)?
                 }
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
             },
-        }
+        })
     }
 
     /// This node's unreplicated writes. The keys of a table are omitted if its placement excludes the receiver's region.
@@ -252,27 +287,28 @@ impl Member {
         work: &Work,
         covers: &VersionVector,
         fresh_ms: Option<u64>,
-    ) -> (Answer, Option<Position>) {
+    ) -> Answered {
         if let Some(ms) = fresh_ms
             && staleness.is_none_or(|staleness| staleness > Time::from_millis(ms))
         {
             let known = staleness.map_or("unknown".to_owned(), |staleness| format!("{} ms", staleness.as_millis()));
-            return (Answer::Refused { why: format!("its staleness is {known}") }, None);
+            return Continue((Answer::Refused { why: format!("its staleness is {known}") }, None));
         }
         let keys = work.keys();
         if !self.has_had(&keys, covers) {
-            return (Answer::Refused { why: "it also lacks some of the required writes".to_owned() }, None);
+            return Continue((Answer::Refused { why: "it also lacks some of the required writes".to_owned() }, None));
         }
         let applied = self.covered_of(&keys).filter(|_| !keys.is_empty()).unwrap_or_else(|| self.shown());
+        let read = ReadState { applied, staleness_ms: staleness.map(|staleness| staleness.as_millis() as u64) };
         let view = View::new(&self.records, self.clocks.right(wall_ms), wall_ms).under(&self.tables);
-        let reply = match work.run(&view) {
-            // Another region can serve the records that this node cannot read.
-            Err(error @ lc_db::Error::Rows(_)) => return (Answer::Refused { why: error.to_string() }, None),
-            reply => reply.into(),
+        let outcome = match self.settings.slices {
+            Some(_) => view.read_briefly(&mut |view| work.run(view)),
+            None => Some(work.run(&view)),
         };
-        let answer =
-            Answer::Reply { reply, applied, staleness_ms: staleness.map(|staleness| staleness.as_millis() as u64) };
-        (answer, self.write_path.unsynced.wait_for(&[]))
+        let Some(outcome) = outcome else { return Break(read) };
+        let answer = read.answer(outcome);
+        let wait = self.write_path.unsynced.wait_for(&[]).filter(|_| !matches!(answer, Answer::Refused { .. }));
+        Continue((answer, wait))
     }
 }
 

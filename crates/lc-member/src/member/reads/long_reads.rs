@@ -9,6 +9,7 @@ use lc_policy::Tables;
 
 use crate::member::Member;
 use crate::member::slices::key_set::Keys;
+use crate::member::storage::missing::MissingRows;
 use crate::member::storage::records::locked_keys::LockedKeys;
 
 /// The state that a read needs, as it was at one moment.
@@ -28,14 +29,14 @@ impl LongRead {
 }
 
 impl Member {
-    /// Takes a snapshot for a read of these keys. `None`: the read has to hold the member, because some keys are
-    /// missing or too many snapshots wait for a flush.
+    /// Takes a snapshot for a read of these keys. `None`: too many snapshots wait for a flush.
     pub(crate) fn long_read(&mut self, (wall_ms, seed): (u64, u64), keys: &[&[u8]]) -> Option<LongRead> {
-        if !self.records.missing.is_empty() || !self.records.table.can_add_layer() {
+        if !self.records.table.can_add_layer() {
             return None;
         }
         let (snapshot, locked) = (self.records.table.snapshot().ok()?, self.records.locked.clone());
-        let rows = SnapshotRows { snapshot, locked, keys: self.records.living_keys() };
+        let rows =
+            SnapshotRows { snapshot, locked, missing: self.records.missing_rows(), keys: self.records.living_keys() };
         let (now_ms, beyond) = (self.clocks.right(wall_ms), self.beyond(keys));
         Some(LongRead { rows, tables: self.tables.clone(), now_ms, seed, beyond })
     }
@@ -44,6 +45,7 @@ impl Member {
 struct SnapshotRows {
     snapshot: lc_store::Snapshot,
     locked: LockedKeys,
+    missing: MissingRows,
     keys: u64,
 }
 
@@ -56,16 +58,19 @@ impl SnapshotRows {
 impl Rows for SnapshotRows {
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
         self.check_unlocked(lc_crdt::key_of_row(row).map(Keys::One))?;
+        self.missing.check_row(row)?;
         self.snapshot.get(row).map_err(|error| RowError(error.to_string()))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
         self.check_unlocked(Keys::of_scan(from))?;
+        self.missing.check_scan(from, to)?;
         self.snapshot.visit(from, to, false, visit).map_err(|error| RowError(error.to_string()))
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
         self.check_unlocked(Keys::of_scan(from))?;
+        self.missing.check_scan(from, to)?;
         self.snapshot.visit(from, to, true, visit).map_err(|error| RowError(error.to_string()))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The backlog is applied in order, a slice at a time. Its keys are locked, so no command sees a part of an entry. Ops
 //! on different keys commute, so other entries overtake the backlog unless they share a key with it. No flush begins
-//! while there is a backlog, so a restart replays its entries from the journal.
+//! while there is a backlog, so a restart replays its entries from the journal. State transfer pauses too.
 
 use std::collections::VecDeque;
 
@@ -23,6 +23,8 @@ pub(super) struct Backlog {
     own: usize,
     /// Since when a flush has been waiting for the backlog.
     flush_waits_since: Option<Time>,
+    /// Since when a state transfer has been waiting for it.
+    transfer_waits_since: Option<Time>,
 }
 
 struct Pending {
@@ -63,10 +65,7 @@ impl Member {
         if self.follows_backlog(entry) {
             return true;
         }
-        if !self.may_use_backlog() {
-            return false;
-        }
-        self.records.set_writer(Some(entry.dot));
+        self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
         let mut rows = 0;
         let is_large = entry.ops.iter().any(|op| {
             // Applying the op reports rows that cannot be read.
@@ -80,7 +79,7 @@ impl Member {
     /// Whether an entry of another node has to be sent again later, because the backlog must shrink first.
     pub(in crate::member) fn backlog_refuses(&self, entry: &Entry) -> bool {
         let is_large = || self.settings.slices.is_some_and(|slices| entry.ops.len() as u64 > slices.entry_rows_max);
-        (self.is_backlog_full() || self.is_flush_overdue()) && is_large()
+        (self.is_backlog_full() || self.is_backlog_overdue()) && is_large()
             || self.is_backlog_full() && self.follows_backlog(entry)
     }
 
@@ -91,9 +90,6 @@ impl Member {
         backlog.bytes += bytes;
         backlog.own += usize::from(entry.dot.replica.node() == self.settings.node);
         backlog.entries.push_back(Pending { entry, bytes, next: 0, cursor: None, expired: None });
-        if !self.may_use_backlog() {
-            self.finish_backlog();
-        }
     }
 
     /// Whether a flush that is due has to wait. A flush that is not due any more does not wait.
@@ -104,15 +100,25 @@ impl Member {
         waits
     }
 
+    /// Whether a step of a state transfer that is due has to wait.
+    pub(in crate::member) fn backlog_delays_transfer(&mut self, is_due: bool) -> bool {
+        let (now, backlog) = (self.last_time(), &mut self.slices.backlog);
+        let waits = is_due && !backlog.entries.is_empty();
+        backlog.transfer_waits_since = waits.then(|| backlog.transfer_waits_since.unwrap_or(now));
+        waits
+    }
+
     pub(super) fn is_backlog_full(&self) -> bool {
         self.slices.backlog.bytes > self.settings.replication.inbox_bytes / 2
     }
 
-    /// Whether no more large entries are accepted, so that a stream of them cannot keep flushes out for ever.
-    pub(super) fn is_flush_overdue(&self) -> bool {
-        let has_waited = |since: Time| self.last_time().saturating_sub(since) >= FLUSH_WAIT_MAX;
-        self.is_flush_waiting()
-            && (self.slices.backlog.flush_waits_since.is_some_and(has_waited) || self.is_flush_behind())
+    /// Whether no more large entries are accepted, so that a stream of them cannot delay flushes or a state transfer
+    /// for ever.
+    pub(super) fn is_backlog_overdue(&self) -> bool {
+        let Backlog { flush_waits_since, transfer_waits_since, .. } = self.slices.backlog;
+        let has_waited = |since: Option<Time>, max| since.is_some_and(|at| self.last_time().saturating_sub(at) >= max);
+        has_waited(transfer_waits_since, TRANSFER_WAIT_MAX)
+            || self.is_flush_waiting() && (has_waited(flush_waits_since, FLUSH_WAIT_MAX) || self.is_flush_behind())
     }
 
     pub(super) fn is_flush_waiting(&self) -> bool {
@@ -126,11 +132,6 @@ impl Member {
 
     fn follows_backlog(&self, entry: &Entry) -> bool {
         self.has_backlog() && Keys::of_ops(&entry.ops).any(|keys| self.records.locked.is_in_backlog(keys))
-    }
-
-    /// State transfer and repair need rows that reflect the applied vector.
-    fn may_use_backlog(&self) -> bool {
-        self.has_exact_rows() && self.state_transfer.ranges.is_idle()
     }
 
     fn apply_backlog(&mut self, rows_max: u64) -> Vec<Entry> {
@@ -192,9 +193,11 @@ impl Member {
     fn prepare_next_op(&mut self, pending: &mut Pending, slice_rows: u64) -> (u64, bool) {
         let (op, stamp) = (&pending.entry.ops[pending.next], pending.entry.stamp());
         let is_deletion = matches!(op, Op::Delete { .. } | Op::RemoveSpan { .. });
-        let Some(slices) =
-            self.settings.slices.filter(|_| is_deletion && slice_rows < u64::MAX && self.has_exact_rows())
-        else {
+        let applies_fully = |key: &Bytes| {
+            !self.records.missing.has(key) && self.state_transfer.ranges.applies_fully(&pending.entry, key)
+        };
+        let may_split = is_deletion && slice_rows < u64::MAX && op.key().is_some_and(applies_fully);
+        let Some(slices) = self.settings.slices.filter(|_| may_split) else {
             pending.cursor = None;
             return (1, true);
         };
@@ -213,3 +216,5 @@ impl Member {
 
 /// Longer than the largest entry takes.
 const FLUSH_WAIT_MAX: Time = Time::from_secs(3);
+/// A transfer treats a request that takes twice as long as a sign of congestion.
+const TRANSFER_WAIT_MAX: Time = Time::from_millis(500);

@@ -51,6 +51,13 @@ impl Member {
         self.advance_all(now, out);
         self.advance_transactions(now, out);
     }
+
+    /// Applies the next batch of the entries whose dependencies have arrived.
+    pub(in crate::member) fn apply_ready_entries(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        if self.replicator.has_ready() && !self.state_transfer.takes_no_entries() && self.health.writable().is_ok() {
+            self.replicate(now, Input::Deliver, out);
+        }
+    }
 }
 
 const BATCH_OPS: usize = 1024;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Dot, Fault, Hlc, VersionVector};
 use lc_crdt::{ElementReset, Entry, Op, Reset, RowError, Rows, Stamp};
-use lc_db::{Error, Part, Reply, Txn, WatchStamp};
+use lc_db::{AttemptId, Error, Part, Reply, Txn, WatchStamp};
 use lc_journal::Position;
 use lc_policy::Tables;
 use lc_repl::Time;
@@ -20,6 +20,7 @@ use lc_repl::Time;
 use super::key_set::{KeySet, Keys, first_of_each_key};
 use super::overlay::Overlay;
 use crate::member::Member;
+use crate::member::state_transfer::claims::Claims;
 
 /// A long write between [`Member::begin_long_write`] and [`Member::end_long_write`].
 #[must_use = "its keys stay locked until it is ended"]
@@ -33,6 +34,10 @@ pub struct LongWrite {
     dot: Dot,
     hlc: Hlc,
     deps: VersionVector,
+    /// Set if the snapshot was taken during a state transfer, when the dependencies depend on the keys.
+    claims: Option<Claims<'static>>,
+    /// The transaction over several primaries whose locks it needs.
+    pub(crate) attempt: Option<AttemptId>,
     now_ms: u64,
     seed: u64,
     /// `Records::misses` at the snapshot.
@@ -74,14 +79,20 @@ pub enum Begun {
 impl LongWrite {
     /// Runs the write, or its next part.
     pub fn run(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) {
-        if self.part.is_some() {
-            self.rows.begin_next_part();
-        }
-        let stamp = Stamp { dot: self.dot, hlc: self.hlc, deps: &self.deps };
-        let txn = Txn::new(&mut self.rows, stamp, self.now_ms, self.seed).under(&self.tables);
-        let mut txn = txn.in_region(&self.region).resume(self.part);
-        let outcome = run(&mut txn);
-        let (next, ops) = (txn.next_part(), txn.into_ops());
+        let (heads, mut attempt) = (self.rows.take_heads(), 0);
+        let (outcome, next, ops) = loop {
+            self.rows.restart(&heads);
+            let stamp = Stamp { dot: self.dot, hlc: self.hlc, deps: &self.deps };
+            let txn = Txn::new(&mut self.rows, stamp, self.now_ms, self.seed).under(&self.tables);
+            let mut txn = txn.in_region(&self.region).resume(self.part);
+            let outcome = run(&mut txn);
+            let (next, ops) = (txn.next_part(), txn.into_ops());
+            let claims = self.claims.as_ref().filter(|_| outcome.is_ok() && !ops.is_empty());
+            match claims.and_then(|claims| claims.instead_of(&self.deps, &ops, attempt)) {
+                Some(claim) => (self.deps, attempt) = (claim, attempt + 1),
+                None => break (outcome, next, ops),
+            }
+        };
         // A command that changes nothing has read one moment, whatever has happened since.
         let is_outdated = self.rows.is_outdated.get() && outcome.is_ok() && !ops.is_empty();
         self.outcome = match self.rows.must_wait.get() || is_outdated {
@@ -131,8 +142,7 @@ impl Member {
         if self.must_wait_to_begin(attempts) {
             return Begun::Wait;
         }
-        let is_possible =
-            self.has_exact_rows() && self.records.table.can_add_layer() && attempts.conflicts < CONFLICTS_MAX;
+        let is_possible = self.records.table.can_add_layer() && attempts.conflicts < CONFLICTS_MAX;
         let Some(snapshot) = is_possible.then(|| self.records.table.snapshot().ok()).flatten() else {
             // A blocking write of several entries must not meet a locked key after its first entry.
             return if self.slices.running > 0 { Begun::Wait } else { Begun::Blocking };
@@ -155,6 +165,8 @@ impl Member {
             dot: Dot::new(self.me, self.write_path.next_seq),
             hlc: self.write_path.clock.next(now_ms),
             deps: self.of_others(self.replicator.applied()),
+            claims: (takes_locks && !self.state_transfer.is_even()).then(|| self.claims().into_owned()),
+            attempt: None,
             now_ms,
             seed,
             misses: self.records.misses,
@@ -168,9 +180,15 @@ impl Member {
     pub(crate) fn must_wait_to_begin(&self, attempts: &Attempts) -> bool {
         self.slices.running >= RUNNING_MAX
             || self.is_backlog_full()
-            || self.is_flush_overdue()
+            || self.is_backlog_overdue()
+            || self.snapshots_wait_for_flush()
             || self.records.locked.overlaps(&attempts.keys)
             || self.slices.locks.overlaps(&attempts.keys)
+    }
+
+    /// Whether no snapshot can be taken until a flush has merged the row table's layers, and that flush can run.
+    pub fn snapshots_wait_for_flush(&self) -> bool {
+        !self.records.table.can_add_layer() && self.can_flush()
     }
 
     /// Commits a part that is not the last one. Returns whether the next part should run; otherwise
@@ -178,7 +196,7 @@ impl Member {
     pub fn commit_part(&mut self, now: Time, write: &mut LongWrite) -> bool {
         self.note_time(now);
         let next = write.outcome.as_ref().ok().and_then(|executed| executed.next);
-        match self.commit_executed(write) {
+        match self.commit_within(now, write.attempt, |member| member.commit_executed(write)) {
             Ok(_) => (write.part, write.hlc) = (next, Hlc(write.hlc.0 + 1)),
             Err(error) => {
                 write.outcome = Err(error);
@@ -240,7 +258,7 @@ impl Member {
         let executed = write.outcome.as_ref().map_err(Error::clone)?;
         if !executed.ops.is_empty() {
             self.check_may_write()?;
-            if !self.has_exact_rows() || write.dot.replica != self.me || self.slices.locks.is_overtaken(write.id) {
+            if write.dot.replica != self.me || self.slices.locks.is_overtaken(write.id) {
                 return Err(RowError::locked().into());
             }
             self.check_ops(&executed.samples)?;

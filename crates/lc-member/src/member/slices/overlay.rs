@@ -12,6 +12,7 @@ use lc_store::{RowTable, Snapshot, TableOptions};
 use super::key_set::{KeySet, Keys};
 use super::write_locks::{Locked, WriteLocks};
 use crate::member::commit::touched::Touched;
+use crate::member::storage::missing::MissingRows;
 use crate::member::storage::records::Records;
 use crate::member::storage::records::locked_keys::LockedKeys;
 
@@ -20,6 +21,7 @@ pub(super) struct Overlay {
     options: TableOptions,
     /// The keys whose rows were incomplete when the snapshot was taken.
     incomplete: LockedKeys,
+    missing: MissingRows,
     /// The lock table and this write's number in it; `None` for a command that only reads.
     locks: Option<(WriteLocks, u64)>,
     /// Every key that the write has used, whether it got the lock or not.
@@ -51,6 +53,7 @@ impl Overlay {
             table: RowTable::new(Arc::new(snapshot), &options),
             options,
             incomplete: records.locked.clone(),
+            missing: records.missing_rows(),
             tables: records.tables.clone(),
             may_have_locks: records.may_have_locks,
             observed: RefCell::default(),
@@ -71,9 +74,14 @@ impl Overlay {
         self.used.borrow().whole_databases()
     }
 
-    /// Frees the changes of the earlier parts of a write, except for the heads, which later parts read.
-    pub(super) fn begin_next_part(&mut self) {
+    pub(super) fn take_heads(&mut self) -> BTreeMap<Vec<u8>, Bytes> {
+        std::mem::take(&mut self.heads)
+    }
+
+    /// Drops all tentative changes, and starts from the heads that the earlier parts of the write have written.
+    pub(super) fn restart(&mut self, heads: &BTreeMap<Vec<u8>, Bytes>) {
         self.table = RowTable::new(self.table.store().clone(), &self.options);
+        self.heads = heads.clone();
         self.heads.iter().for_each(|(row, value)| self.table.put(row, Some(value.clone())));
     }
 
@@ -86,6 +94,7 @@ impl Overlay {
     ) -> Result<(), RowError> {
         self.observed.borrow_mut().scan(from);
         self.access(Keys::of_scan(from))?;
+        self.missing.check_scan(from, to)?;
         self.table.visit(from, to, down, visit).map_err(|error| RowError(error.to_string()))
     }
 
@@ -120,6 +129,7 @@ impl Rows for Overlay {
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
         self.observed.borrow_mut().row(&self.tables, row);
         self.access(key_of_row(row).map(Keys::One))?;
+        self.missing.check_row(row)?;
         self.table.get(row).map_err(|error| RowError(error.to_string()))
     }
 

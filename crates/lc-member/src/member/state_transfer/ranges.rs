@@ -340,7 +340,9 @@ impl Ranges {
     /// Applies one op of an entry, except to cells whose range version covers that entry.
     pub(crate) fn apply_op(&self, rows: &mut dyn Rows, entry: &Entry, op: &Op) -> Result<(), RowError> {
         match op.key() {
-            Some(key) if self.alone.has(key) => apply_op(rows, &entry.stamp(), op),
+            Some(key) if self.applies_fully(entry, key) => apply_op(rows, &entry.stamp(), op),
+            // Every row of the key includes the entry already.
+            Some(key) if self.contexts.least(&[key_span(key)], &VersionVector::new()).covers(entry.dot) => Ok(()),
             _ => apply_op_outside(rows, entry, op, &self.contexts),
         }
     }
@@ -374,16 +376,16 @@ impl Ranges {
         }
     }
 
-    /// The vector that a write to these keys may claim to have seen. Without keys, the write may touch any key.
-    pub(crate) fn claim(&self, keys: &[&[u8]], applied: &VersionVector) -> VersionVector {
-        if self.contexts.is_empty() || keys.iter().any(|key| self.alone.has(key)) {
-            return applied.clone();
-        }
-        let spans: Vec<Span> = match keys {
-            [] => vec![Span::all()],
-            keys => keys.iter().map(|key| key_span(key)).collect(),
-        };
-        self.contexts.least(&spans, applied)
+    /// The range versions, and the tables to which they do not apply.
+    pub(crate) fn versions(&self) -> (&Contexts, &Arc<Alone>) {
+        (&self.contexts, &self.alone)
+    }
+
+    /// Whether an entry changes a key as it would without a transfer, because no received row of the key includes it.
+    pub(crate) fn applies_fully(&self, entry: &Entry, key: &[u8]) -> bool {
+        self.contexts.is_empty()
+            || self.alone.has(key)
+            || !self.contexts.most(&key_span(key), &VersionVector::new()).covers(entry.dot)
     }
 
     /// The version vector of the rows of these keys, if it is the same for all of them and none was lost in a crash.

@@ -96,6 +96,11 @@ impl Member {
         }
     }
 
+    /// Whether a flush can succeed without an operator's help.
+    pub(crate) fn can_flush(&self) -> bool {
+        self.health.writable().is_ok() && !self.records.table.flushes_again() && !self.is_rebuilding()
+    }
+
     /// Whether the row table needs a flush for another reason than its size.
     fn rows_want_flush(&self) -> bool {
         let table = &self.records.table;

@@ -13,8 +13,8 @@ use bytes::Bytes;
 use lc_core::Span;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_crdt::{
-    Head, Kind, PLACE_BYTES_MAX, element_prefix, expiry_of, expiry_row, hash_span, head_of, key_of_row, key_span,
-    score_prefix,
+    Head, Kind, PLACE_BYTES_MAX, RowError, element_prefix, expiry_of, expiry_row, hash_span, head_of, key_of_row,
+    key_span, score_prefix,
 };
 use lc_store::{Gap, Store};
 
@@ -22,6 +22,22 @@ use lc_store::{Gap, Store};
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Missing {
     spans: Vec<Span>,
+}
+
+/// The keys that were missing when a snapshot was taken, and the error for reading them.
+pub(crate) struct MissingRows {
+    pub keys: Missing,
+    pub error: RowError,
+}
+
+impl MissingRows {
+    pub(crate) fn check_row(&self, row: &[u8]) -> Result<(), RowError> {
+        if !self.keys.is_empty() && self.keys.has_row(row) { Err(self.error.clone()) } else { Ok(()) }
+    }
+
+    pub(crate) fn check_scan(&self, from: &[u8], to: &[u8]) -> Result<(), RowError> {
+        if !self.keys.is_empty() && self.keys.hides(from..to) { Err(self.error.clone()) } else { Ok(()) }
+    }
 }
 
 impl Missing {

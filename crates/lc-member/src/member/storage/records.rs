@@ -13,7 +13,7 @@ use lc_journal::Position;
 use lc_policy::Tables;
 use lc_store::{RowTable, Store};
 
-use super::missing::Missing;
+use super::missing::{Missing, MissingRows};
 use super::scrub_pass::ScrubPass;
 use crate::member::commit::touched::Touched;
 use crate::member::failover::heartbeats::Progress;
@@ -301,6 +301,11 @@ impl Records {
 
     fn why_missing(&self) -> RowError {
         if self.rolled_back { RowError::rolled_back() } else { RowError(self.why_unreadable().to_owned()) }
+    }
+
+    /// The missing keys, for the readers of a snapshot.
+    pub(crate) fn missing_rows(&self) -> MissingRows {
+        MissingRows { keys: self.missing.clone(), error: self.why_missing() }
     }
 
     /// Refuses an access to locked keys, and one beyond the budget.

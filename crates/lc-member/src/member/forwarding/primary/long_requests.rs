@@ -3,6 +3,8 @@
 //! A long request runs on a snapshot like a local client's. A parked request has not been executed, and is handled
 //! again when keys are unlocked; to the rest of the protocol that is a delay of the network. Meanwhile the primary's
 //! heartbeats say that it is blocked, so that the senders' timeouts do not run.
+//!
+//! A transaction over several primaries keeps its locks while it runs on a snapshot, and releases them when it is parked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +17,7 @@ use parking_lot::Mutex;
 use super::{Executed, Execution, Origin};
 use crate::Outgoing;
 use crate::member::Member;
+use crate::member::failover::heartbeats::Delays;
 use crate::member::forwarding::routes::Route;
 use crate::member::forwarding::sender::request_bytes;
 use crate::member::slices::jobs::Task;
@@ -23,10 +26,10 @@ use crate::member::slices::long_write::{Attempts, Begun, LongWrite};
 use crate::wire::WriteRequest;
 
 /// The sending node, its process, and the request's number, which gives the order of a pipeline.
-type RequestId = (NodeId, u64, u64);
+pub(super) type RequestId = (NodeId, u64, u64);
 
 #[derive(Default)]
-pub(super) struct LongRequests {
+pub(in crate::member::forwarding) struct LongRequests {
     running: BTreeSet<RequestId>,
     parked: BTreeMap<RequestId, Parked>,
     parked_bytes: usize,
@@ -35,8 +38,10 @@ pub(super) struct LongRequests {
     /// The request at which an unfinished pass continues.
     next: Option<RequestId>,
     /// The earlier attempts of the parked request that is being handled.
-    attempts: Option<Attempts>,
+    pub attempts: Option<Attempts>,
     mode: Mode,
+    /// The time of the last look at these requests, if there were any.
+    busy_at: Option<Time>,
 }
 
 /// How [`Member::write_forwarded`] executes the current request.
@@ -108,6 +113,14 @@ impl Member {
         !self.exchange.forwarding.primary.long.is_empty()
     }
 
+    pub(in crate::member::forwarding) fn is_long_request(&self, origin: &Origin) -> bool {
+        self.exchange.forwarding.primary.long.running.contains(&origin.request_id())
+    }
+
+    pub(in crate::member::forwarding) fn is_parked_request(&self, origin: &Origin) -> bool {
+        self.exchange.forwarding.primary.long.parked.contains_key(&origin.request_id())
+    }
+
     /// Takes a retry of a running or parked request, or a request that has to follow one. Returns whether it was taken.
     pub(super) fn waits_for_long_request(&mut self, route: Route, id: u64, request: &WriteRequest) -> bool {
         let (long, of_sender) = (&mut self.exchange.forwarding.primary.long, |id| (route.node, request.asker, id));
@@ -134,10 +147,6 @@ impl Member {
         again: Option<&Again>,
     ) -> Option<Result<Executed, Error>> {
         let attempts = self.exchange.forwarding.primary.long.attempts.take();
-        if self.is_committing() {
-            // The locks of a transaction over several primaries are known to be held only during this call.
-            return Some(self.execute((now, wall_ms), origin, request, again));
-        }
         let is_locked = |(key, _): &(bytes::Bytes, u128)| self.records.locked.has_any(Keys::One(key));
         if request.write.watched.iter().any(is_locked) {
             return self.park_or_refuse(origin, request, attempts);
@@ -152,9 +161,10 @@ impl Member {
         }
         let (attempts, execution) = (attempts.unwrap_or_default(), self.execution_of(origin, request));
         match self.begin_long_write((wall_ms, execution.seed), &attempts, !request.write.is_read()) {
-            Begun::Long(write) => {
+            Begun::Long(mut write) => {
+                write.attempt = execution.attempt;
                 self.exchange.forwarding.primary.forget_state(origin);
-                self.exchange.forwarding.primary.long.running.insert((origin.route.node, origin.asker, origin.id));
+                self.exchange.forwarding.primary.long.running.insert(origin.request_id());
                 let request =
                     LongRequest { origin: origin.clone(), request: request.clone(), again: again.cloned(), execution };
                 self.add_long_job(write, Box::new(request));
@@ -208,9 +218,11 @@ impl Member {
         LongRequest { origin, request, again, execution }: LongRequest,
         out: &mut Vec<Outgoing>,
     ) -> Option<Box<LongWrite>> {
-        self.exchange.forwarding.primary.long.running.remove(&(origin.route.node, origin.asker, origin.id));
+        self.exchange.forwarding.primary.long.running.remove(&origin.request_id());
+        let (attempt, before) = (write.attempt, self.last_dot());
         self.exchange.forwarding.primary.long.mode = Mode::Commit(Mutex::new(write), execution);
-        let outcome = self.execute(moment, &origin, &request, again.as_ref());
+        let outcome =
+            self.commit_within(moment.0, attempt, |member| member.execute(moment, &origin, &request, again.as_ref()));
         let Mode::Commit(write, _) = std::mem::take(&mut self.exchange.forwarding.primary.long.mode) else {
             return None;
         };
@@ -228,15 +240,26 @@ impl Member {
             Some(Err(why)) => self.refuse(&origin, &request, &why.to_string(), out),
             None => {}
         }
+        self.finish_long_attempt(moment.0, attempt, self.last_dot() != before || write.is_partly_committed(), out);
         self.send_outcomes(out);
         self.resume_parked(moment, out);
         Some(write)
     }
 
+    /// Stops the timeouts of requests to this node while any of them runs long, also of those that it has sent to itself.
+    fn delay_senders(&mut self, now: Time) {
+        let is_busy = self.has_long_requests() || self.has_long_answers();
+        let long = &mut self.exchange.forwarding.primary.long;
+        self.failover.leases.set_busy(is_busy);
+        if let Some(since) = std::mem::replace(&mut long.busy_at, is_busy.then_some(now)) {
+            self.exchange.forwarding.delay(&Delays::of(self.settings.node, now.saturating_sub(since)));
+        }
+    }
+
     /// Handles the parked requests again, in order, if keys have been unlocked or some time has passed.
     pub(in crate::member) fn resume_parked(&mut self, (now, wall_ms): (Time, u64), out: &mut Vec<Outgoing>) {
+        self.delay_senders(now);
         let (unlocks, long) = (self.unlock_count(), &mut self.exchange.forwarding.primary.long);
-        self.failover.leases.set_busy(!long.is_empty());
         let is_due = long.passed.0 != unlocks || now >= long.passed.1 + PASS_INTERVAL;
         if long.parked.is_empty() || long.next.is_none() && !is_due {
             return;
@@ -255,7 +278,9 @@ impl Member {
                 continue;
             }
             let long = &mut self.exchange.forwarding.primary.long;
-            let Some(Parked { route, request, bytes, attempts }) = long.parked.remove(&id) else { continue };
+            let Some(Parked { route, mut request, bytes, attempts }) = long.parked.remove(&id) else { continue };
+            // Its client may be gone by now, so a blocking command pops only after a confirmation.
+            request.write.has_waited |= request.write.is_blocking();
             (long.parked_bytes, long.attempts) = (long.parked_bytes - bytes, attempts);
             self.on_request((now, wall_ms), route, id.2, &request, out);
             self.exchange.forwarding.primary.long.attempts = None;

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use lc_core::{Dot, NodeId, VersionVector};
-use lc_db::{AttemptId, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, supports_locks};
+use lc_crdt::RowError;
+use lc_db::{AttemptId, Error, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, supports_locks};
 use lc_policy::{Primary, Writers};
 use lc_repl::Time;
 
@@ -29,6 +30,8 @@ pub(super) struct Coordinator {
     uncommitted: BTreeMap<String, VecDeque<(Dot, Release)>>,
     /// The attempt that is being executed, and the keys that it has locked.
     committing: Option<(AttemptId, Keys)>,
+    /// The attempts whose commands run on a snapshot. They keep their locks meanwhile.
+    long: BTreeMap<AttemptId, (Waiter, Attempt)>,
 }
 
 /// One attempt of a transaction.
@@ -253,16 +256,73 @@ impl Member {
         &mut self,
         (now, wall_ms): (Time, u64),
         waiter: Waiter,
-        attempt: Attempt,
+        mut attempt: Attempt,
         out: &mut Vec<Outgoing>,
     ) {
-        let (before, to) = (self.last_dot(), self.participants_of(&attempt));
-        self.coordinator().committing = Some((attempt.id, attempt.locked));
-        self.execute_request((now, wall_ms), waiter.origin, &waiter.request, out);
-        self.coordinator().committing = None;
-        self.counts().executed += 1;
-        let last = self.last_dot();
-        if last == before || to.is_empty() {
+        let before = self.last_dot();
+        self.with_locks_of(&mut attempt, |member| {
+            member.execute_request((now, wall_ms), waiter.origin.clone(), &waiter.request, out);
+        });
+        if self.is_long_request(&waiter.origin) {
+            self.coordinator().long.insert(attempt.id, (waiter, attempt));
+        } else {
+            self.finish_attempt(now, (&waiter, &attempt), self.last_dot() != before, out);
+        }
+    }
+
+    /// Lets `run` use the keys that an attempt has locked at other primaries.
+    fn with_locks_of<T>(&mut self, attempt: &mut Attempt, run: impl FnOnce(&mut Member) -> T) -> T {
+        self.coordinator().committing = Some((attempt.id, std::mem::take(&mut attempt.locked)));
+        let outcome = run(self);
+        attempt.locked = self.coordinator().committing.take().map(|(_, locked)| locked).unwrap_or_default();
+        outcome
+    }
+
+    /// Commits an entry of a long write. If the write belongs to an attempt, the conditions for executing that attempt
+    /// must still hold; otherwise the error is one for which [`Error::is_locked`] holds.
+    pub(in crate::member) fn commit_within<T>(
+        &mut self,
+        now: Time,
+        attempt: Option<AttemptId>,
+        commit: impl FnOnce(&mut Member) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let Some(id) = attempt else { return commit(self) };
+        let (waiter, mut attempt) = self.coordinator().long.remove(&id).ok_or_else(RowError::locked)?;
+        let outcome = match self.may_commit(now, &waiter, &attempt) {
+            Next::Execute => self.with_locks_of(&mut attempt, commit),
+            _ => Err(RowError::locked().into()),
+        };
+        self.coordinator().long.insert(id, (waiter, attempt));
+        outcome
+    }
+
+    /// Releases the locks of an attempt whose long write has ended.
+    pub(in crate::member::forwarding) fn finish_long_attempt(
+        &mut self,
+        now: Time,
+        attempt: Option<AttemptId>,
+        has_written: bool,
+        out: &mut Vec<Outgoing>,
+    ) {
+        if let Some((waiter, attempt)) = attempt.and_then(|id| self.coordinator().long.remove(&id)) {
+            self.finish_attempt(now, (&waiter, &attempt), has_written, out);
+        }
+    }
+
+    /// Releases the locks of an attempt that has run: at once, or when its entry is committed.
+    fn finish_attempt(
+        &mut self,
+        now: Time,
+        (waiter, attempt): (&Waiter, &Attempt),
+        has_written: bool,
+        out: &mut Vec<Outgoing>,
+    ) {
+        match self.is_parked_request(&waiter.origin) {
+            true => self.counts().retries += 1,
+            false => self.counts().executed += 1,
+        }
+        let (last, to) = (self.last_dot(), self.participants_of(attempt));
+        if !has_written || to.is_empty() {
             return self.end_attempt(now, Release { attempt: attempt.id, to, covers: VersionVector::new() }, out);
         }
         // A participant often knows of the commit first, and need not wait for the final release then.

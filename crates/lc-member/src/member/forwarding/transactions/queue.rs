@@ -16,6 +16,7 @@ use crate::member::Member;
 use crate::member::forwarding::primary::{Executed, Origin};
 use crate::member::forwarding::primary_lookup::Executor;
 use crate::member::forwarding::sender::{FAILOVER_TIME, request_bytes};
+use crate::member::slices::long_write::Attempts;
 use crate::wire::WriteRequest;
 
 /// A request's position in the queue.
@@ -41,6 +42,8 @@ pub(super) struct Waiter {
     pub keys: Keys,
     /// Set while this node coordinates an attempt of the request.
     pub attempt: Option<Attempt>,
+    /// What its earlier runs on a snapshot have found out.
+    long_attempts: Option<Attempts>,
     /// When the next attempt may start.
     pub not_before: Time,
     since: Time,
@@ -170,6 +173,7 @@ impl Member {
             request,
             keys,
             attempt,
+            long_attempts: self.exchange.forwarding.primary.long.attempts.take(),
             not_before: now,
             since: now,
             deadline,
@@ -250,13 +254,16 @@ impl Member {
         }
         if matches!(next, Next::Execute) {
             waiter.request.asked_ms += now.saturating_sub(waiter.since).as_millis() as u64;
-            return match waiter.attempt.take() {
+            self.exchange.forwarding.primary.long.attempts = waiter.long_attempts.take();
+            match waiter.attempt.take() {
                 Some(attempt) => self.commit((now, wall_ms), waiter, attempt, out),
                 None => {
                     waiter.request.write.lock.iter().for_each(|lock| self.track_locks(now, lock));
                     self.execute_request((now, wall_ms), waiter.origin, &waiter.request, out);
                 }
-            };
+            }
+            self.exchange.forwarding.primary.long.attempts = None;
+            return;
         }
         self.abort_attempt(now, &mut waiter, out);
         let reply = match next {

@@ -19,6 +19,7 @@ pub(crate) mod network;
 mod scenario;
 mod schedule;
 mod settling;
+pub(crate) mod slices;
 pub(crate) mod waits;
 
 pub(crate) use archive::Archive;

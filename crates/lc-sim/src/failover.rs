@@ -11,7 +11,12 @@ pub(crate) struct Failovers(FailoverOptions);
 impl Failovers {
     pub(crate) fn new(options: &Options) -> Failovers {
         let nodes_per_region = options.nodes_per_region.map(usize::from);
-        Failovers(FailoverOptions { regions: options.regions, nodes_per_region, ..FailoverOptions::default() })
+        Failovers(FailoverOptions {
+            regions: options.regions,
+            nodes_per_region,
+            slices: options.slices,
+            ..FailoverOptions::default()
+        })
     }
 }
 

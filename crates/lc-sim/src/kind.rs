@@ -83,7 +83,8 @@ fn many<K: Kind>(options: &Options, kind: K) -> ExitCode {
         if !shown.violations.is_empty() {
             bad += 1;
             print_violations(&shown);
-            println!("seed {} FAILED; see it with: cargo xtask sim {} --seed {}", shown.seed, K::OPTION, shown.seed);
+            let (seed, slices) = (shown.seed, options.slices_flag());
+            println!("seed {seed} FAILED; see it with: cargo xtask sim {}{slices} --seed {seed}", K::OPTION);
         }
         if options.seconds_max > 0 && clock.monotonic().as_secs() >= options.seconds_max {
             threads.stop();

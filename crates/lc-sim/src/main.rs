@@ -50,6 +50,9 @@ struct Options {
     /// Start a repair from another node occasionally, although no records differ.
     #[arg(long)]
     repairs: bool,
+    /// Give nodes tiny budgets, so that most commands run on snapshots and most entries are applied in slices.
+    #[arg(long, conflicts_with = "catalogue")]
+    slices: bool,
     /// Inject a seeded bug: a name, or `all` to see how many seeds it takes to find each.
     #[arg(long)]
     bug: Option<String>,
@@ -71,6 +74,13 @@ struct Options {
     /// Print as JSON.
     #[arg(long)]
     json: bool,
+}
+
+impl Options {
+    /// For the command that repeats a run.
+    fn slices_flag(&self) -> &'static str {
+        if self.slices { " --slices" } else { "" }
+    }
 }
 
 fn main() -> ExitCode {
@@ -105,6 +115,7 @@ fn main() -> ExitCode {
         busy,
         faults,
         repairs: options.repairs,
+        slices: options.slices,
         ..ReplicationOptions::default()
     };
     match (options.seed, options.bug.as_deref()) {
@@ -140,8 +151,12 @@ fn many(options: &Options, scenario: &ReplicationOptions) -> ExitCode {
             failed += 1;
             print_violations(report);
             println!(
-                "seed {} FAILED; see it with: cargo xtask sim --seed {} --busy-seconds {} --faults {}",
-                report.seed, report.seed, options.busy_seconds, options.faults
+                "seed {} FAILED; see it with: cargo xtask sim --seed {} --busy-seconds {} --faults {}{}",
+                report.seed,
+                report.seed,
+                options.busy_seconds,
+                options.faults,
+                options.slices_flag()
             );
         }
         failed

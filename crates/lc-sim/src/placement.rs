@@ -11,7 +11,7 @@ pub(crate) struct Placements(PlacementOptions);
 impl Placements {
     pub(crate) fn new(options: &Options) -> Placements {
         let nodes_per_region = options.nodes_per_region.map(usize::from);
-        Placements(PlacementOptions { nodes_per_region, ..PlacementOptions::default() })
+        Placements(PlacementOptions { nodes_per_region, slices: options.slices, ..PlacementOptions::default() })
     }
 }
 

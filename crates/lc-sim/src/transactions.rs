@@ -16,7 +16,12 @@ pub(crate) struct Transactions(FailoverOptions);
 impl Transactions {
     pub(crate) fn new(options: &Options) -> Transactions {
         let nodes_per_region = options.nodes_per_region.map(usize::from);
-        Transactions(FailoverOptions { regions: options.regions, nodes_per_region, ..FailoverOptions::default() })
+        Transactions(FailoverOptions {
+            regions: options.regions,
+            nodes_per_region,
+            slices: options.slices,
+            ..FailoverOptions::default()
+        })
     }
 }
 

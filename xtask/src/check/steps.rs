@@ -76,7 +76,7 @@ pub const STEPS: &[Step] = &[
     Step {
         name: "sim",
         purpose: "125 simulator runs",
-        long: Long::More("510 runs, plus 130 with new seeds each day"),
+        long: Long::More("630 runs, plus 130 with new seeds each day"),
         run: simulate,
     },
     Step {
@@ -316,6 +316,10 @@ fn simulate(form: Form) -> Result<Tally, Failure> {
     let new = (days * 1000).to_string();
     let usual = worlds(&["--seeds", "200"])?.and(&worlds(&["--placement", "--seeds", "60"])?);
     let usual = usual.and(&worlds(&["--homes", "--from", "401", "--seeds", "250"])?);
+    let mut usual = usual.and(&worlds(&["--slices", "--seeds", "60"])?);
+    for scenario in ["--placement", "--failover", "--transactions"] {
+        usual = usual.and(&worlds(&[scenario, "--slices", "--seeds", "20"])?);
+    }
     let unseen = worlds(&["--from", &new, "--seeds", "100"])?;
     Ok(usual.and(&unseen).and(&worlds(&["--placement", "--from", &new, "--seeds", "30"])?))
 }

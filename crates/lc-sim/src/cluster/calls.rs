@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lc_core::Dot;
 use lc_db::{Error, Reply, Session};
-use lc_member::{Settled, Ticket};
+use lc_member::{Member, Settled, Ticket};
 
 use super::call::Call;
 use super::client::{Client, Mistake};
@@ -15,6 +15,12 @@ use super::{EventLoop, Links, Scenario};
 pub(crate) struct Commits {
     pub count: u64,
     pub last: Dot,
+}
+
+impl Commits {
+    pub(super) fn of(member: &Member) -> Commits {
+        Commits { count: member.counters().entries_decided, last: member.last_dot() }
+    }
 }
 
 /// Runs the calls of a scenario's clients, as a node's connections do.
@@ -38,7 +44,7 @@ pub(crate) trait Calls: Scenario {
             let (regions, seed) = (self.harness().layout.regions, self.harness().rng.u64());
             let machine = self.machine_mut(index);
             let member = machine.member.as_mut()?;
-            let before = Commits { count: member.counters().entries_decided, last: member.last_dot() };
+            let before = Commits::of(member);
             let mut out = Vec::new();
             let mut client = Client {
                 member,
@@ -65,7 +71,12 @@ pub(crate) trait Calls: Scenario {
         while !call.is_done() {
             let words = call.steps[call.replies.len()].clone();
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-            let reply = self.with_client(index, &mut call, |session, client| session.execute(&words, client));
+            let reply = self.with_client(index, &mut call, |session, client| {
+                client.waits.long.is_waiting = false;
+                let reply = session.execute(&words, client);
+                client.waits.long.executed(client.member, reply != Reply::Error(Error::Later));
+                reply
+            });
             match reply.unwrap_or(Reply::Error(Error::Later)) {
                 Reply::Error(Error::Later) if call.waits.settle_early(&mut call.request) => continue,
                 Reply::Error(Error::Later) => {
@@ -116,6 +127,15 @@ pub(crate) trait Calls: Scenario {
         for call in take(self, index, |call| call.request.journal_wait_left(Duration::ZERO).is_some()) {
             self.carry_on(index, call);
         }
+    }
+
+    /// Executes the commands again that have met a locked key, or have taken a snapshot.
+    fn retry_long_commands(&mut self, index: usize) {
+        for call in take(self, index, |call| call.waits.long.is_waiting) {
+            self.carry_on(index, call);
+        }
+        self.serve(index);
+        self.sync_soon(index);
     }
 
     /// Closes a call's connection.

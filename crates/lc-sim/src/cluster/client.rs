@@ -58,7 +58,7 @@ pub(crate) trait Mistake {
 }
 
 impl Client<'_> {
-    fn decide<T>(
+    pub(super) fn execute_write<T>(
         &mut self,
         run: impl FnOnce(&mut Member, u64, u64) -> (Result<T, Error>, Option<Position>),
     ) -> Result<T, Error> {
@@ -79,7 +79,7 @@ impl Engine for Client<'_> {
     fn read(&mut self, keys: &[&[u8]], run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
         let outcome = self.request.read(self.member, (self.wall_ms, self.seed), keys, run);
         self.request.hold_read(self.member, self.now);
-        outcome
+        self.wait_if_locked(outcome)
     }
 
     fn read_latest(
@@ -91,7 +91,7 @@ impl Engine for Client<'_> {
         let moment = (self.wall_ms, self.seed);
         let outcome = self.request.read_latest(self.member, self.now, moment, (keys, ack_requirement), run);
         self.request.hold_read(self.member, self.now);
-        outcome
+        self.wait_if_locked(outcome)
     }
 
     fn list_only(&mut self, pattern: Option<&[u8]>) {
@@ -108,7 +108,7 @@ impl Engine for Client<'_> {
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
-        self.decide(|member, wall_ms, seed| member.write(wall_ms, seed, run))
+        self.write_of_any_length(&[], run).map(|reply| reply.unwrap_or(Reply::Nil))
     }
 
     fn write_if_unchanged(
@@ -116,7 +116,7 @@ impl Engine for Client<'_> {
         watched: &[(Bytes, WatchStamp)],
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
     ) -> Result<Option<Reply>, Error> {
-        self.decide(|member, wall_ms, seed| member.write_if_unchanged(wall_ms, seed, watched, run))
+        self.write_of_any_length(watched, run)
     }
 
     fn watch(&mut self, key: &[u8]) -> WatchStamp {
@@ -164,7 +164,7 @@ impl Engine for Client<'_> {
     }
 
     fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
-        self.member.key_state(self.wall_ms, key)
+        self.wait_if_locked(self.member.key_state(self.wall_ms, key))
     }
 
     fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {

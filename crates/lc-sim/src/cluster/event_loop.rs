@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Calls, InFlight, Links, Scenario, ms};
+use super::{Calls, InFlight, Links, Scenario, ms, slices};
 
 /// An entry of the event queue.
 pub(super) enum Planned<Event> {
@@ -86,6 +86,10 @@ fn dispatch(scenario: &mut impl Scenario, event: ClusterEvent) {
             scenario.on_fault();
         }
         ClusterEvent::Tick { index, life } if scenario.machine(index).is_running(life) => {
+            if scenario.machine(index).settings.slices.is_some() {
+                slices::advance(scenario, index);
+                scenario.retry_long_commands(index);
+            }
             scenario.on_tick(index);
             scenario.harness_mut().plan(TICK, event);
         }

@@ -11,6 +11,7 @@ use lc_policy::Tables;
 use lc_store::Store;
 
 use super::archive::Archive;
+use super::slices::Job;
 use crate::settings::of_life;
 
 pub(crate) struct Machine {
@@ -19,6 +20,7 @@ pub(crate) struct Machine {
     /// Grows at every start: events that were scheduled for an earlier life are void.
     pub life: u64,
     pub sync_job: Option<SyncJob>,
+    pub jobs: Vec<Job>,
     /// The tables that the region was told last; a restart finds them again.
     pub tables: Arc<Tables>,
     /// The tables that the member follows; they differ from `tables` only by a seeded bug.
@@ -37,6 +39,7 @@ impl Machine {
             member: None,
             life: 0,
             sync_job: None,
+            jobs: Vec::new(),
             tables,
             in_use,
             archive: Archive::default(),
@@ -59,6 +62,7 @@ impl Machine {
     pub(crate) fn begin_life(&mut self) {
         self.life += 1;
         self.sync_job = None;
+        self.jobs.clear();
     }
 
     /// Starts the member from what its disk and its store have.

@@ -42,6 +42,9 @@ pub(crate) trait Workload: Nodes {
     /// The client receives the replies of a call.
     fn answer(&mut self, index: usize, call: Call<Self::About>);
 
+    /// Records the entries that a job of the member has committed since `before`, if any.
+    fn note_job_commits(&mut self, index: usize, before: Commits);
+
     /// A command of a call has its reply.
     fn executed(&mut self, _call: &mut Call<Self::About>) {}
 

@@ -28,7 +28,8 @@ pub(crate) trait Settling: Scenario {
             return None;
         }
         let mut vectors = remaining(self).map(|index| {
-            let snapshot = self.machine(index).member.as_ref()?.snapshot();
+            let member = self.machine(index).member.as_ref().filter(|member| !member.has_locked_keys())?;
+            let snapshot = member.snapshot();
             (snapshot.applied == snapshot.durable).then_some(snapshot.applied)
         });
         let first = vectors.next()??;

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use lc_member::{Member, Request, Settled, Ticket};
 
+use super::slices::LongCommand;
+
 #[derive(Default)]
 pub(crate) struct Waits {
     /// Writes that were forwarded before their turn, in order.
@@ -15,6 +17,7 @@ pub(crate) struct Waits {
     /// Replies that wait for acknowledgements, each with the index of its command.
     pub holds: BTreeMap<Ticket, usize>,
     pub line: Option<Line>,
+    pub long: LongCommand,
 }
 
 /// A client's place among those that block on a key.
@@ -60,5 +63,6 @@ impl Waits {
     pub(crate) fn close(&mut self, member: &mut Member) {
         self.ahead.drain(..).for_each(|ticket| member.forget_request(ticket));
         self.leave_wait_queue(member);
+        self.long.executed(member, true);
     }
 }

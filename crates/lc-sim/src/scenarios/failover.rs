@@ -14,6 +14,7 @@ use lc_policy::PrimaryStep;
 
 use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
+use crate::cluster::slices::shrink_budgets;
 use crate::cluster::{
     Calls, ClusterEvent, EventLoop, Faults, Harness, Links, Machine, Nodes, Outcome, Scenario, Timing, ms,
 };
@@ -137,6 +138,8 @@ pub struct FailoverOptions {
     pub bug: Option<FailoverBug>,
     /// Also block nodes for seconds, as long scripts do.
     pub blocks: bool,
+    /// Give members tiny budgets, so that most commands run on snapshots and most entries are applied in slices.
+    pub slices: bool,
     /// Keep the trace as text.
     pub keep_trace: bool,
 }
@@ -273,7 +276,7 @@ impl FailoverScenario {
     }
 
     fn new(seed: u64, options: FailoverOptions, transactions: Option<Transactions>) -> FailoverScenario {
-        let FailoverOptions { regions, nodes_per_region, bug, blocks, keep_trace } = options;
+        let FailoverOptions { regions, nodes_per_region, bug, blocks, slices, keep_trace } = options;
         let rng = Rng::new(seed);
         let few = if rng.chance(50.0) { 3 } else { 5 };
         let regions = regions.or(bug.and_then(FailoverBug::regions)).unwrap_or(few);
@@ -285,8 +288,13 @@ impl FailoverScenario {
             None => control::dials(&rng, table, regions),
         });
         let indexes = 0..layout.node_count();
+        let mut places: Vec<Place> =
+            indexes.map(|index| Place::new(&rng, index, layout, control.last(), bug)).collect();
+        if slices {
+            places.iter_mut().for_each(|place| shrink_budgets(&rng, &mut place.machine.settings));
+        }
         FailoverScenario {
-            places: indexes.map(|index| Place::new(&rng, index, layout, control.last(), bug)).collect(),
+            places,
             moving: None,
             failback: None,
             fences: Vec::new(),

@@ -12,6 +12,7 @@ use lc_crdt::Entry;
 
 use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
+use crate::cluster::slices::shrink_budgets;
 use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Machine, Nodes, Outcome, Scenario, Timing, ms};
 use crate::layout::Layout;
 use crate::report::Violation;
@@ -89,6 +90,8 @@ pub struct PlacementOptions {
     pub nodes_per_region: Option<usize>,
     /// A mistake put in on purpose.
     pub bug: Option<PlacementBug>,
+    /// Give members tiny budgets, so that most commands run on snapshots and most entries are applied in slices.
+    pub slices: bool,
     /// Keep the trace as text.
     pub keep_trace: bool,
 }
@@ -217,7 +220,7 @@ impl PlacementScenario {
     }
 
     fn new(seed: u64, options: PlacementOptions) -> PlacementScenario {
-        let PlacementOptions { nodes_per_region, bug, keep_trace } = options;
+        let PlacementOptions { nodes_per_region, bug, slices, keep_trace } = options;
         let rng = Rng::new(seed);
         let count = 3 + rng.below(3) as usize;
         let layout = Layout::drawn(seed, count, nodes_per_region.or(bug.and_then(PlacementBug::neighbours)));
@@ -226,10 +229,13 @@ impl PlacementScenario {
         let mut plan = Plan::new(&rng, layout);
         plan.first_speaks = bug == Some(PlacementBug::FirstNodeSpeaks);
         let forgetful = rng.chance(40.0);
+        let mut places: Vec<Place> =
+            (0..layout.node_count()).map(|index| Place::new(&rng, forgetful, index, layout, plan.last())).collect();
+        if slices {
+            places.iter_mut().for_each(|place| shrink_budgets(&rng, &mut place.machine.settings));
+        }
         PlacementScenario {
-            places: (0..layout.node_count())
-                .map(|index| Place::new(&rng, forgetful, index, layout, plan.last()))
-                .collect(),
+            places,
             flushes: rng.chance(25.0),
             forgetful,
             plan,

@@ -13,6 +13,7 @@ use crate::bug::Said;
 use crate::clients::Habits;
 use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
+use crate::cluster::slices::shrink_budgets;
 use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Machine, Nodes, Outcome, Scenario, Timing, ms};
 use crate::faults::FaultKinds;
 use crate::history::{History, Step};
@@ -51,6 +52,8 @@ pub struct ReplicationOptions {
     pub faults: FaultKinds,
     /// Members are told now and then to repair what differs from another, though nothing does.
     pub repairs: bool,
+    /// Give members tiny budgets, so that most commands run on snapshots and most entries are applied in slices.
+    pub slices: bool,
     /// Keep the trace as text.
     pub keep_trace: bool,
 }
@@ -64,6 +67,7 @@ impl Default for ReplicationOptions {
             bug: None,
             faults: FaultKinds::all(),
             repairs: false,
+            slices: false,
             keep_trace: false,
         }
     }
@@ -236,6 +240,9 @@ impl ReplicationScenario {
             let mut settings = Settings { tables: plan.last().clone(), disk, ..settings(&rng, index, layout) };
             if let Some(bug) = options.bug {
                 bug.misplace_neighbours(&mut settings);
+            }
+            if options.slices {
+                shrink_budgets(&rng, &mut settings);
             }
             Region::new(settings, skew_ms, rng.u64())
         });

@@ -20,6 +20,11 @@ fn two_nodes_per_region_are_strictly_serializable() {
 }
 
 #[test]
+fn transactions_that_run_on_snapshots_are_strictly_serializable() {
+    clean(1..=1, FailoverOptions { slices: true, ..layout(3, 1) });
+}
+
+#[test]
 fn a_stale_read_is_found() {
     assert_found(TransactionBug::ReadServedLocally, "serializability");
 }

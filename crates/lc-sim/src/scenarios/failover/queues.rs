@@ -30,6 +30,8 @@ pub(super) struct Queues {
     pops: BTreeMap<Dot, usize>,
     /// The frame that a node is handling.
     pub delivering: Option<Bytes>,
+    /// True while a long write commits. It began when its request arrived.
+    pub is_long_write: bool,
 }
 
 /// A client with one blocking pop.
@@ -119,7 +121,7 @@ impl FailoverScenario {
         self.queues.pops.insert(entry.dot, number);
         let Worker { node, key, is_gone, .. } = &self.queues.workers[number];
         let is_requested = self.queues.delivering.clone().is_some_and(|frame| asks_to_pop(frame, key));
-        if *is_gone && *node != index && !is_requested {
+        if *is_gone && *node != index && !is_requested && !self.queues.is_long_write {
             self.sim.violation("pops", format!("{index} pops for worker {number} of node {node}, which is gone"));
         }
     }

@@ -71,6 +71,12 @@ impl Workload for FailoverScenario {
         self.queues.executing = None;
     }
 
+    fn note_job_commits(&mut self, index: usize, _before: Commits) {
+        self.queues.is_long_write = true;
+        self.note_decided(index);
+        self.queues.is_long_write = false;
+    }
+
     fn executed(&mut self, call: &mut Call<About>) {
         if self.transaction_bug() == Some(TransactionBug::ReplyBeforeCommit) {
             call.request.take_hold();

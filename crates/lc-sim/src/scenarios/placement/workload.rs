@@ -86,6 +86,10 @@ impl Workload for PlacementScenario {
         }
     }
 
+    fn note_job_commits(&mut self, index: usize, before: Commits) {
+        self.note_decided(index, before.last);
+    }
+
     fn answer(&mut self, index: usize, mut call: Call<About>) {
         let codes: Vec<&'static str> = call.errors().map(Error::code).collect();
         let refused = call.refused.take();

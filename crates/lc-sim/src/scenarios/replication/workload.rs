@@ -74,6 +74,10 @@ impl Workload for ReplicationScenario {
         }
     }
 
+    fn note_job_commits(&mut self, index: usize, before: Commits) {
+        self.note_decided(index, before.count);
+    }
+
     /// A client that was shown siblings replaces exactly those.
     fn executed(&mut self, call: &mut Call<About>) {
         let (Purpose::Resolve { key, value }, [Reply::Array(shown)]) = (&call.about.purpose, call.replies.as_slice())

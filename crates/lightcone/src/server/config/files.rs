@@ -23,7 +23,19 @@ pub fn troubles(config: &Config, now_ms: u64) -> Vec<String> {
         })
         .collect();
     let of_certificates = if unreadable.is_empty() { unfit(config, now_ms) } else { unreadable };
-    of_certificates.into_iter().chain(odd_secrets(config)).chain(odd_directory(config)).collect()
+    of_certificates
+        .into_iter()
+        .chain(odd_secrets(config))
+        .chain(odd_directory(config))
+        .chain(absent_archive(config))
+        .collect()
+}
+
+/// The node starts without its archive, which may be a network mount, but it never creates the directory.
+fn absent_archive(config: &Config) -> Option<String> {
+    let url = config.archive.target.as_ref()?.store.url();
+    (url.starts_with('/') && !Path::new(url).is_dir())
+        .then(|| format!("archive.url = \"{url}\": there is no such directory; nothing is archived until it exists"))
 }
 
 /// The node makes its data directory anew where it is missing, and would not find its data under a name that only looks right.
@@ -90,6 +102,21 @@ mod tests {
 
     /// Some day in 2026.
     const NOW_MS: u64 = 1_780_000_000_000;
+
+    #[test]
+    fn a_missing_archive_directory_is_named() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (file, archive) = (dir.path().join("node.toml"), dir.path().join("archive"));
+        let text = "node_id = 1\nregion = \"oslo\"\ncluster = \"shop\"\ndata_dir = \"data\"\n[link]\n\
+            listen = \"127.0.0.1:7379\"\ncertificate_file = \"node.pem\"\nkey_file = \"node.key\"\n\
+            authority_file = \"ca.pem\"\n[archive]\nlocation = \"oslo\"\n";
+        fs::write(&file, format!("{text}url = \"{}\"\n", archive.display())).expect("written");
+        let config = load(&file).expect("a valid configuration");
+        let is_named = || troubles(&config, NOW_MS).iter().any(|trouble| trouble.starts_with("archive.url"));
+        assert!(is_named());
+        fs::create_dir(&archive).expect("created");
+        assert!(!is_named());
+    }
 
     #[test]
     fn missing_files_are_named_and_then_those_that_do_not_go_together() {

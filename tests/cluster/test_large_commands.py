@@ -25,11 +25,15 @@ def twice(numbers: Iterable[int]) -> list[int]:
     return [number for number in numbers for _ in range(2)]
 
 
-def fill(cluster: Cluster, kind: str, count: int, key: str = "big") -> None:
+def write(cluster: Cluster, kind: str, count: int, key: str) -> None:
     with Pipeline(cluster.resp_port(REGIONS[0])) as client:
         for first in range(0, count, 1000):
             commands = FILLS[kind](range(first, first + 1000))
             client.run([[key if word == "big" else word for word in command] for command in commands])
+
+
+def fill(cluster: Cluster, kind: str, count: int, key: str = "big") -> None:
+    write(cluster, kind, count, key)
     cluster.wait_converged()
 
 
@@ -221,9 +225,9 @@ def test_a_long_write_over_two_primaries_delays_no_other_client(cluster: Cluster
 @pytest.mark.long
 def test_a_long_write_during_a_state_transfer_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
-    cluster.create_table("t", "--placement", "us-east")
-    fill(cluster, "hash", 1_000_000, "t:big")
     fill(cluster, "set", 300_000)
+    cluster.create_table("t", "--placement", "us-east")
+    write(cluster, "hash", 1_000_000, "t:big")
     cluster.cli("table", "alter", "t", "--placement", "us-east,eu-west")
 
     def is_transferring() -> bool:
@@ -237,10 +241,12 @@ def test_a_long_write_during_a_state_transfer_delays_no_other_client(start_clust
 
 @pytest.mark.long
 def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
-    cluster = start_cluster(regions=REGIONS)
-    create(cluster, "t", "eu-west")
+    regions = ["us-east", "ap-northeast"]
+    cluster = start_cluster(regions=regions)
+    create(cluster, "t", "ap-northeast")
     fill(cluster, "set", 1_000_000, "t:big")
-    # Only the primary is this fresh.
-    count: Command = ["WITH", "READ", "bounded(1ms)", "SINTERCARD", 2, "t:big", "t:big"]
-    assert longest_wait(cluster, count) < 0.4
-    assert cluster.redis("us-east", socket_timeout=60).execute_command(*count) == 1_000_000
+    # The bound is shorter than the way to us-east, so only the primary can meet it.
+    count: Command = ["WITH", "READ", "bounded(70ms)", "SINTERCARD", 2, "t:big", "t:big"]
+    assert longest_wait(cluster, count, regions) < 0.4
+    client = cluster.redis("us-east", socket_timeout=60)
+    wait_until(lambda: client.execute_command(*count) == 1_000_000, "the primary answers")

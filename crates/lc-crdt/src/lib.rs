@@ -60,5 +60,5 @@ pub use row::{
     head_of, head_row, head_span, put_head_row, score_bytes, score_from_bytes, score_of, score_prefix, score_row,
 };
 pub use slicing::{remove_slice, rows_changed_by};
-pub use span_rows::{FINGERPRINT_BYTES, Known, Room, SpanRows, SpanWriter, digest_rows, fingerprints};
+pub use span_rows::{DigestScan, FINGERPRINT_BYTES, Known, Room, SpanRows, SpanWriter, fingerprints};
 pub use tail::{Tail, Touched};

@@ -1,5 +1,6 @@
 //! The records of a range as they are sent: key by key, without the cells that the asker has already.
 
+mod digests;
 mod walk;
 mod writer;
 
@@ -10,11 +11,12 @@ use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Span, limits};
 
 use crate::join::KeyRows;
-use crate::row::{element_prefix, head_of, past, put_head_row};
-use crate::{Digest, Head, Kind, RowError, Rows};
+use crate::row::{head_of, put_head_row};
+use crate::{Digest, RowError, Rows};
 
+pub use digests::DigestScan;
+use walk::walk;
 pub(crate) use walk::{heads_from, holds_head, meets, scan_elements};
-use walk::{row_hash, walk};
 pub use writer::{Room, SpanWriter};
 
 /// The records of some ranges. If a key has cells outside of the ranges, or cells that the asker has already, these are
@@ -98,58 +100,6 @@ pub fn fingerprints(rows: &dyn Rows, span: &Span, salt: u64, cells_max: usize) -
         Ok(places.len() <= cells_max)
     })?;
     Ok(if stopped.is_some() || places.len() > cells_max { None } else { Some((prints, places)) })
-}
-
-/// Reads the rows of up to `keys_max` keys, starting at hash `from`, and passes each row's key hash and digest to
-/// `visit`. Keys with the same hash are never split. Returns the hash to continue with; `None` at the end.
-pub fn digest_rows(
-    rows: &dyn Rows,
-    from: u32,
-    keys_max: usize,
-    salt: u64,
-    wanted: &dyn Fn(&[u8]) -> bool,
-    visit: &mut dyn FnMut(u32, u64),
-) -> Result<Option<u32>, RowError> {
-    let (start, end) = crate::row::head_span(from);
-    let (mut looked, mut last) = (0, from);
-    let (mut next, mut outcome) = (None, Ok(()));
-    rows.scan(&start, &end, &mut |row, bytes| {
-        let hash = row_hash(row);
-        // Keys that share a hash are read together.
-        if looked >= keys_max.max(1) && hash != last {
-            next = Some(hash);
-            return false;
-        }
-        (looked, last) = (looked + 1, hash);
-        if wanted(head_of(row)) {
-            visit(hash, Digest::salted(salt, row, bytes));
-            outcome = digest_elements(rows, row, bytes, salt, visit);
-        }
-        outcome.is_ok()
-    })?;
-    outcome.map(|()| next)
-}
-
-fn digest_elements(
-    rows: &dyn Rows,
-    row: &[u8],
-    bytes: &Bytes,
-    salt: u64,
-    visit: &mut dyn FnMut(u32, u64),
-) -> Result<(), RowError> {
-    if matches!(Head::plain(bytes), Ok(Some(_))) {
-        return Ok(());
-    }
-    // A head that does not decode differs from the other side's in any case, so its elements can be skipped.
-    let Ok(head) = Head::decode(bytes.clone()) else { return Ok(()) };
-    for kind in Kind::COLLECTIONS.into_iter().filter(|&kind| head.length(kind) > 0) {
-        let prefix = element_prefix(head_of(row), kind);
-        rows.scan(&prefix, &past(&prefix), &mut |element, bytes| {
-            visit(row_hash(row), Digest::salted(salt, element, bytes));
-            true
-        })?;
-    }
-    Ok(())
 }
 
 fn fingerprint(salt: u64, place: &[u8], bytes: &[u8]) -> [u8; FINGERPRINT_BYTES] {

@@ -67,7 +67,12 @@ impl Tail {
         let skip = mark.checked_sub(self.first)? as usize;
         let mut touched = Touched::default();
         let covered = self.entries.iter().skip(skip).filter(|(entry, _)| vector.covers(entry.dot));
-        covered.flat_map(|(entry, _)| &entry.ops).for_each(|op| touched.add(op));
+        for ops in covered.flat_map(|(entry, _)| entry.ops.chunk_by(|one, next| one.key() == next.key())) {
+            match ops[0].key() {
+                Some(key) if ops.len() > CELLS_PER_KEY_MAX => touched.add_key(key),
+                _ => ops.iter().for_each(|op| touched.add(op)),
+            }
+        }
         Some(touched)
     }
 
@@ -127,6 +132,11 @@ impl Touched {
         parts.into_values().collect()
     }
 
+    fn add_key(&mut self, key: &[u8]) {
+        let Span { from, to } = key_span(key);
+        self.keys.insert(from, to);
+    }
+
     fn add(&mut self, op: &Op) {
         match op {
             Op::Put { at, .. }
@@ -139,15 +149,15 @@ impl Touched {
             Op::Expire { key, .. } => {
                 self.cells.insert(place_of(key, Kind::String, b"").into());
             }
-            Op::RemoveSpan { key, .. } | Op::Delete { key, .. } => {
-                let Span { from, to } = key_span(key);
-                self.keys.insert(from, to);
-            }
+            Op::RemoveSpan { key, .. } | Op::Delete { key, .. } => self.add_key(key),
             Op::Clear { .. } => self.all = true,
             Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } => {}
         }
     }
 }
+
+/// A key with more changes in one entry counts as changed as a whole, because listing its cells would take long.
+const CELLS_PER_KEY_MAX: usize = 1024;
 
 #[cfg(test)]
 mod tests {

@@ -16,7 +16,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Hlc, NodeId, Span, VersionVector};
-use lc_crdt::{Address, Contexts, Entry, Op, RowError, Rows, Tail, apply_op, apply_op_outside, fingerprints, key_span};
+use lc_crdt::{
+    Address, Contexts, DigestScan, Entry, Op, RowError, Rows, Tail, apply_op, apply_op_outside, fingerprints, key_span,
+};
 use lc_repl::Time;
 use lc_repl::ranges::{
     CatchUp, CatchUpInput, CatchUpSettings, Ground, Install, MerkleTree, Mode, Progress, RangeMessage, Serving,
@@ -245,7 +247,7 @@ impl Ranges {
     /// The current transfer in more detail.
     pub(crate) fn view(&self) -> Option<WorkView<'_>> {
         let Work { catch_up, purpose, heard, .. } = self.work.as_ref()?;
-        let next = self.own_look.as_ref().map(|look| look.next);
+        let next = self.own_look.as_ref().map(|look| look.next.hash());
         Some(WorkView {
             purpose,
             from: catch_up.source(),
@@ -452,7 +454,8 @@ impl Ranges {
                 if let Some((salt, bits)) = look {
                     let (tree, mark) = (MerkleTree::new(bits), self.tail.mark());
                     let (peer, table, overtaken) = (Some(from), ask.table, false);
-                    self.look = Some(Look { salt, table, tree, mark, next: 0, vector, overtaken, peer });
+                    self.look =
+                        Some(Look { salt, table, tree, mark, next: DigestScan::new(salt), vector, overtaken, peer });
                 }
                 Ok(())
             }
@@ -533,5 +536,5 @@ const TAIL_BYTES_MAX: usize = 64 << 20;
 const KNOWN_CELLS_MAX: usize = 256;
 /// Cells that one answer reads: a few milliseconds.
 const CELLS_AT_ONCE: usize = 20_000;
-/// Keys that one tick scans: a million in two seconds.
-const KEYS_AT_ONCE: usize = 5_000;
+/// Rows that one tick scans: a million in two seconds.
+const ROWS_AT_ONCE: usize = 5_000;

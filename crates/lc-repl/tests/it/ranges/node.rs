@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::{Dot, Hlc, ReplicaId, Span, VersionVector};
 use lc_crdt::{
-    Address, Contexts, Entry, Incoming, Known, Op, Room, RowError, Rows, SpanRows, SpanWriter, Tail, apply,
-    apply_outside, digest_rows, fingerprints, install, key_span,
+    Address, Contexts, DigestScan, Entry, Incoming, Known, Op, Room, RowError, Rows, SpanRows, SpanWriter, Tail, apply,
+    apply_outside, fingerprints, install, key_span,
 };
 use lc_repl::Time;
 use lc_repl::ranges::{
@@ -265,11 +265,8 @@ impl Node {
 
     fn look(&self, salt: u64, bits: u8) -> MerkleTree {
         let mut tree = MerkleTree::new(bits);
-        let mut from = Some(0);
-        while let Some(at) = from {
-            let next = digest_rows(&self.rows, at, 1000, salt, &|_| true, &mut |hash, digest| tree.add(hash, digest));
-            from = next.expect("map rows do not fail");
-        }
+        let (mut scan, add) = (DigestScan::new(salt), &mut |hash, digest| tree.add(hash, digest));
+        while !scan.advance(&self.rows, 1000, &|_| true, add).expect("map rows do not fail") {}
         tree
     }
 

@@ -1,7 +1,7 @@
 //! The receiving side: sends requests to peers, and installs their records.
 
 use lc_core::{Span, VersionVector};
-use lc_crdt::{Incoming, RowError, Rows, SpanRows, install};
+use lc_crdt::{DigestScan, Incoming, RowError, Rows, SpanRows, install};
 use lc_repl::Time;
 use lc_repl::ranges::{CatchUpInput, CatchUpOutput, Install, MerkleTree};
 
@@ -48,7 +48,8 @@ impl Ranges {
                     let mark = self.tail.mark();
                     work.look_mark = mark;
                     let (peer, overtaken) = (work.source, false);
-                    self.own_look = Some(Look { salt, table, tree, mark, next: 0, vector, overtaken, peer });
+                    self.own_look =
+                        Some(Look { salt, table, tree, mark, next: DigestScan::new(salt), vector, overtaken, peer });
                 }
                 CatchUpOutput::Equal { spans, vector } if work.is_catch_up() => {
                     self.cover_equal(spans, &vector, &mut work, here)?;
@@ -113,9 +114,11 @@ impl Ranges {
 
     pub(super) fn install_ahead(&mut self, here: &mut Here<'_>, out: &mut Vec<Do>) -> Result<(), RowError> {
         let Some(mut work) = self.work.take() else { return Ok(()) };
-        for records in std::mem::take(&mut work.ahead) {
+        for _ in 0..INSTALLS_AT_ONCE {
+            let ready = work.ahead.iter().position(|records| here.applied.covers_all(&records.vector));
+            let Some(records) = ready.and_then(|at| work.ahead.remove(at)) else { break };
             work.ahead_bytes -= records.rows.len();
-            self.take_in(records, &mut work, here, out)?;
+            self.install(records, &mut work, here, out)?;
         }
         self.work = Some(work);
         Ok(())
@@ -232,3 +235,6 @@ impl Ranges {
         Ok(())
     }
 }
+
+/// Waiting answers that one tick installs: about 10 ms, and 100 MB/s.
+const INSTALLS_AT_ONCE: usize = 4;

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use lc_core::{NodeId, Span, VersionVector};
-use lc_crdt::{RowError, digest_rows};
+use lc_crdt::{DigestScan, RowError};
 use lc_repl::ranges::MerkleTree;
 
-use super::{Here, KEYS_AT_ONCE, Ranges};
+use super::{Here, ROWS_AT_ONCE, Ranges};
 
 /// A scan that hashes all records into a tree, some of them in each tick.
 pub(super) struct Look {
@@ -14,7 +14,7 @@ pub(super) struct Look {
     pub(super) tree: MerkleTree,
     /// The tail's mark when the scan began: entries after it were applied meanwhile.
     pub(super) mark: u64,
-    pub(super) next: u32,
+    pub(super) next: DigestScan,
     pub(super) vector: VersionVector,
     /// Whether received records were adopted during the scan, so that the rows are newer than `vector`.
     pub(super) overtaken: bool,
@@ -28,10 +28,8 @@ impl Look {
         let wanted = |key: &[u8]| peer.is_none_or(|peer| (here.shares)(peer, &table, key));
         let tree = &mut self.tree;
         let add = &mut |hash, digest| tree.add(hash, digest);
-        match digest_rows(&*here.rows, self.next, KEYS_AT_ONCE, self.salt, &wanted, add)? {
-            Some(next) => Ok(Ok(Look { next, ..self })),
-            None => Ok(Err(self)),
-        }
+        let is_done = self.next.advance(&*here.rows, ROWS_AT_ONCE, &wanted, add)?;
+        Ok(if is_done { Err(self) } else { Ok(self) })
     }
 }
 

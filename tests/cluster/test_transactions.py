@@ -3,6 +3,7 @@
 import random
 import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
 
@@ -192,3 +193,15 @@ def test_large_transactions_span_primaries(cluster: Cluster) -> None:
     assert client.rename("accounts:eu-west:history", "accounts:ap-northeast:history")
     assert (client.llen("accounts:ap-northeast:history"), client.exists("accounts:eu-west:history")) == (20_000, 0)
     cluster.wait_converged()
+
+
+def test_a_transaction_at_the_primary_waits_for_a_readers_lock(cluster: Cluster) -> None:
+    ann, bob, _ = open_accounts(cluster)
+    writer, count = cluster.redis("us-east"), 0
+    with ThreadPoolExecutor() as pool:
+        reads = pool.submit(lambda: [cluster.redis("eu-west").mget(ann, bob) for _ in range(5)])
+        while not reads.done():
+            count += 1
+            assert writer.pipeline().incr(ann).execute() == [100 + count]
+        assert len(reads.result()) == 5
+    assert cluster.metric("lightcone_lock_waits_total", "us-east") > 0

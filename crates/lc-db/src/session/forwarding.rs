@@ -137,6 +137,7 @@ impl Session {
         &self,
         engine: &mut dyn Engine,
         keys: &[&[u8]],
+        was_refused: bool,
     ) -> Result<Option<Elsewhere>, Error> {
         let (tables, queue) = (engine.tables(), self.queue.as_deref().unwrap_or_default());
         if !tables.has_primaries() && !self.routing.may_have_run() {
@@ -154,7 +155,7 @@ impl Session {
         let keys = &[keys, &decided].concat();
         // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
         let is_local = match writes {
-            _ if self.routing.may_have_run() => false,
+            _ if was_refused || self.routing.may_have_run() => false,
             true => {
                 !goes_elsewhere(&tables, engine.node(), keys)?
                     && !matches!(engine.check_primary(keys), Err(Error::NoHome(_)))

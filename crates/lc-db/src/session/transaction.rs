@@ -187,7 +187,7 @@ impl Session {
     fn attempt_exec(&mut self, engine: &mut dyn Engine, may_repeat: bool) -> Result<Reply, Error> {
         let plain = self.is_plain(engine);
         let ack_requirement = match self.queue {
-            Some(_) if !self.queue_broken && !plain => match self.prepare_exec(engine) {
+            Some(_) if !self.queue_broken && !plain => match self.prepare_exec(engine, !may_repeat) {
                 // After `Later` the same EXEC is executed again. Any other refusal ends the transaction, as the client
                 // will believe.
                 Err(error) if error != Error::Later => {
@@ -215,7 +215,7 @@ impl Session {
             return outcome;
         }
         if may_repeat && matches!(outcome, Err(Error::NoHome(_))) {
-            // The lease has run out, or the tables have changed, since the transaction was prepared. Nothing was decided, so it waits like a new one.
+            // A key is locked, the lease has run out, or the tables have changed. Nothing was executed.
             (self.queue, self.watched) = (Some(queue), watched);
             self.routing.restart();
             return self.attempt_exec(engine, false);
@@ -228,8 +228,8 @@ impl Session {
 
     /// Checks the conditions of a transaction. It is a single write: the strictest `ack` of its tables applies, and the
     /// entries that its session has seen must be applied here. A transaction that only reads has the `read` level of
-    /// its tables, except that it is never a quorum read.
-    pub(super) fn prepare_exec(&mut self, engine: &mut dyn Engine) -> Result<Prepared, Error> {
+    /// its tables, except that it is never a quorum read. One that `was_refused` here waits like a forwarded one.
+    fn prepare_exec(&mut self, engine: &mut dyn Engine, was_refused: bool) -> Result<Prepared, Error> {
         let queue = self.queue.as_deref().unwrap_or_default();
         let mut keys = Vec::new();
         for queued in queue {
@@ -237,7 +237,7 @@ impl Session {
         }
         let keys: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
         let dials = self.dials(engine, &keys)?;
-        let reply = match self.transaction_elsewhere(engine, &keys)? {
+        let reply = match self.transaction_elsewhere(engine, &keys, was_refused)? {
             None => None,
             Some(Elsewhere::Changed) => Some(Reply::NilArray),
             Some(Elsewhere::Write(write)) => {

@@ -128,6 +128,11 @@ impl Member {
         let is_primary =
             || matches!(primary_of(&self.tables, keys), Ok(Primary::Node(node, _)) if node == self.settings.node);
         lc_db::Error::NoHome(match self.executor_of(keys) {
+            Ok(_) if is_primary() && self.health.writable().is_err() => {
+                "this node cannot act as the primary, because it cannot write to its disk; the command was not \
+                    executed, retry on another node"
+                    .to_owned()
+            }
             Ok(_) if is_primary() && !self.holds_lease() && self.tables.needs_leases() => {
                 "this node is the primary, but cannot reach a majority to renew its lease, so a failover may have \
                     replaced it; the command was not executed, retry"

@@ -63,6 +63,16 @@ fn its_plan_can_be_read_and_measurements_replace_the_reference_figures() {
 }
 
 #[test]
+fn a_large_collection_is_not_taken_for_the_size_of_a_write() {
+    let mut cluster = cluster(&json!(null));
+    cluster.sizes.insert("orders".to_owned(), (2, 6_000_000));
+    let text = cluster.plan_text().expect("known regions");
+    assert!(text.contains("records = 20000\nvalue_bytes = 300\n"), "{text}");
+    cluster.sizes.insert("orders".to_owned(), (2, 2000));
+    assert!(cluster.plan_text().expect("known regions").contains("records = 2\nvalue_bytes = 1000\n"));
+}
+
+#[test]
 fn a_region_elsewhere_keeps_its_coordinates() {
     let text = cluster(&json!(10.5)).plan_text().expect("coordinates");
     assert!(text.contains("[regions.us-east]\nrequests_per_s = 1000\nlatitude = 10.5\nlongitude = 10.5\n"), "{text}");

@@ -36,11 +36,24 @@ impl Cluster {
         for (name, policy) in self.tables.iter().filter(|(name, _)| self.tables.len() == 1 || is_used(name)) {
             let _ = write!(text, "\n[tables.{}]\n{}", toml_key(name), wishes(policy, self.regions.len()));
             if let Some(&(records, bytes)) = self.sizes.get(name) {
-                let _ = writeln!(text, "records = {records}");
-                text.extend(bytes.checked_div(records).map(|each| format!("value_bytes = {}\n", each.max(1))));
+                text += &self.size_text(records, bytes);
             }
         }
         Ok(text)
+    }
+
+    /// The planner takes a record for the unit of a write. A table of large collections is written an element at a
+    /// time, so it counts as many records of the measured size of a write.
+    fn size_text(&self, records: u64, bytes: u64) -> String {
+        let Some(each) = bytes.checked_div(records) else { return "records = 0\n".to_owned() };
+        match self.entry_bytes.map(|bytes| bytes.ceil().max(1.0) as u64).filter(|write| each > write * COLLECTION_MIN) {
+            Some(write) => format!(
+                "# {records} keys of {each} bytes, counted in pieces of the size of an average write\n\
+                 records = {}\nvalue_bytes = {write}\n",
+                bytes / write
+            ),
+            None => format!("records = {records}\nvalue_bytes = {}\n", each.max(1)),
+        }
     }
 }
 
@@ -96,5 +109,7 @@ fn wishes(policy: &Policy, regions: usize) -> String {
     text
 }
 
+/// Records that are this many times larger than an average write count as collections.
+const COLLECTION_MIN: u64 = 10;
 /// Coordinates of the same city differ by less.
 const NEAR_KM: f64 = 100.0;

@@ -34,6 +34,15 @@ export async function recordsAreEdited(page, world) {
   await page.getByRole("table", { name: "Elements" }).getByText("Oslo").waitFor();
   hold((await world.read("us-east", "default", "user"))?.city === "Oslo", "a field is added to a hash");
 
+  await run(page, 'HSET user "f\\xff" old', "us-east");
+  await page.getByText("These elements have bytes that need escapes").waitFor();
+  await page.getByLabel("Field").fill("f\\xff");
+  await page.getByRole("textbox", { name: "Value" }).fill("\\x01\\xff");
+  await page.getByRole("button", { name: "Set", exact: true }).click();
+  await page.getByRole("table", { name: "Elements" }).getByText("\\x01\\xff").waitFor();
+  const fields = JSON.stringify(await world.read("us-east", "default", "user"));
+  hold(fields.includes('[{"base64":"Zv8="},{"base64":"Af8="}]'), `a binary field is replaced: ${fields}`);
+
   await run(page, "HGET greeting name", "us-east");
   const refusal = page.locator(".command pre.bad");
   await refusal.waitFor();

@@ -4,22 +4,26 @@ import { ask } from "../api/ask.ts";
 import { useDoing } from "../api/asked.ts";
 import type { StoredRecord, StreamEntry, Value } from "../api/bodies.ts";
 import { useMayChange } from "../api/live.ts";
+import { Problem } from "../api/problem.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
 import { segment, text } from "../value.ts";
+import { ESCAPES, needsEscapes, unescaped } from "./escapes.ts";
 import { ShownValue } from "./shown_value.tsx";
 
 interface Element {
   name: Value;
   /** A field's value, a member's score or a stream entry's fields. */
   value?: ComponentChildren;
+  /** A field's value. */
+  stored?: Value;
 }
 
 /** The HTTP API's name for the elements of each editable type, and the body that sets an element. */
 const KINDS = {
-  hash: { part: "fields", name: "Field", value: "Value", body: (value: string) => ({ value }) },
+  hash: { part: "fields", name: "Field", value: "Value", body: (value: Value) => ({ value }) },
   set: { part: "members", name: "Member", value: null, body: () => undefined },
-  zset: { part: "scores", name: "Member", value: "Score", body: (value: string) => ({ score: value }) },
+  zset: { part: "scores", name: "Member", value: "Score", body: (value: Value) => ({ score: value }) },
 };
 
 interface Properties {
@@ -64,6 +68,7 @@ export function Collection({ place, record, written, children }: Properties) {
   ];
   // A list can have the same element several times.
   const rows = elements(record).map((element, index) => ({ ...element, index }));
+  const hasEscapes = rows.some(({ name, stored }) => needsEscapes(name) || needsEscapes(stored ?? ""));
   return (
     <>
       <div class="elements">
@@ -71,7 +76,9 @@ export function Collection({ place, record, written, children }: Properties) {
       </div>
       {children}
       <Refusal problem={remove.problem} />
-      {kind !== undefined && mayChange && <Add place={`${place}/${kind.part}`} kind={kind} written={written} />}
+      {kind !== undefined && mayChange && (
+        <Add place={`${place}/${kind.part}`} kind={kind} hasEscapes={hasEscapes} written={written} />
+      )}
     </>
   );
 }
@@ -80,16 +87,23 @@ export function Collection({ place, record, written, children }: Properties) {
 function Add({
   place,
   kind,
+  hasEscapes,
   written,
 }: {
   place: string;
   kind: (typeof KINDS)[keyof typeof KINDS];
+  /** Whether the page shows elements with escapes, so that the visitor types them too. */
+  hasEscapes: boolean;
   written: () => void;
 }) {
   const [name, setName] = useState("");
   const [value, setValue] = useState("");
   const add = useDoing(async () => {
-    await ask("PUT", `${place}/${segment(name)}`, kind.body(value));
+    const newName = hasEscapes ? unescaped(name) : name;
+    const newValue = hasEscapes && kind.part === "fields" ? unescaped(value) : value;
+    if (newName === null || newValue === null)
+      throw new Problem("invalid_request", 0, `Nothing was saved: an escape is invalid. ${ESCAPES}`);
+    await ask("PUT", `${place}/${segment(newName)}`, kind.body(newValue));
     setName("");
     setValue("");
     written();
@@ -119,6 +133,7 @@ function Add({
       <button type="submit" disabled={add.running}>
         {kind.value === null ? "Add" : "Set"}
       </button>
+      {hasEscapes && <p class="quiet">These elements have bytes that need escapes. {ESCAPES}</p>}
       <Refusal problem={add.problem} />
     </form>
   );
@@ -132,7 +147,7 @@ function elements({ type, value }: StoredRecord): Element[] {
   if (type === "hash") {
     // The node sends pairs if a name is not UTF-8.
     const pairs = Array.isArray(value) ? (value as [Value, Value][]) : Object.entries(value as Record<string, Value>);
-    return pairs.map(([name, value]) => ({ name, value: <ShownValue value={value} /> }));
+    return pairs.map(([name, value]) => ({ name, stored: value, value: <ShownValue value={value} /> }));
   }
   if (type === "stream") {
     const field = ([name, value]: [Value, Value], at: number) => (

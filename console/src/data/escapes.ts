@@ -2,6 +2,8 @@
 // edited with the escapes of redis-cli instead: \r, \xff and \\.
 import type { Value } from "../api/bodies.ts";
 
+export const ESCAPES = "Write \\r for a carriage return, \\xff for any byte, and \\\\ for a backslash.";
+
 export function needsEscapes(value: Value): boolean {
   return typeof value !== "string" || [...value].some(isControl);
 }

@@ -6,7 +6,7 @@ import { useMayChange } from "../api/live.ts";
 import { Problem } from "../api/problem.ts";
 import { Refusal } from "../parts/notices.tsx";
 import { text } from "../value.ts";
-import { escaped, needsEscapes, unescaped } from "./escapes.ts";
+import { ESCAPES, escaped, needsEscapes, unescaped } from "./escapes.ts";
 import { formattedJson } from "./json.ts";
 import { ShownValue } from "./shown_value.tsx";
 
@@ -96,4 +96,3 @@ function editable(value: Value): { text: string; hasEscapes: boolean; hasView: b
 
 /** A text area with more characters makes the page slow. */
 const LONG = 20_000;
-const ESCAPES = "Write \\r for a carriage return, \\xff for any byte, and \\\\ for a backslash.";

@@ -25,8 +25,8 @@ def twice(numbers: Iterable[int]) -> list[int]:
     return [number for number in numbers for _ in range(2)]
 
 
-def write(cluster: Cluster, kind: str, count: int, key: str) -> None:
-    with Pipeline(cluster.resp_port(REGIONS[0])) as client:
+def write(cluster: Cluster, kind: str, count: int, key: str, region: str = REGIONS[0]) -> None:
+    with Pipeline(cluster.resp_port(region)) as client:
         for first in range(0, count, 1000):
             commands = FILLS[kind](range(first, first + 1000))
             client.run([[key if word == "big" else word for word in command] for command in commands])
@@ -244,7 +244,8 @@ def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Ca
     regions = ["us-east", "ap-northeast"]
     cluster = start_cluster(regions=regions)
     create(cluster, "t", "ap-northeast")
-    fill(cluster, "set", 1_000_000, "t:big")
+    write(cluster, "set", 1_000_000, "t:big", "ap-northeast")
+    cluster.wait_converged()
     # The bound is shorter than the way to us-east, so only the primary can meet it.
     count: Command = ["WITH", "READ", "bounded(70ms)", "SINTERCARD", 2, "t:big", "t:big"]
     assert longest_wait(cluster, count, regions) < 0.4

@@ -120,21 +120,31 @@ impl Gateway {
             let address = address.ip().to_canonical();
             let (Ok(_permit), Ok(address_header)) = (permit, HeaderValue::try_from(address.to_string())) else { break };
             let client = Arc::new(Client { address, address_header, is_tls: tls.is_some(), _permit });
-            let (proxy, stopping) = (self.proxy.clone(), stopping.subscribe());
-            match tls.clone() {
-                None => tokio::spawn(converse(proxy, client, stream, stopping)),
-                Some(tls) => tokio::spawn(async move {
-                    if let Ok(Ok(stream)) = timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
-                        converse(proxy, client, stream, stopping).await;
-                    }
-                }),
-            };
+            self.spawn_connection(client, stream, tls.clone(), stopping.subscribe());
         }
         drop(listener);
         stopping.send_replace(());
         if timeout(STOP_MAX, self.permits.acquire_many(self.proxy.settings.connections_max)).await.is_err() {
             tracing::warn!("closing connections that are still in use");
         }
+    }
+
+    fn spawn_connection(
+        &self,
+        client: Arc<Client>,
+        stream: TcpStream,
+        tls: Option<DoorTls>,
+        stopping: watch::Receiver<()>,
+    ) {
+        let proxy = self.proxy.clone();
+        match tls {
+            None => tokio::spawn(converse(proxy, client, stream, stopping)),
+            Some(tls) => tokio::spawn(async move {
+                if let Ok(Ok(stream)) = timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
+                    converse(proxy, client, stream, stopping).await;
+                }
+            }),
+        };
     }
 }
 

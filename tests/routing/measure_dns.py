@@ -3,9 +3,10 @@ this file; name it on a quiet machine that has Debian's dnsperf:
 
     LIGHTCONE=target/release/lightcone pytest -s tests/routing/measure_dns.py
 
-`GEO_DATABASE` names a file to use instead of the sample database. Only lost or failed queries fail.
+`GEO_DATABASE` names a file to use instead of the sample database. A lost query counts as infinitely slow.
 """
 
+import math
 import os
 import subprocess
 from collections.abc import Callable, Iterator
@@ -26,13 +27,13 @@ def latencies_ms(port: int, queries: Path, round_number: int) -> list[float]:
     senders = []
     for network in range(10):
         command = ["dnsperf", "-v", "-s", "127.0.0.1", "-p", port, "-a", f"127.{round_number + 1}.{network}.1"]
-        command += ["-d", queries, "-Q", RATE // 10, "-l", SECONDS, "-E", SUBNET]
+        command += ["-d", queries, "-Q", RATE // 10, "-l", SECONDS, "-E", SUBNET, "-t", 1]
         with (output := queries.with_name(f"{network}.out")).open("w") as file:
             senders.append((subprocess.Popen([*map(str, command)], stdout=file), output))
     assert [sender.wait(timeout=SECONDS + 30) for sender, _ in senders] == [0] * len(senders)
     lines = [line.split() for _, output in senders for line in output.read_text().splitlines() if line.startswith(">")]
-    assert {line[1] for line in lines} == {"NOERROR"}
-    return sorted(float(line[-1]) * 1000 for line in lines)
+    assert {line[1] for line in lines} <= {"NOERROR", "T"}
+    return sorted(math.inf if line[1] == "T" else float(line[-1]) * 1000 for line in lines)
 
 
 def test_dns_latency(
@@ -62,4 +63,4 @@ def test_dns_latency(
         for server, port in [("Lightcone", dns), ("Unbound", unbound)]:
             ms = latencies_ms(port, queries, round_number)
             p50, p99 = ms[len(ms) // 2], ms[len(ms) * 99 // 100]
-            print(f"{server:<9} {len(ms) / SECONDS:5.0f} queries/s, p50 {p50:.3f} ms, p99 {p99:.3f} ms")
+            print(f"{server:<9} {len(ms) / SECONDS:5.0f} queries/s, p50 {p50:.3f} ms, p99 {p99:.3f} ms, {ms.count(math.inf)} lost")

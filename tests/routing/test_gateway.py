@@ -36,7 +36,8 @@ HERE = Path(__file__).parent
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with running_cluster(tmp_path_factory.mktemp("gateway"), options=["--rtt-scale", "0.3"]) as cluster:
         cluster.create_table("carts")
-        cluster.create_table("orders", "--home", US)
+        # The primary must stay where it is while a test isolates its region.
+        cluster.create_table("orders", "--home", US, "--failover", "manual")
         cluster.create_table("profiles", "--placement", EU)
         yield cluster
 
@@ -277,6 +278,20 @@ def test_gateways_serve_and_forward_with_tls(site: Site) -> None:
     reply = Browser(tls=ssl.create_default_context(cafile=certificate)).send(site.at[EU], "POST", "/orders")
     assert (reply.region, reply.json()["headers"]["x-forwarded-proto"]) == (US, "https")
     assert any(line.startswith(SESSION) and line.endswith("Secure") for line in reply.headers.get_all("Set-Cookie"))
+
+
+def test_a_drain_sees_the_requests_of_a_gateway_that_cannot_forward(site: Site) -> None:
+    def drain(method: str) -> Any:
+        return site.cluster.http(method, f"/v1/regions/{AP}/drain", node=AP)[1]
+
+    site.start(regions=(AP,))
+    drain("PUT")
+    try:
+        wait_until(lambda: drain("GET")["in_use"] is False, "the region is idle")
+        wait_until(lambda: Browser().send(site.at[AP], "GET", "/").region == AP and drain("GET")["in_use"], "a report")
+        assert Browser().send(site.at[AP], "GET", "/").headers["Connection"] == "close"
+    finally:
+        drain("DELETE")
 
 
 def test_a_stopping_gateway_finishes_its_requests(site: Site) -> None:

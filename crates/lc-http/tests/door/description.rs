@@ -136,6 +136,9 @@ async fn every_described_route_is_there() {
             }
             assert!(!answer.json()["detail"].to_string().contains("no such path"), "{operation}");
             statuses.insert(answer.status);
+            if let Some(operated) = &client.node.operated {
+                operated.node.stop().await;
+            }
         }
     }
     assert!(statuses.is_superset(&[200, 201, 204].into()));

@@ -64,13 +64,27 @@ impl Entry {
 
     /// Reads the output of [`Entry::encode`]. Every bound is checked, and bytes left over are an error.
     pub fn decode(bytes: Bytes) -> Result<Entry, Malformed> {
+        Entry::decode_keeping(bytes, |_, _| true)
+    }
+
+    /// Like [`Entry::decode`], without the ops that have the same key as the op before. For callers that need only the
+    /// keys: the ops of a long write take tens of megabytes.
+    pub fn decode_outline(bytes: Bytes) -> Result<Entry, Malformed> {
+        Entry::decode_keeping(bytes, |kept, op| op.key().is_none() || kept.last().and_then(Op::key) != op.key())
+    }
+
+    #[inline]
+    fn decode_keeping(bytes: Bytes, keeps: impl Fn(&[Op], &Op) -> bool) -> Result<Entry, Malformed> {
         let mut reader = Reader::new(bytes);
         let (dot, prev_seq, hlc) = decode_start(&mut reader)?;
         let deps = VersionVector::decode(&mut reader)?;
         let length = reader.bounded(limits::ENTRY_BYTES_MAX as u64, "ops")?;
         let mut ops = Vec::with_capacity((length as usize).min(64));
         for _ in 0..length {
-            ops.push(Op::decode(&mut reader)?);
+            let op = Op::decode(&mut reader)?;
+            if keeps(&ops, &op) {
+                ops.push(op);
+            }
         }
         reader.end("entry")?;
         Ok(Entry { dot, prev_seq, hlc, deps, ops })

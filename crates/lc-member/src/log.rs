@@ -4,7 +4,6 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use lc_core::{Fault, NodeId, ReplicaId, VersionVector};
-use lc_crdt::Entry;
 use lc_journal::{Journal, Position};
 use lc_policy::Tables;
 use lc_repl::Log;
@@ -114,7 +113,7 @@ impl JournalLog<'_> {
         let region = self.region_of(to);
         let strip = |(seq, bytes): (u64, Bytes)| {
             // An entry that does not decode here is refused there as well; residency comes first.
-            let entry = Entry::decode(bytes.clone()).ok()?;
+            let entry = placement::decode_for(&bytes, self.tables, region).ok()?;
             if !placement::lacks_for(&entry, self.tables, region) {
                 let stripped = placement::stripped(&entry, self.tables, region);
                 return Some((seq, stripped.map_or(bytes, |(_, bytes)| bytes)));

@@ -103,7 +103,7 @@ impl Outgoing {
                     return Err(Withheld::Unreadable);
                 };
                 entries.into_iter().try_for_each(|bytes| {
-                    let entry = Entry::decode(bytes).map_err(|_| Withheld::Unreadable)?;
+                    let entry = Entry::decode_outline(bytes).map_err(|_| Withheld::Unreadable)?;
                     first_withheld(&entry, tables, region).map_or(Ok(()), |key| Err(withheld(tables.of_key(key))))
                 })
             }

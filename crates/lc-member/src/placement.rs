@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use lc_core::wire::Malformed;
 use lc_crdt::{Entry, Op};
 use lc_policy::{Table, Tables};
 
@@ -103,6 +104,15 @@ pub(crate) fn stripped(entry: &Entry, tables: &Tables, region: &str) -> Option<(
         Cow::Owned(stripped) => Some(encoded(stripped)),
         Cow::Borrowed(_) => None,
     }
+}
+
+/// Decodes as much of an entry as is needed to send it to a region. Its outline is enough, unless it must be encoded
+/// again with some of its ops.
+pub(crate) fn decode_for(bytes: &Bytes, tables: &Tables, region: &str) -> Result<Entry, Malformed> {
+    let outline = Entry::decode_outline(bytes.clone())?;
+    let is_rewritten = first_withheld(&outline, tables, region).is_some() || lacks_for(&outline, tables, region);
+    let keeps_ops = || outline.ops.iter().filter_map(Op::key).any(|key| tables.may_receive(region, key));
+    if is_rewritten && keeps_ops() { Entry::decode(bytes.clone()) } else { Ok(outline) }
 }
 
 /// An entry with its bytes.
@@ -251,6 +261,17 @@ mod tests {
         assert_eq!(Entry::decode(bytes.into()), Ok(stripped.clone()));
         // Passed on to a similar region, the entry stays as it is.
         assert_eq!(entry_for(&stripped, &tables(7), "tokyo").into_owned(), stripped);
+    }
+
+    #[test]
+    fn an_outline_is_used_only_if_no_op_has_to_be_encoded_again() {
+        let decoded = |keys: &[&'static str], region| {
+            let (_, bytes) = super::encoded(entry(keys.iter().map(|key| put(key)).collect()));
+            super::decode_for(&bytes, &tables(7), region).expect("valid").ops.len()
+        };
+        assert_eq!(decoded(&["eu:1", "eu:1", "all", "all"], "paris"), 2, "it is sent as it is");
+        assert_eq!(decoded(&["eu:1", "eu:1"], "tokyo"), 1, "only a note is sent");
+        assert_eq!(decoded(&["eu:1", "eu:1", "all", "all"], "tokyo"), 4);
     }
 
     #[test]

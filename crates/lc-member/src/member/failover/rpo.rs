@@ -110,7 +110,7 @@ impl Member {
     }
 
     fn count_unheld(&self, payload: &Bytes, searches: &mut [Search<'_>]) {
-        let Ok(entry) = Entry::decode(payload.clone()) else { return };
+        let Ok(entry) = Entry::decode_outline(payload.clone()) else { return };
         let mut touched: BTreeMap<&str, Vec<&Bytes>> = BTreeMap::new();
         for key in entry.ops.iter().filter_map(|op| op.key()) {
             touched.entry(&self.tables.of_key(key).name).or_default().push(key);

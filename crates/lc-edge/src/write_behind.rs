@@ -36,6 +36,8 @@ struct Queue {
     writes: VecDeque<Write>,
     /// The last queued write of each key.
     latest: HashMap<Bytes, Write>,
+    /// For each key, the last write that a node has taken, while earlier writes of other keys are still queued.
+    finished: HashMap<Bytes, u64>,
     last_number: u64,
     bytes: usize,
     /// Why the journal cannot be synced at the moment.
@@ -79,8 +81,9 @@ impl Queue {
             });
             from = read.map_err(|error| error.to_string())?;
         }
-        let (writes, latest) = Default::default();
-        let mut queue = Queue { journal, writes, latest, last_number, bytes: 0, trouble: None, refused: 0, dropped: 0 };
+        let (writes, latest, finished) = Default::default();
+        let mut queue =
+            Queue { journal, writes, latest, finished, last_number, bytes: 0, trouble: None, refused: 0, dropped: 0 };
         for write in records {
             queue.add(write.ok_or("a record is malformed")?);
         }
@@ -108,18 +111,36 @@ impl Queue {
         Ok(number)
     }
 
-    /// Removes the writes up to this number.
-    fn remove_through(&mut self, number: u64) {
-        while self.writes.front().is_some_and(|write| write.number <= number)
-            && let Some(write) = self.writes.pop_front()
+    /// Whether a node has taken this write, or a later one of its key. It must not be sent again.
+    fn is_finished(&self, write: &Write) -> bool {
+        self.finished.get(&write.key).is_some_and(|number| *number >= write.number)
+    }
+
+    /// Notes that a node has taken a write. Returns the number up to which writes have left the queue, if any have.
+    fn finish(&mut self, write: &Write) -> Option<u64> {
+        self.finished.insert(write.key.clone(), write.number);
+        if self.latest.get(&write.key).is_some_and(|latest| latest.number == write.number) {
+            self.latest.remove(&write.key);
+        }
+        let mut removed = None;
+        while self.writes.front().is_some_and(|first| self.is_finished(first))
+            && let Some(first) = self.writes.pop_front()
         {
-            self.bytes -= write.bytes();
-            if self.latest.get(&write.key).is_some_and(|latest| latest.number == write.number) {
-                self.latest.remove(&write.key);
+            self.bytes -= first.bytes();
+            if self.finished.get(&first.key) == Some(&first.number) {
+                self.finished.remove(&first.key);
             }
+            removed = Some(first.number);
         }
         // Without this record, a restart only replays more than it must.
-        let _ = self.journal.append(REPLAYED, number, &[0]);
+        let _ = self.journal.append(REPLAYED, removed?, &[0]);
+        removed
+    }
+
+    /// The next writes to send, among those up to the number `durable`.
+    fn unfinished(&self, durable: u64) -> Vec<Write> {
+        let durable = self.writes.iter().take_while(|write| write.number <= durable);
+        durable.filter(|write| !self.is_finished(write)).take(BATCH_WRITES).cloned().collect()
     }
 }
 
@@ -255,10 +276,11 @@ impl WriteBehind {
         };
         let (_, upstream) = connection.insert((node, upstream));
         let (durable, mut requests, mut batch) = (*self.durable.borrow(), Vec::new(), Vec::new());
-        for write in self.queue.lock().writes.iter().take_while(|write| write.number <= durable).take(BATCH_WRITES) {
+        let unfinished = self.queue.lock().unfinished(durable);
+        for write in unfinished {
             if requests.len() < BATCH_BYTES {
                 frame::push_request(&[b"SET", &write.key, &write.value], &mut requests);
-                batch.push(write.clone());
+                batch.push(write);
             }
         }
         tokio::time::timeout(SEND_TIMEOUT, async {
@@ -266,23 +288,28 @@ impl WriteBehind {
             upstream.stream.flush().await
         })
         .await??;
+        // The node has executed the writes behind a refused one, so their replies count.
+        let mut outcome = Ok(());
         for write in &batch {
             let reply = upstream.replies.next(&mut upstream.stream, Some(SILENCE_MAX)).await?;
             if frame::is_error(&reply) {
                 let error = frame::text_of(&reply);
                 if !PERMANENT.iter().any(|code| error.starts_with(code)) {
-                    return Err(io::Error::other(error));
+                    outcome = Err(io::Error::other(error));
+                    continue;
                 }
                 tracing::error!(error, key = %write.key.escape_ascii(), "the node refused a queued write; it is lost");
                 self.queue.lock().dropped += 1;
             }
             // Reads fall back to the cache as soon as the write has left the queue.
             edge.state.lock().cache.invalidate(&write.key);
-            self.queue.lock().remove_through(write.number);
-            self.replayed.send_replace(write.number);
-            self.wants_sync.notify_one();
+            let removed = self.queue.lock().finish(write);
+            if let Some(number) = removed {
+                self.replayed.send_replace(number);
+                self.wants_sync.notify_one();
+            }
         }
-        Ok(())
+        outcome
     }
 }
 
@@ -314,6 +341,20 @@ mod tests {
     use super::Queue;
 
     #[test]
+    fn writes_behind_a_refused_one_are_sent_only_once() {
+        let mut queue = Queue::open(Arc::new(MemoryDisk::new()), 10_000).expect("empty");
+        for key in ["refused", "a", "b", "a"] {
+            queue.append(key.as_bytes(), b"1", 10_000).expect("there is room");
+        }
+        let (writes, numbers) =
+            (queue.unfinished(4), |queue: &Queue| queue.unfinished(4).iter().map(|it| it.number).collect::<Vec<_>>());
+        assert_eq!((queue.finish(&writes[2]), queue.finish(&writes[3])), (None, None));
+        assert_eq!(numbers(&queue), [1], "the earlier write of `a` would overwrite the later one");
+        assert_eq!(queue.finish(&writes[0]), Some(4));
+        assert!(queue.finished.is_empty() && queue.latest.is_empty() && queue.bytes == 0);
+    }
+
+    #[test]
     fn a_restart_keeps_exactly_the_writes_that_were_not_replayed() {
         let disk = Arc::new(MemoryDisk::new());
         let mut queue = Queue::open(disk.clone(), 1000).expect("empty");
@@ -321,7 +362,7 @@ mod tests {
             queue.append(key.as_bytes(), value.as_bytes(), 1000).expect("there is room");
         }
         assert!(queue.append(b"c", b"4", 1000).is_err_and(|why| why.contains("full")));
-        queue.remove_through(1);
+        assert_eq!(queue.finish(&queue.writes[0].clone()), Some(1));
         queue.journal.close_clean().expect("synced");
         drop(queue);
         let mut queue = Queue::open(disk, 1000).expect("readable");

@@ -368,9 +368,12 @@ def test_a_session_covers_every_node_of_a_region(start_cluster: Any) -> None:
     assert wait(token, f"{EU}/1", 100) == (200, {"covered": False})
     assert wait(token[:-4], f"{EU}/1", 100)[1]["code"] == "bad_token"
     assert wait(token, f"{EU}/1", 31_000)[1]["code"] == "invalid_request"
-    cluster.fault("kill", f"{EU}/2")
-    cluster.fault("heal", "--no-wait")
+    cluster.fault("heal")
     assert wait(token, f"{EU}/1", 20_000) == (200, {"covered": True})
+    # The application may be using the node that is cut off.
+    cluster.fault("cut", f"{EU}/2")
+    assert wait(token, f"{EU}/1", 3000) == (200, {"covered": False})
+    assert cluster.http("POST", "/v1/sessions?scope=region", node=f"{EU}/1")[1]["code"] == "unavailable"
 
 
 def test_the_read_only_token_is_sufficient_for_a_gateway(node: Node, stack: ExitStack, tmp_path: Path) -> None:

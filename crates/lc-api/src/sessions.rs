@@ -23,6 +23,6 @@ pub struct SessionWait {
 /// The response to `POST /v1/sessions/wait`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SessionWaited {
-    /// Whether every reachable node of the region has the token's writes.
+    /// Whether every node of the region has the token's writes.
     pub covered: bool,
 }

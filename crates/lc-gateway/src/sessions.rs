@@ -27,7 +27,7 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// Waits until every reachable node of the region has the token's writes. Safe to cancel.
+    /// Waits until every node of the region has the token's writes. Safe to cancel.
     pub(crate) async fn wait(&self, cluster: &Cluster, token: &str, limit: Duration) -> Coverage {
         if self.covered.lock().contains(token) {
             return Coverage::Covered;

@@ -32,7 +32,7 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/sessions/wait",
         group: Group::Sessions,
-        summary: "Waits until every reachable node of this region has the writes of a session token. Afterwards, reads in the region see those writes without the token.",
+        summary: "Waits until every node of this region has the writes of a session token. Afterwards, reads in the region see those writes without the token.",
         query: &[],
         headers: &[],
         takes: Takes::Json("SessionWait"),
@@ -88,5 +88,5 @@ async fn rotate(asked: &mut Asked) -> Result<Response, Problem> {
 const SCOPE: Parameter = Parameter {
     name: "scope",
     kind: ParameterKind::Text,
-    meaning: "`node` (the default): the token covers the writes that this node has applied. `region`: also those of the region's other reachable nodes.",
+    meaning: "`node` (the default): the token covers the writes that this node has applied. `region`: also those of the region's other nodes, which must all respond.",
 };

@@ -21,7 +21,7 @@ pub(crate) struct Progress {
 }
 
 impl Node {
-    /// A token for everything that is applied on this node, or on any reachable node of its region. Safe to cancel.
+    /// A token for everything that is applied on this node, or on any node of its region. Safe to cancel.
     pub async fn new_session(&self, covers_region: bool) -> Result<NewSession, Refusal> {
         let mut seen = VersionVector::new();
         if covers_region {
@@ -38,7 +38,7 @@ impl Node {
         Ok(NewSession { session })
     }
 
-    /// Waits until every reachable node of this region has applied the writes of a token. Safe to cancel.
+    /// Waits until every node of this region has applied the writes of a token. Safe to cancel.
     pub async fn wait_for_session(&self, request: &SessionWait) -> Result<SessionWaited, Refusal> {
         let timeout_ms = request.timeout_ms.unwrap_or(WAIT_MS_DEFAULT);
         if timeout_ms > WAIT_MS_MAX {
@@ -69,7 +69,8 @@ impl Node {
         Some(Progress { visible, has_applied: member.has_applied(&wanted) })
     }
 
-    /// Asks each other node of this region that is up. `None` for a node that did not respond.
+    /// Asks each other node of this region. `None` for a node that did not respond, or is unreachable: it may be cut
+    /// off and still serve the application.
     async fn neighbours_progress(&self, wanted: &VersionVector) -> Vec<Option<Progress>> {
         let known = self.known();
         if !known.has_neighbours {
@@ -77,8 +78,11 @@ impl Node {
         }
         let map = self.routes().borrow().clone();
         let nodes = map.regions.get(&self.config().region).map_or(&[][..], |region| &region.nodes);
-        let is_up = |peer: &&Peer| nodes.iter().any(|node| node.id == peer.node_id && node.up);
-        let neighbours: Vec<Peer> = known.peers.iter().filter(is_up).cloned().collect();
+        if nodes.iter().any(|node| node.id != self.config().node_id && !node.up) {
+            return vec![None];
+        }
+        let is_neighbour = |peer: &&Peer| nodes.iter().any(|node| node.id == peer.node_id);
+        let neighbours: Vec<Peer> = known.peers.iter().filter(is_neighbour).cloned().collect();
         let responses = self.query_session_progress(&neighbours, NEIGHBOUR_TIMEOUT, &to_pairs(wanted)).await;
         responses.into_iter().map(|response| response.body).collect()
     }

@@ -33,13 +33,14 @@ impl TextTable {
         for (column, width) in widths.iter_mut().enumerate() {
             *width = self.width(column).max(*width);
         }
+        let is_numeric: Vec<bool> = (0..widths.len()).map(|column| self.is_numeric(column)).collect();
         let mut text = String::new();
         for (number, row) in self.rows.iter().enumerate().skip(headings) {
             let mut line = String::new();
             for (column, cell) in row.iter().enumerate() {
                 let gap = if column == 0 { "" } else { "  " };
                 // Writing to a String cannot fail.
-                let _ = match self.is_numeric(column) {
+                let _ = match is_numeric[column] {
                     true => write!(line, "{gap}{cell:>0$}", widths[column]),
                     false => write!(line, "{gap}{cell:<0$}", widths[column]),
                 };

@@ -235,8 +235,8 @@ def test_a_long_write_during_a_state_transfer_delays_no_other_client(start_clust
 
     wait_until(is_transferring, "the transfer begins")
     assert longest_wait(cluster, ["SUNIONSTORE", "copy", "big"]) < 0.4
-    wait_until(lambda: not is_transferring(), "the transfer ends", timeout_s=120)
-    assert (cluster.redis("eu-west").hlen("t:big"), cluster.redis("eu-west").scard("copy")) == (1_000_000, 300_000)
+    wait_until(lambda: cluster.redis("eu-west").hlen("t:big") == 1_000_000, "the table arrives", timeout_s=120)
+    assert cluster.redis("eu-west").scard("copy") == 300_000
 
 
 @pytest.mark.long

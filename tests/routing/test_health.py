@@ -20,6 +20,7 @@ from route_map import (
 def test_a_dead_region_leaves_the_others_healthy_and_an_isolated_one_is_not(cluster: Cluster) -> None:
     cluster.cli("route", "create", "strict", "--max-lag", "2s")
     wait_health(cluster)
+    wait_until(lambda: traffic_status(cluster, AP, "&service=strict") == 200, "the service is known everywhere")
     cluster.fault("kill", EU)
     wait_until(lambda: (cluster.http("GET", "/status")[1]["staleness_ms"] or 0) > 3000, "the strict lag grows")
     for node in (US, AP):

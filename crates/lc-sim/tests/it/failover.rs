@@ -18,6 +18,13 @@ fn a_dozen_seeds_are_clean() {
     clean(1..=12);
 }
 
+/// A pop is retried at its first primary, which has cached a nil, after another primary has popped an element for it.
+#[test]
+fn a_returning_primary_does_not_repeat_an_outdated_answer() {
+    let report = FailoverScenario::run(606, FailoverOptions { blocks: true, ..FailoverOptions::default() });
+    assert_eq!(report.violations.len(), 0, "{:?}", report.violations);
+}
+
 #[test]
 fn seeds_with_blocked_nodes_are_clean() {
     let options = FailoverOptions { blocks: true, ..FailoverOptions::default() };

@@ -56,7 +56,8 @@ enum State {
     Queued(u32, Route),
     /// Executed or blocked; the answer will follow.
     Accepted,
-    Answered(Bytes),
+    /// The answer, and the catalogue version at which it was given.
+    Answered(Bytes, u64),
 }
 
 /// A request, and the route for its answer.
@@ -235,6 +236,7 @@ impl Member {
         if self.waits_for_long_request(route, id, request) || self.defer(now, route, id, request) {
             return;
         }
+        self.forget_outdated_answer(route.node, id, request);
         let primary = &mut self.exchange.forwarding.primary;
         if request.target.is_some_and(|target| target.process != primary.process) {
             // An earlier process may have executed another copy of this attempt. The sender's retry will be marked as such.
@@ -242,11 +244,11 @@ impl Member {
         }
         let origin = Origin { route, asker: request.asker, id, label: Label::of_command(&request.write.keys()) };
         let sender = primary.sender(now, route.node, request);
-        let is_accepted = |id| matches!(sender.requests.get(&id), Some(State::Accepted | State::Answered(_)));
+        let is_accepted = |id| matches!(sender.requests.get(&id), Some(State::Accepted | State::Answered(..)));
         let is_in_order = request.after.is_none_or(is_accepted);
         match sender.requests.get(&id) {
             _ if id < sender.settled_below => {}
-            Some(State::Answered(frame)) => {
+            Some(State::Answered(frame, _)) => {
                 let cached = frame.clone();
                 self.answer_again(now, origin, cached, out);
             }
@@ -254,6 +256,22 @@ impl Member {
             Some(State::Refused(attempt) | State::Queued(attempt, _)) if request.attempt <= *attempt => {}
             Some(State::Queued(..)) => primary.set_queued(&origin, request.attempt),
             Some(State::Refused(_)) | None => self.accept((now, wall_ms), origin, (request, is_in_order), out),
+        }
+    }
+
+    /// Drops the answer of an earlier term to a request that has been at another primary since. This node may have
+    /// found nothing to pop, while its successor has popped an element. The stored replies tell what counts.
+    fn forget_outdated_answer(&mut self, from: NodeId, id: u64, request: &WriteRequest) {
+        let forwarding = &mut self.exchange.forwarding;
+        if request.is_lost
+            && let Some(sender) = forwarding.primary.senders.get_mut(&(from, request.asker))
+            && let Some(State::Answered(_, version)) = sender.requests.get(&id)
+            && let Some(target) = request.target.filter(|target| target.version > *version)
+            && let keys = request.write.routing_keys()
+            && !forwarding.terms.is_current(&self.tables, &keys, *version)
+            && forwarding.terms.is_current(&self.tables, &keys, target.version)
+        {
+            sender.requests.remove(&id);
         }
     }
 
@@ -533,7 +551,7 @@ impl Member {
             let request = origin.request_id();
             let is_small = frame.len() <= CACHED_BYTES_MAX + ENVELOPE_BYTES_MAX;
             let cached = if is_small { frame.clone() } else { primary.frame(origin.id, ForwardOutcome::Unknown) };
-            primary.set_state(&origin, State::Answered(cached));
+            primary.set_state(&origin, State::Answered(cached, self.tables.version));
             if is_small {
                 primary.large_replies.release(request);
             }

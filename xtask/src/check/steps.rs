@@ -58,7 +58,7 @@ pub const STEPS: &[Step] = &[
         run: |_| deny(),
     },
     Step { name: "clippy", purpose: "clippy on all targets, warnings are errors", long: Long::Same, run: |_| clippy() },
-    Step { name: "docs", purpose: "rustdoc, warnings are errors", long: Long::Same, run: |_| docs() },
+    Step { name: "docs", purpose: "rustdoc, warnings are errors", long: Long::Only, run: |_| docs() },
     Step {
         name: "tests",
         purpose: "unit tests, command scripts, property tests, and the seed inputs of every fuzz target",
@@ -172,7 +172,7 @@ pub const STEPS: &[Step] = &[
     Step {
         name: "memory",
         purpose: "memory stays bounded with stalled clients, oversized requests and a slow peer",
-        long: Long::Same,
+        long: Long::Only,
         run: |form| stories::check("memory", form),
     },
     Step {

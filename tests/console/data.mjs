@@ -34,7 +34,7 @@ export async function recordsAreEdited(page, world) {
   await page.getByRole("table", { name: "Elements" }).getByText("Oslo").waitFor();
   hold((await world.read("us-east", "default", "user"))?.city === "Oslo", "a field is added to a hash");
 
-  await run(page, 'HSET user "f\\xff" old', "us-east");
+  await run(page, `EVAL 'return redis.call("HSET", KEYS[1], "f\\255", "old")' 1 user`, "us-east");
   await page.getByText("These elements have bytes that need escapes").waitFor();
   await page.getByLabel("Field").fill("f\\xff");
   await page.getByRole("textbox", { name: "Value" }).fill("\\x01\\xff");

@@ -137,7 +137,8 @@ async fn every_described_route_is_there() {
             assert!(!answer.json()["detail"].to_string().contains("no such path"), "{operation}");
             statuses.insert(answer.status);
             if let Some(operated) = &client.node.operated {
-                operated.node.stop().await;
+                let node = operated.node.clone();
+                tokio::spawn(async move { node.stop().await });
             }
         }
     }

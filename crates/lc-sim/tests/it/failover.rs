@@ -25,6 +25,12 @@ fn a_returning_primary_does_not_repeat_an_outdated_answer() {
     assert_eq!(report.violations.len(), 0, "{:?}", report.violations);
 }
 
+/// The answers to writes that the returning primary has executed itself must stay cached.
+#[test]
+fn a_returning_primary_does_not_execute_its_writes_again() {
+    clean(413..=413);
+}
+
 #[test]
 fn seeds_with_blocked_nodes_are_clean() {
     let options = FailoverOptions { blocks: true, ..FailoverOptions::default() };

@@ -56,8 +56,8 @@ enum State {
     Queued(u32, Route),
     /// Executed or blocked; the answer will follow.
     Accepted,
-    /// The answer, and the catalogue version at which it was given.
-    Answered(Bytes, u64),
+    /// The answer, and for a nil the catalogue version at which it was given.
+    Answered(Bytes, Option<u64>),
 }
 
 /// A request, and the route for its answer.
@@ -259,13 +259,14 @@ impl Member {
         }
     }
 
-    /// Drops the answer of an earlier term to a request that has been at another primary since. This node may have
-    /// found nothing to pop, while its successor has popped an element. The stored replies tell what counts.
+    /// Drops the nil that a blocking command got in an earlier term, because another primary may have popped an element
+    /// for it since. Other answers stay: only this cache knows that this process has executed their writes.
     fn forget_outdated_answer(&mut self, from: NodeId, id: u64, request: &WriteRequest) {
         let forwarding = &mut self.exchange.forwarding;
         if request.is_lost
             && let Some(sender) = forwarding.primary.senders.get_mut(&(from, request.asker))
-            && let Some(State::Answered(_, version)) = sender.requests.get(&id)
+            && let Some(State::Answered(_, Some(version))) = sender.requests.get(&id)
+            && request.write.is_blocking()
             && let Some(target) = request.target.filter(|target| target.version > *version)
             && let keys = request.write.routing_keys()
             && !forwarding.terms.is_current(&self.tables, &keys, *version)
@@ -547,11 +548,12 @@ impl Member {
                 self.count_forwarded_write(origin.route.node, &origin.label);
             }
             let primary = &mut self.exchange.forwarding.primary;
+            let nil_at = matches!(reply, Reply::Nil | Reply::NilArray).then_some(self.tables.version);
             let frame = primary.frame(origin.id, ForwardOutcome::Reply { reply, entry, held_by });
             let request = origin.request_id();
             let is_small = frame.len() <= CACHED_BYTES_MAX + ENVELOPE_BYTES_MAX;
             let cached = if is_small { frame.clone() } else { primary.frame(origin.id, ForwardOutcome::Unknown) };
-            primary.set_state(&origin, State::Answered(cached, self.tables.version));
+            primary.set_state(&origin, State::Answered(cached, nil_at));
             if is_small {
                 primary.large_replies.release(request);
             }

@@ -28,7 +28,7 @@ fn a_returning_primary_does_not_repeat_an_outdated_answer() {
 /// The answers to writes that the returning primary has executed itself must stay cached.
 #[test]
 fn a_returning_primary_does_not_execute_its_writes_again() {
-    clean(413..=413);
+    assert_eq!(FailoverScenario::run(413, FailoverOptions::default()).violations, []);
 }
 
 #[test]

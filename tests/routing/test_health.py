@@ -34,7 +34,7 @@ def test_a_dead_region_leaves_the_others_healthy_and_an_isolated_one_is_not(clus
     wait_health(cluster, EU, eu="degraded", us="down", ap="down")
     seen = routes(cluster, EU)
     assert (seen["isolated"], seen["regions"][EU]["lag_ms"]) == (True, None)
-    assert cluster.http("GET", "/health", node=EU) == (200, {"status": "ok", "routing": "degraded"})
+    assert cluster.http("GET", "/health", node=EU) == (200, {"status": "ok"})
     assert [traffic_status(cluster, EU), traffic_status(cluster, EU, "&if_isolated")] == [503, 200]
     assert [cluster.run("route", "check", node=node).returncode for node in (US, EU)] == [0, 1]
     assert order(cluster, "--location", "us-east", node=EU)[0] == EU

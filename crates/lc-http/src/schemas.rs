@@ -718,7 +718,7 @@ fn operations() -> Value {
         }),
     );
     json!({
-        "Health": object(&["status"], json!({ "status": { "const": "ok" }, "routing": text("The node's routing health: `healthy`, `degraded`, `draining` or `down`.") })),
+        "Health": object(&["status"], json!({ "status": { "const": "ok" } })),
         "Status": { "type": "object" },
         "Emulation": exact(&["links"], json!({ "links": list_of(link) })),
         "Description": { "type": "object" },

@@ -87,11 +87,8 @@ async fn health(asked: &mut Asked) -> Result<Response, Problem> {
         Some(other) => return Err(Problem::invalid(format!("for={other}: must be reads, writes or traffic"))),
     };
     outcome.map_err(Problem::unavailable)?;
-    let mut body = json!({ "status": "ok" });
-    if let Ok(node) = asked.exchange.node() {
-        body["routing"] = node.routing_health().0.to_string().into();
-    }
-    asked.answer(StatusCode::OK, &body)
+    // Load balancers and scripts compare this body as text, so it can never gain a field.
+    asked.answer(StatusCode::OK, &json!({ "status": "ok" }))
 }
 
 async fn status(asked: &mut Asked) -> Result<Response, Problem> {

@@ -87,6 +87,11 @@ impl Catalogue {
         if !self.regions().any(|region| serves(service, region)) {
             return Err(invalid("no region with an endpoint is within the permitted places".to_owned()));
         }
+        let new_name = service.dns_name.as_ref().filter(|_| present.is_none_or(|it| it.dns_name != service.dns_name));
+        let first_label = new_name.and_then(|name| name.split('.').next());
+        if let Some(region) = first_label.filter(|label| self.regions.contains_key(*label)) {
+            return Err(invalid(format!("DNS names that begin with \"{region}.\" are reserved for that region")));
+        }
         let has_name = |other: &Service| other.dns_name.is_some() && other.dns_name == service.dns_name;
         match services.iter().find(|(other, declared)| *other != name && has_name(declared)) {
             Some((other, _)) => Err(conflict(format!("service {other:?} already has this DNS name"))),

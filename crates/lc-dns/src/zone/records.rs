@@ -86,10 +86,10 @@ impl Zone {
             None if name == self.name => Some(Target { service: None, region: None, ttl_s: Service::default().ttl_s }),
             None => None,
         };
-        named(name).or_else(|| {
-            let (region, parent) = name.split_once('.').filter(|(region, _)| map.regions.contains_key(*region))?;
-            Some(Target { region: Some(region), ..named(parent)? })
-        })
+        // A region that is added later takes its name from a service, because the NS records depend on it.
+        let regional = name.split_once('.').filter(|(region, _)| map.regions.contains_key(*region));
+        let regional = regional.and_then(|(region, parent)| Some(Target { region: Some(region), ..named(parent)? }));
+        regional.or_else(|| named(name))
     }
 }
 

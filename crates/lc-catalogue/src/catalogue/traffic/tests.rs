@@ -39,6 +39,13 @@ fn a_service_is_replaced_only_by_a_proposer_that_has_seen_it() {
 }
 
 #[test]
+fn a_service_cannot_take_the_dns_name_of_a_region() {
+    let put = |name: &str| json!({"PutService": {"name": "shop", "service": {"dns_name": name}, "replaces": null}});
+    assert!(change(&mut cluster(), put("oslo.geo.test")).is_err_and(|why| why.contains("reserved for that region")));
+    assert_eq!(change(&mut cluster(), put("shop.oslo.geo.test")), Ok(true));
+}
+
+#[test]
 fn the_last_undrained_region_cannot_be_drained_and_a_removed_one_is_forgotten() {
     let mut catalogue = cluster();
     assert_eq!(["oslo", "oslo", "kyiv"].map(|it| change(&mut catalogue, drain(it))), [Ok(true), Ok(false), Ok(true)]);

@@ -256,7 +256,8 @@ def test_websockets_pass_through_one_and_two_gateways(site: Site) -> None:
 
 def test_loops_are_refused(site: Site) -> None:
     site.gateway(US, "{}:{}".format(*site.at[US]), *KEYS)
-    assert Browser().send(site.at[US], "GET", "/").status == 508
+    reply = Browser().send(site.at[US], "GET", "/")
+    assert (reply.status, reply.error) == (508, "loop")
     site.declare(gateways={EU: ["{}:{}".format(*site.at[US])]})
     wait_until(lambda: Browser().send(site.at[US], "GET", "/profiles/ann").error == "loop", "a wrong address is a loop")
 

@@ -104,6 +104,10 @@ impl Proxy {
             let sent = upstream.send(outbound, self.settings.response_timeout).await;
             upstream.record(sent.as_ref().err());
             match sent {
+                // The upstream is a gateway, whose code would be removed below.
+                Ok(response) if Refusal::of_response(response.headers()) == Some(Refusal::Loop) => {
+                    return Ok(Refusal::Loop.response());
+                }
                 Ok(mut response) => {
                     headers::remove_reserved(response.headers_mut(), true);
                     response.headers_mut().insert(headers::REGION, region.clone());

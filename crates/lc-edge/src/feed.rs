@@ -182,7 +182,8 @@ impl State {
         match self.expected.pop_front().ok_or_else(|| io::Error::other("the node sent an unexpected reply"))? {
             Expected::Heartbeat { sent_at_ms } => self.on_heartbeat(sent_at_ms, NodeState::parse(reply)?),
             Expected::Tables => {
-                self.tables = Some(Tables::parse(&frame::text_of(reply), settings.counts_as.as_deref()))
+                let region = self.node.as_ref().map_or("", |node| &node.region);
+                self.tables = Some(Tables::parse(&frame::text_of(reply), settings.counts_as.as_deref(), region));
             }
             Expected::Fill { request, id, answer: waiters } => {
                 // A copy, so that a cached reply does not keep the whole read buffer.

@@ -22,20 +22,23 @@ pub(crate) struct Tables {
 }
 
 impl Tables {
-    /// `counts_as` is the region whose restricted tables the edge may hold.
-    pub(crate) fn parse(info: &str, counts_as: Option<&str>) -> Tables {
+    /// `counts_as` is the region whose restricted tables the edge may hold. `node_region` is that of its node.
+    pub(crate) fn parse(info: &str, counts_as: Option<&str>, node_region: &str) -> Tables {
         let mut tables = Tables::default();
         for (_, fields) in info.lines().filter_map(|line| line.split_once(':')).filter(|(_, rest)| rest.contains('=')) {
             let field = |name: &str| {
                 fields.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
             };
             let is_restricted = field("regions") != "*";
-            let may_hold = !is_restricted || field("regions").split('|').any(|region| Some(region) == counts_as);
-            let may_cache = may_hold && matches!(field("read"), "eventual" | "causal" | "session");
+            let is_held_in = |region| !is_restricted || field("regions").split('|').any(|it| Some(it) == region);
+            let may_cache = is_held_in(counts_as) && matches!(field("read"), "eventual" | "causal" | "session");
             let rule = Rule {
                 may_cache,
                 // Any other table promises more for an acknowledged write than one disk at an edge can keep.
-                may_write_behind: may_cache && field("primary") == "0" && field("ack") == "local",
+                may_write_behind: may_cache
+                    && field("primary") == "0"
+                    && field("ack") == "local"
+                    && is_held_in(Some(node_region)),
                 is_restricted,
                 hash_tags: field("hash_tags") == "1",
             };
@@ -67,15 +70,20 @@ mod tests {
     fn a_restricted_table_needs_one_of_its_regions() {
         for (counts_as, allowed) in [(None, false), (Some("eu"), false), (Some("eu-west"), true)] {
             for key in ["eu:1", "{eu}:1", "{eu:1}:cart"] {
-                let rule = Tables::parse(INFO, counts_as).of_key(key.as_bytes());
+                let rule = Tables::parse(INFO, counts_as, "eu-north").of_key(key.as_bytes());
                 assert_eq!((rule.may_cache, rule.may_write_behind), (allowed, allowed), "{key} {counts_as:?}");
             }
         }
     }
 
     #[test]
+    fn a_write_that_the_node_would_refuse_is_not_queued() {
+        assert!(!Tables::parse(INFO, Some("eu-west"), "us-east").of_key(b"eu:1").may_write_behind);
+    }
+
+    #[test]
     fn stronger_guarantees_are_left_to_the_region() {
-        let tables = Tables::parse(INFO, None);
+        let tables = Tables::parse(INFO, None, "eu-north");
         assert!(tables.of_key(b"a").may_write_behind && !tables.of_key(b"stock:1").may_cache);
         assert!(tables.of_key(b"orders:1").may_cache && !tables.of_key(b"orders:1").may_write_behind);
         assert!(!Tables::default().of_key(b"a").may_cache);

@@ -152,6 +152,7 @@ def test_a_canary_is_rolled_back_when_its_commands_become_slow(cluster: Cluster)
     with repeating(lambda: us.get("page")), repeating(lambda: eu.incr("orders:n")):
         done = cluster.run("canary", "start", EU, "--step-time", "30s", "--min-requests", "20")
     assert "rolled back at step 1 of 3, weight 0; its p99 is above" in done.stdout
+    assert "its weight is 0" in cluster.cli("region", "undrain", EU)
 
 
 def test_a_drain_moves_consensus_tables_out_of_a_region_with_two_nodes(start_cluster: Callable[..., Cluster]) -> None:

@@ -187,7 +187,7 @@ const USUAL_NEXT_STEPS: NextSteps<'static> = &[
     ("unauthorized", "pass --token-file FILE, a file whose first line is the node's token"),
     ("foreign_host", "address the node by its IP address, or set http.token_file in its node.toml"),
     ("no_such_table", "`lightcone table list` shows the existing tables"),
-    ("conflict", "a concurrent change was applied first and nothing was changed; check the current state, then retry"),
+    ("conflict", "nothing was changed; check the current state before you retry"),
     ("refused", "nothing was changed"),
     ("not_yet", "nothing was changed"),
     ("unavailable", "retry shortly; `lightcone status` shows which regions this node can reach"),

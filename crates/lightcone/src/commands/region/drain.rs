@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use lc_api::routing::{DrainStatus, Weight};
 use lc_env::{Clock, RealClock};
+use lc_route::{FULL_WEIGHT, RouteMap};
 
 use crate::Error;
 use crate::client::endpoint::{Body, NodeDoor};
@@ -46,7 +47,15 @@ pub(super) async fn run(node: &NodeDoor, region: &str, timeout_ms: Option<u64>) 
 
 pub(super) async fn end(node: &NodeDoor, region: &str) -> Result<(Body, String), Error> {
     let body = node.ask("DELETE", &path(region), None, &[]).await?;
-    Ok((body, format!("{region} is not drained; its traffic and its primaries return\n")))
+    let map: RouteMap = node.ask("GET", "/v1/routes", None, &[]).await?.parse()?;
+    let text = match map.regions.get(region).map_or(FULL_WEIGHT, |it| it.weight) {
+        FULL_WEIGHT => format!("{region} is not drained; its traffic and its primaries return\n"),
+        weight => format!(
+            "{region} is not drained, and its primaries return, but its weight is {weight}\n\
+             `lightcone region weight {region} {FULL_WEIGHT}` returns all its traffic\n"
+        ),
+    };
+    Ok((body, text))
 }
 
 pub(super) async fn set_weight(node: &NodeDoor, region: &str, weight: u32) -> Result<(Body, String), Error> {

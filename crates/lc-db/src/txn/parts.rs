@@ -110,4 +110,4 @@ impl Txn<'_> {
 
 /// More than a reset takes beside its address.
 const RESET_BYTES: usize = 64;
-const PART_LENGTH_MAX: usize = 32_768;
+const PART_LENGTH_MAX: usize = 8192;

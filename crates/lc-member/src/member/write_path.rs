@@ -10,8 +10,8 @@ use lc_repl::{Input, Time};
 
 use super::slices::key_set::Keys;
 use super::{Member, Outgoing};
-use crate::Error;
 use crate::unsynced::Unsynced;
+use crate::{Error, LongWrite};
 
 /// The journal, and what the next own entry needs.
 pub(super) struct WritePath {
@@ -124,9 +124,13 @@ impl Member {
                 // A budget must not run out after the first entry.
                 if next.is_some() && has_budget { Err(lc_crdt::RowError::over_budget().into()) } else { Ok(reply) }
             });
-            self.write_path.part = next.filter(|_| outcome.is_ok());
+            let part = std::mem::replace(&mut self.write_path.part, next.filter(|_| outcome.is_ok()));
             if self.write_path.part.is_none() {
-                return outcome;
+                return match outcome {
+                    // After a locked key the command runs again from its start.
+                    Err(error) if part.is_some() && !error.is_locked() => Err(LongWrite::interrupted(&error)),
+                    outcome => outcome,
+                };
             }
         }
     }
@@ -152,7 +156,7 @@ impl Member {
             let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables);
             let mut txn = txn.in_region(&self.settings.region).resume(part);
             let outcome = run(&mut txn);
-            let ops = txn.into_ops();
+            let (next, ops) = (txn.next_part(), txn.into_ops());
             let is_over_budget = self.records.budget.is_exceeded();
             let outcome = if is_over_budget { Err(lc_crdt::RowError::over_budget().into()) } else { outcome };
             // The member's own reads of rows are not part of the command's work.
@@ -174,7 +178,7 @@ impl Member {
                 deps = claim;
                 continue;
             }
-            let checked = self.check_ops(&ops).and_then(|()| self.check_space_for(&ops));
+            let checked = self.check_ops(&ops).and_then(|()| self.check_space_for(&ops, (part, next)));
             if let Err(error) = checked.and_then(|()| self.check_write_locks(None, &ops)) {
                 self.records.undo();
                 return Err(error);
@@ -193,20 +197,10 @@ impl Member {
         self.upkeep.rollback.check_skipped()
     }
 
-    /// The conditions on the keys that a write has changed. A long write passes only one op for each key.
+    /// The conditions on the keys that a write has changed. A long write passes only one op for each key. The lease
+    /// is checked again, because the write may have taken seconds.
     pub(super) fn check_ops(&self, ops: &[lc_crdt::Op]) -> Result<(), lc_db::Error> {
-        self.check_residency(ops).and_then(|()| self.check_primary_at_end(ops))
-    }
-
-    /// Checks the lease after a write was executed, which may have taken seconds.
-    fn check_primary_at_end(&self, ops: &[lc_crdt::Op]) -> Result<(), lc_db::Error> {
-        self.check_primary(ops).map_err(|error| match (error, self.write_path.part) {
-            (lc_db::Error::NoHome(_), Some(_)) => lc_db::Error::Unknown(
-                "the primary lost its lease during a write of several entries: the write may have been applied in part"
-                    .to_owned(),
-            ),
-            (error, _) => error,
-        })
+        self.check_residency(ops).and_then(|()| self.check_primary(ops))
     }
 
     /// Appends a decided entry, or undoes what it changed.

@@ -151,6 +151,29 @@ fn below_the_reserve_clients_may_only_remove_and_peers_are_still_heard() {
 }
 
 #[test]
+fn below_the_reserve_a_copy_of_several_entries_leaves_its_destination_alone() {
+    let run = |scene: &mut Scene, line: &str| {
+        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let Some(lc_db::Run::Write(run)) = lc_db::find(words[0]).map(|it| it.run) else { panic!("{line}") };
+        let write = scene.member.write(WALL_MS, 1, &mut |txn| {
+            txn.bound(lc_db::Bounds { copy_entry_bytes: 160, ..lc_db::Bounds::default() });
+            txn.run_alone();
+            run(txn, &words[1..])
+        });
+        write.0
+    };
+    let mut scene = Scene::new();
+    scene.set("destination").unwrap();
+    run(&mut scene, "SADD source a b c d e f g h i j k l m n o p").unwrap();
+    scene.sync().unwrap();
+    scene.disk.set_capacity(Some(used(&scene.disk) + 9_000));
+    scene.pass_time();
+    assert!(is_disk_full(&run(&mut scene, "COPY source destination REPLACE")));
+    assert!(is_disk_full(&run(&mut scene, "RENAME source destination")));
+    assert_eq!(scene.last_seq(), 2, "no part was written");
+}
+
+#[test]
 fn a_full_disk_stops_writes_until_what_waits_has_found_room() {
     let mut scene = Scene::new();
     scene.set("a").unwrap();

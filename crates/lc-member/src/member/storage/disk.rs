@@ -3,6 +3,7 @@
 //! restart.
 
 use lc_crdt::Op;
+use lc_db::Part;
 use lc_repl::Time;
 
 use crate::Error;
@@ -139,9 +140,19 @@ impl Member {
         if room.is_used_up() || room.stalled.is_some() { self.refuse_for_space() } else { Ok(()) }
     }
 
-    /// Refuses an executed write if space is low, unless its ops only delete data.
-    pub(crate) fn check_space_for(&mut self, ops: &[Op]) -> Result<(), lc_db::Error> {
-        if self.upkeep.room.is_low() && !only_remove(ops) { self.refuse_for_space() } else { Ok(()) }
+    /// Refuses an executed write if space is low, unless its ops only delete data. A write of several entries is judged
+    /// by its first part, and its other parts may use the reserve: a refusal would leave it half done.
+    pub(crate) fn check_space_for(
+        &mut self,
+        ops: &[Op],
+        (part, next): (Option<Part>, Option<Part>),
+    ) -> Result<(), lc_db::Error> {
+        if !self.upkeep.room.is_low() || part.is_some() {
+            return Ok(());
+        }
+        // The first part of a copy only empties and hides the destination.
+        let begins_copy = next.is_some() && ops.iter().any(|op| matches!(op, Op::Expire { .. }));
+        if begins_copy || !only_remove(ops) { self.refuse_for_space() } else { Ok(()) }
     }
 
     /// Records whether the journal could be written, or why it waits.

@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::wire::Reader;
 use lc_core::{NodeId, VersionVector};
-use lc_crdt::Rows;
 use lc_policy::{Ack, NoHome, Primary, Tables, mark_of};
 
 use crate::command_spec::{Group, Run};
@@ -14,7 +13,7 @@ use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
 use crate::coordination::{fail_over_separately, needs_coordinator, obstacle};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{FORWARDED, Queued, WAIT_ELSEWHERE_MS, run_queue};
-use crate::{Error, Expiry, LockMode, LockRequest, Lookups, Reply, Room, Txn, commands, key_state};
+use crate::{Error, Expiry, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
 
 /// One write, as it goes to the node that decides it.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -23,7 +22,7 @@ pub struct ForwardedWrite {
     pub commands: Vec<Vec<Bytes>>,
     /// Whether the commands are a transaction, so that the reply is a list.
     pub is_transaction: bool,
-    /// Keys that must be as they were when they were watched, with their [`key_state`] at that time.
+    /// Keys that must be as they were when they were watched, with their [`crate::key_state`] at that time.
     pub watched: Vec<(Bytes, u128)>,
     /// The vector that the client's node had applied when it began to watch; empty without watched keys.
     pub seen: VersionVector,
@@ -80,9 +79,9 @@ impl ForwardedWrite {
     }
 
     /// Whether no watched key has changed, as far as these records say.
-    pub fn is_unchanged(&self, rows: &dyn Rows, now_ms: u64) -> Result<bool, Error> {
+    pub fn is_unchanged(&self, view: &View<'_>) -> Result<bool, Error> {
         for (key, state) in &self.watched {
-            if key_state(rows, key, now_ms)? != *state {
+            if view.key_state(key)? != *state {
                 return Ok(false);
             }
         }

@@ -233,6 +233,11 @@ impl<'a> View<'a> {
         Ok(head)
     }
 
+    /// The [`key_state`] of a key. It reads all the key's elements.
+    pub fn key_state(&self, key: &[u8]) -> Result<u128, Error> {
+        key_state(self.rows, key, self.now_ms)
+    }
+
     /// The head as stored, expired or not.
     pub fn stored_head(&self, key: &[u8]) -> Result<Option<Head>, Error> {
         match self.rows.get(&head_row(key))? {
@@ -548,7 +553,12 @@ pub fn key_state(rows: &dyn Rows, key: &[u8], now_ms: u64) -> Result<u128, Error
     if head.is_none() {
         return Ok(0);
     }
-    let rows = KeyRows::read(rows, key, ENTRY_BYTES_MAX).map_err(|error| Error::caller(error.to_string()))?;
+    let rows = KeyRows::read(rows, key, ENTRY_BYTES_MAX).map_err(|error| match error {
+        lc_crdt::ReadError::Rows(error) => Error::Rows(error),
+        lc_crdt::ReadError::TooLarge { bytes_max } => {
+            Error::caller(format!("a key with a home cannot be watched if it is larger than {bytes_max} bytes"))
+        }
+    })?;
     let mut bytes = Vec::new();
     rows.encode(&mut bytes);
     let mut digest = Digest::default();

@@ -442,7 +442,13 @@ impl Engine for Connection {
     }
 
     fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
-        let state = self.node.member.read().key_state(self.node.wall_ms(), key);
+        let (member, wall_ms) = (&self.node.member, self.node.wall_ms());
+        let is_large = member.read().has_many_elements(&[key]);
+        let snapshot = is_large.then(|| member.write().snapshot_for_key_state(wall_ms, key)).flatten();
+        let state = match snapshot {
+            Some(snapshot) => crate::run_blocking(|| snapshot.key_state(key)),
+            None => member.read().key_state(wall_ms, key),
+        };
         self.wait_if_locked(state)
     }
 

@@ -95,6 +95,10 @@ struct Execution {
 impl Execution {
     fn run(&mut self, txn: &mut Txn<'_>, request: &WriteRequest, again: Option<&Again>) -> Result<Reply, Error> {
         txn.set_attempt(self.attempt);
+        // This reads every element of the watched keys, so it counts towards the write's budget.
+        if needs_watch_check(again) && !request.write.is_unchanged(&txn.view())? {
+            return Ok(Reply::NilArray);
+        }
         let reply = request.write.answer(txn, self.mark.as_deref(), again)?;
         let bytes = reply.encoded_bytes(PAYLOAD_BYTES_MAX)?;
         // A sender of an earlier release never reports that a reply has arrived.
@@ -105,6 +109,11 @@ impl Execution {
         self.messages = txn.take_messages();
         Ok(reply)
     }
+}
+
+/// A transaction that the previous primary executed has changed the watched keys itself.
+fn needs_watch_check(again: Option<&Again>) -> bool {
+    again.is_none_or(|again| again.reply.is_none())
 }
 
 /// An earlier attempt may have been executed, and its reply is lost.
@@ -432,11 +441,9 @@ impl Member {
         };
         let before = self.last_dot();
         let (outcome, touched) = self.observe(|member| {
-            // A transaction that the previous primary executed has changed the watched keys itself.
-            if again.is_none_or(|again| again.reply.is_none())
-                && let Some(reply) = member.check_watched(wall_ms, request)
-            {
-                return Ok((reply, member.write_path.unsynced.wait_for(&keys)));
+            if needs_watch_check(again) && member.has_written_watched(request) {
+                write.watched.iter().for_each(|(key, _)| member.records.note_touched(|it, tables| it.key(tables, key)));
+                return Ok((Reply::NilArray, member.write_path.unsynced.wait_for(&keys)));
             }
             member.run_forwarded((now, wall_ms), origin, request, again)
         });
@@ -463,17 +470,12 @@ impl Member {
         Ok(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 })
     }
 
-    /// The reply of a transaction that must not run because of its watched keys.
-    fn check_watched(&self, wall_ms: u64, request: &WriteRequest) -> Option<Reply> {
+    /// Whether a watched key has been written since `WATCH`, even if it has its old value again.
+    fn has_written_watched(&self, request: &WriteRequest) -> bool {
         let write = &request.write;
         let was_written = |(key, _): &(Bytes, u128)| self.exchange.recently.is_changed(key_hash(key), &write.seen);
-        match write.is_unchanged(&self.records, self.clocks.right(wall_ms)) {
-            // A sender of an earlier release does not report which writes it has seen.
-            Ok(true) if !write.seen.is_empty() && write.watched.iter().any(was_written) => Some(Reply::NilArray),
-            Ok(true) => None,
-            Ok(false) => Some(Reply::NilArray),
-            Err(error) => Some(Reply::Error(error)),
-        }
+        // A sender of an earlier release does not report which writes it has seen.
+        !write.seen.is_empty() && write.watched.iter().any(was_written)
     }
 
     fn execution_of(&self, origin: &Origin, request: &WriteRequest) -> Execution {

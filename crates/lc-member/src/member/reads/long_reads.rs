@@ -26,9 +26,28 @@ impl LongRead {
     pub fn run(self, run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>) -> Result<Reply, lc_db::Error> {
         run(&View::new(&self.rows, self.now_ms, self.seed).under(&self.tables).ahead(self.beyond))
     }
+
+    /// Like [`Member::key_state`].
+    pub fn key_state(self, key: &[u8]) -> Result<u128, lc_db::Error> {
+        lc_db::key_state(&self.rows, key, self.now_ms)
+    }
 }
 
 impl Member {
+    /// Whether reading all elements of these keys would hold the member for too long.
+    pub fn has_many_elements<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
+        let view = View::new(&self.records, 0, 0);
+        let heads = keys.iter().filter_map(|key| view.stored_head(key.as_ref()).ok().flatten());
+        let elements = heads.map(|head| head.lengths.iter().sum::<u64>());
+        self.settings.slices.is_some_and(|slices| elements.sum::<u64>() > slices.entry_rows_max)
+    }
+
+    /// A snapshot for [`LongRead::key_state`]. `None`: use [`Member::key_state`], which also reports any error.
+    pub fn snapshot_for_key_state(&mut self, wall_ms: u64, key: &[u8]) -> Option<LongRead> {
+        self.check_read(&[key]).and_then(|()| self.readable()).ok()?;
+        self.long_read((wall_ms, 0), &[key])
+    }
+
     /// Takes a snapshot for a read of these keys. `None`: too many snapshots wait for a flush.
     pub(crate) fn long_read(&mut self, (wall_ms, seed): (u64, u64), keys: &[&[u8]]) -> Option<LongRead> {
         if !self.records.table.can_add_layer() {

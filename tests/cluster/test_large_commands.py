@@ -251,3 +251,29 @@ def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Ca
     assert longest_wait(cluster, count, regions) < 0.4
     client = cluster.redis("us-east", socket_timeout=60)
     wait_until(lambda: client.execute_command(*count) == 1_000_000, "the primary answers")
+
+
+def test_a_large_collection_can_be_watched_and_read_by_a_quorum(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    create(cluster, "t", REGIONS[0])
+    fill(cluster, "hash", 30_000, "t:big")
+    near, far = (cluster.redis(region, socket_timeout=60) for region in REGIONS)
+    for is_changed in (False, True):
+        with Pipeline(cluster.resp_port(REGIONS[1])) as watcher:
+            watcher.run([["WATCH", "t:big"]])
+            if is_changed:
+                near.hset("t:big", "7", "changed")
+            watcher.run([["MULTI"], ["INCR", "t:count"], ["EXEC"]])
+        assert near.get("t:count") == "1"
+    near.hset("t:big", "8", "latest")
+    assert far.execute_command("WITH", "READ", "quorum(2)", "HGET", "t:big", "8") == "latest"
+
+
+@pytest.mark.long
+def test_quorum_reads_and_watches_delay_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    create(cluster, "t", REGIONS[1])
+    write(cluster, "set", 250_000, "t:big", REGIONS[1])
+    cluster.wait_converged()
+    for command in ["WITH READ quorum(2) SCARD t:big", "WATCH t:big"]:
+        assert longest_wait(cluster, command.split()) < 0.15, command

@@ -20,10 +20,7 @@ pub struct KeyRows {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReadError {
     /// A collection that is too large to carry.
-    #[error(
-        "the key is larger than {bytes_max} bytes, the limit for a read that merges several regions; use \
-         another read level, or read it in parts"
-    )]
+    #[error("the key is larger than {bytes_max} bytes")]
     TooLarge {
         /// The bound, in bytes of fields and cells.
         bytes_max: usize,

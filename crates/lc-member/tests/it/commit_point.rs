@@ -247,6 +247,20 @@ fn answers_to_other_nodes_wait_too() {
 }
 
 #[test]
+fn a_quorum_read_of_a_large_collection_waits_for_the_writes_of_the_quorum() {
+    let mut cluster = cluster_of(3, "local");
+    let members: String = (0..5000).map(|number| format!(" {number}")).collect();
+    write(&mut cluster, PRIMARY, &format!("SADD t:big{members}"));
+    cluster.pass(500);
+    let quorum = ReadRequirement { quorum: Some(3), keys: vec!["t:big".into()], wait_ms: 300, ..Default::default() };
+    write(&mut cluster, PRIMARY, "SADD t:big last");
+    let ticket = cluster.require(1, quorum);
+    let Some(Settled::Here(delivered)) = outcome(&mut cluster, 1, ticket, 300) else { panic!("rows were merged") };
+    assert_eq!((delivered.copies, delivered.wan_bytes < 1000), (3, true));
+    assert_eq!(read(&mut cluster, 1, &["SCARD", "t:big"]).reply, Ok(Reply::Int(5001)));
+}
+
+#[test]
 fn with_any_ack_a_forwarded_write_that_changes_nothing_names_the_write_that_it_saw() {
     let mut cluster = crate::homes::three_regions();
     cluster.set(PRIMARY, "orders:1", "x").unwrap();

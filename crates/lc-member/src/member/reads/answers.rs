@@ -7,12 +7,10 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
-use lc_crdt::KeyRows;
 use lc_db::{Reply, View, Work};
 use lc_journal::Position;
 use lc_repl::Time;
 
-use super::requests::ROWS_BYTES_MAX;
 use crate::member::{Member, Outgoing, UnheldTable};
 use crate::wire::{self, Answer, Ask};
 use crate::{CommitState, Dependency, Label};
@@ -239,11 +237,11 @@ impl Member {
             };
             return (Answer::Refused { why: why.to_owned() }, None);
         };
-        let rows = self.rows_of(keys);
+        let rows = self.quorum_rows(keys);
         let refs: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
         match rows {
             Ok(rows) => {
-                let answer = Answer::Rows { applied, rows };
+                let answer = Answer::Rows { applied, rows: rows.unwrap_or_default() };
                 // The answer claims everything that is applied, so all of it must be durable; usually it is.
                 (answer, self.write_path.unsynced.wait_for(&[]).or(self.write_path.unsynced.wait_for(&refs)))
             }
@@ -262,22 +260,6 @@ impl Member {
                 knows_holders && self.has_had(&work.keys(), covers) && !self.are_locked(&work.keys())
             }
         }
-    }
-
-    /// All records of these keys, if one frame can carry them.
-    fn rows_of(&self, keys: &[Bytes]) -> Result<Vec<KeyRows>, lc_db::Error> {
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        for key in keys {
-            let of_key = self.key_rows(key)?;
-            bytes += of_key.bytes();
-            if bytes > ROWS_BYTES_MAX {
-                return Err(lc_db::Error::caller(format!(
-                    "the records of these keys exceed {ROWS_BYTES_MAX} bytes in total; request fewer keys at a time"
-                )));
-            }
-            rows.push(of_key);
-        }
-        Ok(rows)
     }
 
     fn answer_read(

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use lc_core::{NodeId, VersionVector};
-use lc_crdt::{JoinedKeys, KeyRows};
+use lc_core::{Level, NodeId, VersionVector};
+use lc_crdt::{JoinedKeys, KeyRows, ReadError};
 use lc_db::{Again, Beyond, ReadRequirement, Reply, Work, is_among};
 use lc_policy::Ack;
 use lc_repl::{Input, Time};
@@ -86,6 +86,7 @@ struct Pending {
 
 struct Side {
     applied: VersionVector,
+    /// One for each key. Empty if the keys are too large to merge.
     rows: Vec<KeyRows>,
 }
 
@@ -263,11 +264,12 @@ impl Member {
         let enough = answered >= regions;
         if enough && self.sides_cover(pending, own.as_ref()) {
             return match self.join_sides(pending, own.as_ref()) {
-                Ok(joined) if joined.doubtful().is_empty() => {
+                Ok(None) => self.wait_for_sides(now, pending, own.as_ref(), answered),
+                Ok(Some(joined)) if joined.doubtful().is_empty() => {
                     let delivered = Delivered { copies: answered, ..pending.delivered.clone() };
                     Step::Settle(Settled::Merged(Box::new(joined), delivered))
                 }
-                Ok(joined) => self.settle_doubt(now, pending, joined),
+                Ok(Some(joined)) => self.settle_doubt(now, pending, joined),
                 Err(error) => Step::Settle(Settled::Failed(error)),
             };
         }
@@ -341,6 +343,21 @@ impl Member {
                 && self.may_be_asked(node, &pending.requirement)
                 && !pending.asked.iter().any(|(asked, _)| *asked == node)
         })
+    }
+
+    /// Merging large collections would block the member. Its own rows are as good, once it has applied everything that
+    /// the sides have.
+    fn wait_for_sides(&self, now: Time, pending: &Pending, own: Option<&VersionVector>, copies: usize) -> Step {
+        if own.is_some_and(|own| pending.sides.values().all(|side| own.covers_all(&side.applied))) {
+            return Step::Settle(Settled::Here(Delivered { copies, ..pending.delivered.clone() }));
+        }
+        if now < pending.wait_until {
+            return Step::Wait;
+        }
+        let (here, waited_ms) = (&self.settings.region, now.saturating_sub(pending.since).as_millis());
+        Step::Settle(Settled::Failed(lc_db::Error::Behind(format!(
+            "the keys are too large to merge, and {here} has not caught up with the quorum after {waited_ms} ms"
+        ))))
     }
 
     /// A counter was reset on one side and incremented on the other, so the joined rows do not determine the sum. This
@@ -422,7 +439,7 @@ impl Member {
             Answer::Refused { why } => pending.refused.push((from, why)),
             Answer::Rows { applied, rows } => {
                 let wanted = pending.requirement.quorum.map_or(0, |_| pending.requirement.keys.len());
-                if rows.len() == wanted && wanted > 0 {
+                if (rows.len() == wanted || rows.is_empty()) && wanted > 0 {
                     pending.delivered.seen.merge(&applied);
                     pending.sides.insert(from, Side { applied, rows });
                     pending.delivered.regions = pending.sides.keys().copied().collect();
@@ -469,19 +486,39 @@ impl Member {
 
     /// Joins the rows of all regions that answered, and this node's rows if they all have the vector `own`. Each region
     /// sent a snapshot of all keys, so no effect shows without its cause.
-    fn join_sides(&self, pending: &Pending, own: Option<&VersionVector>) -> Result<JoinedKeys, lc_db::Error> {
-        let mut joined = JoinedKeys::default();
-        for (at, key) in pending.requirement.keys.iter().enumerate() {
-            let here = own.map(|covered| Ok::<_, lc_db::Error>((covered, self.key_rows(key)?))).transpose()?;
-            let theirs = pending.sides.values().map(|side| (&side.applied, &side.rows[at]));
-            let sides: Vec<_> = here.iter().map(|(covered, rows)| (*covered, rows)).chain(theirs).collect();
-            joined.add(key, &sides)?;
+    /// `None`: the keys are too large.
+    fn join_sides(&self, pending: &Pending, own: Option<&VersionVector>) -> Result<Option<JoinedKeys>, lc_db::Error> {
+        let keys = &pending.requirement.keys;
+        if pending.sides.values().any(|side| side.rows.is_empty()) {
+            return Ok(None);
         }
-        Ok(joined)
+        let own_rows = if own.is_some() { self.quorum_rows(keys)? } else { Some(Vec::new()) };
+        let (Some(own_rows), mut joined) = (own_rows, JoinedKeys::default()) else { return Ok(None) };
+        for (at, key) in keys.iter().enumerate() {
+            let here = own.zip(own_rows.get(at));
+            let theirs = pending.sides.values().map(|side| (&side.applied, &side.rows[at]));
+            joined.add(key, &here.into_iter().chain(theirs).collect::<Vec<_>>())?;
+        }
+        Ok(Some(joined))
     }
 
-    pub(crate) fn key_rows(&self, key: &[u8]) -> Result<KeyRows, lc_db::Error> {
-        KeyRows::read(&self.records, key, ROWS_BYTES_MAX).map_err(|error| lc_db::Error::caller(error.to_string()))
+    /// This node's rows of the keys of a quorum read. `None`: they are too large to send and to merge.
+    pub(super) fn quorum_rows(&self, keys: &[Bytes]) -> Result<Option<Vec<KeyRows>>, lc_db::Error> {
+        // A node of an earlier release needs the rows.
+        if self.tables.level() >= Level::CONSENSUS && self.has_many_elements(keys) {
+            return Ok(None);
+        }
+        let (mut rows, mut bytes_left) = (Vec::new(), ROWS_BYTES_MAX);
+        for key in keys {
+            let of_key = match KeyRows::read(&self.records, key, bytes_left) {
+                Ok(of_key) => of_key,
+                Err(ReadError::TooLarge { .. }) => return Ok(None),
+                Err(ReadError::Rows(error)) => return Err(lc_db::Error::caller(error.to_string())),
+            };
+            bytes_left -= of_key.bytes();
+            rows.push(of_key);
+        }
+        Ok(Some(rows))
     }
 
     /// Read repair: sends entries at once to the regions whose answers lacked them.
@@ -493,9 +530,9 @@ impl Member {
             .filter(|(_, side)| {
                 // Replication delivers ordinary differences anyway. Only a difference in the rows that were read is
                 // worth sending twice.
-                let differs = |(at, key): (usize, &Bytes)| self.key_rows(key).is_ok_and(|own| own != side.rows[at]);
+                let differs = |own: Vec<KeyRows>| own != side.rows;
                 !side.applied.covers_all(self.replicator.durable())
-                    && pending.requirement.keys.iter().enumerate().any(differs)
+                    && self.quorum_rows(&pending.requirement.keys).ok().flatten().is_some_and(differs)
             })
             .map(|(&node, side)| (node, side.applied.clone()))
             .collect();
@@ -575,4 +612,4 @@ impl Settled {
 /// The minimum time to wait for a silent region before querying the next one.
 const TIMEOUT_MIN: Time = Time::from_millis(20);
 /// The most bytes of records that one region sends for a quorum read, over all keys and elements.
-pub(crate) const ROWS_BYTES_MAX: usize = 8 << 20;
+const ROWS_BYTES_MAX: usize = 8 << 20;

@@ -58,6 +58,8 @@ pub struct Journal {
     highest_in_flight: Recent,
     highest_pending: Recent,
     truncating: bool,
+    /// Whether the next sync starts a new segment.
+    ends_segment: bool,
     /// Files of segments before this may be gone, although the journal still knows them.
     readable_from: u64,
     durable: u64,
@@ -98,6 +100,7 @@ impl Journal {
             highest_in_flight: Recent::new(),
             highest_pending: Recent::new(),
             truncating: false,
+            ends_segment: false,
             readable_from: 0,
             durable: end,
             appended: end,
@@ -154,7 +157,8 @@ impl Journal {
         std::mem::swap(&mut self.highest_in_flight, &mut self.highest_pending);
         let segment = self.segments.back().expect("never empty").clone();
         let overflows = segment.used() > 0 && segment.used() + bytes.len() as u64 > self.options.segment_bytes;
-        let rotate = overflows.then(|| Arc::clone(&self.disk));
+        let is_ended = std::mem::take(&mut self.ends_segment) && segment.used() > 0;
+        let rotate = (overflows || is_ended).then(|| Arc::clone(&self.disk));
         Some(SyncJob { start: self.durable, bytes, segment, rotate, segment_bytes: self.options.segment_bytes })
     }
 
@@ -302,6 +306,13 @@ impl Journal {
     /// Bytes that may still be written to the journal's disk before it is full.
     pub fn room(&self) -> Result<u64, Error> {
         Ok(self.disk.room()?)
+    }
+
+    /// Makes the next sync start a new segment, so that everything which is durable now can be dropped. Returns the end
+    /// of that part.
+    pub fn end_segment(&mut self) -> Position {
+        self.ends_segment = true;
+        self.durable()
     }
 
     /// Drops whole segments that end at or before `position`, to be done without holding the journal; the newest stays. `None` if there

@@ -10,6 +10,7 @@
 mod aside;
 mod frozen;
 mod opening;
+mod purge;
 mod reclaim;
 mod table_file;
 mod table_list;
@@ -63,6 +64,8 @@ pub struct FjallStore {
     /// Rows whose keys begin with this are copied after each commit.
     noted: Option<&'static [u8]>,
     aside: Mutex<Aside>,
+    /// The names of all table files at the end of the last purge.
+    files_at_purge: Mutex<std::collections::BTreeSet<std::ffi::OsString>>,
 }
 
 struct Open {
@@ -96,6 +99,7 @@ impl FjallStore {
             frozen: Mutex::default(),
             noted: None,
             aside: Mutex::default(),
+            files_at_purge: Mutex::default(),
         }
     }
 
@@ -274,6 +278,19 @@ impl Store for FjallStore {
             self.unwell.store(true, Ordering::Relaxed);
         }
         outcome
+    }
+
+    fn purge(&self) -> Result<bool, Error> {
+        self.mend()?;
+        let outcome = self.purge_now();
+        if matches!(outcome, Err(Error::Full { .. } | Error::Passing { .. })) {
+            self.unwell.store(true, Ordering::Relaxed);
+        }
+        outcome.map_err(|error| self.counted(error))
+    }
+
+    fn is_purged(&self) -> Result<bool, Error> {
+        self.is_purged_now()
     }
 
     fn freeze(&self) -> Result<Arc<dyn Frozen>, Error> {

@@ -89,6 +89,23 @@ pub trait Store: Send + Sync + 'static {
         Ok(Some(0))
     }
 
+    /// Rewrites the store's files without any deleted or overwritten row. Reads and commits continue meanwhile. Returns
+    /// false, and does nothing, while frozen rows from before the last commit exist.
+    ///
+    /// # Errors
+    /// As [`Store::reclaim`], and [`Error::Engine`] for a store that cannot do that.
+    fn purge(&self) -> Result<bool, Error> {
+        Err(Error::Engine { doing: "purge deleted rows", why: "not supported by this store".to_owned() })
+    }
+
+    /// Whether the files that the last [`Store::purge`] has replaced are deleted. Readers can keep them for a while.
+    ///
+    /// # Errors
+    /// The files cannot be listed or deleted.
+    fn is_purged(&self) -> Result<bool, Error> {
+        Ok(true)
+    }
+
     /// The rows as the last commit left them, unchanged by later ones.
     ///
     /// # Errors

@@ -32,7 +32,7 @@ impl FjallStore {
 
 impl Open {
     /// Removes the files of tables that nobody reads any more.
-    fn let_go_of_tables(&self) -> Result<(), Error> {
+    pub(super) fn let_go_of_tables(&self) -> Result<(), Error> {
         self.refresh();
         let supervisor = &self.database.supervisor;
         {

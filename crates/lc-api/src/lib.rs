@@ -19,6 +19,8 @@
 pub mod alarms;
 pub mod availability;
 pub mod cost;
+pub mod erasures;
+pub mod reports;
 pub mod routing;
 pub mod sessions;
 pub mod stranded;

@@ -3,6 +3,7 @@
 mod admission;
 mod arrivals;
 mod declarations;
+mod erasures;
 mod failovers;
 mod handovers;
 mod hash_tags;
@@ -13,6 +14,7 @@ mod membership;
 #[cfg(test)]
 mod moves;
 mod preparations;
+mod reports;
 pub(crate) mod restores;
 #[cfg(test)]
 mod testing;
@@ -59,6 +61,12 @@ pub struct Catalogue {
     /// Present if the cluster was restored from a backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored: Option<restores::Restored>,
+    /// The unfinished erasures and the latest finished ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    erasures: Vec<crate::Erasure>,
+    /// The aggregate reports.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    reports: BTreeMap<String, crate::Report>,
     /// Services, weights, drains, canaries and latencies.
     #[serde(default, skip_serializing_if = "Traffic::is_empty")]
     traffic: Traffic,
@@ -313,6 +321,8 @@ impl Catalogue {
             Change::Promotion(take) => self.promote(command, take),
             Change::Reopen { of, round } => Ok(self.reopen(*of, *round)),
             Change::Primary(step) => self.primary_step(command, step),
+            Change::Erasure(change) => self.change_erasures(command, change),
+            Change::Report(change) => self.change_reports(command, change),
             Change::Restore(restore) => self.add_restore(command, restore),
             Change::Traffic(change) => self.change_traffic(command, change),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),

@@ -226,6 +226,10 @@ pub enum Change {
     },
     /// Declares the tables of a backup in the cluster that was restored from it. Proposed by each restored node.
     Restore(Restore),
+    /// Starts or advances an erasure.
+    Erasure(crate::ErasureChange),
+    /// Changes an aggregate report, or stores one of its results.
+    Report(crate::ReportChange),
     /// Changes a service, a weight, a drain, a canary or the latencies.
     Traffic(TrafficChange),
     /// Raises the format level, because every node can read a newer one. Has no effect if the level is reached already, or if there is an active node that is
@@ -266,6 +270,7 @@ impl Change {
                 Level::CONSENSUS
             }
             Change::Traffic(_) => Level::CONSENSUS,
+            Change::Erasure(_) | Change::Report(_) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }

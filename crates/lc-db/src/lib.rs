@@ -17,6 +17,7 @@ mod context;
 mod coordination;
 mod credential;
 mod databases;
+pub mod erasure;
 mod error;
 mod expiry_arguments;
 pub mod float;

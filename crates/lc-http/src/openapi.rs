@@ -107,6 +107,8 @@ pub(crate) fn place_meaning(name: &str) -> &'static str {
         "alarm" => "The alarm's id, percent-encoded.",
         "region" => "The region's name.",
         "backup" => "The backup's id.",
+        "erasure" => "The erasure's id.",
+        "report" => "The report's name.",
         "service" => "The service's name.",
         "uid" => "The database's id, always 1.",
         _ => "",

@@ -68,6 +68,8 @@ pub(crate) enum Group {
     Regions,
     Routing,
     Backups,
+    Erasures,
+    Reports,
     Repairs,
     Watching,
 }
@@ -122,7 +124,7 @@ impl Verb {
 }
 
 impl Group {
-    pub(crate) const ALL: [Group; 13] = [
+    pub(crate) const ALL: [Group; 15] = [
         Group::Records,
         Group::Fields,
         Group::Members,
@@ -133,6 +135,8 @@ impl Group {
         Group::Regions,
         Group::Routing,
         Group::Backups,
+        Group::Erasures,
+        Group::Reports,
         Group::Repairs,
         Group::Watching,
         Group::Operations,
@@ -151,6 +155,8 @@ impl Group {
             Group::Regions => "Regions",
             Group::Routing => "Routing",
             Group::Backups => "Backups",
+            Group::Erasures => "Erasure",
+            Group::Reports => "Aggregate reports",
             Group::Repairs => "Repairs",
             Group::Watching => "Watching",
         }

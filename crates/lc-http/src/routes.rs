@@ -18,6 +18,7 @@ mod backups;
 mod bdbs;
 mod collections;
 mod conflicts;
+mod erasures;
 mod fields;
 mod homes;
 mod increment;
@@ -28,6 +29,7 @@ mod parameters;
 mod records;
 mod regions;
 mod repairs;
+mod reports;
 mod routing;
 mod scores;
 mod sessions;
@@ -39,7 +41,7 @@ mod watching;
 
 /// Every route, in the order of the description.
 pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
-    let lists: [&[Route]; 18] = [
+    let lists: [&[Route]; _] = [
         records::ROUTES,
         transactions::ROUTES,
         fields::ROUTES,
@@ -55,6 +57,8 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         traffic::ROUTES,
         bdbs::ROUTES,
         backups::ROUTES,
+        erasures::ROUTES,
+        reports::ROUTES,
         repairs::ROUTES,
         watching::ROUTES,
         operations::ROUTES,

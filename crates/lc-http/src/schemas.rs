@@ -1,5 +1,7 @@
 //! The bodies of requests and answers, as JSON Schema. Bodies that only the node makes and reads are described as far as the door knows them.
 
+mod erasures;
+mod reports;
 mod routing;
 
 use serde_json::{Map, Value, json};
@@ -19,6 +21,8 @@ pub(crate) fn all() -> Map<String, Value> {
         routing::traffic(),
         stamps(),
         backups(),
+        erasures::all(),
+        reports::all(),
         repairs(),
         watching(),
         monitoring(),

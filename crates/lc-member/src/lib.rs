@@ -35,6 +35,7 @@ pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;
 pub use member::forwarding::TransactionCounters;
 pub use member::reads::long_reads::LongRead;
+pub use member::restoring::erasures::Erased;
 pub use member::slices::SliceSettings;
 pub use member::slices::batches::EntryBatch;
 pub use member::slices::jobs::LongJob;

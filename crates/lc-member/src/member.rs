@@ -35,6 +35,7 @@ pub(crate) mod clock_watch;
 mod clocks;
 pub(crate) mod commit;
 mod conflicts;
+mod erasure;
 mod expiry;
 pub(crate) mod failover;
 pub(crate) mod forwarding;
@@ -43,7 +44,7 @@ mod notices;
 mod opening;
 pub(crate) mod reads;
 mod residency;
-mod restoring;
+pub(crate) mod restoring;
 pub(crate) mod slices;
 mod stamps;
 mod state_transfer;
@@ -114,6 +115,8 @@ pub struct Member {
     failover: FailoverState,
     commits: commit::Commits,
     upkeep: Upkeep,
+    /// The keys to which writes are refused, because they are being erased.
+    erasing: lc_db::erasure::KeyHashes,
 }
 
 /// Commands and writes that wait for other regions, and what other regions ask this one.

@@ -1,8 +1,10 @@
 //! Operators' requests about tables, conflicts and regions. Requests and answers are JSON, as `docs/reference/http-api.md` says.
 
 mod admission;
+mod aggregates;
 mod backups;
 mod conflicts;
+mod erasures;
 mod homes;
 mod invitation;
 mod loss;

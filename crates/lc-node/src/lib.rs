@@ -8,6 +8,7 @@
 
 mod activity;
 pub mod admin;
+mod aggregates;
 pub mod archive;
 mod audience;
 mod blocking;
@@ -21,6 +22,7 @@ mod disk_threads;
 mod divergence_log;
 mod drill;
 mod durable;
+mod erasure;
 mod error;
 mod heartbeats;
 mod host;

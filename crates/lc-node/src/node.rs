@@ -54,6 +54,7 @@ pub struct Node {
     pub(crate) backups: crate::admin::Backups,
     pub(crate) told: crate::admin::Told,
     pub(crate) drills: crate::drill::Drills,
+    pub(crate) erasing: crate::erasure::Erasing,
     pub(crate) messages: crate::messages::Messages,
     pub(crate) tracking: crate::tracking::Tracking,
     pub(crate) latencies: crate::latencies::Latencies,
@@ -134,6 +135,7 @@ impl Node {
             backups: crate::admin::Backups::default(),
             told: crate::admin::Told::default(),
             drills: crate::drill::Drills::default(),
+            erasing: crate::erasure::Erasing::default(),
             messages: crate::messages::Messages::default(),
             tracking: crate::tracking::Tracking::default(),
             latencies: crate::latencies::Latencies::default(),
@@ -156,11 +158,13 @@ impl Node {
     fn start_tasks(node: Arc<Node>) -> Result<Arc<Node>, Error> {
         let wait = control_plane::why_wait(&node);
         node.member.write().wait_with_writes(wait);
+        crate::erasure::start(&node);
         let threads = disk_threads::start(&node);
         *node.threads.lock() = threads;
         links::start(&node)?;
         control_plane::follow(&node);
         crate::routing::start(&node);
+        tokio::spawn(crate::aggregates::follow(node.clone()));
         tokio::spawn(crate::admin::ask_around(node.clone()));
         Ok(node)
     }

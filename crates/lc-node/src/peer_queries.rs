@@ -62,6 +62,11 @@ impl Node {
         self.query_peers(COUNTS_TOPIC, b"").await
     }
 
+    /// What delays each peer's erasures. Safe to cancel.
+    pub(crate) async fn query_erasure_delays(&self) -> Vec<PeerResponse<crate::erasure::Delays>> {
+        self.query_peers(ERASURE_TOPIC, b"").await
+    }
+
     /// Every peer's [`Node::load`]. Safe to cancel.
     pub(crate) async fn query_loads(&self) -> Vec<PeerResponse<crate::routing::Load>> {
         self.query_peers(LOAD_TOPIC, b"").await
@@ -137,6 +142,7 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
     }
     let response = match body.split_first() {
         Some((&COUNTS_TOPIC, _)) => serde_json::to_value(node.command_counts()).ok(),
+        Some((&ERASURE_TOPIC, _)) => serde_json::to_value(node.erasing.delays()).ok(),
         Some((&LOAD_TOPIC, _)) => serde_json::to_value(node.load()).ok(),
         Some((&SESSION_TOPIC, query)) => serde_json::to_value(node.session_progress(query)).ok(),
         Some((&MONITOR_TOPIC, query)) => {
@@ -155,6 +161,7 @@ const RESPONSE_FRAME: u8 = 26;
 const COUNTS_TOPIC: u8 = 0;
 const MONITOR_TOPIC: u8 = 1;
 const LOAD_TOPIC: u8 = 2;
+const ERASURE_TOPIC: u8 = 3;
 const SESSION_TOPIC: u8 = 4;
 /// Several of the longest round trips.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use lc_api::erasures::ErasureList;
 use lc_catalogue::{Restore, RestoredTable};
 use lc_core::{Hlc, Level, NodeId, ReplicaId, VersionVector};
 use lc_env::{Disk, RealDisk};
@@ -20,6 +21,7 @@ use serde_json::Value;
 use self::tables::{declarations_of, tables_of};
 use crate::archive::{Checkpoint, Definitions, Vector, vector_of};
 use crate::control_plane::RESTORED_TABLES;
+use crate::erasure::lists::{RESTORED_ERASURES, exported, imported};
 use crate::{BEGINS_CLUSTER, Error};
 
 /// A restored data directory that is being filled, beside its final path. If it is dropped before [`Draft::finish`], the next attempt removes it.
@@ -61,6 +63,8 @@ pub struct Target<'a> {
     pub in_place_of: &'a str,
     /// The tables whose records are restored; all if this is empty.
     pub only: &'a [String],
+    /// The erasures that are known beside the backup.
+    pub erasures: &'a ErasureList,
 }
 
 /// The result of a restore.
@@ -80,6 +84,8 @@ pub struct Restored {
     pub left_out: Vec<String>,
     /// Whether the conflict ledger was restored; it is not if a table was left out.
     pub has_ledger: bool,
+    /// The number of records that were left out because they have been erased.
+    pub erased: u64,
 }
 
 /// A table that the node would begin without, although its region is to have the records or the backup has them.
@@ -185,7 +191,7 @@ impl Draft {
     /// Moves the directory to its place. Leaves out the tables that the target must not have by the backup's
     /// placements, and those that it does not want.
     pub fn finish(self, target: &Target<'_>) -> Result<Restored, Error> {
-        let Draft { place, source, draft, store, restoring, tables, declarations } = self;
+        let Draft { place, source, draft, store, mut restoring, tables, declarations } = self;
         let Target { cluster, node_id, in_place_of, only, .. } = *target;
         let is_here = |table: &Table| {
             source.has(table) && table.is_held_in(in_place_of) && (only.is_empty() || only.contains(&table.name))
@@ -194,10 +200,12 @@ impl Draft {
         let is_absent = |table: &Table| !table.receives(&source.region) || !table.receives(&source.location);
         let has_all = tables.iter().all(|table| is_here(table) || is_absent(table));
         let left_out = tables.iter().filter(|table| !is_here(table)).map(|table| table.name.clone()).collect();
-        let (keep, discarded) = (|key: &[u8]| is_here(tables.of_key(key)), restoring.discarded());
+        let erased = restoring.apply_erasures(&imported(target.erasures).map_err(Error::Restore)?, has_all)?;
+        let keep = |key: &[u8]| is_here(tables.of_key(key)) && !erased.keys.covers(key);
+        let (discarded, is_copied) = (restoring.discarded(), !has_all || erased.needs_copy);
         let disk = RealDisk::open(&draft)?;
         let node = NodeId(node_id);
-        let (identity, moment) = if has_all {
+        let (identity, moment) = if !is_copied {
             restoring.finish(&disk, cluster, node, None)?
         } else {
             // Removed rows would stay on this disk until a compaction, so the rows to keep are copied to a new store.
@@ -206,8 +214,12 @@ impl Draft {
         };
         let restore = serde_json::to_vec(&declaration(declarations, &moment.vector, target));
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
+        if !erased.unfinished.is_empty() {
+            let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect() };
+            disk.write_atomic(RESTORED_ERASURES, lc_api::to_json(&list).to_string().as_bytes())?;
+        }
         drop((store, disk));
-        if !has_all {
+        if is_copied {
             fs::remove_dir_all(draft.join("records")).map_err(on(&draft))?;
             fs::rename(draft.join("kept"), draft.join("records")).map_err(on(&draft))?;
         }
@@ -220,6 +232,7 @@ impl Draft {
             incarnation: identity.incarnation,
             left_out,
             has_ledger: has_all,
+            erased: erased.records,
         })
     }
 }

@@ -14,6 +14,7 @@ pub use crate::commands::cluster::options::{ClusterAction, ClusterOptions, InitO
 pub use crate::commands::conflicts::options::{ConflictsAction, ConflictsOptions};
 pub use crate::commands::drill::options::{DrillAction, DrillOptions};
 pub use crate::commands::edge::options::EdgeOptions;
+pub use crate::commands::erase::options::EraseOptions;
 pub use crate::commands::gateway::options::GatewayOptions;
 pub use crate::commands::home::options::{HomeAction, HomeOptions};
 pub use crate::commands::join::options::JoinOptions;
@@ -24,6 +25,7 @@ pub use crate::commands::new_node::options::NewNodeOptions;
 pub use crate::commands::plan::options::PlanOptions;
 pub use crate::commands::region::options::{RegionAction, RegionOptions};
 pub use crate::commands::repair::options::RepairOptions;
+pub use crate::commands::report::options::ReportOptions;
 pub use crate::commands::route::options::RouteOptions;
 pub use crate::commands::rpo::options::RpoOptions;
 pub use crate::commands::session::options::{SessionAction, SessionOptions};
@@ -108,6 +110,10 @@ pub enum Command {
     Rpo(RpoOptions),
     /// List, replay, drop or export stranded writes: writes that a failover discarded or only a removed region has.
     Stranded(StrandedOptions),
+    /// Erase keys from every node's records, journal, conflict ledger and stranded writes, and from restores.
+    Erase(EraseOptions),
+    /// Count records across regions. Only rounded figures of large groups leave a region.
+    Report(ReportOptions),
     /// Rotate the key that signs session tokens.
     Session(SessionOptions),
     /// Add this machine to a cluster as a new node, using an invitation token.

@@ -74,6 +74,8 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Route(options) => on(Builder::new_current_thread(), commands::route::run(options)),
         Command::Canary(options) => on(Builder::new_current_thread(), commands::canary::run(options)),
         Command::Stranded(options) => on(Builder::new_current_thread(), stranded::run(options)),
+        Command::Erase(options) => on(Builder::new_current_thread(), commands::erase::run(options)),
+        Command::Report(options) => on(Builder::new_current_thread(), commands::report::run(options)),
         Command::Session(options) => on(Builder::new_current_thread(), session::run(options)),
         Command::Certificate(options) => on(Builder::new_current_thread(), certificate::run(options)),
         Command::Backup(options) => on(Builder::new_current_thread(), backup::run(options)),

@@ -74,6 +74,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         counters: counters(&disk_repair, entries_replayed, recovery.cut_bytes),
         disk,
         broken: false,
+        erasing: Default::default(),
         slices: Default::default(),
         write_path: write_path(journal, standing.hlc, (last_seq, next_seq)),
         exchange: exchange(recently, settings.table.hash_seed),

@@ -1,6 +1,7 @@
 //! A data directory made from a backup: the rows, the entries after them, and an identity that no node has had.
 
 mod cut;
+pub(crate) mod erasures;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +40,10 @@ pub struct Restoring {
     level: Level,
     /// Set for a point-in-time restore, with the tables that name the discarded writes.
     cut: Option<(Cut, Arc<Tables>)>,
+    /// The time of the last write before the replayed entries, Unix ms.
+    rows_ms: u64,
+    /// Whether a copy of the records includes the conflict ledger.
+    copies_ledger: bool,
 }
 
 impl Restoring {
@@ -47,7 +52,18 @@ impl Restoring {
         let (records, standing) = Records::open(RowTable::new(store, &table_options()), region, tables)?;
         let ranges = Ranges::open(&records, NodeId(0), 0)?;
         let (ledger, region, level) = (Ledger::default(), region.to_owned(), Level::FIRST);
-        Ok(Restoring { records, ledger, standing, region, entries: 0, ranges, level, cut: None })
+        Ok(Restoring {
+            records,
+            ledger,
+            standing,
+            region,
+            entries: 0,
+            ranges,
+            level,
+            cut: None,
+            rows_ms: 0,
+            copies_ledger: false,
+        })
     }
 
     /// The records are of a cluster of this level.
@@ -83,7 +99,7 @@ impl Restoring {
     /// Like [`Restoring::rows_end`], for rows whose digest is unknown because some tables were left out.
     pub fn rows_end_unchecked(&mut self, moment: &BackupMoment) -> Result<(), Error> {
         self.standing.applied = moment.vector.clone();
-        self.standing.hlc = moment.hlc;
+        (self.standing.hlc, self.rows_ms) = (moment.hlc, moment.hlc.ms());
         self.ledger = Ledger::open(&self.records.table)?;
         Ok(())
     }
@@ -137,7 +153,7 @@ impl Restoring {
         drop_locks(&mut self.records)?;
         if let Some((store, keep)) = elsewhere {
             flush(&mut self.records, None)?;
-            self.records = copied(&self.records, &self.region, store, keep)?;
+            self.records = copied(&self, store, keep)?;
         }
         let standing = Standing { digest: self.records.digest, keys: self.records.keys, ..self.standing };
         flush(&mut self.records, Some(&standing))?;
@@ -182,12 +198,15 @@ fn unused_incarnation(vector: &VersionVector, node: NodeId) -> Result<u16, Error
     Ok(incarnation)
 }
 
-/// Copies the records of the chosen keys into another store. The conflict ledger stays behind: it tells of other keys as well.
-fn copied(from: &Records, region: &str, store: Arc<dyn Store>, keep: &dyn Fn(&[u8]) -> bool) -> Result<Records, Error> {
+/// Copies the records of the chosen keys into another store. The conflict ledger stays behind if a table
+/// does, because it may quote that table.
+fn copied(restoring: &Restoring, store: Arc<dyn Store>, keep: &dyn Fn(&[u8]) -> bool) -> Result<Records, Error> {
+    let Restoring { records: from, region, copies_ledger, .. } = restoring;
     let (mut to, _) = Records::open(RowTable::new(store, &table_options()), region, from.tables.clone())?;
     for row in from.table.scan(&[FIRST_ROW], None) {
         let (key, value) = row?;
-        if is_copied(&key) && !is_ledger(&key) && key_of_any(&key).is_some_and(keep) {
+        let is_kept = if is_ledger(&key) { *copies_ledger } else { key_of_any(&key).is_some_and(keep) };
+        if is_copied(&key) && is_kept {
             put(&mut to, &key, &value);
             flush_if_large(&mut to)?;
         }

@@ -200,6 +200,7 @@ impl Member {
     /// The conditions on the keys that a write has changed. A long write passes only one op for each key. The lease
     /// is checked again, because the write may have taken seconds.
     pub(super) fn check_ops(&self, ops: &[lc_crdt::Op]) -> Result<(), lc_db::Error> {
+        self.check_not_erasing(ops)?;
         self.check_residency(ops).and_then(|()| self.check_primary(ops))
     }
 

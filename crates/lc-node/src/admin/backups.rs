@@ -154,6 +154,9 @@ impl Node {
             if version != placement_version {
                 return Err("placements have changed since the previous backup".to_owned());
             }
+            if self.has_purged_since(&vector) {
+                return Err("erased keys have been purged since the previous backup".to_owned());
+            }
             let lost = || "the journal no longer has all entries since the previous backup".to_owned();
             member.journal_after(&vector).map(|position| (vector, position)).ok_or_else(lost)
         });
@@ -206,7 +209,7 @@ impl Node {
     }
 
     fn told(&self, running: &Running, why_full: Option<&str>) -> Value {
-        json!({
+        let mut told = json!({
             "id": running.id,
             "cluster": self.config.cluster,
             "region": self.config.region,
@@ -217,7 +220,11 @@ impl Node {
             "placement_version": running.placement_version,
             "tables": crate::restored::tables::to_json(&self.tables()),
             "store_bytes": self.store.approximate_bytes(),
-        })
+        });
+        if !self.erasure_lists(&self.config.region).is_ok_and(|lists| lists.is_empty()) {
+            told["has_erasures"] = true.into();
+        }
+        told
     }
 }
 

@@ -67,7 +67,7 @@ impl Node {
     }
 
     /// Runs [`lc_member::Member::census`] to its end, and serves clients between the steps.
-    pub(super) async fn visit_all_rows(
+    pub(crate) async fn visit_all_rows(
         &self,
         with_elements: bool,
         visit: &mut (dyn FnMut(&[u8], usize, bool) + Send),

@@ -56,6 +56,9 @@ async fn one(
     // Whatever the outcome, the node can release the backup's snapshot. If this request does not arrive, the node releases it by itself.
     let _ = door.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
     let Some((manifest, told)) = taken? else { return Ok(None) };
+    if begun.told["has_erasures"] == true {
+        super::erase::list::update(door, &options.to).await?;
+    }
     let dir = draft.finish(&manifest)?;
     let elsewhere = lc_node::placed_elsewhere(&manifest.tables, &manifest.region)?;
     Ok(Some(match options.door.json {

@@ -8,10 +8,12 @@ pub mod time;
 use std::fmt::Write;
 use std::path::Path;
 
+use lc_api::erasures::ErasureList;
 use lc_node::{Draft, Lacking, Restored, Source, Target, lacking};
 use serde_json::{Value, json};
 
 use self::from_archive::{Plan, Wanted};
+use super::erase::list;
 use crate::Error;
 use crate::archive::listing::MARKER;
 use crate::cli::RestoreOptions;
@@ -40,7 +42,8 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     let last = &chain[chain.len() - 1];
     let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
     let fill = async |draft: &mut Draft| chain.iter().try_for_each(|backup| from_backups::take(draft, backup));
-    let (restored, ()) = restore(&node, options, (source, &last.manifest.tables), fill).await?;
+    let erasures = list::read(&last.dir.join(".."))?;
+    let (restored, ()) = restore(&node, options, (source, &last.manifest.tables, erasures), fill).await?;
     print(&node, &restored, options, json!({ "backup": last.dir.display().to_string() }), "")
 }
 
@@ -50,10 +53,11 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     let region = options.source_region.as_ref().or(options.in_place_of.as_ref()).unwrap_or(&node.region);
     let wanted = Wanted { cluster: options.source_cluster.as_deref(), region, before_ms: options.to_time };
     let url = store.url().to_owned();
-    let plan = Plan::make(store, &timelines, &wanted).await?;
+    let plan = Plan::make(store.clone(), &timelines, &wanted).await?;
+    let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
     let source = Source { region: region.clone(), location: plan.location.clone() };
     let fill = async |draft: &mut Draft| plan.fill(draft).await;
-    let (restored, complete_ms) = restore(&node, options, (source, &plan.definitions.tables), fill).await?;
+    let (restored, complete_ms) = restore(&node, options, (source, &plan.definitions.tables, erasures), fill).await?;
     let timeline = format!("{url}/{}", plan.timeline.key(""));
     let mut notes = format!("this is the state at {} UTC, from {timeline}\n", utc(plan.time_ms));
     if complete_ms < Some(plan.time_ms) {
@@ -74,14 +78,17 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
 async fn restore<T>(
     node: &lc_node::Config,
     options: &RestoreOptions,
-    (source, tables): (Source, &Value),
+    (source, tables, mut erasures): (Source, &Value, ErasureList),
     fill: impl AsyncFnOnce(&mut Draft) -> Result<T, Error>,
 ) -> Result<(Restored, T), Error> {
+    for file in &options.erasures {
+        erasures.merge(list::read_file(file)?);
+    }
     check_tables(tables, "--table", &options.table)?;
     check_tables(tables, "--may-leave-out", &options.may_leave_out)?;
     let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
     let (cluster, region, only) = (&node.cluster, &node.region, &options.table);
-    let target = Target { cluster, node_id: node.node_id, region, in_place_of, only };
+    let target = Target { cluster, node_id: node.node_id, region, in_place_of, only, erasures: &erasures };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
     let mut draft = Draft::begin(&node.data_dir, source, tables)?;
     let outcome = match fill(&mut draft).await {
@@ -147,6 +154,9 @@ fn print(
     let Restored { keys, vector, digest, incarnation, left_out, has_ledger, .. } = restored;
     let data_dir = node.data_dir.display().to_string();
     if options.json {
+        if restored.erased > 0 {
+            details["erased"] = restored.erased.into();
+        }
         let shared = json!({
             "data_dir": data_dir, "cluster": node.cluster, "region": node.region, "node": node.node_id,
             "incarnation": incarnation, "keys": keys, "digest": digest, "vector": vector, "left_out": left_out,
@@ -160,6 +170,9 @@ fn print(
     if !left_out.is_empty() {
         let why = "not named by --table, not placed in this region, or not in the backup";
         let _ = writeln!(text, "tables without records here ({why}): {}", left_out.join(", "));
+    }
+    if restored.erased > 0 {
+        let _ = writeln!(text, "erased records that were left out: {}", restored.erased);
     }
     if !has_ledger {
         text.push_str("also left out: the conflict ledger (`lightcone conflicts` starts empty)\n");

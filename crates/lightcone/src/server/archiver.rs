@@ -3,6 +3,7 @@
 //! Clients never wait for the archive. While it is unreachable, the journal keeps the entries that it lacks, within the
 //! limits of journal retention. If they are gone by the time it returns, a new timeline begins.
 
+mod erasures;
 mod log;
 mod snapshots;
 
@@ -143,6 +144,7 @@ impl Archiver {
             ));
         }
         let outcome = log.tend_snapshots(&self.node, &self.target, state.at_ms).await;
+        let outcome = outcome.and(log.upload_erasures(&self.node, &self.target).await);
         let mut progress = self.progress.lock();
         (progress.snapshot_ms, progress.left_out) = (log.snapshot_ms(), state.continuity.left_out);
         if log.is_restorable() {

@@ -44,6 +44,11 @@ impl Rollback {
         self.skip_error.clone().map_or(Ok(()), Err)
     }
 
+    /// Whether rolled-back writes have yet to be listed as stranded.
+    pub(crate) fn is_noting(&self) -> bool {
+        !self.noting.is_empty()
+    }
+
     pub(crate) fn decode(bytes: Option<Bytes>) -> Result<Rollback, Malformed> {
         let mut discards = Rollback::default();
         let Some(bytes) = bytes else { return Ok(discards) };

@@ -262,6 +262,7 @@ impl Member {
                 return Err(RowError::locked().into());
             }
             self.check_ops(&executed.samples)?;
+            self.check_not_erasing(&executed.ops)?;
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
             self.check_write_locks(Some(write.id), &executed.ops)?;
         }

@@ -461,13 +461,16 @@ impl Records {
         self.keys.saturating_sub(self.ended.keys + self.hidden_hashes())
     }
 
-    /// The number of hashes that store a table's locks or stranded writes. Earlier releases count them as keys, and
-    /// the nodes of a mixed cluster must agree.
+    /// The number of hashes that store a table's locks, stranded writes or erased keys. Earlier releases count them as
+    /// keys, and the nodes of a mixed cluster must agree.
     fn hidden_hashes(&self) -> u64 {
-        if !self.tables.has_primaries() || self.tables.level() < Level::CONSENSUS {
+        if self.tables.level() < Level::CONSENSUS {
             return 0;
         }
-        let keys = self.tables.iter().flat_map(|table| [table.locks_key(), lc_policy::stranded_key(&table.name)]);
+        let has_primaries = self.tables.has_primaries();
+        let homed = self.tables.iter().filter(|_| has_primaries);
+        let keys = homed.flat_map(|table| [table.locks_key(), lc_policy::stranded_key(&table.name)]);
+        let keys = keys.chain(self.tables.iter().map(|table| lc_policy::erasure_list_key(&table.name)));
         keys.filter(|key| self.table.get(&head_row(key)).is_ok_and(|head| life_of(head.as_ref()).0)).count() as u64
     }
 

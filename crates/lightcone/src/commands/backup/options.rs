@@ -58,6 +58,10 @@ pub struct RestoreOptions {
     /// be repeated.
     #[arg(long, value_name = "NAME")]
     pub may_leave_out: Vec<String>,
+    /// A list from `lightcone erase export`, whose keys are left out. The list beside the backups or in the archive is
+    /// always used. Can be repeated. Every restored node must get the same lists.
+    #[arg(long, value_name = "FILE")]
+    pub erasures: Vec<PathBuf>,
     /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,

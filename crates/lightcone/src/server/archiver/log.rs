@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lc_node::archive::{Checkpoint, Continuity, Definitions, State, Vector};
 use lc_node::{Node, Wait as Position};
 
+use super::erasures::Erasures;
 use super::refused;
 use super::snapshots::Snapshots;
 use crate::Error;
@@ -29,6 +30,7 @@ pub struct Log {
     position: Position,
     tables: Option<Uploaded>,
     snapshots: Snapshots,
+    erasures: Erasures,
 }
 
 /// The table definitions that were uploaded last.
@@ -94,6 +96,7 @@ impl Log {
             position,
             tables: None,
             snapshots: Snapshots::after(None),
+            erasures: Erasures::default(),
         }
     }
 
@@ -115,6 +118,11 @@ impl Log {
     /// Takes the result of a finished snapshot, and starts the next one if it is due.
     pub async fn tend_snapshots(&mut self, node: &Arc<Node>, target: &ArchiveTarget, now_ms: u64) -> Result<(), Error> {
         self.snapshots.tend(node, target, (&self.timeline, &self.continuity, self.next), now_ms).await
+    }
+
+    /// Uploads the list of erased keys if it has changed.
+    pub async fn upload_erasures(&mut self, node: &Node, target: &ArchiveTarget) -> Result<(), Error> {
+        self.erasures.upload(node, target, &self.timeline.cluster).await
     }
 
     /// Uploads the entries up to the moment of `state`. An idle node uploads an empty segment now and then, and always

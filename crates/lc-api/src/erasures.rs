@@ -1,0 +1,100 @@
+//! `/v1/erasures` and `/v1/erased-keys`: erasure of keys from every node, and the list that restores need.
+
+use serde::{Deserialize, Serialize};
+
+/// The body of `POST /v1/erasures`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NewErasure {
+    /// The whole keys, with their tables' prefixes.
+    pub keys: Vec<Key>,
+    /// Whether nodes purge their files at once, instead of within a day.
+    #[serde(default)]
+    pub purge_now: bool,
+}
+
+/// A key.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Key {
+    /// A key that is valid UTF-8.
+    Text(String),
+    /// Any key.
+    Bytes {
+        /// Its bytes.
+        base64: String,
+    },
+}
+
+/// The response of `GET /v1/erasures`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Erasures {
+    /// The unfinished erasures and the latest finished ones, oldest first.
+    pub erasures: Vec<Erasure>,
+}
+
+/// The progress of one erasure.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Erasure {
+    /// 16 hexadecimal digits.
+    pub id: String,
+    /// `deleting`, `deleted` (the purge is not due yet), `purging`, `purged` or `failed`.
+    pub state: String,
+    /// The tables of its keys.
+    pub tables: Vec<String>,
+    /// The number of keys.
+    pub keys: u32,
+    /// When it was requested, Unix ms.
+    pub requested_ms: u64,
+    /// When nodes purge at the latest, Unix ms.
+    pub purge_due_ms: u64,
+    /// When the last node had purged, or it failed, Unix ms.
+    pub ended_ms: Option<u64>,
+    /// Every node, by id.
+    pub nodes: Vec<NodeProgress>,
+}
+
+/// One node's part in an erasure.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct NodeProgress {
+    /// The node's id.
+    pub node: u16,
+    /// Its region.
+    pub region: String,
+    /// A state of an erasure, or `waiting` (for other nodes), `unreachable` or `removed` (before it had purged).
+    pub state: String,
+    /// What delays the node; often empty.
+    pub why: String,
+}
+
+/// The response of `GET /v1/erased-keys`, and the content of `erasures.json`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ErasureList {
+    /// One item for each erasure and table.
+    pub erased: Vec<ErasedKeys>,
+}
+
+/// The keys of one table that one erasure has removed.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ErasedKeys {
+    /// The erasure's id.
+    pub id: String,
+    /// The table.
+    pub table: String,
+    /// When the erasure was requested, Unix ms.
+    pub requested_ms: u64,
+    /// When a node first had no record of these keys left, Unix ms.
+    pub deleted_ms: Option<u64>,
+    /// A hash of each key, as 32 hexadecimal digits.
+    pub hashes: Vec<String>,
+}
+
+impl ErasureList {
+    /// Adds the items of another list. A list never loses an item.
+    pub fn merge(&mut self, other: ErasureList) {
+        self.erased.extend(other.erased);
+        // Of two items for the same keys, the first stays: the one with the earliest `deleted_ms`.
+        self.erased.sort_by_cached_key(|it| (it.id.clone(), it.table.clone(), it.deleted_ms.unwrap_or(u64::MAX)));
+        self.erased.dedup_by(|next, kept| next.id == kept.id && next.table == kept.table);
+    }
+}

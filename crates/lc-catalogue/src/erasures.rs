@@ -1,0 +1,95 @@
+//! The progress of erasures. The catalogue reaches every region, so it has neither the keys nor their hashes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+/// One request to erase keys.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Erasure {
+    /// A random number.
+    pub id: u64,
+    /// The tables whose lists have the keys.
+    pub tables: BTreeSet<String>,
+    /// The number of keys.
+    pub keys: u32,
+    /// When it was requested, Unix ms.
+    pub requested_ms: u64,
+    /// When nodes purge at the latest, Unix ms.
+    pub purge_due_ms: u64,
+    /// The current stage.
+    pub stage: ErasureStage,
+    /// The writes that a node must have applied before it starts the stage: replicas and sequence numbers.
+    pub after: Vec<(u16, u64)>,
+    /// The nodes that have finished the stage, each with its last write.
+    pub done: BTreeMap<u16, (u16, u64)>,
+    /// The cluster's nodes at the request.
+    pub nodes: BTreeSet<u16>,
+    /// When it completed or failed, Unix ms.
+    pub ended_ms: Option<u64>,
+}
+
+/// The stages of an erasure. Each starts when every node has finished the previous one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum ErasureStage {
+    /// Nodes start to refuse writes to the keys.
+    Fencing,
+    /// Nodes receive all earlier writes, and delete what these have left.
+    Deleting,
+    /// The keys accept writes again. Nodes remove the old values from their files.
+    Purging,
+    /// No node has the old values.
+    Complete,
+    /// The list of the keys was lost.
+    Failed,
+}
+
+/// A change of erasures.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub enum ErasureChange {
+    /// Starts an erasure whose keys are in the tables' lists.
+    Begin {
+        /// Its id.
+        id: u64,
+        /// The tables.
+        tables: BTreeSet<String>,
+        /// The number of keys.
+        keys: u32,
+        /// The write that has listed the keys.
+        listed: (u16, u64),
+        /// Whether nodes purge as soon as they can.
+        purge_now: bool,
+    },
+    /// A node has finished a stage. Proposed by the node itself.
+    Done {
+        /// The node.
+        node: u16,
+        /// The stage.
+        stage: ErasureStage,
+        /// The erasures.
+        ids: BTreeSet<u64>,
+        /// The node's last write, which is durable there.
+        last: (u16, u64),
+    },
+    /// A node that holds a table does not find the erasure in its list.
+    Fail {
+        /// The erasure.
+        id: u64,
+    },
+    /// Makes the purge of every unfinished erasure due.
+    PurgeNow,
+}
+
+impl Erasure {
+    /// Whether writes to its keys are refused.
+    pub fn is_fenced(&self) -> bool {
+        matches!(self.stage, ErasureStage::Fencing | ErasureStage::Deleting)
+    }
+
+    /// An upper bound of its encoded size, with a report of every node.
+    pub(crate) fn bytes_max(&self) -> usize {
+        220 + 48 * self.nodes.len() + self.tables.iter().map(|table| table.len() + 3).sum::<usize>()
+    }
+}

@@ -1,0 +1,136 @@
+//! A member's part in an erasure: it refuses writes to the keys, deletes their records, ledger rows and stranded
+//! writes, and ends the journal segment that has their old values. docs/internals/erasure.md has the protocol.
+
+use bytes::Bytes;
+use lc_core::{Dot, ReplicaId};
+use lc_crdt::{Entry, Kind, Op};
+use lc_db::erasure::{ErasedKeys, KeyHashes};
+use lc_db::{Bounds, Error, Reply, View};
+use lc_journal::Position;
+use lc_policy::{erasure_list_key, is_stranded, stranded_key};
+
+use super::Member;
+use crate::placement::encoded;
+
+impl Member {
+    /// Refuses all writes to these keys except deletions, until other keys are set.
+    pub fn fence_erased(&mut self, keys: KeyHashes) {
+        self.erasing = keys;
+    }
+
+    pub(super) fn check_not_erasing(&self, ops: &[Op]) -> Result<(), Error> {
+        if self.erasing.is_empty() {
+            return Ok(());
+        }
+        let writes = ops.iter().filter(|op| !matches!(op, Op::Delete { .. } | Op::Answered { .. }));
+        let mut previous = None;
+        match writes.filter_map(Op::key).any(|key| previous.replace(key) != Some(key) && self.erasing.covers(key)) {
+            true => Err(Error::caller(
+                "the key is being erased, and accepts writes again once every node has deleted it; the write was not \
+                 applied, see `lightcone erase status`",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// One erasure in a table's list. Also works while the node refuses clients.
+    pub fn erased_keys(&self, table: &str, id: u64) -> Result<Option<ErasedKeys>, Error> {
+        ErasedKeys::find(&View::new(&self.records, 0, 0), table, id)
+    }
+
+    /// The tables that have a list of erased keys here, each with the number of fields in that list.
+    pub fn erasure_lists(&self) -> Result<Vec<(String, u64)>, Error> {
+        let (view, mut lists) = (View::new(&self.records, 0, 0), Vec::new());
+        for table in self.tables.iter() {
+            let length = view.length(&erasure_list_key(&table.name), Kind::Hash)?;
+            lists.extend((length > 0).then(|| (table.name.clone(), length)));
+        }
+        Ok(lists)
+    }
+
+    /// Fails with the reason unless the records have these writes durably and completely, and no rollback or state
+    /// transfer can still bring an older value. A replica that is not `live` may never send its last writes, so only
+    /// those count that a peer has.
+    pub fn check_settled(&self, writes: &[(u16, u64)], live: &[ReplicaId]) -> Result<(), String> {
+        let durable = self.replicator.durable();
+        let of_live = writes.iter().map(|&(replica, seq)| (ReplicaId(replica), seq)).filter(|it| live.contains(&it.0));
+        let mut needed: Vec<(ReplicaId, u64)> = of_live.collect();
+        for (_, peer) in self.replicator.peers() {
+            needed.extend(peer.have.iter().filter(|(replica, _)| !live.contains(replica)));
+        }
+        if let Some((replica, _)) = needed.into_iter().find(|&(replica, seq)| durable.get(replica) < seq) {
+            return Err(format!("waiting for writes from {}", self.region_of(replica.node())));
+        }
+        let is_exact = self.is_fit_for_snapshot().map_err(|error| error.to_string())?;
+        match is_exact && !self.upkeep.rollback.is_noting() && !self.has_backlog() {
+            true => Ok(()),
+            false => Err("waiting for a state transfer, a repair, a rollback or a large write".to_owned()),
+        }
+    }
+
+    /// Deletes a key if this node executes its writes, even if it has expired. Returns whether the key is gone.
+    pub fn delete_erased(&mut self, wall_ms: u64, key: &[u8]) -> Result<bool, Error> {
+        if self.executes_writes(key) && !self.is_write_locked(key) {
+            self.decide(wall_ms, 0, &mut |txn| txn.delete(key).map(|_| Reply::OK))?;
+        }
+        Ok(View::new(&self.records, 0, 0).stored_head(key)?.is_none())
+    }
+
+    /// Removes the ops on erased keys from a page of a table's stranded writes. Returns the cursor of the next page;
+    /// the first is 0.
+    pub fn redact_stranded(
+        &mut self,
+        wall_ms: u64,
+        table: &str,
+        cursor: u32,
+        erased: &KeyHashes,
+    ) -> Result<Option<u32>, Error> {
+        let key = stranded_key(table);
+        let (mut redacted, mut bytes, mut next) = (Vec::new(), 0, None);
+        View::new(&self.records, 0, 0).each_element(&key, Kind::Hash, cursor, &mut |place, id, cell| {
+            next = (bytes > PAGE_BYTES && place > cursor).then_some(place);
+            if next.is_none() {
+                bytes += cell.siblings.iter().map(|sibling| sibling.value.len()).sum::<usize>();
+                let entry = cell.siblings.iter().find_map(|sibling| erased.redact(&sibling.value));
+                redacted.extend(entry.map(|entry| (Bytes::copy_from_slice(id), encoded(entry))));
+            }
+            next.is_none()
+        })?;
+        for (id, (entry, bytes)) in redacted {
+            self.decide(wall_ms, 0, &mut |txn| {
+                txn.bound(Bounds { value_bytes_max: lc_core::limits::ENTRY_BYTES_MAX, ..Bounds::default() });
+                match entry.ops.is_empty() {
+                    true => txn.remove_element(&key, Kind::Hash, &id)?,
+                    false => txn.put_element(&key, Kind::Hash, &id, &bytes)?,
+                };
+                Ok(Reply::OK)
+            })?;
+        }
+        Ok(next)
+    }
+
+    /// Removes the conflicts of erased keys from the ledger. Several nodes may have listed the same stranded write,
+    /// which is a conflict with that write as its value, so those conflicts go too.
+    pub fn forget_erased_conflicts(&mut self, erased: &KeyHashes) -> Result<(), crate::Error> {
+        self.ledger.forget_keys(&mut self.records.table, &|key| is_stranded(key) || erased.covers(key)).map(drop)
+    }
+
+    /// Starts a new journal segment with an empty entry, so that retention can drop everything that is durable now.
+    /// Returns the end of that part.
+    pub fn end_journal_segment(&mut self, wall_ms: u64) -> Result<Position, Error> {
+        self.check_may_write()?;
+        let end = self.write_path.journal.end_segment();
+        let entry = Entry {
+            dot: Dot::new(self.me, self.write_path.next_seq),
+            prev_seq: self.write_path.last_seq,
+            hlc: self.write_path.clock.next(self.clocks.right(wall_ms)),
+            deps: self.of_others(self.replicator.applied()),
+            ops: Vec::new(),
+        };
+        self.records.begin();
+        self.append_entry(&entry).map(|_| end)
+    }
+}
+
+/// A page holds the member for a few milliseconds.
+const PAGE_BYTES: usize = 256 << 10;

@@ -1,0 +1,104 @@
+//! Finds the erased keys in restored records.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use lc_crdt::{Cell, Kind, RowError, Rows, element_prefix, head_of, head_span};
+use lc_db::View;
+use lc_db::erasure::{ErasedKeys, KeyHashes};
+use lc_policy::{is_mark, is_stranded, stranded_key};
+
+use super::Restoring;
+use crate::Error;
+use crate::placement::encoded;
+
+/// What a restore must do for earlier erasures.
+#[derive(Debug, Default)]
+pub struct Erased {
+    /// The erasures that the restored records have not finished.
+    pub unfinished: Vec<ErasedKeys>,
+    /// Their keys, which must be left out.
+    pub keys: KeyHashes,
+    /// The number of records among them.
+    pub records: u64,
+    /// Whether the store's files may have erased data, so that the rest must be copied to another store.
+    pub needs_copy: bool,
+}
+
+impl Restoring {
+    /// Applies the erasures in `known` and in the records' own lists. Cleans the ledger and the stranded writes; the
+    /// caller leaves the keys out in [`Restoring::finish`], which keeps the ledger if the node `has_all_tables`.
+    pub fn apply_erasures(&mut self, known: &[ErasedKeys], has_all_tables: bool) -> Result<Erased, Error> {
+        let declared = self.records.tables.iter().map(|table| table.name.clone());
+        let tables: BTreeSet<String> = declared.chain(known.iter().map(|keys| keys.table.clone())).collect();
+        let mut own = Vec::new();
+        for table in &tables {
+            let (view, mut found, mut next) = (View::new(&self.records, 0, 0), BTreeMap::new(), Some(0));
+            while let Some(cursor) = next {
+                next = ErasedKeys::read_page(&view, table, cursor, &mut found)
+                    .map_err(|error| RowError(error.to_string()))?;
+            }
+            own.extend(found.into_values());
+        }
+        let unfinished = unfinished(known, &own, self.standing.hlc.ms());
+        let all: KeyHashes = known.iter().chain(&own).flat_map(|keys| keys.hashes.iter().copied()).collect();
+        if all.is_empty() {
+            return Ok(Erased::default());
+        }
+        self.ledger.forget_keys(&mut self.records.table, &|key| is_stranded(key) || all.covers(key))?;
+        self.copies_ledger = has_all_tables;
+        let keys: KeyHashes = unfinished.iter().flat_map(|keys| keys.hashes.iter().copied()).collect();
+        // Rows that the replayed entries have deleted are still in the store's files.
+        let needs_copy = !keys.is_empty() || own.iter().any(|keys| keys.may_be_in(None, self.rows_ms));
+        let mut erased = Erased { unfinished, keys, records: 0, needs_copy };
+        if erased.keys.is_empty() {
+            return Ok(erased);
+        }
+        let (from, to) = head_span(0);
+        self.records.scan(&from, &to, &mut |row, _| {
+            erased.records += u64::from(erased.keys.covers(head_of(row)) && !is_mark(head_of(row)));
+            true
+        })?;
+        tables.iter().try_for_each(|table| self.redact_stranded(table, &erased.keys))?;
+        Ok(erased)
+    }
+
+    fn redact_stranded(&mut self, table: &str, erased: &KeyHashes) -> Result<(), RowError> {
+        let key = stranded_key(table);
+        let mut changed = Vec::new();
+        self.records.scan(&element_prefix(&key, Kind::Hash), &element_prefix(&key, Kind::Set), &mut |row, value| {
+            let Ok(mut cell) = Cell::decode(value.clone()) else { return true };
+            for sibling in &mut cell.siblings {
+                if let Some(entry) = erased.redact(&sibling.value) {
+                    (_, sibling.value) = encoded(entry);
+                }
+            }
+            let mut redacted = Vec::new();
+            cell.encode(&mut redacted);
+            changed.extend((redacted != *value).then(|| (row.to_vec(), value.clone(), Bytes::from(redacted))));
+            true
+        })?;
+        changed.into_iter().for_each(|(row, old, new)| self.records.replace(row, Some(&old), Some(new)));
+        Ok(())
+    }
+}
+
+/// The erasures whose keys may still be in records that have the lists `own`, and no write after `latest_ms`.
+fn unfinished(known: &[ErasedKeys], own: &[ErasedKeys], latest_ms: u64) -> Vec<ErasedKeys> {
+    let by_id: BTreeMap<u64, &ErasedKeys> = own.iter().map(|keys| (keys.id, keys)).collect();
+    let mut finished_ms = BTreeMap::new();
+    for keys in own.iter().filter(|keys| keys.deleted_ms.is_some()) {
+        for hash in &keys.hashes {
+            let at_ms = finished_ms.entry(hash).or_insert(0);
+            *at_ms = keys.requested_ms.max(*at_ms);
+        }
+    }
+    let open = known.iter().chain(own).filter(|keys| keys.may_be_in(by_id.get(&keys.id).copied(), latest_ms));
+    // A later erasure of a key also finishes an earlier one that was interrupted.
+    let rest = |keys: &ErasedKeys| {
+        let mut keys = keys.clone();
+        keys.hashes.retain(|hash| finished_ms.get(hash).is_none_or(|at_ms| *at_ms < keys.requested_ms));
+        keys
+    };
+    open.map(rest).filter(|keys| !keys.hashes.is_empty()).collect()
+}

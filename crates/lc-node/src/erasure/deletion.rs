@@ -1,0 +1,106 @@
+//! The first two stages of an erasure: fencing the keys, and deleting everything that earlier writes have left.
+
+use std::sync::Arc;
+
+use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
+use lc_db::erasure::{ErasedKeys, KeyHashes};
+
+use super::hashes_of;
+use crate::Node;
+
+pub(super) async fn follow(node: Arc<Node>) {
+    while node.wait_for_erasures().await {
+        node.update_erasure_fence();
+        let began = node.now();
+        let outcome = run(&node, ErasureStage::Fencing).await.and(run(&node, ErasureStage::Deleting).await);
+        let has_failed = outcome.is_err();
+        node.erasing.delays.lock().deletion = outcome.err().unwrap_or_default();
+        if has_failed {
+            // Repeated scans take at most half of the time.
+            tokio::time::sleep(node.now().saturating_sub(began)).await;
+        }
+    }
+}
+
+/// Runs a stage for all erasures that are ready for it. The error says what the others wait for.
+async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
+    if node.awaiting_erasures(&node.control_plane.catalogue(), stage).is_empty() {
+        return Ok(());
+    }
+    if stage == ErasureStage::Deleting {
+        // After a restart, an outdated catalogue could make this node delete values written after the erasure.
+        let barrier = node.control_plane.group().read_barrier().await;
+        barrier.map_err(|error| format!("waiting for the catalogue: {error}"))?;
+    }
+    let catalogue = node.control_plane.catalogue();
+    let ready = node.startable(&catalogue, node.awaiting_erasures(&catalogue, stage))?;
+    if ready.is_empty() {
+        return Ok(());
+    }
+    let lists = fenced_keys(node, &ready).await?;
+    let left = sweep(node, &hashes_of(&lists)).await?;
+    if stage == ErasureStage::Deleting {
+        if left > 0 {
+            return Err(format!("waiting for the primaries of {left} keys to delete them"));
+        }
+        // A failover during the sweep may have rolled a deletion back.
+        if node.startable(&catalogue, ready.clone())?.len() < ready.len() {
+            return Ok(());
+        }
+        let me = node.config.node_id;
+        node.change_erasure_lists(&lists, |keys, txn| keys.add_to_list(txn).and(keys.mark_deleted(txn, me))).await?;
+    }
+    node.report_stage(stage, &ready).await
+}
+
+/// The keys of these erasures that this region holds, all of them fenced. Fails an erasure whose list is gone.
+async fn fenced_keys(node: &Node, erasures: &[Erasure]) -> Result<Vec<ErasedKeys>, String> {
+    node.update_erasure_fence();
+    let mut lists = Vec::new();
+    for erasure in erasures {
+        let fenced = node.erasing.fenced.lock().get(&erasure.id).cloned().unwrap_or_default();
+        let held = node.lists_held(erasure).count();
+        if fenced.len() < held {
+            if node.listed_keys(erasure)?.len() < held {
+                node.change_erasures(ErasureChange::Fail { id: erasure.id }).await.map_err(|refusal| refusal.text)?;
+            }
+            return Err("reading the list of the keys".to_owned());
+        }
+        lists.extend(fenced);
+    }
+    Ok(lists)
+}
+
+/// Deletes the keys' records, stored replies, stranded writes and conflicts. Only hashes are known, and stored replies
+/// have keys of their own, so it scans all keys. Returns how many keys are left for other nodes to delete.
+async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
+    if erased.is_empty() {
+        return Ok(0);
+    }
+    let (mut found, mut left) = (Vec::new(), 0);
+    let mut collect = |key: &[u8], _: usize, _: bool| match erased.covers(key) {
+        true if found.len() < FOUND_MAX => found.push(key.to_vec()),
+        true => left += 1,
+        false => {}
+    };
+    node.visit_all_rows(false, &mut collect).await.map_err(|refusal| refusal.text)?;
+    for key in &found {
+        let is_gone = node.member.write().delete_erased(node.wall_ms(), key).map_err(|error| error.to_string())?;
+        left += usize::from(!is_gone);
+        tokio::task::yield_now().await;
+    }
+    let tables: Vec<String> = node.tables().iter().map(|table| table.name.clone()).collect();
+    for table in &tables {
+        let mut next = Some(0);
+        while let Some(cursor) = next {
+            let step = node.member.write().redact_stranded(node.wall_ms(), table, cursor, erased);
+            next = step.map_err(|error| error.to_string())?;
+            tokio::task::yield_now().await;
+        }
+    }
+    node.member.write().forget_erased_conflicts(erased).map_err(|error| error.to_string())?;
+    node.sync_journal().await.map(|()| left)
+}
+
+/// Limits the memory for key names. A later sweep deletes the rest.
+const FOUND_MAX: usize = 4096;

@@ -1,0 +1,29 @@
+//! The hidden keys that an erasure uses, and the hidden keys that it removes with a record.
+
+use crate::tables::{stranded_key, without_mark};
+
+/// The key of the hash that lists a table's erased keys. It ends like [`stranded_key`], because the same rules apply:
+/// it follows the table's placement, every holder may write it, and no failover discards its writes.
+pub fn erasure_list_key(table: &str) -> Vec<u8> {
+    let suffix = stranded_key(crate::DEFAULT_TABLE);
+    let stranded = stranded_key(table);
+    [&stranded[..stranded.len() - suffix.len()], b"\0erased", &suffix].concat()
+}
+
+/// The client's key that a stored key belongs to: the key itself, or the record beside which a reply is stored.
+pub fn record_key(key: &[u8]) -> &[u8] {
+    without_mark(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{erasure_list_key, record_key};
+    use crate::{is_mark, mark_of, table_of};
+
+    #[test]
+    fn the_list_is_hidden_in_its_table_and_a_stored_reply_belongs_to_its_record() {
+        assert_eq!(erasure_list_key("users"), b"users:\0erased\0stranded\0");
+        assert!(is_mark(&erasure_list_key("users")) && table_of(&erasure_list_key("default")).is_empty());
+        assert_eq!(record_key(&mark_of(b"users:7", b"request")), b"users:7");
+    }
+}

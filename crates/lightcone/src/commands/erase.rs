@@ -1,0 +1,180 @@
+//! `lightcone erase`: starts erasures, and shows what they still wait for. The nodes do the work.
+
+pub(crate) mod list;
+pub(crate) mod options;
+mod remains;
+
+use std::fmt::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use lc_api::erasures::{Erasure, Erasures, Key, NewErasure, NodeProgress};
+use lc_api::to_json;
+use lc_env::{Clock, RealClock};
+
+use self::options::{EraseAction, EraseOptions};
+use crate::Error;
+use crate::client::endpoint::{Body, NodeDoor};
+use crate::client::http::segment;
+use crate::output::shown::printable;
+use crate::output::terminal;
+use crate::output::text_table::TextTable;
+use crate::output::utc::utc;
+
+/// Sends the request and prints the response. If the future is dropped, the erasure continues.
+pub async fn run(options: EraseOptions) -> Result<(), Error> {
+    let node = NodeDoor::open(&options.door)?;
+    if options.action.is_some() && (!options.keys.is_empty() || options.keys_from.is_some()) {
+        return Err(Error::Usage("pass either keys or an action; put `--` before a key with an action's name".into()));
+    }
+    if let Some(missing) = options.backups.iter().find(|at| !at.contains("://") && !Path::new(at).is_dir()) {
+        return Err(Error::Usage(format!("--backups {missing}: there is no such directory")));
+    }
+    match &options.action {
+        None => erase(&node, &options).await,
+        Some(EraseAction::Status { id: Some(id) }) => print_one(&ask(&node, id).await?, &options).await,
+        Some(EraseAction::Status { id: None }) => print_all(&node, &options).await,
+        Some(EraseAction::Purge) => {
+            let Erasures { erasures } = node.ask("POST", "/v1/erasures/purge", None, &[]).await?.parse()?;
+            for erasure in erasures.iter().filter(|erasure| erasure.ended_ms.is_none() && !options.no_wait) {
+                check_reached(&follow(&node, &erasure.id, true, &options).await?.parse()?, true)?;
+            }
+            print_all(&node, &options).await
+        }
+        Some(EraseAction::Export) if options.backups.is_empty() => {
+            terminal::print(&format!("{}\n", node.ask("GET", list::ROUTE, None, &[]).await?.text))
+        }
+        Some(EraseAction::Export) => export(&node, &options).await,
+    }
+}
+
+async fn erase(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error> {
+    let request = to_json(&NewErasure { keys: keys_of(options)?, purge_now: options.now });
+    let started = node.ask("POST", "/v1/erasures", Some(&request), &[]).await?;
+    let id = started.parse::<Erasure>()?.id;
+    if !options.door.json {
+        eprintln!("{}", started.in_cluster(format!("started erasure {}", printable(&id))));
+    }
+    export(node, options).await?;
+    if options.no_wait {
+        return print_one(&started, options).await;
+    }
+    let body = follow(node, &id, options.now, options).await?;
+    // The list now has the time of the deletion too.
+    export(node, options).await?;
+    print_one(&body, options).await?;
+    check_reached(&body.parse()?, options.now)
+}
+
+fn keys_of(options: &EraseOptions) -> Result<Vec<Key>, Error> {
+    let text = match &options.keys_from {
+        None => Ok(String::new()),
+        Some(path) if path == Path::new("-") => std::io::read_to_string(std::io::stdin()),
+        Some(path) => std::fs::read_to_string(path),
+    };
+    let text = text.map_err(Error::system("read --keys-from"))?;
+    let lines = text.lines().filter(|line| !line.is_empty()).map(str::to_owned);
+    Ok(options.keys.iter().cloned().chain(lines).map(Key::Text).collect())
+}
+
+/// Nodes write to their archives themselves.
+async fn export(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error> {
+    for directory in options.backups.iter().filter(|at| !remains::is_archive(at)) {
+        list::update(node, Path::new(directory)).await?;
+    }
+    Ok(())
+}
+
+async fn ask(node: &NodeDoor, id: &str) -> Result<Body, Error> {
+    node.ask("GET", &format!("/v1/erasures/{}", segment(id)), None, &[]).await
+}
+
+/// Shows the progress until the erasure is far enough, a node stays unreachable, or the time is up.
+async fn follow(node: &NodeDoor, id: &str, until_purged: bool, options: &EraseOptions) -> Result<Body, Error> {
+    let (clock, mut shown) = (RealClock::new(), String::new());
+    let (began, mut reached_all) = (clock.monotonic(), clock.monotonic());
+    loop {
+        let body = ask(node, id).await?;
+        let (erasure, now) = (body.parse::<Erasure>()?, clock.monotonic());
+        if erasure.nodes.iter().all(|node| node.state != "unreachable") {
+            reached_all = now;
+        }
+        let is_late = now >= began + Duration::from_millis(options.timeout) || now >= reached_all + UNREACHABLE_MAX;
+        if is_late || erasure.ended_ms.is_some() || check_reached(&erasure, until_purged).is_ok() {
+            return Ok(body);
+        }
+        let line = pending(&erasure);
+        if line != shown && !options.door.json {
+            eprintln!("{line}");
+            shown = line;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+fn check_reached(erasure: &Erasure, needs_purge: bool) -> Result<(), Error> {
+    let id = printable(&erasure.id);
+    match erasure.state.as_str() {
+        "purged" => Ok(()),
+        "deleted" | "purging" if !needs_purge => Ok(()),
+        "failed" => Err(Error::Asked(format!("erasure {id} has failed; erase the keys again"))),
+        _ => Err(Error::Asked(format!(
+            "erasure {id} is pending: {}\nit continues in the background; see `lightcone erase status {id}`",
+            pending(erasure)
+        ))),
+    }
+}
+
+/// The nodes that hold the erasure up.
+fn pending(erasure: &Erasure) -> String {
+    let is_pending = |node: &&NodeProgress| !["purged", "waiting", "deleted"].contains(&node.state.as_str());
+    let shown = |node: &NodeProgress| match node.why.as_str() {
+        "" => format!("{} {}", node.region, node.state),
+        why => format!("{} {} ({why})", node.region, node.state),
+    };
+    printable(&erasure.nodes.iter().filter(is_pending).map(shown).collect::<Vec<_>>().join("; "))
+}
+
+async fn print_one(body: &Body, options: &EraseOptions) -> Result<(), Error> {
+    let erasure: Erasure = body.parse()?;
+    let remains = remains::find(&erasure, &options.backups).await?;
+    if options.door.json {
+        let mut json = body.json()?;
+        if !options.backups.is_empty() {
+            json["backups"] = to_json(&remains);
+        }
+        return terminal::print(&format!("{json}\n"));
+    }
+    let Erasure { id, state, keys, tables, .. } = &erasure;
+    let mut text = printable(&format!("erasure {id} is {state}; keys: {keys}; tables: {}", tables.join(", "))) + "\n";
+    let mut table = TextTable::new(["node", "region", "state", ""]);
+    for NodeProgress { node, region, state, why } in &erasure.nodes {
+        table.row([node.to_string(), printable(region), printable(state), printable(why)]);
+    }
+    text += &table.text(terminal::bold());
+    if erasure.state == "deleted" {
+        // Writing to a String cannot fail.
+        let _ =
+            writeln!(text, "the purge is due at {} UTC; `lightcone erase purge` starts it", utc(erasure.purge_due_ms));
+    }
+    terminal::print(&(text + &remains::text(&remains)))
+}
+
+async fn print_all(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error> {
+    let body = node.ask("GET", "/v1/erasures", None, &[]).await?;
+    let Erasures { erasures } = body.parse()?;
+    let mut table = TextTable::new(["id", "requested (UTC)", "keys", "tables", "state", "pending"]);
+    for erasure in &erasures {
+        let (tables, keys) = (erasure.tables.join(","), erasure.keys.to_string());
+        let cells = [&erasure.id, &utc(erasure.requested_ms), &keys, &tables, &erasure.state, &pending(erasure)];
+        table.row(cells.map(|cell| printable(cell)));
+    }
+    terminal::print(&match (options.door.json, erasures.is_empty()) {
+        (true, _) => format!("{}\n", body.text),
+        (false, true) => "no erasures\n".to_owned(),
+        (false, false) => table.text(terminal::bold()),
+    })
+}
+
+const INTERVAL: Duration = Duration::from_millis(200);
+const UNREACHABLE_MAX: Duration = Duration::from_secs(10);

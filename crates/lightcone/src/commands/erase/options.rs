@@ -1,0 +1,53 @@
+//! `lightcone erase`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use crate::cli::DoorOptions;
+use crate::commands::stamps::options::duration_ms;
+
+/// `lightcone erase`.
+#[derive(Args, Debug)]
+#[command(subcommand_negates_reqs = true)]
+pub struct EraseOptions {
+    /// The node to connect to. Its region must hold the keys' tables.
+    #[command(flatten)]
+    pub door: DoorOptions,
+    /// The keys, at most 1000. Put `--` before a key that has the name of an action.
+    #[arg(value_name = "KEY", required_unless_present = "keys_from")]
+    pub keys: Vec<String>,
+    /// A file with further keys, one on each line, or - for standard input. Keeps them out of the shell's history.
+    #[arg(long, value_name = "FILE")]
+    pub keys_from: Option<PathBuf>,
+    /// Purge the nodes' files now, and wait for that. Default: within a day, together with other erasures.
+    #[arg(long)]
+    pub now: bool,
+    /// A directory of backups, or an archive. The output lists its backups that still contain the keys. `erase` and
+    /// `erase export` also store the list of erased keys in a directory of backups. Can be repeated.
+    #[arg(long, value_name = "DIR", global = true)]
+    pub backups: Vec<String>,
+    /// Return as soon as the erasure or the purge has started.
+    #[arg(long, global = true)]
+    pub no_wait: bool,
+    /// Stop waiting after this time, and exit with status 1. The nodes continue.
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration_ms, global = true)]
+    pub timeout: u64,
+    /// Another action than a new erasure.
+    #[command(subcommand)]
+    pub action: Option<EraseAction>,
+}
+
+/// Actions on erasures.
+#[derive(Subcommand, Debug)]
+pub enum EraseAction {
+    /// List the erasures, or show what one of them still waits for.
+    Status {
+        /// The erasure's id.
+        id: Option<String>,
+    },
+    /// Purge the nodes' files now, for every unfinished erasure.
+    Purge,
+    /// Store the list of erased keys in each directory of --backups, or else print it for `restore --erasures`.
+    Export,
+}

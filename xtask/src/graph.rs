@@ -49,6 +49,7 @@ const ROOMS: &[Room] = &[
     },
     // It belongs to the world, because openraft runs its timers and tasks on tokio; lc-catalogue applies the commands that were agreed on.
     Room { name: "lc-raft", ring: Ring::World, below: &["lc-core", "lc-env", "lc-journal"] },
+    Room { name: "lc-keys", ring: Ring::World, below: &["lc-env"] },
     Room { name: "lc-net", ring: Ring::World, below: &["lc-core", "lc-env"] },
     Room {
         name: "lc-node",
@@ -119,6 +120,7 @@ const ROOMS: &[Room] = &[
             "lc-node",
             "lc-resp",
             "lc-watch",
+            "lc-keys",
             "lc-edge",
             "lc-http",
             "lc-plan",

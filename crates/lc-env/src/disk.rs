@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::Result;
+use crate::encryption::Keys;
 
 /// A directory. Names are plain file names, without separators.
 ///
@@ -37,6 +38,16 @@ pub trait Disk: Send + Sync + 'static {
     /// may use this space meanwhile.
     fn room(&self) -> Result<u64> {
         Ok(u64::MAX)
+    }
+
+    /// The data keys of an encrypted directory. A journal on such a disk encrypts its entries.
+    fn keys(&self) -> Option<Arc<dyn Keys>> {
+        None
+    }
+
+    /// Moves the small files that the disk itself encrypts to the current data key.
+    fn reencrypt(&self) -> Result<()> {
+        Ok(())
     }
 
     /// Replaces a small file. A crash leaves either the whole old file or the whole new one.

@@ -1,13 +1,15 @@
 //! The seams: disk, clock, randomness and threads, each with a real implementation and one that a test can steer.
 //!
 //! In:    the operating system.
-//! Out:   [`Disk`], [`Clock`], [`Random`], [`spawn_thread`], [`raise_open_files_max`], [`memory_bytes`], [`read_text`]; [`MemoryDisk`], [`ManualClock`], [`SeededRandom`] for simulation.
+//! Out:   [`Disk`], [`EncryptedDisk`], [`Clock`], [`Random`], [`spawn_thread`], [`raise_open_files_max`], [`memory_bytes`], [`read_text`]; [`MemoryDisk`], [`ManualClock`], [`SeededRandom`] for simulation.
 //! Never: what the bytes mean; an async runtime; a second place that reads a clock or starts a thread.
 //! Proof: tests beside each seam; memory_disk/tests.rs says what a crash may take.
 //! Start: [`Disk`] in disk.rs.
 
 mod clock;
 mod disk;
+mod encrypted_disk;
+pub mod encryption;
 mod error;
 mod memory;
 mod memory_disk;
@@ -19,6 +21,7 @@ mod thread;
 
 pub use clock::{Clock, ManualClock, RealClock};
 pub use disk::{Disk, DiskFile};
+pub use encrypted_disk::EncryptedDisk;
 pub use error::{Error, Result, is_passing};
 pub use memory::memory_bytes;
 pub use memory_disk::MemoryDisk;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use lc_core::limits::ENTRY_BYTES_MAX;
 use lc_env::Disk;
 
+use crate::encryption::Encryption;
 use crate::format::{Beginning, Head, Highest, Kind, RECORD_HEADER_BYTES, encode, raise};
 use crate::held::Held;
 use crate::index::Index;
@@ -67,6 +68,7 @@ pub struct Journal {
     /// Whether the newest record is a clean-shutdown marker.
     closed: bool,
     stopped: Option<String>,
+    encryption: Option<Encryption>,
 }
 
 impl Journal {
@@ -86,6 +88,7 @@ impl Journal {
         let found = recovery::recover(disk.as_ref(), held)?;
         let end = found.segments.back().expect("recovery leaves a segment").end;
         let journal = Journal {
+            encryption: Encryption::of(disk.as_ref(), &found.segments)?,
             disk,
             segments: found.segments,
             index: found.index,
@@ -135,7 +138,8 @@ impl Journal {
         }
         self.index.note(replica, seq, self.appended);
         raise_recent(&mut self.highest_pending, replica, seq);
-        self.push(Kind::Entry, replica, seq, payload);
+        let kind = if self.encryption.is_some() { Kind::Encrypted } else { Kind::Entry };
+        self.push(kind, replica, seq, payload);
         Ok(Position(self.appended))
     }
 
@@ -148,7 +152,11 @@ impl Journal {
         if let Some(again) = self.again.take() {
             return Some(again);
         }
-        if self.pending.is_empty() || self.in_flight_bytes.is_some() {
+        if self.in_flight_bytes.is_some() {
+            return None;
+        }
+        let has_new_key = self.take_new_key();
+        if self.pending.is_empty() {
             return None;
         }
         let bytes = std::mem::replace(&mut self.pending, std::mem::take(&mut self.spare));
@@ -157,9 +165,29 @@ impl Journal {
         std::mem::swap(&mut self.highest_in_flight, &mut self.highest_pending);
         let segment = self.segments.back().expect("never empty").clone();
         let overflows = segment.used() > 0 && segment.used() + bytes.len() as u64 > self.options.segment_bytes;
-        let is_ended = std::mem::take(&mut self.ends_segment) && segment.used() > 0;
+        let is_ended = (std::mem::take(&mut self.ends_segment) || has_new_key) && segment.used() > 0;
         let rotate = (overflows || is_ended).then(|| Arc::clone(&self.disk));
-        Some(SyncJob { start: self.durable, bytes, segment, rotate, segment_bytes: self.options.segment_bytes })
+        let key = self.encryption.as_ref().map(|encryption| (Arc::clone(&encryption.keys), encryption.key));
+        Some(SyncJob { start: self.durable, bytes, segment, rotate, key, segment_bytes: self.options.segment_bytes })
+    }
+
+    /// Switches to the current data key; returns whether it has changed. If so, a record waits to be written.
+    fn take_new_key(&mut self) -> bool {
+        let Some(encryption) = &mut self.encryption else { return false };
+        let current = encryption.keys.current();
+        if current == encryption.key {
+            return false;
+        }
+        (encryption.key, encryption.since) = (current, self.durable);
+        if self.pending.is_empty() {
+            self.push(Kind::KeyChange, 0, 0, &[]);
+        }
+        true
+    }
+
+    /// Segments before this position are plaintext or have an earlier data key. It is 0 without encryption.
+    pub fn current_key_since(&self) -> Position {
+        Position(self.encryption.as_ref().map_or(0, |encryption| encryption.since))
     }
 
     /// Takes the outcome of the job; returns the position up to which the journal is durable.
@@ -286,7 +314,8 @@ impl Journal {
         } else {
             Source::Memory(writes)
         };
-        Ok(ReadJob { from: from.0, max_bytes, source })
+        let keys = self.encryption.as_ref().map(|encryption| Arc::clone(&encryption.keys));
+        Ok(ReadJob { from: from.0, max_bytes, source, keys })
     }
 
     /// For each replica the highest sequence number that was dropped: later entries are here, earlier ones are not. Survives restarts.
@@ -365,7 +394,7 @@ impl Journal {
 
     fn push(&mut self, kind: Kind, replica: u16, seq: u64, payload: &[u8]) {
         let first_of_write = self.pending.is_empty();
-        let head = Head { kind, first_of_write, replica, seq, payload_bytes: payload.len() };
+        let head = Head { kind, first_of_write, replica, seq, payload_bytes: payload.len() + kind.overhead_bytes() };
         encode(&mut self.pending, self.appended, head, payload);
         self.appended += head.record_bytes() as u64;
         self.closed = false;

@@ -11,6 +11,7 @@
 //! things became durable. docs/internals/storage.md has the comparison with raft-engine.
 
 mod afresh;
+mod encryption;
 mod error;
 mod format;
 mod held;
@@ -25,6 +26,7 @@ mod tail;
 mod truncation;
 
 pub use afresh::begin_after;
+pub use encryption::{PLAINTEXT, SEGMENT_START_BYTES, key_of_segment};
 pub use error::Error;
 pub use format::RECORD_HEADER_BYTES;
 pub use held::{Damage, Held};

@@ -1,11 +1,14 @@
 //! Reading durable records, from memory or from the files.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::limits::ENTRY_BYTES_MAX;
+use lc_env::encryption::{CIPHER_HEADER_BYTES, Keys, TAG_BYTES};
 
-use crate::format::{Broken, Head, Kind, RECORD_HEADER_BYTES, parse};
+use crate::encryption::{Decryption, content_in_memory};
+use crate::format::{Broken, Head, RECORD_HEADER_BYTES, parse};
 use crate::segment::Segment;
 use crate::{Error, Position};
 
@@ -29,6 +32,7 @@ pub struct ReadJob {
     pub(crate) from: u64,
     pub(crate) max_bytes: usize,
     pub(crate) source: Source,
+    pub(crate) keys: Option<Arc<dyn Keys>>,
 }
 
 pub(crate) enum Source {
@@ -41,8 +45,14 @@ pub(crate) enum Source {
 impl ReadJob {
     /// Shows the records; returns the position to go on from. As [`crate::Journal::read`]; blocks on the disk if the records are not in memory.
     pub fn run(self, visit: impl FnMut(Record) -> ControlFlow<()>) -> Result<Position, Error> {
-        let mut show =
-            Show { at: self.from, stop_at: self.from.saturating_add(self.max_bytes as u64), shown: false, visit };
+        let decryption = Decryption { keys: self.keys, last: None };
+        let mut show = Show {
+            at: self.from,
+            stop_at: self.from.saturating_add(self.max_bytes as u64),
+            shown: false,
+            decryption,
+            visit,
+        };
         match self.source {
             Source::Memory(writes) => show.memory(writes)?,
             Source::Files(segments) => show.files(&segments, self.max_bytes)?,
@@ -55,6 +65,7 @@ struct Show<V> {
     at: u64,
     stop_at: u64,
     shown: bool,
+    decryption: Decryption,
     visit: V,
 }
 
@@ -67,7 +78,11 @@ impl<V: FnMut(Record) -> ControlFlow<()>> Show<V> {
                 let rest = write.slice((self.at - start) as usize..);
                 let head = parse(&rest, self.at, verify).map_err(|_| Error::NotARecord { asked: Position(self.at) })?;
                 verify = false;
-                if self.one(head, &rest).is_break() {
+                let payload = match head.kind.is_encrypted() {
+                    true => content_in_memory(&rest.slice(..head.record_bytes())),
+                    false => rest.slice(RECORD_HEADER_BYTES..head.record_bytes()),
+                };
+                if self.one(head, payload).is_break() {
                     return Ok(());
                 }
             }
@@ -96,7 +111,14 @@ impl<V: FnMut(Record) -> ControlFlow<()>> Show<V> {
         loop {
             match parse(&window, self.at, true) {
                 Ok(head) => {
-                    let flow = self.one(head, &window);
+                    let payload = match head.kind.is_encrypted() {
+                        true => self.decryption.content(&window[..head.record_bytes()], self.at),
+                        false => Some(window.slice(RECORD_HEADER_BYTES..head.record_bytes())),
+                    };
+                    let Some(payload) = payload else {
+                        return Err(Error::Corrupt { file: segment.name(), offset: segment.offset(self.at) });
+                    };
+                    let flow = self.one(head, payload);
                     if flow.is_break() {
                         return Ok(Parsed::Stop);
                     }
@@ -111,12 +133,11 @@ impl<V: FnMut(Record) -> ControlFlow<()>> Show<V> {
         }
     }
 
-    /// Shows the record at the front of `bytes` and moves behind it.
-    fn one(&mut self, head: Head, bytes: &Bytes) -> ControlFlow<()> {
+    /// Shows a record and moves behind it.
+    fn one(&mut self, head: Head, payload: Bytes) -> ControlFlow<()> {
         let position = Position(self.at);
         self.at += head.record_bytes() as u64;
-        if head.kind == Kind::Entry {
-            let payload = bytes.slice(RECORD_HEADER_BYTES..head.record_bytes());
+        if head.kind.is_entry() {
             self.shown = true;
             (self.visit)(Record { position, next: Position(self.at), replica: head.replica, seq: head.seq, payload })?;
         }
@@ -142,4 +163,4 @@ fn window(segment: &Segment, at: u64, bytes: usize) -> Result<Bytes, Error> {
 
 const WINDOW_BYTES_MIN: usize = 16 * 1024;
 const WINDOW_BYTES_MAX: usize = 1024 * 1024;
-const RECORD_BYTES_MAX: usize = RECORD_HEADER_BYTES + ENTRY_BYTES_MAX;
+const RECORD_BYTES_MAX: usize = RECORD_HEADER_BYTES + CIPHER_HEADER_BYTES + ENTRY_BYTES_MAX + TAG_BYTES;

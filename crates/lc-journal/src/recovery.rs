@@ -186,7 +186,7 @@ fn read_segment(
             found.last_write = position;
         }
         found.report.clean_shutdown = head.kind == crate::format::Kind::CleanShutdown;
-        if !found.report.clean_shutdown {
+        if head.kind.is_entry() {
             found.report.records += 1;
             found.index.note(head.replica, head.seq, position);
             if untold && !found.highest.contains_key(&head.replica) && head.seq > 0 {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_env::Disk;
+use lc_env::encryption::Keys;
 
+use crate::encryption::encrypt_write;
 use crate::segment::{Failed, Segment};
 
 /// Entries that wait to become durable. Run the job on any thread and hand its [`SyncDone`] back to the journal.
@@ -17,6 +19,8 @@ pub struct SyncJob {
     pub(crate) segment: Segment,
     /// Set if the segment is full, so that a new one must be begun first.
     pub(crate) rotate: Option<Arc<dyn Disk>>,
+    /// The data keys, and the number of the one that encrypts this write.
+    pub(crate) key: Option<(Arc<dyn Keys>, u32)>,
     pub(crate) segment_bytes: u64,
 }
 
@@ -52,14 +56,20 @@ impl SyncJob {
     /// the sync, or the system lacked a resource, [`crate::Journal::begin_sync`] gives the job again, which overwrites the bytes that it had left behind.
     pub fn run(mut self) -> SyncDone {
         let start = self.start;
+        let write = Bytes::copy_from_slice(&self.bytes);
+        if let Some((keys, key)) = &self.key {
+            encrypt_write(keys.new_cipher(*key).as_ref(), start, &mut self.bytes);
+        }
         let outcome = match self.write() {
             Ok(segment) => {
-                let write = Bytes::copy_from_slice(&self.bytes);
                 let mut buffer = self.bytes;
                 buffer.clear();
                 Outcome::Durable { segment, write, buffer }
             }
-            Err(Failed::ForNow(why)) => Outcome::Again { job: self, why },
+            Err(Failed::ForNow(why)) => {
+                self.bytes.copy_from_slice(&write);
+                Outcome::Again { job: self, why }
+            }
             Err(Failed::ForGood(error)) => Outcome::Failed(error),
         };
         SyncDone { start, outcome }

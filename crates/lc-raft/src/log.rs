@@ -65,6 +65,7 @@ impl Log {
     pub(crate) async fn open(disk: Arc<dyn Disk>, work: DiskWork, segment_bytes: u64) -> Result<Log, Error> {
         // Nothing is read back while the log is in use, and the callers of append bound the bytes that wait.
         let options = Options { segment_bytes, tail_bytes: 0, pending_bytes_max: usize::MAX };
+        let is_encrypted = disk.keys().is_some();
         let opened = work.run(move || State::open(disk, options)).await;
         let state = opened.map_err(|error| Error::Stopped { why: error.to_string() })??;
         let committed = state.committed.map(|id| id.index);
@@ -77,7 +78,7 @@ impl Log {
             progress: Sender::new(progress),
             flusher: Mutex::new(None),
         });
-        *shared.flusher.lock() = Some(tokio::spawn(flush(Arc::downgrade(&shared), wake)));
+        *shared.flusher.lock() = Some(tokio::spawn(flush(Arc::downgrade(&shared), wake, is_encrypted)));
         Ok(Log { shared })
     }
 
@@ -152,6 +153,10 @@ impl Shared {
                 tokio::time::sleep(ROOM_LOOK).await;
             }
             self.drop_old_segments().await;
+            let copied = self.state.lock().copy_under_current_key();
+            if let Err(error) = copied {
+                tracing::warn!(%error, "cannot encrypt the Raft log with the current key");
+            }
         }
     }
 
@@ -208,9 +213,14 @@ impl Drop for Shared {
     }
 }
 
-async fn flush(shared: Weak<Shared>, wake: Arc<Notify>) {
+async fn flush(shared: Weak<Shared>, wake: Arc<Notify>, is_encrypted: bool) {
     loop {
-        wake.notified().await;
+        if is_encrypted {
+            // Nothing else announces a new data key.
+            let _ = tokio::time::timeout(KEY_POLL, wake.notified()).await;
+        } else {
+            wake.notified().await;
+        }
         let Some(shared) = shared.upgrade() else { return };
         shared.flush_all().await;
         let ended = { shared.progress.borrow().closed };
@@ -228,3 +238,4 @@ fn complete(callbacks: Vec<IOFlushed<Types>>, outcome: impl Fn() -> io::Result<(
 
 /// Interval between attempts to write to a full disk.
 const ROOM_LOOK: std::time::Duration = std::time::Duration::from_millis(500);
+const KEY_POLL: std::time::Duration = std::time::Duration::from_secs(1);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use lc_env::encryption::Keys;
 use lc_env::{Disk, DiskFile, Result};
 
 /// The files of a disk whose names begin with a prefix, under names without it. Other files can neither be seen nor changed.
@@ -54,6 +55,14 @@ impl Disk for PrefixedDisk {
 
     fn room(&self) -> Result<u64> {
         self.disk.room()
+    }
+
+    fn write_atomic(&self, name: &str, bytes: &[u8]) -> Result<()> {
+        self.disk.write_atomic(&self.whole(name), bytes)
+    }
+
+    fn keys(&self) -> Option<Arc<dyn Keys>> {
+        self.disk.keys()
     }
 }
 

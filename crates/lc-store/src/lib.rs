@@ -9,6 +9,7 @@
 //! The journal is the only log. Rows are written back in batches, because the store's own write-ahead log would write everything twice:
 //! docs/internals/storage.md.
 
+mod encrypted_store;
 mod error;
 mod fjall_store;
 mod frozen;
@@ -17,6 +18,7 @@ mod row_table;
 mod store;
 mod survey;
 
+pub use encrypted_store::EncryptedStore;
 pub use error::Error;
 pub use fjall_store::{FjallOptions, FjallStore};
 pub use frozen::Frozen;

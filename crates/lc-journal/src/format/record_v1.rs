@@ -1,6 +1,7 @@
 //! One record: a header of fixed size, then the payload.
 
 use lc_core::limits::ENTRY_BYTES_MAX;
+use lc_env::encryption::{CIPHER_HEADER_BYTES, TAG_BYTES};
 
 /// Bytes before the payload of each record.
 pub const RECORD_HEADER_BYTES: usize = 19;
@@ -11,6 +12,25 @@ pub(crate) enum Kind {
     Entry,
     /// The journal was closed in good order here.
     CleanShutdown,
+    /// An entry whose payload is encrypted.
+    Encrypted,
+    /// An encrypted record without content. It begins the segment of a new data key if no entry does.
+    KeyChange,
+}
+
+impl Kind {
+    pub(crate) fn is_entry(self) -> bool {
+        matches!(self, Kind::Entry | Kind::Encrypted)
+    }
+
+    pub(crate) fn is_encrypted(self) -> bool {
+        matches!(self, Kind::Encrypted | Kind::KeyChange)
+    }
+
+    /// The bytes of a payload beside its content.
+    pub(crate) fn overhead_bytes(self) -> usize {
+        if self.is_encrypted() { CIPHER_HEADER_BYTES + TAG_BYTES } else { 0 }
+    }
 }
 
 /// The content of a record's header.
@@ -39,10 +59,10 @@ pub(crate) enum Broken {
     Invalid,
 }
 
-/// Appends the record that will stand at `position`.
+/// Appends the record that will stand at `position`. An encrypted kind gets zeros for its cipher header and its tag.
 pub(crate) fn encode(out: &mut Vec<u8>, position: u64, head: Head, payload: &[u8]) {
-    debug_assert_eq!(head.payload_bytes, payload.len());
-    let length = u32::try_from(payload.len()).expect("append() bounds the payload");
+    debug_assert_eq!(head.payload_bytes, payload.len() + head.kind.overhead_bytes());
+    let length = u32::try_from(head.payload_bytes).expect("append() bounds the payload");
     let start = out.len();
     let mut bytes = [0; RECORD_HEADER_BYTES];
     bytes[4..8].copy_from_slice(&length.to_le_bytes());
@@ -50,9 +70,25 @@ pub(crate) fn encode(out: &mut Vec<u8>, position: u64, head: Head, payload: &[u8
     bytes[16..18].copy_from_slice(&head.replica.to_le_bytes());
     bytes[18] = tag(head);
     out.extend_from_slice(&bytes);
-    out.extend_from_slice(payload);
-    let sum = checksum(position, &out[start + 4..]);
-    out[start..start + 4].copy_from_slice(&sum.to_le_bytes());
+    if head.kind.is_encrypted() {
+        out.extend_from_slice(&[0; CIPHER_HEADER_BYTES]);
+        out.extend_from_slice(payload);
+        out.extend_from_slice(&[0; TAG_BYTES]);
+    } else {
+        out.extend_from_slice(payload);
+    }
+    put_checksum(&mut out[start..], position);
+}
+
+/// Completes a record whose other bytes are final.
+pub(crate) fn put_checksum(record: &mut [u8], position: u64) {
+    let sum = checksum(position, &record[4..]);
+    record[..4].copy_from_slice(&sum.to_le_bytes());
+}
+
+/// The kind of the record at the front of `bytes`, unverified.
+pub(crate) fn kind_in(bytes: &[u8]) -> Option<Kind> {
+    kind_of(*bytes.get(RECORD_HEADER_BYTES - 1)?).map(|(kind, _)| kind)
 }
 
 /// Reads the record that begins at `position` from the front of `bytes`. With `verify`, its checksum must match.
@@ -60,7 +96,7 @@ pub(crate) fn parse(bytes: &[u8], position: u64, verify: bool) -> Result<Head, B
     let header = bytes.get(..RECORD_HEADER_BYTES).ok_or(Broken::Needs(RECORD_HEADER_BYTES))?;
     let (kind, first_of_write) = kind_of(header[18]).ok_or(Broken::Invalid)?;
     let payload_bytes = u32::from_le_bytes(header[4..8].try_into().expect("four bytes")) as usize;
-    if payload_bytes > ENTRY_BYTES_MAX {
+    if payload_bytes.checked_sub(kind.overhead_bytes()).is_none_or(|content_bytes| content_bytes > ENTRY_BYTES_MAX) {
         return Err(Broken::Invalid);
     }
     let seq = u64::from_le_bytes(header[8..16].try_into().expect("eight bytes"));
@@ -83,6 +119,8 @@ fn tag(head: Head) -> u8 {
     let kind = match head.kind {
         Kind::Entry => 1,
         Kind::CleanShutdown => 2,
+        Kind::Encrypted => 3,
+        Kind::KeyChange => 4,
     };
     if head.first_of_write { kind | FIRST_OF_WRITE } else { kind }
 }
@@ -92,6 +130,8 @@ fn kind_of(tag: u8) -> Option<(Kind, bool)> {
     let kind = match tag & !FIRST_OF_WRITE {
         1 => Kind::Entry,
         2 => Kind::CleanShutdown,
+        3 => Kind::Encrypted,
+        4 => Kind::KeyChange,
         _ => return None,
     };
     Some((kind, tag & FIRST_OF_WRITE != 0))

@@ -31,11 +31,14 @@ pub(super) struct State {
     /// Once the first position is durable, records before the second can be dropped.
     checkpoint: Option<(u64, Position)>,
     stopped: Option<String>,
+    /// The log was last copied for the data key that is in use from this position on.
+    copied_for: Position,
 }
 
 impl State {
     /// Reads the whole log; blocks.
     pub(super) fn open(disk: Arc<dyn Disk>, options: Options) -> Result<State, Error> {
+        let has_copies = disk.keys().is_some();
         let (journal, _) = Journal::open(disk, options)?;
         let mut state = State {
             records: journal.last_seq(REPLICA).unwrap_or(0),
@@ -49,10 +52,14 @@ impl State {
             committing: VecDeque::new(),
             checkpoint: None,
             stopped: None,
+            copied_for: Position(0),
         };
         for (position, record) in read_all(&state.journal)? {
-            state.replay(position, record)?;
+            if !(has_copies && state.skips_copy(&record)) {
+                state.replay(position, record)?;
+            }
         }
+        state.copy_under_current_key().map_err(|error| Error::Stopped { why: error.to_string() })?;
         Ok(state)
     }
 
@@ -125,6 +132,40 @@ impl State {
         let keep = self.entries.front().map_or(again, |(position, _)| *position);
         self.checkpoint = Some((end, keep.min(again)));
         Ok(())
+    }
+
+    /// Appends the whole log again if older segments are plaintext or have an earlier data key, so that they can be
+    /// dropped. The originals count until the copy is durable, so a torn copy does no harm.
+    pub(super) fn copy_under_current_key(&mut self) -> io::Result<()> {
+        let since = self.journal.current_key_since();
+        if since <= self.journal.first().max(self.copied_for) {
+            return Ok(());
+        }
+        self.copied_for = since;
+        let start = self.journal.appended();
+        let others =
+            [self.vote.map(Record::Vote), self.committed.map(Record::Committed), self.purged.map(Record::Purged)];
+        for record in others.iter().flatten() {
+            self.write(record)?;
+        }
+        for at in 0..self.entries.len() {
+            let (position, record) = (self.journal.appended(), Record::Entry(self.entries[at].1.clone()));
+            self.write(&record)?;
+            self.entries[at].0 = position;
+        }
+        self.checkpoint = Some((self.journal.appended().0, start));
+        Ok(())
+    }
+
+    /// During a replay: whether the record copies an entry that is here already. A copy that begins below the first
+    /// entry has outlived its originals, and replaces the few later entries that were appended before it.
+    fn skips_copy(&mut self, record: &Record) -> bool {
+        let (Record::Entry(entry), Some(first)) = (record, self.first_index()) else { return false };
+        let Some(at) = entry.log_id.index.checked_sub(first) else {
+            self.pop_after(None);
+            return false;
+        };
+        self.entries.get(at as usize).is_some_and(|(_, known)| known.log_id == entry.log_id)
     }
 
     /// The callbacks for positions up to `durable`, and the highest index that is durably known to be committed.

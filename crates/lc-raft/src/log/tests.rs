@@ -126,6 +126,41 @@ async fn a_gap_or_a_record_of_another_release_is_refused() {
     }
 }
 
+#[test]
+fn a_log_moves_to_a_new_key_and_survives_a_crash_at_any_byte_of_the_copy() {
+    let sync = |state: &mut super::State| {
+        let job = state.journal.begin_sync().unwrap();
+        state.journal.finish_sync(job.run()).map(drop)
+    };
+    for kept_bytes in (0..900).step_by(25).map(Some).chain([None]) {
+        let (disk, keys) = (MemoryDisk::new(), Arc::new(lc_keys::Keyring::new(lc_keys::Secret::random())));
+        let open = || {
+            let disk = lc_env::EncryptedDisk::new(disk.reopen(), keys.clone(), |_| false);
+            super::State::open(Arc::new(disk), lc_journal::Options::default()).unwrap()
+        };
+        let mut state = open();
+        state.save_vote(Ballot::new(9, 1)).unwrap();
+        state.append((1..8).map(|index| entry(1, index, 10)), IOFlushed::<Types>::noop()).unwrap();
+        sync(&mut state).unwrap();
+        keys.add(lc_keys::Secret::random());
+        state.append((8..9).map(|index| entry(1, index, 10)), IOFlushed::<Types>::noop()).unwrap();
+        sync(&mut state).unwrap();
+        state.copy_under_current_key().unwrap();
+        if let Some(kept_bytes) = kept_bytes {
+            disk.fail_power_after(0);
+            sync(&mut state).unwrap_err();
+            disk.crash(|_, unsynced| unsynced.min(kept_bytes));
+            state = open();
+        }
+        sync(&mut state).unwrap();
+        let before = state.take_droppable().unwrap();
+        assert_eq!(state.journal.truncate_before(before).unwrap(), state.journal.current_key_since());
+        let state = open();
+        let indexes: Vec<u64> = state.entries(0, 99, u64::MAX).iter().map(|entry| entry.log_id.index).collect();
+        assert_eq!((indexes, state.vote), ((1..9).collect(), Some(Ballot::new(9, 1))), "{kept_bytes:?}");
+    }
+}
+
 /// The expected state of the log, as plain values.
 #[derive(Clone, Default)]
 struct Model {

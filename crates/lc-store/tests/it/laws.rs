@@ -33,6 +33,13 @@ impl Bench for OnDisk {
     }
 }
 
+impl Bench for crate::encrypted::Directory {
+    type Store = lc_store::EncryptedStore;
+    fn open(&self) -> Self::Store {
+        crate::encrypted::Directory::open(self)
+    }
+}
+
 fn in_memory() -> InMemory {
     InMemory(MemoryStore::new())
 }
@@ -210,6 +217,14 @@ fn a_memory_store_is_an_ordered_map() {
 #[test]
 fn a_fjall_store_is_an_ordered_map_across_restarts() {
     (0..2).for_each(|seed| store_is_an_ordered_map(&on_disk(), seed, 120));
+}
+
+#[test]
+fn an_encrypted_store_is_an_ordered_map_alone_and_under_a_table() {
+    for seed in 0..6 {
+        store_is_an_ordered_map(&crate::encrypted::Directory::new(), seed, 200);
+        table_is_an_ordered_map(&crate::encrypted::Directory::new(), seed, 1200);
+    }
 }
 
 #[test]

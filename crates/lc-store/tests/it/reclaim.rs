@@ -84,7 +84,7 @@ fn a_store_of_which_everything_was_removed_takes_hardly_any_room() {
     remove(&store, 0..ROWS);
     store.reclaim(1 << 20).unwrap();
     assert!(bytes_below(dir.path()) < 1 << 20, "{}", bytes_below(dir.path()));
-    assert_eq!(numbers(&store), []);
+    assert_eq!(numbers(&store), [0u32; 0]);
     remove(&store, 7..8);
     store.commit(&mut [(key(7), Some(Bytes::from_static(b"again")))].iter()).unwrap();
     assert_eq!(numbers(&store), [7]);

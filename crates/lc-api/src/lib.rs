@@ -20,6 +20,7 @@ pub mod alarms;
 pub mod availability;
 pub mod cost;
 pub mod erasures;
+pub mod keys;
 pub mod reports;
 pub mod routing;
 pub mod sessions;

@@ -27,6 +27,11 @@ fn availability_and_webhook_tests_are_compatible() {
 }
 
 #[test]
+fn key_status_is_compatible() {
+    assert_compatible_since::<lc_api::keys::KeyStatus>(&[], "key_status");
+}
+
+#[test]
 fn cost_is_compatible() {
     assert_compatible::<Cost>("cost");
 }

@@ -43,6 +43,8 @@ pub struct WriteBehindSettings {
     pub directory: PathBuf,
     /// The size of the queue.
     pub bytes_max: usize,
+    /// The keys that encrypt the queue, if any.
+    pub keys: Option<std::sync::Arc<dyn lc_env::encryption::Keys>>,
 }
 
 /// Why an edge cannot start.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_env::{Disk, RealDisk};
+use lc_env::{Disk, EncryptedDisk, RealDisk};
 use lc_journal::{Journal, Options, Position};
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
@@ -149,7 +149,11 @@ impl WriteBehind {
         let failed = |why: String| Error::Queue { directory: settings.directory.clone(), why };
         let disk = RealDisk::open(&settings.directory).map_err(|error| failed(error.to_string()))?;
         disk.lock().map_err(|error| failed(error.to_string()))?;
-        let queue = Queue::open(Arc::new(disk), settings.bytes_max).map_err(failed)?;
+        let disk: Arc<dyn Disk> = match settings.keys.clone() {
+            Some(keys) => Arc::new(EncryptedDisk::new(disk, keys, |_| false)),
+            None => Arc::new(disk),
+        };
+        let queue = Queue::open(disk, settings.bytes_max).map_err(failed)?;
         Ok(WriteBehind {
             bytes_max: settings.bytes_max,
             wants_sync: Notify::new(),

@@ -30,11 +30,28 @@ pub trait Inside: Send + Sync + 'static {
         Box::pin(async { Err(Problem::not_found("monitoring is not available on this endpoint")) })
     }
 
+    /// Answers a request about encryption at rest.
+    fn keys(&self, request: KeysRequest) -> BoxFuture<'_, Result<serde_json::Value, Problem>> {
+        let _ = request;
+        Box::pin(async { Err(Problem::not_found("encryption is not available on this endpoint")) })
+    }
+
     /// Whether links may be shaped. If not, the path for that does not exist.
     fn emulation_allowed(&self) -> bool;
 
     /// Sets delay, loss and bandwidth of the link to one peer.
     fn emulate(&self, link: &LinkEmulation) -> Result<(), Problem>;
+}
+
+/// A request about the keys of encryption at rest.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum KeysRequest {
+    /// The keys and their use.
+    Status,
+    /// Rotates the keys.
+    Rotate(lc_api::keys::Rotation),
+    /// A new key for a backup.
+    BackupKey,
 }
 
 /// Body of `POST /emulation`: link shapes, each replacing the previous one.

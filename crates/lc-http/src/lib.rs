@@ -40,6 +40,6 @@ pub use control::{Control, control_router};
 pub use database::{BoxFuture, Call, Database, Done, Receipt};
 pub use door::{Door, Doorway, Settings, serve_router};
 pub use errors::{Error, Problem};
-pub use inside::{Emulation, Inside, LinkEmulation};
+pub use inside::{Emulation, Inside, KeysRequest, LinkEmulation};
 pub use routes::guard;
 pub use watching::WatchRequest;

@@ -23,6 +23,7 @@ mod fields;
 mod homes;
 mod increment;
 mod key_pages;
+mod keys;
 mod members;
 mod operations;
 mod parameters;
@@ -59,6 +60,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         backups::ROUTES,
         erasures::ROUTES,
         reports::ROUTES,
+        keys::ROUTES,
         repairs::ROUTES,
         watching::ROUTES,
         operations::ROUTES,

@@ -1,6 +1,7 @@
 //! The bodies of requests and answers, as JSON Schema. Bodies that only the node makes and reads are described as far as the door knows them.
 
 mod erasures;
+mod keys;
 mod reports;
 mod routing;
 
@@ -23,6 +24,7 @@ pub(crate) fn all() -> Map<String, Value> {
         backups(),
         erasures::all(),
         reports::all(),
+        keys::keys(),
         repairs(),
         watching(),
         monitoring(),

@@ -138,7 +138,7 @@ pub(crate) struct ControlPlane {
     whereabouts: Whereabouts,
     newcomer: Newcomer,
     pub(crate) restored: RestoredTables,
-    disk: Arc<dyn Disk>,
+    pub(crate) disk: Arc<dyn Disk>,
 }
 
 impl ControlPlane {

@@ -160,6 +160,7 @@ fn wait_for_disk(node: &Node, waits: &Waits) {
 fn flush_loop(node: &Node) {
     let mut said = DiskRepairLog::default();
     let mut reclaiming = Reclaiming::start(node.store.clone());
+    let mut reencryption = crate::encryption::Reencryption::default();
     while !node.stopping.load(Ordering::SeqCst) {
         lc_env::pause(if node.activity.is_idle(node.now()) { FLUSH_LOOK_IDLE } else { FLUSH_LOOK });
         let even_if_small = reclaiming.wants_flush(node);
@@ -169,6 +170,7 @@ fn flush_loop(node: &Node) {
         node.store.refresh();
         reclaiming.look(node);
         said.look(node);
+        reencryption.step(node.control_plane.disk.as_ref());
         truncate_once(node);
         node.forget_idle_backup();
     }

@@ -35,6 +35,9 @@ pub enum Error {
     /// The file `instance` cannot be parsed.
     #[error("data directory: the file 'instance' contains {0:?}, not 16 hexadecimal digits")]
     Instance(String),
+    /// The data directory cannot be converted to an encrypted one.
+    #[error("encryption: {0}")]
+    Encryption(String),
     /// A backup cannot be restored to a data directory.
     #[error("restore: {0}")]
     Restore(String),

@@ -22,6 +22,7 @@ mod disk_threads;
 mod divergence_log;
 mod drill;
 mod durable;
+pub mod encryption;
 mod erasure;
 mod error;
 mod heartbeats;

@@ -88,11 +88,9 @@ impl Node {
         lc_script::use_clock(lc_env::thread_time);
         lc_script::set_time_limit(config.script_time);
         let directory = config.data_dir.display().to_string();
-        let disk: Arc<dyn lc_env::Disk> =
-            Arc::new(open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?);
-        let records = config.data_dir.join("records");
-        let store: Arc<dyn Store> =
-            lc_member::open_records(&records, &store_options(&config), config.peers.is_empty())?;
+        let disk = open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?;
+        let disk = crate::encryption::with_keys(disk, config.keys.as_ref());
+        let store = crate::encryption::open_store(&config, disk.as_ref(), &store_options(&config))?;
         // Opened first, because the tables' rules decide which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
         let known = Arc::new(Known::of(&control_plane.catalogue(), &config, &control_plane));

@@ -12,15 +12,17 @@ use bytes::Bytes;
 use lc_api::erasures::ErasureList;
 use lc_catalogue::{Restore, RestoredTable};
 use lc_core::{Hlc, Level, NodeId, ReplicaId, VersionVector};
-use lc_env::{Disk, RealDisk};
+use lc_env::RealDisk;
+use lc_env::encryption::Keys;
 use lc_member::{BackupMoment, Restoring};
 use lc_policy::{Table, Tables};
-use lc_store::{FjallOptions, FjallStore, Store};
+use lc_store::Store;
 use serde_json::Value;
 
 use self::tables::{declarations_of, tables_of};
 use crate::archive::{Checkpoint, Definitions, Vector, vector_of};
 use crate::control_plane::RESTORED_TABLES;
+use crate::encryption::{self, create_store, records_name};
 use crate::erasure::lists::{RESTORED_ERASURES, exported, imported};
 use crate::{BEGINS_CLUSTER, Error};
 
@@ -33,6 +35,7 @@ pub struct Draft {
     restoring: Restoring,
     tables: Arc<Tables>,
     declarations: Vec<RestoredTable>,
+    keys: Option<Arc<dyn Keys>>,
 }
 
 /// Where a backup comes from. It has the tables whose placements allow both regions.
@@ -121,15 +124,20 @@ pub fn placed_elsewhere(tables: &Value, region: &str) -> Result<Vec<String>, Err
 
 impl Draft {
     /// Begins a restore beside `place`, which must not exist yet. `tables` are the backup's tables, as they applied in its source.
-    pub fn begin(place: &Path, source: Source, tables: &Value) -> Result<Draft, Error> {
+    pub fn begin(place: &Path, source: Source, tables: &Value, keys: Option<Arc<dyn Keys>>) -> Result<Draft, Error> {
         refuse_taken(place)?;
         let draft = draft_of(place)?;
         let (declarations, tables) = (declarations_of(tables)?, Arc::new(tables_of(tables)?));
         clear(&draft)?;
         fs::create_dir_all(&draft).and_then(|()| fs::write(draft.join(MARK), MARK_TEXT)).map_err(on(&draft))?;
-        let store: Arc<dyn Store> = Arc::new(FjallStore::open(&draft.join("records"), &FjallOptions::default())?);
+        let store = create_store(&draft.join(records_name(keys.is_some())), keys.as_ref())?;
         let restoring = Restoring::new(store.clone(), &source.region, tables.clone())?;
-        Ok(Draft { place: place.to_owned(), source, draft, store, restoring, tables, declarations })
+        Ok(Draft { place: place.to_owned(), source, draft, store, restoring, tables, declarations, keys })
+    }
+
+    /// The directory that will become the data directory.
+    pub fn directory(&self) -> &Path {
+        &self.draft
     }
 
     /// Adds a row.
@@ -191,7 +199,7 @@ impl Draft {
     /// Moves the directory to its place. Leaves out the tables that the target must not have by the backup's
     /// placements, and those that it does not want.
     pub fn finish(self, target: &Target<'_>) -> Result<Restored, Error> {
-        let Draft { place, source, draft, store, mut restoring, tables, declarations } = self;
+        let Draft { place, source, draft, store, mut restoring, tables, declarations, keys } = self;
         let Target { cluster, node_id, in_place_of, only, .. } = *target;
         let is_here = |table: &Table| {
             source.has(table) && table.is_held_in(in_place_of) && (only.is_empty() || only.contains(&table.name))
@@ -203,14 +211,17 @@ impl Draft {
         let erased = restoring.apply_erasures(&imported(target.erasures).map_err(Error::Restore)?, has_all)?;
         let keep = |key: &[u8]| is_here(tables.of_key(key)) && !erased.keys.covers(key);
         let (discarded, is_copied) = (restoring.discarded(), !has_all || erased.needs_copy);
-        let disk = RealDisk::open(&draft)?;
+        let disk = encryption::with_keys(RealDisk::open(&draft)?, keys.as_ref());
+        if keys.is_some() {
+            encryption::mark(disk.as_ref())?;
+        }
         let node = NodeId(node_id);
         let (identity, moment) = if !is_copied {
-            restoring.finish(&disk, cluster, node, None)?
+            restoring.finish(disk.as_ref(), cluster, node, None)?
         } else {
             // Removed rows would stay on this disk until a compaction, so the rows to keep are copied to a new store.
-            let kept: Arc<dyn Store> = Arc::new(FjallStore::open(&draft.join("kept"), &FjallOptions::default())?);
-            restoring.finish(&disk, cluster, node, Some((kept, &keep)))?
+            let kept = create_store(&draft.join("kept"), keys.as_ref())?;
+            restoring.finish(disk.as_ref(), cluster, node, Some((kept, &keep)))?
         };
         let restore = serde_json::to_vec(&declaration(declarations, &moment.vector, target));
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
@@ -220,8 +231,9 @@ impl Draft {
         }
         drop((store, disk));
         if is_copied {
-            fs::remove_dir_all(draft.join("records")).map_err(on(&draft))?;
-            fs::rename(draft.join("kept"), draft.join("records")).map_err(on(&draft))?;
+            let records = draft.join(records_name(keys.is_some()));
+            fs::remove_dir_all(&records).map_err(on(&draft))?;
+            fs::rename(draft.join("kept"), records).map_err(on(&draft))?;
         }
         keep_beginning(&draft, &place).and_then(|()| put_in_place(&draft, &place)).map_err(on(&place))?;
         Ok(Restored {

@@ -4,6 +4,7 @@
 //! describes the format.
 
 mod directory;
+pub mod encryption;
 pub mod listing;
 pub mod objects;
 pub mod store;

@@ -18,6 +18,7 @@ pub use crate::commands::erase::options::EraseOptions;
 pub use crate::commands::gateway::options::GatewayOptions;
 pub use crate::commands::home::options::{HomeAction, HomeOptions};
 pub use crate::commands::join::options::JoinOptions;
+pub use crate::commands::keys::KeysOptions;
 pub use crate::commands::monitoring_options::{
     AlarmsAction, AlarmsOptions, AvailabilityOptions, CostOptions, DashboardsOptions, TopOptions,
 };
@@ -120,6 +121,8 @@ pub enum Command {
     Join(JoinOptions),
     /// Show or renew the local node's certificates, or rotate the certificate authority (CA).
     Certificate(CertificateOptions),
+    /// Show or rotate the keys with which a node encrypts its files.
+    Keys(KeysOptions),
     /// Take a consistent, verified backup of a running region, either full or incremental.
     Backup(BackupOptions),
     /// List the times to which an archive of continuous backup can restore.
@@ -187,6 +190,9 @@ pub struct DevOptions {
     /// Bandwidth of each link in each direction, in megabits per second. Default: unlimited.
     #[arg(long, value_name = "MBIT")]
     pub bandwidth_mbit: Option<f64>,
+    /// Encrypt the files of all nodes, with a key file for each region in the data directory.
+    #[arg(long)]
+    pub encrypt: bool,
     /// Name servers, gateways and an edge.
     #[command(flatten)]
     pub routing: Box<crate::dev::RoutingOptions>,

@@ -1,6 +1,7 @@
 //! `lightcone dev`: a cluster on one machine for development. Each node is a process of its own, so that it can really be killed.
 
 mod control;
+mod encryption;
 pub(crate) mod fault;
 mod faults;
 mod frontends;

@@ -28,6 +28,9 @@ pub enum Error {
     /// The name server did not start.
     #[error(transparent)]
     Dns(#[from] lc_dns::Error),
+    /// An encryption key is not available.
+    #[error("encryption: {0}")]
+    Key(#[from] lc_keys::Error),
     /// An operation with a file, a process or a signal failed.
     #[error("{what}: {source}")]
     System {
@@ -58,7 +61,8 @@ impl Error {
             Error::Plan(error) => error.fault(),
             Error::Dns(lc_dns::Error::Listen { .. }) => Fault::Stop,
             Error::Usage(_) | Error::Dns(_) => Fault::Caller,
-            Error::Asked(_) => Fault::Unavailable,
+            Error::Key(lc_keys::Error::WrongKey { .. } | lc_keys::Error::File { .. }) => Fault::Caller,
+            Error::Asked(_) | Error::Key(_) => Fault::Unavailable,
             Error::Node(_) | Error::Certificates(_) | Error::Resp(_) | Error::Http(_) | Error::System { .. } => {
                 Fault::Stop
             }

@@ -78,6 +78,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Report(options) => on(Builder::new_current_thread(), commands::report::run(options)),
         Command::Session(options) => on(Builder::new_current_thread(), session::run(options)),
         Command::Certificate(options) => on(Builder::new_current_thread(), certificate::run(options)),
+        Command::Keys(options) => on(Builder::new_current_thread(), commands::keys::run(options)),
         Command::Backup(options) => on(Builder::new_current_thread(), backup::run(options)),
         Command::Archive(options) => on(Builder::new_current_thread(), commands::archive::run(options)),
         Command::Restore(options) => on(Builder::new_multi_thread(), restore::run(options)),

@@ -4,6 +4,7 @@ pub(crate) mod alarms;
 pub(crate) mod archiver;
 pub(crate) mod config;
 pub(crate) mod dns;
+pub(crate) mod encryption;
 pub(crate) mod listeners;
 pub(crate) mod logging;
 pub(crate) mod metrics;
@@ -44,6 +45,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     logging::stop_on_panic();
     let stop = stop_signal::of_node(options.exit_with_stdin)?;
     let Prepared { webhooks, exporter, resp_tls, http_tls, dns } = startup::prepare(&mut config)?;
+    let encryption = encryption::Encryption::start(&options.config, &mut config).await?;
     let Config { node, resp, http, alarms, archive, budgets, world_port, .. } = config;
     let spans = exporter.map(Exporter::start);
     let node = lc_node::Config { only_copy: options.only_copy, has_archive: archive.target.is_some(), ..node };
@@ -78,6 +80,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
         archiver: archiver.clone(),
         watcher: watcher.clone(),
         spans,
+        encryption,
         dns,
         world: world_port.map(Target::local),
     };

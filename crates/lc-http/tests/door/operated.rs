@@ -109,5 +109,6 @@ fn config(directory: &Path) -> Config {
         joined: false,
         only_copy: false,
         has_archive: false,
+        keys: None,
     }
 }

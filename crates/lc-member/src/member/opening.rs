@@ -239,6 +239,6 @@ pub(super) fn replay_one(
 const ENDS_COUNTED: usize = 500_000;
 const JOURNAL: &str = "a part of this node's journal";
 const NOTES: &str = "this node's local metadata";
-/// A record has less than four times the bytes of its entry: its header has 19 bytes, and the shortest entry 14.
-const HEADERS_AT_MOST: usize = 4;
+/// A record has less than five times the bytes of its entry: 19 of header, 32 for encryption, and at least 14 of entry.
+const HEADERS_AT_MOST: usize = 5;
 const REPLAY_BYTES: usize = 4 << 20;

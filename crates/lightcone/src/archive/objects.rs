@@ -39,8 +39,11 @@ impl Store {
     /// Stores an object.
     pub async fn write(&self, key: &str, header: &impl Serialize, records: Vec<u8>) -> Result<(), Error> {
         let header = serde_json::to_vec(header).map_err(|error| Error::Asked(error.to_string()))?;
-        let name = key.to_owned();
-        let encoded = tokio::task::spawn_blocking(move || encode(&name, &header, &records)).await;
+        let (name, keys) = (key.to_owned(), self.keys().clone());
+        let encoded = tokio::task::spawn_blocking(move || {
+            encode(&name, &header, &records).map(|object| keys.encrypt(&name, object))
+        })
+        .await;
         let encoded = encoded.map_err(std::io::Error::other).and_then(|encoded| encoded);
         self.put(key, encoded.map_err(Error::system(format!("compress {key}")))?).await
     }
@@ -49,6 +52,8 @@ impl Store {
     pub async fn read<H: DeserializeOwned>(&self, key: &str) -> Result<(H, Bytes), Error> {
         let unusable = |why: &str| Error::Usage(format!("{}/{key} {why}", self.url()));
         let bytes = self.get(key).await?.ok_or_else(|| unusable("is missing"))?;
+        let bytes =
+            self.keys().decrypt(key, bytes).await?.ok_or_else(|| unusable("is corrupt: it fails authentication"))?;
         let (header, records) = decode(key, &bytes).map_err(|why| unusable(&why))?;
         let header = serde_json::from_slice(&header).map_err(|error| unusable(&format!("is corrupt: {error}")))?;
         Ok((header, records))
@@ -81,7 +86,7 @@ fn decode(key: &str, bytes: &[u8]) -> Result<(Bytes, Bytes), String> {
 }
 
 /// Covers the key, so that an object under another name is refused.
-fn checksum(key: &str, bytes: &[u8]) -> [u8; 32] {
+pub(super) fn checksum(key: &str, bytes: &[u8]) -> [u8; 32] {
     Sha256::new().chain_update(key).chain_update(bytes).finalize().into()
 }
 

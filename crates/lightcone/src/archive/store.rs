@@ -12,6 +12,7 @@ use object_store::path::Path as Key;
 use object_store::{Certificate, ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig};
 
 use super::directory;
+use super::encryption::ObjectKeys;
 use crate::Error;
 
 /// How to reach a bucket.
@@ -40,6 +41,7 @@ impl fmt::Debug for S3Access {
 pub struct Store {
     url: String,
     backend: Backend,
+    keys: Arc<ObjectKeys>,
 }
 
 #[derive(Clone, Debug)]
@@ -63,7 +65,12 @@ impl Store {
             }
             Some(_) => return Err("must be s3://BUCKET/PREFIX or the path of a directory".to_owned()),
         };
-        Ok(Store { url: url.trim_end_matches('/').to_owned(), backend })
+        Ok(Store { url: url.trim_end_matches('/').to_owned(), backend, keys: Arc::default() })
+    }
+
+    /// The keys of the objects, which all clones share.
+    pub fn keys(&self) -> &Arc<ObjectKeys> {
+        &self.keys
     }
 
     /// The location, for messages.

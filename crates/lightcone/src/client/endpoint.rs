@@ -74,6 +74,17 @@ impl NodeDoor {
 }
 
 impl NodeDoor {
+    /// Like [`NodeDoor::ask`] without a body; `None` if the node answers 404.
+    pub async fn ask_if_found(&self, method: &str, path: &str) -> Result<Option<Body>, Error> {
+        let answer = self.target.ask(method, path, None, PATIENCE).await;
+        let answer = answer.map_err(|error| self.unanswered(&error.to_string()))?;
+        match answer.status {
+            200..300 => Ok(Some(Body { text: answer.body, from: self.shown() })),
+            404 => Ok(None),
+            _ => Err(self.refusal(&answer, &[])),
+        }
+    }
+
     /// Downloads bytes. Refusals are handled as in [`NodeDoor::ask`].
     pub async fn fetch(&self, path: &str, next: NextSteps<'_>) -> Result<Vec<u8>, Error> {
         match self.target.fetch(path, PATIENCE).await? {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use lc_keys::Provider;
 use serde_json::json;
 
 use crate::Error;
@@ -23,6 +24,10 @@ pub struct ArchiveOptions {
     /// The archive: a directory, or s3://BUCKET/PREFIX. Default: the one in the configuration.
     #[arg(long, value_name = "URL")]
     pub from: Option<String>,
+    /// A TOML file whose `[encryption]` section has the key of the source, if that is not the node's own key. Can be
+    /// repeated.
+    #[arg(long, value_name = "FILE")]
+    pub key_config: Vec<PathBuf>,
     /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,
@@ -30,8 +35,10 @@ pub struct ArchiveOptions {
 
 /// Prints one line for each timeline.
 pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
-    let config = options.config.as_deref().map(config::load).transpose()?.map(|config| config.archive);
-    let (store, timelines) = open(options.from.as_deref(), &config.unwrap_or_default()).await?;
+    let config = options.config.as_deref().map(config::load).transpose()?;
+    let (archive, own) = config.map(|config| (config.archive, config.encryption)).unwrap_or_default();
+    let providers = super::keys::providers(own.as_ref(), &options.key_config)?;
+    let (store, timelines) = open(options.from.as_deref(), &archive, providers).await?;
     let mut table = TextTable::new(["cluster", "region", "node", "from (UTC)", "until", "complete until", "left out"]);
     let mut listed = Vec::new();
     for mut found in listing::restorable(&store, &timelines).await? {
@@ -74,7 +81,11 @@ async fn end_before_damage(store: &Store, found: &mut Restorable) -> Result<Segm
 }
 
 /// Opens the archive at `from`, or else the configured one, and lists its timelines.
-pub async fn open(from: Option<&str>, config: &ArchiveConfig) -> Result<(Store, Vec<Timeline>), Error> {
+pub async fn open(
+    from: Option<&str>,
+    config: &ArchiveConfig,
+    providers: Vec<Provider>,
+) -> Result<(Store, Vec<Timeline>), Error> {
     let store = match (from, &config.target) {
         (Some(url), _) => {
             Store::open(url, &config.access).map_err(|why| Error::Usage(format!("--from {url}: {why}")))?
@@ -82,6 +93,7 @@ pub async fn open(from: Option<&str>, config: &ArchiveConfig) -> Result<(Store, 
         (None, Some(target)) => target.store.clone(),
         (None, None) => return Err(Error::Usage("the configuration has no [archive] url; pass --from".to_owned())),
     };
+    providers.into_iter().for_each(|provider| store.keys().add_provider(provider));
     // Listed first, because only a listing tells a missing bucket from a missing object.
     let timelines = listing::timelines(&store).await?;
     if timelines.is_empty() && store.get(MARKER).await?.is_none() {

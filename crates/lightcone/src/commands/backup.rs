@@ -1,11 +1,13 @@
 //! `lightcone backup`: one region's records at one moment, in files that can be checked.
 
+pub mod chain_keys;
 pub mod data_files;
 #[cfg(test)]
 mod golden;
 pub mod manifest;
 pub(crate) mod options;
 mod progress;
+mod retire;
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -17,8 +19,10 @@ use lc_env::{Clock, RealClock};
 use lc_node::backup::{Item, dot_of, items};
 use serde_json::{Value, json};
 
+use self::chain_keys::NewKey;
 use self::data_files::Writer;
 use self::manifest::{Backup, MANIFEST, Manifest, Parent, format_of, hex, names, newest, number};
+use self::options::BackupAction;
 use self::progress::Progress;
 use crate::Error;
 use crate::cli::BackupOptions;
@@ -28,10 +32,16 @@ use crate::output::terminal;
 
 /// Takes a backup. If the future is dropped half-way, a draft is left, which the next backup removes.
 pub async fn run(options: BackupOptions) -> Result<(), Error> {
+    if let Some(BackupAction::Retire(retire)) = &options.action {
+        return retire::run(retire, options.door.json);
+    }
     let door = NodeDoor::open(&options.door)?;
     let parent = if options.incremental { newest(&options.to)? } else { None };
-    let done = match one(&door, &options, parent.as_ref(), None).await? {
-        None if parent.is_some() => one(&door, &options, None, Some(NOT_IN_THE_JOURNAL)).await?,
+    let key = NewKey::create(&door, &options).await?;
+    let why_full = parent.as_ref().map(|parent| chain_keys::why_not_after(parent, key.as_ref())).transpose()?.flatten();
+    let parent = parent.filter(|_| why_full.is_none());
+    let done = match one(&door, &options, parent.as_ref(), why_full, key.as_ref()).await? {
+        None if parent.is_some() => one(&door, &options, None, Some(NOT_IN_THE_JOURNAL), key.as_ref()).await?,
         done => done,
     };
     terminal::print(&done.ok_or_else(|| {
@@ -46,18 +56,22 @@ async fn one(
     options: &BackupOptions,
     parent: Option<&Backup>,
     why_full: Option<&str>,
+    key: Option<&NewKey>,
 ) -> Result<Option<String>, Error> {
     let name = next_name(&options.to)?;
     clear_interrupted(door, &options.to).await?;
-    let (begun, parent) = begin(door, options, parent).await?;
+    let (begun, base) = begin(door, options, parent).await?;
     let why_full = why_full.or(begun.told["why_full"].as_str());
     let draft = Draft::make(&options.to, &name, &begun.id)?;
-    let taken = take(door, options, &begun, parent, &draft).await;
+    let taken = take(door, options, &begun, base, &draft, key).await;
     // Whatever the outcome, the node can release the backup's snapshot. If this request does not arrive, the node releases it by itself.
     let _ = door.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
-    let Some((manifest, told)) = taken? else { return Ok(None) };
+    let Some((mut manifest, told)) = taken? else { return Ok(None) };
     if begun.told["has_erasures"] == true {
         super::erase::list::update(door, &options.to).await?;
+    }
+    if let Some(key) = key {
+        key.store(parent, &mut manifest)?;
     }
     let dir = draft.finish(&manifest)?;
     let elsewhere = lc_node::placed_elsewhere(&manifest.tables, &manifest.region)?;
@@ -132,11 +146,12 @@ async fn take(
     begun: &Begun,
     parent: Option<Parent>,
     draft: &Draft,
+    key: Option<&NewKey>,
 ) -> Result<Option<(Manifest, String)>, Error> {
     let told = &begun.told;
     let expected = if begun.is_full() { told["store_bytes"].as_u64().unwrap_or(0) } else { 0 };
     let mut progress = Progress::new(expected, options.limit_mb_per_s, options.door.json);
-    let mut writer = Writer::new(&draft.dir);
+    let mut writer = Writer::new(&draft.dir, key.map(NewKey::keyring));
     let rows = if begun.is_full() { rows(door, begun, &mut writer, &mut progress).await? } else { 0 };
     let path = format!("/v1/backups/{}/end", begun.id);
     let end = door.ask("POST", &path, None, NEXT_STEPS).await?.json()?["end"].take();
@@ -160,6 +175,7 @@ async fn take(
         rows,
         entries,
         files: writer.finish()?,
+        key: None,
     };
     let seconds = progress.elapsed().as_secs_f64();
     let megabytes = progress.bytes() as f64 / 1e6;
@@ -274,6 +290,7 @@ fn told_json(dir: &Path, manifest: &Manifest, why_full: Option<&str>, elsewhere:
 fn told_text(dir: &Path, manifest: &Manifest, why_full: Option<&str>, measured: &str, elsewhere: &[String]) -> String {
     let why = why_full.map(|why| format!("a full backup, because {why}\n")).unwrap_or_default();
     let Manifest { kind, region, rows, entries, end, .. } = manifest;
+    let chain = manifest.key.as_ref().map(|key| format!(", encrypted in chain {}", key.chain)).unwrap_or_default();
     let without = match elsewhere {
         [] => String::new(),
         names => format!(
@@ -283,7 +300,7 @@ fn told_text(dir: &Path, manifest: &Manifest, why_full: Option<&str>, measured: 
     };
     format!(
         "{why}{} is a complete backup ({kind}) of {region}: {} keys at version vector {}\n\
-         {rows} rows, {entries} entries, {measured}\n\
+         {rows} rows, {entries} entries, {measured}{chain}\n\
          {without}",
         dir.display(),
         end["keys"],

@@ -1,13 +1,17 @@
 //! `lightcone edge`: checks the command line, and runs an edge until it is told to stop.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use lc_edge::{Address, Listener, Settings, WriteBehindSettings};
+use lc_env::encryption::Keys;
+use lc_env::{Clock, Disk, RealClock, RealDisk};
+use lc_keys::{Context, DirectoryKeys, KEYS_FILE};
 use lc_net::{DoorTls, VisitorTls};
 
 use crate::Error;
-use crate::server::{logging, stop_signal};
+use crate::server::{config, logging, stop_signal};
 
 pub(crate) mod options;
 
@@ -16,7 +20,11 @@ use options::EdgeOptions;
 /// Dropping the future loses no acknowledged write.
 pub async fn run(options: EdgeOptions) -> Result<(), Error> {
     let stop = stop_signal::of_node(options.exit_with_stdin)?;
-    let settings = settings(options)?;
+    let key_config = options.key_config.clone();
+    let mut settings = settings(options)?;
+    if let Some(queue) = &mut settings.write_behind {
+        queue.keys = queue_keys(&queue.directory, key_config.as_deref()).await?;
+    }
     logging::start("info")?;
     logging::stop_on_panic();
     lc_env::raise_open_files_max();
@@ -60,9 +68,29 @@ fn settings(options: EdgeOptions) -> Result<Settings, Error> {
         write_behind: options.data.map(|directory| WriteBehindSettings {
             patterns: options.write_behind,
             directory,
+            keys: None,
             bytes_max: options.write_behind_bytes as usize,
         }),
     })
+}
+
+/// Unlocks or creates the keys of the queue. Each start wraps them with the newest region key.
+async fn queue_keys(directory: &Path, key_config: Option<&Path>) -> Result<Option<Arc<dyn Keys>>, Error> {
+    let Some(file) = key_config else {
+        return match directory.join(KEYS_FILE).exists() {
+            true => Err(Error::Usage(format!("the queue in {} is encrypted; pass --key-config", directory.display()))),
+            false => Ok(None),
+        };
+    };
+    let (provider, now_ms) = (config::load_provider(file)?, RealClock::default().wall_ms());
+    let disk = RealDisk::open(directory).map_err(lc_keys::Error::from)?;
+    disk.lock().map_err(lc_keys::Error::from)?;
+    let mut keys = match DirectoryKeys::open(&disk, &provider).await? {
+        Some(keys) => keys,
+        None => DirectoryKeys::create(&provider, Context::from([("purpose".into(), "edge".into())]), now_ms).await?,
+    };
+    keys.rotate(&disk, &provider, false, now_ms).await?;
+    Ok(Some(keys.keyring() as Arc<dyn Keys>))
 }
 
 fn read_password(path: &Path) -> Result<String, Error> {

@@ -137,7 +137,7 @@ fn pending(erasure: &Erasure) -> String {
 
 async fn print_one(body: &Body, options: &EraseOptions) -> Result<(), Error> {
     let erasure: Erasure = body.parse()?;
-    let remains = remains::find(&erasure, &options.backups).await?;
+    let remains = remains::find(&erasure, &options.backups, options.backup_keys.as_deref()).await?;
     if options.door.json {
         let mut json = body.json()?;
         if !options.backups.is_empty() {

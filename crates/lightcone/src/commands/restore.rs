@@ -7,8 +7,12 @@ pub mod time;
 
 use std::fmt::Write;
 use std::path::Path;
+use std::sync::Arc;
 
 use lc_api::erasures::ErasureList;
+use lc_env::encryption::Keys;
+use lc_env::{Clock, RealClock, RealDisk};
+use lc_keys::{DirectoryKeys, Provider};
 use lc_node::{Draft, Lacking, Restored, Source, Target, lacking};
 use serde_json::{Value, json};
 
@@ -17,9 +21,12 @@ use super::erase::list;
 use crate::Error;
 use crate::archive::listing::MARKER;
 use crate::cli::RestoreOptions;
+use crate::commands::backup::chain_keys;
+use crate::commands::keys::providers;
 use crate::output::terminal;
 use crate::output::utc::utc;
 use crate::server::config;
+use crate::server::encryption::{DATA, context};
 
 /// Makes the data directory, completely or not at all. If the future is dropped, the next restore removes its draft.
 pub async fn run(options: RestoreOptions) -> Result<(), Error> {
@@ -38,18 +45,27 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
         )));
     }
     let chain = from_backups::chain(from)?;
-    let node = config::load(&options.config)?.node;
+    let config::Config { node, encryption, .. } = config::load(&options.config)?;
+    let providers = providers(encryption.as_ref(), &options.key_config)?;
+    let (key_directory, mut keys) = (chain_keys::directory(options.keys.as_deref(), from), Vec::new());
+    for backup in &chain {
+        keys.push(chain_keys::unlock(backup, &key_directory, &providers).await?);
+    }
     let last = &chain[chain.len() - 1];
     let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
-    let fill = async |draft: &mut Draft| chain.iter().try_for_each(|backup| from_backups::take(draft, backup));
     let erasures = list::read(&last.dir.join(".."))?;
-    let (restored, ()) = restore(&node, options, (source, &last.manifest.tables, erasures), fill).await?;
+    let fill = async |draft: &mut Draft| {
+        chain.iter().zip(&keys).try_for_each(|(backup, keys)| from_backups::take(draft, backup, keys.as_ref()))
+    };
+    let (restored, ()) =
+        restore(&node, encryption.as_ref(), options, (source, &last.manifest.tables, erasures), fill).await?;
     print(&node, &restored, options, json!({ "backup": last.dir.display().to_string() }), "")
 }
 
 async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
-    let config::Config { node, archive, .. } = config::load(&options.config)?;
-    let (store, timelines) = super::archive::open(options.from.as_deref(), &archive).await?;
+    let config::Config { node, archive, encryption, .. } = config::load(&options.config)?;
+    let providers = providers(encryption.as_ref(), &options.key_config)?;
+    let (store, timelines) = super::archive::open(options.from.as_deref(), &archive, providers).await?;
     let region = options.source_region.as_ref().or(options.in_place_of.as_ref()).unwrap_or(&node.region);
     let wanted = Wanted { cluster: options.source_cluster.as_deref(), region, before_ms: options.to_time };
     let url = store.url().to_owned();
@@ -57,7 +73,8 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
     let source = Source { region: region.clone(), location: plan.location.clone() };
     let fill = async |draft: &mut Draft| plan.fill(draft).await;
-    let (restored, complete_ms) = restore(&node, options, (source, &plan.definitions.tables, erasures), fill).await?;
+    let (restored, complete_ms) =
+        restore(&node, encryption.as_ref(), options, (source, &plan.definitions.tables, erasures), fill).await?;
     let timeline = format!("{url}/{}", plan.timeline.key(""));
     let mut notes = format!("this is the state at {} UTC, from {timeline}\n", utc(plan.time_ms));
     if complete_ms < Some(plan.time_ms) {
@@ -77,6 +94,7 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
 /// Checks the tables, lets `fill` write the records, and moves the data directory into place.
 async fn restore<T>(
     node: &lc_node::Config,
+    provider: Option<&Provider>,
     options: &RestoreOptions,
     (source, tables, mut erasures): (Source, &Value, ErasureList),
     fill: impl AsyncFnOnce(&mut Draft) -> Result<T, Error>,
@@ -90,7 +108,17 @@ async fn restore<T>(
     let (cluster, region, only) = (&node.cluster, &node.region, &options.table);
     let target = Target { cluster, node_id: node.node_id, region, in_place_of, only, erasures: &erasures };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
-    let mut draft = Draft::begin(&node.data_dir, source, tables)?;
+    let keys = match provider {
+        Some(provider) => {
+            Some(DirectoryKeys::create(provider, context(node, DATA), RealClock::default().wall_ms()).await?)
+        }
+        None => None,
+    };
+    let mut draft =
+        Draft::begin(&node.data_dir, source, tables, keys.as_ref().map(|keys| keys.keyring() as Arc<dyn Keys>))?;
+    if let Some(keys) = keys {
+        keys.write(&RealDisk::open(draft.directory()).map_err(lc_keys::Error::from)?)?;
+    }
     let outcome = match fill(&mut draft).await {
         Ok(filled) => draft.finish(&target).map(|restored| (restored, filled)).map_err(Error::from),
         Err(error) => {

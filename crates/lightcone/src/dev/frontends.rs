@@ -166,7 +166,7 @@ fn gateways(plan: &Plan) -> Result<Vec<Frontend>, Error> {
 }
 
 /// Keeps the secret of an earlier start, so that cookies stay valid.
-fn write_secret(path: &Path) -> std::io::Result<()> {
+pub(super) fn write_secret(path: &Path) -> std::io::Result<()> {
     if path.exists() {
         return Ok(());
     }

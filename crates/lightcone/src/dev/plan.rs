@@ -23,6 +23,8 @@ pub struct Plan {
     pub directory: PathBuf,
     /// Name servers, gateways and an edge.
     pub routing: RoutingOptions,
+    /// Whether regions without a key get one.
+    pub encrypts: bool,
     /// The port on which the world takes orders.
     control_port: u16,
 }
@@ -80,7 +82,13 @@ impl Plan {
         let claimed = claim(options, &members)?;
         let control_port = options.control_port;
         Ok((
-            Plan { members, directory: directory.to_owned(), routing: (*options.routing).clone(), control_port },
+            Plan {
+                members,
+                directory: directory.to_owned(),
+                routing: (*options.routing).clone(),
+                encrypts: options.encrypt,
+                control_port,
+            },
             claimed,
         ))
     }

@@ -180,7 +180,7 @@ impl World {
     fn spawn(&mut self, at: usize) -> Result<(), Error> {
         let member = &self.plan.members[at];
         let config = member.directory.join("node.toml");
-        write(&config, &self.plan.node_toml(at, &self.faults))?;
+        write(&config, &(self.plan.node_toml(at, &self.faults) + &super::encryption::section(&self.plan, member)?))?;
         let log = open_log(member)?;
         let errors = log.try_clone().map_err(Error::system("share the log file"))?;
         let child = Command::new(&self.executable)

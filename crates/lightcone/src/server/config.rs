@@ -2,6 +2,7 @@
 
 mod archive;
 mod dns;
+mod encryption;
 mod error;
 mod files;
 mod memory;
@@ -22,6 +23,7 @@ use lc_node::{LinkConfig, Peer, Queues};
 
 pub use archive::{ArchiveConfig, ArchiveTarget};
 pub use dns::DnsConfig;
+pub use encryption::load_provider;
 pub use error::Error;
 pub use files::troubles;
 use memory::Memory;
@@ -46,6 +48,8 @@ pub struct Config {
     pub traces: TracesConfig,
     /// Continuous backup.
     pub archive: ArchiveConfig,
+    /// The holder of the region key, if the node is encrypted.
+    pub encryption: Option<lc_keys::Provider>,
     /// How much tables may send to other regions.
     pub budgets: Vec<Budget>,
     /// Where the dev world that this node belongs to takes orders.
@@ -176,6 +180,7 @@ pub fn parse(path: &Path, text: &str) -> Result<Config, Error> {
         alarms: monitoring::alarms(&file)?,
         traces: monitoring::traces(&file.section("traces"))?,
         archive: archive::archive(&file.section("archive"))?,
+        encryption: encryption::provider(&file.section("encryption"))?,
         budgets: budgets(&file)?,
         world_port,
         log_filter,
@@ -235,6 +240,7 @@ fn node(
         joined: top.flag("joined")?,
         only_copy: false,
         has_archive: false,
+        keys: None,
     })
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_db::{Engine, Reply, Session};
-use lc_http::{BoxFuture, Inside, LinkEmulation, Problem, WatchRequest};
+use lc_http::{BoxFuture, Inside, KeysRequest, LinkEmulation, Problem, WatchRequest};
 use lc_net::{DoorStream, DoorTls, LinkShape};
 use lc_node::{ClientExcess, ClientInfo, Connection, Node, Sample, Wait};
 use lc_resp::{Client, Connect, Ends, Excess, Secure};
@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use super::alarms;
 use super::alarms::Watcher;
 use super::archiver::Archiver;
+use super::encryption::{self, Encryption};
 use super::reload::Reloads;
 use super::traces::SpanCounts;
 use crate::client::http::Target;
@@ -164,6 +165,8 @@ pub struct Operated {
     pub watcher: Arc<Watcher>,
     /// `None` without continuous backup.
     pub archiver: Option<Arc<Archiver>>,
+    /// `None` without encryption at rest.
+    pub encryption: Option<Encryption>,
     /// `None` while tracing is off.
     pub spans: Option<Arc<SpanCounts>>,
     /// `None` without a name server.
@@ -204,6 +207,10 @@ impl Inside for Operated {
 
     fn watch(&self, request: WatchRequest) -> BoxFuture<'_, Result<Value, Problem>> {
         Box::pin(alarms::answer(self, request))
+    }
+
+    fn keys(&self, request: KeysRequest) -> BoxFuture<'_, Result<Value, Problem>> {
+        Box::pin(encryption::answer(self.node.config(), self.encryption.as_ref(), request))
     }
 
     fn emulation_allowed(&self) -> bool {

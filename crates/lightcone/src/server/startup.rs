@@ -33,6 +33,7 @@ pub struct Prepared {
 pub fn prepare(config: &mut Config) -> Result<Prepared, Error> {
     logging::parse_filter(&config.log_filter)?;
     open_files::fit(config)?;
+    super::encryption::check(config)?;
     check_ports(config.resp.listen, config.http.listen)?;
     let link = &config.node.link;
     let identity = Identity::load(&link.certificate_file, &link.key_file, &link.authority_file)?;

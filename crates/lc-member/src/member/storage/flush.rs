@@ -29,6 +29,7 @@ impl Member {
         let wanted = self.records.table.dirty_bytes() >= enough
             || self.rows_want_flush()
             || self.upkeep.retention.wants_flush(self.write_path.journal.appended())
+            || self.upkeep.retention.lacks(self.write_path.journal.current_key_since())
             || self.state_transfer.wants_flush()
             || self.disk_repair_wants_flush()
             || self.upkeep.flushes.wish == FlushWish::Asked;

@@ -91,6 +91,11 @@ impl Retention {
         (self.before, self.looked_at) = (Position::default(), None);
     }
 
+    /// Whether the store lacks something from before `position`, so that the journal cannot be truncated there.
+    pub(crate) fn lacks(&self, position: Position) -> bool {
+        self.flushed < position
+    }
+
     /// Whether the journal has outgrown the store, although few rows changed: a restart would read all of that again.
     pub(crate) fn wants_flush(&self, appended: Position) -> bool {
         appended.0.saturating_sub(self.flushed.0) > UNFLUSHED_BYTES_MAX

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::Span;
 use lc_crdt::{Digest, Head, RowKind};
-use lc_store::{Error, FjallOptions, FjallStore, Gap, Row, Store, survey};
+use lc_env::RealDisk;
+use lc_env::encryption::Keys;
+use lc_store::{EncryptedStore, Error, FjallOptions, FjallStore, Gap, Row, Store, survey};
 
 use super::missing::{Missing, clipped};
 use super::records::{ADOPTED_ROW, MISSING_ROW, ROLLED_BACK_ROW, STANDING_ROW, Standing};
@@ -68,6 +70,22 @@ pub fn open_records(dir: &Path, options: &FjallOptions, alone: bool) -> Result<A
     finish_opening(open_tables(dir, options).map_err(crate::Error::of_store)?, alone)
 }
 
+/// Like [`open_records`], for an encrypted store.
+///
+/// # Errors
+/// As [`open_records`].
+pub fn open_encrypted_records(
+    dir: &Path,
+    keys: Arc<dyn Keys>,
+    cache_bytes: u64,
+    alone: bool,
+) -> Result<Arc<dyn Store>, crate::Error> {
+    let disk = RealDisk::open(dir)
+        .map_err(|error| Error::Engine { doing: "open the record store", why: error.to_string() })?;
+    let store = EncryptedStore::open(Arc::new(disk), keys, cache_bytes as usize, NOTES);
+    finish_opening(store.map_err(crate::Error::of_store)?, alone)
+}
+
 fn open_tables(dir: &Path, options: &FjallOptions) -> Result<FjallStore, Error> {
     let store = FjallStore::open_mending(dir, options, NOTES)?;
     // Rows that can be read in a gap may be older than the lost ones.
@@ -80,7 +98,7 @@ fn open_tables(dir: &Path, options: &FjallOptions) -> Result<FjallStore, Error> 
 
 /// Writes the metadata of a lost store into its empty replacement, in one commit. After a crash before that, the next
 /// start tries again.
-fn finish_opening(store: FjallStore, alone: bool) -> Result<Arc<dyn Store>, crate::Error> {
+fn finish_opening(store: impl Store, alone: bool) -> Result<Arc<dyn Store>, crate::Error> {
     if let Some(notes) = store.aside().lost {
         let rotten = |why: &str| Error::Corrupt { doing: "open the record store", why: why.to_owned() };
         if alone || !are_enough(&notes) {

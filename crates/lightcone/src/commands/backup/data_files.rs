@@ -6,6 +6,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use lc_env::encryption::{Cipher, Keys, decrypt_file, file_header, put_block};
+use lc_keys::Keyring;
 use lc_node::backup::{Item, items};
 use sha2::{Digest, Sha256};
 
@@ -17,6 +19,7 @@ pub struct Writer {
     dir: PathBuf,
     open: Option<Open>,
     done: Vec<DataFile>,
+    keys: Option<Keyring>,
 }
 
 struct Open {
@@ -24,12 +27,13 @@ struct Open {
     name: String,
     bytes: u64,
     sum: Sha256,
+    cipher: Option<Box<dyn Cipher>>,
 }
 
 impl Writer {
-    /// Writes into `dir`, which must be empty.
-    pub fn new(dir: &Path) -> Writer {
-        Writer { dir: dir.to_owned(), open: None, done: Vec::new() }
+    /// Writes into `dir`, which must be empty. With `keys`, the files are encrypted.
+    pub fn new(dir: &Path, keys: Option<Keyring>) -> Writer {
+        Writer { dir: dir.to_owned(), open: None, done: Vec::new(), keys }
     }
 
     /// Appends complete records; no record is split between files.
@@ -54,12 +58,20 @@ impl Writer {
         // The files contain clients' records, so only their owner may read them.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(self.dir.join(&name));
         let file = file.map_err(Error::system(format!("create {}", self.dir.join(&name).display())))?;
-        self.open = Some(Open { file, name, bytes: 0, sum: Sha256::new() });
+        let cipher = self.keys.as_ref().map(|keys| keys.new_cipher(keys.current()));
+        self.open = Some(Open { file, name, bytes: 0, sum: Sha256::new(), cipher });
         self.append(&HEADER)
     }
 
     fn append(&mut self, bytes: &[u8]) -> Result<(), Error> {
         let open = self.open.as_mut().expect("a file was begun");
+        let encrypted = open.cipher.as_deref().map(|cipher| {
+            let mut out = if open.bytes == 0 { file_header(cipher) } else { Vec::new() };
+            let offset = open.bytes + out.len() as u64;
+            put_block(&mut out, cipher, offset, open.name.as_bytes(), bytes);
+            out
+        });
+        let bytes = encrypted.as_deref().unwrap_or(bytes);
         open.file.write_all(bytes).map_err(Error::system(format!("write {}", open.name)))?;
         open.sum.update(bytes);
         open.bytes += bytes.len() as u64;
@@ -67,7 +79,7 @@ impl Writer {
     }
 
     fn close(&mut self) -> Result<(), Error> {
-        let Some(Open { file, name, bytes, sum }) = self.open.take() else { return Ok(()) };
+        let Some(Open { file, name, bytes, sum, .. }) = self.open.take() else { return Ok(()) };
         file.sync_all().map_err(Error::system(format!("write {name}")))?;
         self.done.push(DataFile { name, bytes, sha256: hex(&sum.finalize()) });
         Ok(())
@@ -75,10 +87,22 @@ impl Writer {
 }
 
 /// Passes the records of a file to `visit`, after the whole file was verified.
-pub fn read(dir: &Path, file: &DataFile, visit: &mut dyn FnMut(Item) -> Result<(), Error>) -> Result<(), Error> {
+pub fn read(
+    dir: &Path,
+    file: &DataFile,
+    keys: Option<&Keyring>,
+    visit: &mut dyn FnMut(Item) -> Result<(), Error>,
+) -> Result<(), Error> {
     let path = dir.join(&file.name);
     let bytes = Bytes::from(fs::read(&path).map_err(Error::system(format!("read {}", path.display())))?);
     let damaged = |why: String| Error::Usage(format!("{} is corrupt: {why}; nothing was restored", path.display()));
+    let (stored_bytes, is_intact) =
+        (bytes.len(), bytes.len() as u64 == file.bytes && hex(&Sha256::digest(&bytes)) == file.sha256);
+    let bytes = match keys {
+        Some(keys) => decrypt_file(keys, file.name.as_bytes(), bytes.into()).map(Bytes::from),
+        None => Some(bytes),
+    };
+    let bytes = bytes.ok_or_else(|| damaged("it fails authentication with the backup's key".to_owned()))?;
     if !bytes.starts_with(&HEADER[..MAGIC_BYTES]) {
         return Err(damaged("it does not start with a backup header".to_owned()));
     }
@@ -87,9 +111,9 @@ pub fn read(dir: &Path, file: &DataFile, visit: &mut dyn FnMut(Item) -> Result<(
         let found = found.map_or(0, u32::from_le_bytes);
         return Err(Error::Usage(format!("{} has format {found}; this program reads {FORMAT}", path.display())));
     }
-    if bytes.len() as u64 != file.bytes || hex(&Sha256::digest(&bytes)) != file.sha256 {
+    if !is_intact {
         let at = items(&bytes, HEADER.len()).find_map(Result::err).map_or_else(
-            || format!("it has {} bytes, but {} were written", bytes.len(), file.bytes),
+            || format!("it has {stored_bytes} bytes, but {} were written", file.bytes),
             |damaged| damaged.to_string(),
         );
         return Err(damaged(at));
@@ -115,7 +139,7 @@ mod tests {
     #[test]
     fn what_was_written_is_read_and_one_changed_byte_is_named() {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut writer = Writer::new(dir.path());
+        let mut writer = Writer::new(dir.path(), None);
         for number in 0..40 {
             let mut records = Vec::new();
             put_entry(&mut records, number, &vec![number as u8; 4 << 20]);
@@ -131,7 +155,7 @@ mod tests {
                 }
                 Ok(())
             };
-            read(dir.path(), file, &mut visit).expect("as written");
+            read(dir.path(), file, None, &mut visit).expect("as written");
         }
         assert_eq!(found, (0..40).collect::<Vec<u64>>());
         let path = dir.path().join(&files[1].name);
@@ -139,7 +163,7 @@ mod tests {
         bytes[9_000_000] ^= 1;
         std::fs::write(&path, bytes).expect("written");
         let mut shown = 0;
-        let error = read(dir.path(), &files[1], &mut |_| {
+        let error = read(dir.path(), &files[1], None, &mut |_| {
             shown += 1;
             Ok(())
         });

@@ -27,7 +27,7 @@ fn a_backup_of_an_earlier_release_is_read_whole() {
                 }
                 Ok(())
             };
-            read(dir, file, &mut visit).expect("as written");
+            read(dir, file, None, &mut visit).expect("as written");
         }
         assert_eq!((rows, entries), (manifest.rows, manifest.entries));
         counted.push((rows, entries));
@@ -41,19 +41,19 @@ fn a_backup_of_an_earlier_release_is_read_whole() {
 fn a_later_format_is_called_by_its_number() {
     let dir = tempfile::tempdir().expect("a directory");
     let manifest = std::fs::read_to_string(golden().join("0001/manifest.json")).expect("there");
-    let later = manifest.replacen("\"format\": 1", "\"format\": 3", 1);
+    let later = manifest.replacen("\"format\": 1", "\"format\": 4", 1);
     assert_ne!(manifest, later);
     std::fs::write(dir.path().join("manifest.json"), later).expect("written");
     let said = Backup::open(dir.path()).expect_err("a later one").to_string();
-    assert!(said.contains("format 3 is not supported; this program reads up to 2"), "{said}");
+    assert!(said.contains("format 4 is not supported; this program reads up to 3"), "{said}");
 
-    let mut writer = Writer::new(dir.path());
+    let mut writer = Writer::new(dir.path(), None);
     writer.write(&[]).expect("room for it");
     let file = writer.finish().expect("room for it").remove(0);
     let path = dir.path().join(&file.name);
     let mut bytes = std::fs::read(&path).expect("there");
     bytes[8] = 2;
     std::fs::write(&path, bytes).expect("written");
-    let said = read(dir.path(), &file, &mut |_| Ok(())).expect_err("a later one").to_string();
+    let said = read(dir.path(), &file, None, &mut |_| Ok(())).expect_err("a later one").to_string();
     assert!(said.contains("has format 2; this program reads 1"), "{said}");
 }

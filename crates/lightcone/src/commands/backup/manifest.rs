@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
+use super::chain_keys::KeyName;
 use crate::Error;
 
 /// The file `manifest.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Manifest {
-    /// Format of the backup: 1, or 2 if releases of format 1 cannot read the records.
+    /// Format of the backup: 1; 2 if releases of format 1 cannot read the records; 3 if it is encrypted.
     pub format: u32,
     /// Version of the program that made the backup.
     pub lightcone: String,
@@ -43,6 +44,9 @@ pub struct Manifest {
     pub entries: u64,
     /// The data files, in order.
     pub files: Vec<DataFile>,
+    /// The key of an encrypted backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<KeyName>,
 }
 
 /// The backup that an increment follows, in the same directory.
@@ -79,7 +83,7 @@ pub struct Backup {
 /// The format for a backup with this end.
 pub fn format_of(end: &Value) -> u32 {
     let level = end["level"].as_u64().unwrap_or(0);
-    if level > u64::from(Level::FIRST.0) { FORMAT_MAX } else { FORMAT }
+    if level > u64::from(Level::FIRST.0) { FORMAT_ABOVE_FIRST_LEVEL } else { FORMAT }
 }
 
 impl Backup {
@@ -161,7 +165,10 @@ pub fn hex(bytes: &[u8]) -> String {
 /// The format that is written by default.
 pub const FORMAT: u32 = 1;
 /// Format 2 differs from 1 only in its number, which keeps earlier releases from restoring records that they cannot read.
-const FORMAT_MAX: u32 = 2;
+const FORMAT_ABOVE_FIRST_LEVEL: u32 = 2;
+/// The format of an encrypted backup.
+pub const FORMAT_ENCRYPTED: u32 = 3;
+const FORMAT_MAX: u32 = FORMAT_ENCRYPTED;
 /// Name of the manifest's file.
 pub const MANIFEST: &str = "manifest.json";
 /// Longer chains are impractical, because each restore applies all of them.

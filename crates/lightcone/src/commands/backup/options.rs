@@ -2,22 +2,32 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, Subcommand};
 
+use super::retire::RetireOptions;
 use crate::cli::DoorOptions;
 
 /// `lightcone backup`.
 #[derive(Args, Debug)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct BackupOptions {
+    /// Something else than taking a backup.
+    #[command(subcommand)]
+    pub action: Option<BackupAction>,
     /// The node to connect to. It must be in the region that is backed up.
     #[command(flatten)]
     pub door: DoorOptions,
     /// The region.
-    #[arg(long, value_name = "NAME")]
+    // The defaults of this and the next option only fill the fields beside a subcommand.
+    #[arg(long, value_name = "NAME", required = true, default_value = "-", hide_default_value = true)]
     pub region: String,
     /// Directory for this region's backups. Each backup gets its own subdirectory.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", required = true, default_value = "-", hide_default_value = true)]
     pub to: PathBuf,
+    /// Encrypt the backup, and keep its key in this directory. The backup of an encrypted node is always encrypted, and
+    /// its key is by default in the folder `keys` of --to.
+    #[arg(long, value_name = "DIR")]
+    pub keys: Option<PathBuf>,
     /// Back up only the changes since the last backup in that directory. If the node no longer has all of those
     /// changes, the command takes a full backup and reports that.
     #[arg(long)]
@@ -25,6 +35,13 @@ pub struct BackupOptions {
     /// Rate limit, in megabytes per second. Default: unlimited.
     #[arg(long, value_name = "MB", value_parser = rate)]
     pub limit_mb_per_s: Option<f64>,
+}
+
+/// The subcommands of `lightcone backup`.
+#[derive(Subcommand, Debug)]
+pub enum BackupAction {
+    /// Destroy the keys of old backup chains, which makes every copy of those backups unreadable.
+    Retire(RetireOptions),
 }
 
 /// `lightcone restore`.
@@ -47,6 +64,13 @@ pub struct RestoreOptions {
     /// The new node's configuration file. Its data directory must be empty or absent.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
+    /// The directory of the keys of encrypted backups. Default: the folder `keys` beside the backups.
+    #[arg(long, value_name = "DIR")]
+    pub keys: Option<PathBuf>,
+    /// A TOML file whose `[encryption]` section has the key of the source, if that is not the node's own key. Can be
+    /// repeated.
+    #[arg(long, value_name = "FILE")]
+    pub key_config: Vec<PathBuf>,
     /// Restore only this table. Can be repeated. Every restored node must get the same tables.
     #[arg(long, value_name = "NAME")]
     pub table: Vec<String>,

@@ -44,6 +44,9 @@ pub struct EdgeOptions {
     /// Directory for the write-behind queue.
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
+    /// Encrypt the write-behind queue with the key in the `[encryption]` section of this TOML file.
+    #[arg(long, value_name = "FILE", requires = "data")]
+    pub key_config: Option<PathBuf>,
     /// Size of the write-behind queue, in bytes. Further writes are refused.
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 20, value_parser = value_parser!(u64).range(1024..1 << 40))]
     pub write_behind_bytes: u64,

@@ -27,6 +27,9 @@ pub struct EraseOptions {
     /// `erase export` also store the list of erased keys in a directory of backups. Can be repeated.
     #[arg(long, value_name = "DIR", global = true)]
     pub backups: Vec<String>,
+    /// The directory of the backups' keys, which records the retired chains. Default: the folder `keys` of the backups.
+    #[arg(long, value_name = "DIR", global = true)]
+    pub backup_keys: Option<std::path::PathBuf>,
     /// Return as soon as the erasure or the purge has started.
     #[arg(long, global = true)]
     pub no_wait: bool,

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::list;
 use crate::Error;
 use crate::archive::listing::{self, MARKER};
+use crate::commands::backup::chain_keys;
 use crate::commands::backup::manifest::{Backup, names, number};
 use crate::server::config::ArchiveConfig;
 
@@ -27,13 +28,13 @@ pub fn is_archive(place: &str) -> bool {
 }
 
 /// Looks at each place.
-pub async fn find(erasure: &Erasure, places: &[String]) -> Result<Vec<Remains>, Error> {
+pub async fn find(erasure: &Erasure, places: &[String], keys: Option<&Path>) -> Result<Vec<Remains>, Error> {
     let purged_ms = erasure.ended_ms.filter(|_| erasure.state == "purged").unwrap_or(u64::MAX);
     let mut found = Vec::new();
     for place in places {
         let (list, readable) = match is_archive(place) {
             true => in_archive(place, purged_ms).await?,
-            false => (list::read(Path::new(place))?, in_directory(Path::new(place), purged_ms)?),
+            false => (list::read(Path::new(place))?, in_directory(Path::new(place), keys, purged_ms)?),
         };
         let is_listed = list.erased.iter().any(|keys| keys.id == erasure.id);
         found.push(Remains { place: place.clone(), is_listed, readable });
@@ -42,12 +43,15 @@ pub async fn find(erasure: &Erasure, places: &[String]) -> Result<Vec<Remains>, 
 }
 
 /// An increment is as old as the full backup that it builds on.
-fn in_directory(directory: &Path, purged_ms: u64) -> Result<Vec<String>, Error> {
+fn in_directory(directory: &Path, keys: Option<&Path>, purged_ms: u64) -> Result<Vec<String>, Error> {
     let mut names: Vec<String> = names(directory)?.into_iter().filter(|name| number(name).is_some()).collect();
     names.sort_by_key(|name| number(name));
     let mut readable = Vec::new();
     for name in names {
         let manifest = Backup::open(&directory.join(&name))?.manifest;
+        if manifest.key.is_some_and(|key| key.is_retired(&chain_keys::directory(keys, directory))) {
+            continue;
+        }
         if manifest.made_ms <= purged_ms || manifest.parent.is_some_and(|parent| readable.contains(&parent.name)) {
             readable.push(name);
         }
@@ -56,7 +60,7 @@ fn in_directory(directory: &Path, purged_ms: u64) -> Result<Vec<String>, Error> 
 }
 
 async fn in_archive(url: &str, purged_ms: u64) -> Result<(ErasureList, Vec<String>), Error> {
-    let (store, timelines) = crate::commands::archive::open(Some(url), &ArchiveConfig::default()).await?;
+    let (store, timelines) = crate::commands::archive::open(Some(url), &ArchiveConfig::default(), Vec::new()).await?;
     let mut list = ErasureList::default();
     for cluster in timelines.iter().map(|timeline| &timeline.cluster).collect::<std::collections::BTreeSet<_>>() {
         list.merge(list::read_archive(&store, cluster).await?);

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use lc_keys::Keyring;
 use lc_node::Draft;
 use lc_node::backup::Item;
 
@@ -26,12 +27,12 @@ pub fn chain(from: &Path) -> Result<Vec<Backup>, Error> {
 }
 
 /// Adds one backup of the chain to the draft.
-pub fn take(draft: &mut Draft, backup: &Backup) -> Result<(), Error> {
+pub fn take(draft: &mut Draft, backup: &Backup, keys: Option<&Keyring>) -> Result<(), Error> {
     let manifest = &backup.manifest;
     let (mut rows, mut entries) = (0, 0);
     let out_of_order = || Error::Usage(format!("{}: unexpected rows after entries", backup.dir.display()));
     for file in &manifest.files {
-        data_files::read(&backup.dir, file, &mut |item| match item {
+        data_files::read(&backup.dir, file, keys, &mut |item| match item {
             Item::Row(..) if entries > 0 || manifest.kind != "full" => Err(out_of_order()),
             Item::Row(key, value) => {
                 rows += 1;

@@ -74,8 +74,9 @@ impl Log {
         let Some(found) = timeline.restorable(store).await? else { return Ok(None) };
         let header = match store.read::<SegmentHeader>(&timeline.segment_key(found.last)).await {
             Ok((header, _)) if header.continuity == state.continuity => header,
-            // A corrupt segment ends its timeline.
-            Ok(_) | Err(Error::Usage(_)) => return Ok(None),
+            Err(error @ Error::Key(lc_keys::Error::Unavailable { .. })) => return Err(error),
+            // A segment that is corrupt, or whose key is gone, ends its timeline.
+            Ok(_) | Err(Error::Usage(_) | Error::Key(_)) => return Ok(None),
             Err(error) => return Err(error),
         };
         let Some(position) = node.journal_after(&header.end.vector) else { return Ok(None) };

@@ -14,6 +14,11 @@ impl Breaker {
         self.failures >= FAILURES_MAX
     }
 
+    /// Whether the last request has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failures > 0
+    }
+
     /// Whether a request may be sent now.
     pub(crate) fn admit(&mut self, now: Duration) -> bool {
         if !self.is_open() {

@@ -116,17 +116,20 @@ impl Destination {
     /// Reports the outcome of a request to the circuit breaker.
     pub(crate) fn record(&self, failure: Option<&Failure>) {
         let mut breaker = self.breaker.lock();
-        let was_open = breaker.is_open();
+        let (was_open, had_failed) = (breaker.is_open(), breaker.has_failed());
         match failure {
             None => breaker.on_success(),
             Some(failure) if failure.refusal.is_destination_failure() => breaker.on_failure(self.clock.monotonic()),
             Some(_) => {}
         }
-        let is_open = breaker.is_open();
+        let (is_open, has_failed) = (breaker.is_open(), breaker.has_failed());
         drop(breaker);
         match failure {
             Some(Failure { cause, .. }) if is_open && !was_open => {
                 tracing::warn!(address = %self.address, cause, "opened the circuit breaker");
+            }
+            Some(Failure { cause, .. }) if has_failed && !had_failed => {
+                tracing::warn!(address = %self.address, cause, "a request failed");
             }
             None if was_open => tracing::info!(address = %self.address, "closed the circuit breaker"),
             _ => {}

@@ -42,8 +42,8 @@ impl DivergenceLog {
     fn tell_of_filling(&mut self, filling: Option<&FillingStatus>) {
         let now = filling.map(|filling| {
             let table = filling.table.as_ref().map_or(String::new(), |table| format!(" of {table}"));
-            // `/status` calls a disk repair `mend`.
-            format!("{}{table}", if filling.kind == "mend" { "disk repair" } else { &filling.kind })
+            // `/status` has `mend` for fetching records that a damaged disk or a rollback has removed.
+            format!("{}{table}", if filling.kind == "mend" { "recovery" } else { &filling.kind })
         });
         if now == self.filling {
             return;

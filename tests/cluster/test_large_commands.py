@@ -267,6 +267,10 @@ def test_a_large_collection_can_be_watched_and_read_by_a_quorum(start_cluster: C
         assert near.get("t:count") == "1"
     near.hset("t:big", "8", "latest")
     assert far.execute_command("WITH", "READ", "quorum(2)", "HGET", "t:big", "8") == "latest"
+    # The primary replies while it still applies the entry.
+    fill(cluster, "set", 30_000, "t:set")
+    near.sunionstore("t:union", "t:set")
+    assert far.execute_command("WITH", "READ", "quorum(2)", "SCARD", "t:union") == 30_000
 
 
 @pytest.mark.long

@@ -230,6 +230,9 @@ impl Member {
     }
 
     fn answer_rows(&self, keys: &[Bytes]) -> (Answer, Option<Position>) {
+        if self.are_locked(keys) && self.may_omit_rows() {
+            return (Answer::Rows { applied: self.shown(), rows: Vec::new() }, self.write_path.unsynced.wait_for(&[]));
+        }
         let Some(applied) = self.covered_of(keys) else {
             let why = match self.are_locked(keys) {
                 true => "it is still applying a long write to these keys",
@@ -253,7 +256,7 @@ impl Member {
     /// both may arrive at any moment.
     fn can_judge(&self, ask: &Ask) -> bool {
         match ask {
-            Ask::Rows { keys } => !self.are_locked(keys),
+            Ask::Rows { keys } => !self.are_locked(keys) || self.may_omit_rows(),
             Ask::Write(_) | Ask::Unheld { .. } => true,
             Ask::Read { work, covers, fresh_ms, placement } => {
                 let knows_holders = fresh_ms.is_none() || *placement <= self.tables.placement_version();

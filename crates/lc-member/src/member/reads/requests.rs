@@ -86,7 +86,7 @@ struct Pending {
 
 struct Side {
     applied: VersionVector,
-    /// One for each key. Empty if the keys are too large to merge.
+    /// One for each key. Empty if the keys are too large to merge, or a long write is being applied to them.
     rows: Vec<KeyRows>,
 }
 
@@ -502,10 +502,14 @@ impl Member {
         Ok(Some(joined))
     }
 
+    /// Whether every node accepts a version vector without rows as the answer to a quorum read.
+    pub(super) fn may_omit_rows(&self) -> bool {
+        self.tables.level() >= Level::CONSENSUS
+    }
+
     /// This node's rows of the keys of a quorum read. `None`: they are too large to send and to merge.
     pub(super) fn quorum_rows(&self, keys: &[Bytes]) -> Result<Option<Vec<KeyRows>>, lc_db::Error> {
-        // A node of an earlier release needs the rows.
-        if self.tables.level() >= Level::CONSENSUS && self.has_many_elements(keys) {
+        if self.may_omit_rows() && self.has_many_elements(keys) {
             return Ok(None);
         }
         let (mut rows, mut bytes_left) = (Vec::new(), ROWS_BYTES_MAX);

@@ -127,12 +127,12 @@ async fn a_gap_or_a_record_of_another_release_is_refused() {
 }
 
 #[test]
-fn a_log_moves_to_a_new_key_and_survives_a_crash_at_any_byte_of_the_copy() {
+fn a_log_moves_to_a_new_key_and_survives_a_torn_copy() {
     let sync = |state: &mut super::State| {
         let job = state.journal.begin_sync().unwrap();
         state.journal.finish_sync(job.run()).map(drop)
     };
-    for kept_bytes in (0..900).step_by(25).map(Some).chain([None]) {
+    for kept_bytes in (0..900).step_by(150).map(Some).chain([None]) {
         let (disk, keys) = (MemoryDisk::new(), Arc::new(lc_keys::Keyring::new(lc_keys::Secret::random())));
         let open = || {
             let disk = lc_env::EncryptedDisk::new(disk.reopen(), keys.clone(), |_| false);

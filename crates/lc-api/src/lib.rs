@@ -22,6 +22,7 @@ pub mod cost;
 pub mod erasures;
 pub mod keys;
 pub mod reports;
+pub mod residency;
 pub mod routing;
 pub mod sessions;
 pub mod stranded;

@@ -15,6 +15,7 @@ mod membership;
 mod moves;
 mod preparations;
 mod reports;
+mod residency;
 pub(crate) mod restores;
 #[cfg(test)]
 mod testing;
@@ -325,6 +326,7 @@ impl Catalogue {
             Change::Report(change) => self.change_reports(command, change),
             Change::Restore(restore) => self.add_restore(command, restore),
             Change::Traffic(change) => self.change_traffic(command, change),
+            Change::SetJurisdictions { region, jurisdictions } => self.set_jurisdictions(region, jurisdictions),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),
         }
     }

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Ack, Failback, Failover, Home, Policy, PolicyChange, PrimaryStep, Writers};
+use lc_policy::{
+    Ack, Failback, Failover, Home, Policy, PolicyChange, PrimaryStep, ResidencyChange, Writers, parent_of,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{ClusterId, Coordinates, Restore, Secret, TokenHash, TrafficChange};
@@ -166,6 +168,13 @@ pub enum Change {
         #[serde(with = "crate::node_id")]
         node: NodeId,
     },
+    /// Replaces a region's jurisdictions.
+    SetJurisdictions {
+        /// The region's name.
+        region: String,
+        /// All its jurisdictions.
+        jurisdictions: BTreeSet<String>,
+    },
     /// Lets a node's data begin anew: the next data directory that registers with its id gets it, as a new incarnation.
     RenewNode {
         /// The node's id.
@@ -244,6 +253,19 @@ pub enum Change {
 }
 
 impl Change {
+    fn concerns_residency(&self) -> bool {
+        match self {
+            Change::CreateTable { name, .. } if parent_of(name).is_some() => true,
+            Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. } => {
+                !policy.residency.is_default()
+            }
+            Change::AlterTable { alteration: Alteration::Change(change), .. } => {
+                change.residency != ResidencyChange::default()
+            }
+            other => matches!(other, Change::SetJurisdictions { .. }),
+        }
+    }
+
     /// The level of a cluster whose members can all read the change.
     pub fn level(&self) -> Level {
         let zoned = |is_zoned: bool| if is_zoned { Level::ZONES } else { Level::FIRST };
@@ -253,6 +275,7 @@ impl Change {
             _ => zoned(matches!(ack, Some(Ack::Zones(_)))),
         };
         match self {
+            _ if self.concerns_residency() => Level::CONSENSUS,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
                 if policy.rehome.window().is_some() || policy.consensus || policy.ack == Ack::Leases =>
             {

@@ -18,15 +18,22 @@ pub(crate) fn check_place(what: &'static str, name: &str) -> Result<(), Refused>
     Err(Refused::Name { what: what.to_owned(), name: shown(name), right })
 }
 
-/// Checks the name of a table, which is the part of its keys before the first `:`.
+/// Checks the name of a table, which is the part of its keys before the first `:`, or for a partition before the second.
 pub(crate) fn check_table(name: &str) -> Result<(), Refused> {
+    let is_segment = |segment: &str| {
+        !segment.is_empty()
+            && segment.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.'))
+    };
     let fits = (1..=limits::TABLE_NAME_BYTES_MAX).contains(&name.len())
-        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.'))
+        && name.splitn(2, ':').all(is_segment)
         && name.starts_with(|first: char| first.is_ascii_lowercase());
     if fits {
         return Ok(());
     }
-    let right = format!("1 to {} of a-z, 0-9, - _ and ., beginning with a letter", limits::TABLE_NAME_BYTES_MAX);
+    let right = format!(
+        "1 to {} of a-z, 0-9, - _ and ., beginning with a letter; TABLE:NAME for a partition",
+        limits::TABLE_NAME_BYTES_MAX
+    );
     Err(Refused::Name { what: "table".to_owned(), name: shown(name), right })
 }
 
@@ -79,16 +86,16 @@ mod tests {
     use super::{check_address, check_place, check_table, check_text, reachable};
 
     #[test]
-    fn a_table_s_name_begins_with_a_letter_and_has_no_colon() {
-        for right in ["a", "carts", "eu.carts-2_old", &"a".repeat(64)] {
+    fn a_table_s_name_begins_with_a_letter_and_has_at_most_two_segments() {
+        for right in ["a", "carts", "eu.carts-2_old", "users:eu", &"a".repeat(64)] {
             assert_eq!(check_table(right), Ok(()), "{right}");
         }
-        for wrong in ["", "1st", "-a", "a:b", "Carts", "a b", "ä", "a\n", &"a".repeat(65)] {
+        for wrong in ["", "1st", "-a", "a:", "a:b:c", "Carts", "a b", "ä", "a\n", &"a".repeat(65)] {
             check_table(wrong).expect_err(wrong);
         }
         assert_eq!(
-            check_table("a:b").expect_err("a colon").to_string(),
-            "invalid table \"a:b\": expected 1 to 64 of a-z, 0-9, - _ and ., beginning with a letter"
+            check_table("a:b:c").expect_err("two colons").to_string(),
+            "invalid table \"a:b:c\": expected 1 to 64 of a-z, 0-9, - _ and ., beginning with a letter; TABLE:NAME for a partition"
         );
     }
 

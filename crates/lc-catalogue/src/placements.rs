@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_policy::{DEFAULT_TABLE, Failover, Placement, Policy, Topology};
+use lc_policy::{Failover, Placement, Policy, Topology};
 
 use crate::catalogue::homes::without_home;
 use crate::{Refused, Region, dials};
@@ -115,14 +115,19 @@ impl Placed {
     }
 }
 
-/// Checks that a table can be dropped. Its keys go back to `default`, so the same regions must hold both tables: otherwise some regions would begin to hold
+/// Checks that a table can be dropped. Its keys go back to its parent or to `default`, so the same regions must hold both tables: otherwise some regions would begin to hold
 /// keys without their records, and others would have to remove keys that nobody asked them to remove.
-pub(crate) fn check_dropped(table: &str, default: &Placed, old: &Placed, regions: &Regions) -> Result<(), Refused> {
-    for (name, placed) in [(DEFAULT_TABLE, default), (table, old)] {
+pub(crate) fn check_dropped(
+    table: &str,
+    (heir, default): (&str, Placed),
+    old: &Placed,
+    regions: &Regions,
+) -> Result<(), Refused> {
+    for (name, placed) in [(heir, &default), (table, old)] {
         if let Some(target) = &placed.target {
             let (arriving, lies) = (names(placed.arriving(regions)), &placed.policy.placement);
             let why = format!(
-                "its keys would return to table {DEFAULT_TABLE:?} while table {name:?} is moving to {target}: wait \
+                "its keys would return to table {heir:?} while table {name:?} is moving to {target}: wait \
                     until the records have been copied to {arriving}, or give {name:?} placement={lies} to cancel the \
                     move"
             );
@@ -132,7 +137,7 @@ pub(crate) fn check_dropped(table: &str, default: &Placed, old: &Placed, regions
     if old.policy.writers != default.policy.writers {
         let (writers, now) = (&default.policy.writers, &old.policy.writers);
         let why = format!(
-            "it has writers={now}, and its keys would return to table {DEFAULT_TABLE:?}, which has writers={writers}: \
+            "it has writers={now}, and its keys would return to table {heir:?}, which has writers={writers}: \
                 give it writers={writers} first"
         );
         return Err(refused(table, why));
@@ -143,7 +148,7 @@ pub(crate) fn check_dropped(table: &str, default: &Placed, old: &Placed, regions
     }
     let here = &old.policy.placement;
     let why = format!(
-        "it is stored in {here}, and its keys would return to table {DEFAULT_TABLE:?}, which is stored in {lies}: give \
+        "it is stored in {here}, and its keys would return to table {heir:?}, which is stored in {lies}: give \
             it placement={lies} first"
     );
     Err(refused(table, why))

@@ -44,8 +44,11 @@ pub struct Region {
     pub name: String,
     /// The location that the region's nodes last reported; `None`: none was reported.
     pub coordinates: Option<Coordinates>,
-    /// The jurisdictions that the region's nodes last reported.
+    /// The jurisdictions that an operator has set, or else those that the region's nodes last reported.
     pub jurisdictions: BTreeSet<String>,
+    /// Whether an operator has set the jurisdictions.
+    #[serde(rename = "pinned", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_pinned: bool,
     /// When the region's first node joined, Unix ms.
     pub joined_ms: u64,
 }

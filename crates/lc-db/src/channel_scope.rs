@@ -43,13 +43,19 @@ fn keyspace_keys(name: &[u8]) -> Vec<Vec<u8>> {
 /// True if a pattern has text of its own and may match a key of `table`.
 fn may_match(tables: &Tables, table: &Table, pattern: &[u8]) -> bool {
     let literal = literal_prefix(pattern);
-    if literal.contains(&b':') || literal.len() == pattern.len() {
-        return tables.of_key(literal).name == table.name;
+    let is_selected = literal.contains(&b':') || literal.len() == pattern.len();
+    if is_selected && tables.of_key(literal).name == table.name {
+        return true;
     }
-    let starts = [format!("{}:", table.name), format!("{{{}}}:", table.name), format!("{{{}:", table.name)];
+    if is_selected && (literal.len() == pattern.len() || !tables.spans_partitions(literal)) {
+        return false;
+    }
+    let name = &table.name;
+    let starts =
+        [format!("{name}:"), format!("{{{name}}}:"), format!("{{{name}:"), format!("{{{}:", name.replace(':', "}:"))];
     let is_start =
         |start: &String| start.as_bytes().starts_with(literal) && tables.of_key(start.as_bytes()).name == table.name;
-    !is_only_stars(pattern) && (table.name == DEFAULT_TABLE || starts.iter().any(is_start))
+    !is_only_stars(pattern) && (table.name == DEFAULT_TABLE && !is_selected || starts.iter().any(is_start))
 }
 
 fn is_only_stars(pattern: &[u8]) -> bool {
@@ -81,6 +87,14 @@ mod tests {
             ("__keyevent@1__:expired", ""),
         ] {
             assert_eq!([named(Topic::Channel, name), named(Topic::Shard, name)], [tables; 2], "{name}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_over_a_partitioned_table_names_its_restricted_partitions() {
+        let tables = placed(&[("users", "everywhere"), ("users:eu", "oslo")]);
+        for (pattern, count) in [("users:*:anna", 1), ("users:e?:anna", 1), ("users:eu:a*", 1), ("users:us:*", 0)] {
+            assert_eq!(tables_named_by(&tables, Topic::Pattern, pattern.as_bytes()).len(), count, "{pattern}");
         }
     }
 

@@ -8,7 +8,7 @@ use lc_policy::{Ack, Copies, Placement, Policy, Read, Tables};
 
 use crate::arguments::Args;
 use crate::reply_scope::unlisted;
-use crate::{Command, Error, ForwardedWrite, Reply, View, commands, read_command};
+use crate::{Command, Error, Fetch, ForwardedWrite, Reply, View, commands, read_command};
 
 /// Consistency levels that a request or a connection chooses instead of those of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -46,6 +46,8 @@ pub struct ReadRequirement {
     /// Instead of all the above: this node's writes to the tables of `keys` must be acknowledged. For a command that makes
     /// several writes in turn.
     pub acknowledged: Option<Box<AckRequirement>>,
+    /// Instead of all the above: a region that stores the tables, which this one does not, must execute this request.
+    pub fetch: Option<Box<Fetch>>,
 }
 
 /// Work that one region can do for another.

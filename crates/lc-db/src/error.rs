@@ -132,7 +132,7 @@ pub enum Error {
         table: Box<str>,
         /// The regions that hold the table.
         held_by: Box<str>,
-        /// The region that was asked.
+        /// The region that was asked, followed by the residency rules that apply, if there are any.
         here: Box<str>,
     },
     /// The node that decides the key's writes cannot be asked now, or is another one by now. Nothing was done.
@@ -155,6 +155,14 @@ pub enum Error {
 impl Error {
     /// The error for a key whose table the asked region does not hold.
     pub fn elsewhere(table: &Table, here: &str) -> Error {
+        Error::elsewhere_by(table, here, None)
+    }
+
+    /// Like [`Error::elsewhere`], and names a further rule that forbids the command.
+    pub(crate) fn elsewhere_by(table: &Table, here: &str, rule: Option<&str>) -> Error {
+        let within = table.policy.residency.within.as_ref().map(|within| format!("within={within}"));
+        let rules: Vec<&str> = within.as_deref().into_iter().chain(rule).collect();
+        let here = if rules.is_empty() { here.to_owned() } else { format!("{here} ({})", rules.join(", ")) };
         let held_by = match &table.policy.placement {
             Placement::Everywhere => "every region".to_owned(),
             Placement::Regions(names) => names.join(", "),

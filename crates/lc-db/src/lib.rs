@@ -16,6 +16,7 @@ pub mod consistency;
 mod context;
 mod coordination;
 mod credential;
+mod crossing;
 mod databases;
 pub mod erasure;
 mod error;
@@ -54,6 +55,7 @@ pub use consistency::{AckRequirement, Among, ConsistencyOverride, ReadRequiremen
 pub use context::Context;
 pub use coordination::{Anchor, anchors, fail_over_separately, needs_coordinator, supports_locks};
 pub use credential::Credential;
+pub use crossing::{Crossing, Fetch};
 pub use error::Error;
 pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of, split_home};
 pub use lists::{End, pushed_at};

@@ -21,7 +21,7 @@ pub fn check_relayed<'a>(tables: &Tables, words: Args<'a>, from: &str, to: &str)
     }
     let (command, args) = parse(words)?;
     let mut named = commands::keys_of(command, args);
-    let listed = listed_prefix(command, args);
+    let listed = listed_prefix(command, args).filter(|prefix| !tables.spans_partitions(prefix));
     named.extend(listed);
     match command.group {
         Group::Messages if command.name.ends_with("publish") => named.push(args[0]),

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use lc_core::Level;
-use lc_policy::{Placement, Table, Tables};
+use lc_policy::{Placement, Table, Tables, table_prefix};
 
 /// The limits that placement puts on the reply of one write.
 #[derive(Default)]
@@ -42,9 +42,7 @@ pub fn reply_key<'k>(tables: &Tables, keys: &[&'k [u8]]) -> Option<&'k [u8]> {
 /// The keys beside which an earlier attempt may have stored its reply, under any placement: the first key of each prefix.
 pub fn possible_reply_keys<'k>(keys: &[&'k [u8]]) -> impl Iterator<Item = &'k [u8]> {
     let mut prefixes = BTreeSet::new();
-    keys.iter()
-        .copied()
-        .filter(move |key| prefixes.insert(key.iter().position(|byte| *byte == b':').map(|at| &key[..at])))
+    keys.iter().copied().filter(move |key| prefixes.insert(table_prefix(key)))
 }
 
 /// The tables that some region may not receive although it holds all of `keys`.

@@ -3,6 +3,7 @@
 mod engine;
 mod flushing;
 mod forwarding;
+mod outside;
 mod sampler;
 mod tally;
 mod trace_parent;
@@ -18,6 +19,7 @@ use lc_core::limits::{COPY_ENTRY_BYTES, ENTRY_BYTES_MAX, FIELD_BYTES_MAX, KEY_BY
 use lc_policy::{Read, Tables};
 
 use crate::arguments::{Args, is};
+use crate::channel_scope::literal_prefix;
 use crate::command_spec::{Command, Group, Run};
 use crate::consistency::{AckRequirement, Among, ConsistencyOverride, Dials, ReadRequirement, Work, among, held_here};
 use crate::databases::{self, Named};
@@ -93,6 +95,7 @@ pub struct Session {
     /// Set after `CLIENT TRACKING ON`.
     pub(crate) tracking: Option<Box<tracking::Tracking>>,
     routing: Routing,
+    fetching: outside::Fetching,
     /// The command waits for an element.
     waiting: Option<Waiting>,
     /// The command is a flush that takes several writes.
@@ -148,6 +151,7 @@ impl Session {
             && *error != Error::Later
         {
             engine.refused();
+            self.fetching.is_pending = false;
         }
         let reply = outcome.unwrap_or_else(|mut error| {
             if matches!(error, Error::Arity(_)) && is(name, "exec") {
@@ -345,6 +349,7 @@ impl Session {
     fn is_usual(&mut self) -> bool {
         let nothing_seen = self.required.is_empty() && self.glimpsed.is_empty();
         self.usual = self.routing.is_idle()
+            && !self.fetching.is_pending
             && nothing_seen
             && self.overrides == ConsistencyOverride::default()
             && self.once == ConsistencyOverride::default()
@@ -360,18 +365,37 @@ impl Session {
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
         self.usual = false;
+        if self.fetching.is_pending {
+            return self.resume_fetch(engine);
+        }
         let keys = commands::keys_of(command, args);
-        let dials = self.dials(engine, &keys)?;
+        let dials = match self.dials(engine, &keys) {
+            Err(Error::Elsewhere { .. }) if !self.routing.may_have_run() => {
+                return self.run_outside(command, args, engine);
+            }
+            dials => dials?,
+        };
         // An empty result would wrongly mean that the table has no keys.
         if let Some(sought) = sought(command, args) {
             held_here(&engine.tables(), engine.region(), &[sought])?;
         }
+        self.run_with_dials((command, args), &keys, &dials, engine)
+    }
+
+    /// Runs a read or a write of keys that this region stores.
+    fn run_with_dials(
+        &mut self,
+        (command, args): (&'static Command, Args<'_>),
+        keys: &[&[u8]],
+        dials: &Dials,
+        engine: &mut dyn Engine,
+    ) -> Result<Reply, Error> {
         let writes = command.run.writes();
         let ack_requirement = if writes { dials.ack_requirement(engine.region(), engine.zone_count())? } else { None };
         let ack_requirement = ack_requirement.map(|ack| AckRequirement { has_id: self.request_id.is_some(), ..ack });
-        let requirement = dials.require(&self.seen(writes), &keys, writes)?;
+        let requirement = dials.require(&self.seen(writes), keys, writes)?;
         if !requirement.is_empty() {
-            let requirement = if writes { requirement } else { requirement.into_read(command, args, &keys) };
+            let requirement = if writes { requirement } else { requirement.into_read(command, args, keys) };
             if let Some(reply) = self.ask(requirement, engine)? {
                 return Ok(reply);
             }
@@ -387,7 +411,7 @@ impl Session {
                     txn.bound(bounds);
                     txn.run_alone();
                     let run = |txn: &mut Txn<'_>| run(txn, args);
-                    counted_write(txn, &mut beside, |txn| run_once(txn, id.as_deref(), &keys, run))
+                    counted_write(txn, &mut beside, |txn| run_once(txn, id.as_deref(), keys, run))
                 };
                 let waits = self.waiting.is_some().then(|| self.waiting_words(command, args, engine.host().now_ms()));
                 let wait_ms = dials.ack_timeout_ms + if waits.is_some() { WAIT_ELSEWHERE_MS } else { 0 };
@@ -401,7 +425,7 @@ impl Session {
                 };
                 let for_primary = || forwardable(ForwardedWrite { ack, id: id.clone(), ..commands() }, wait_ms);
                 let outcome =
-                    self.routing.write(engine, (&keys, ack_requirement), write, &for_primary, &mut self.required);
+                    self.routing.write(engine, (keys, ack_requirement), write, &for_primary, &mut self.required);
                 self.keep(beside, engine, outcome.is_ok());
                 outcome
             }
@@ -409,15 +433,15 @@ impl Session {
                 let promises = dials.read != Read::Eventual;
                 let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
                 if dials.read == Read::Strong {
-                    return self.read_latest(engine, (command, args), &keys, &dials, run);
+                    return self.read_latest(engine, (command, args), keys, dials, run);
                 }
-                if let Some(outcome) = self.read_within(engine, sought(command, args), &keys, promises, run) {
+                if let Some(outcome) = self.read_within(engine, sought(command, args), keys, promises, run) {
                     return outcome;
                 }
-                let requirement = dials.require(&self.seen(false), &keys, false)?.into_read(command, args, &keys);
+                let requirement = dials.require(&self.seen(false), keys, false)?.into_read(command, args, keys);
                 match self.ask(requirement, engine)? {
                     Some(reply) => Ok(reply),
-                    None => self.read_together(engine, &keys, promises, run).unwrap_or_else(|| Err(Error::arriving())),
+                    None => self.read_together(engine, keys, promises, run).unwrap_or_else(|| Err(Error::arriving())),
                 }
             }
             Run::Session(_) | Run::Transaction(_) => unreachable!("dispatch sends reads and writes only"),
@@ -441,7 +465,7 @@ impl Session {
         promises: bool,
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Option<Result<Reply, Error>> {
-        engine.list_only(pattern);
+        engine.list_only(pattern.filter(|pattern| !engine.tables().spans_partitions(literal_prefix(pattern))));
         let outcome = self.read_together(engine, keys, promises, run);
         engine.list_only(None);
         outcome

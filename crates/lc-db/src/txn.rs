@@ -18,6 +18,7 @@ use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
 use crate::{AttemptId, Bounds, Error, Lookups, Message, Reply, Room, View};
 
+mod global_copies;
 mod lists;
 mod parts;
 mod rewriting;
@@ -51,6 +52,10 @@ pub struct Txn<'a> {
     pub(crate) reply_scope: ReplyScope,
     /// Set if this is a transaction over several primaries.
     attempt: Option<Box<AttemptId>>,
+    /// True if any table has `partitioned=on` or global fields.
+    has_write_rules: bool,
+    /// The global copy whose type this entry has set last.
+    typed_copy: Option<Bytes>,
 }
 
 /// The effect of a new string value on the key's expiry.
@@ -90,6 +95,8 @@ impl<'a> Txn<'a> {
             has_placements: false,
             reply_scope: ReplyScope::default(),
             attempt: None,
+            has_write_rules: false,
+            typed_copy: None,
         }
     }
 
@@ -98,6 +105,7 @@ impl<'a> Txn<'a> {
         self.level = tables.level();
         self.catalogue = Some(tables);
         self.has_placements = tables.placement_version() > 0;
+        self.has_write_rules = tables.has_write_rules();
         self.tables = if tables.all_plain() { None } else { Some(tables) };
         self
     }
@@ -383,7 +391,8 @@ impl<'a> Txn<'a> {
             return self.add_element_as_value(key, kind, field, &cell, amount);
         }
         let added = self.added(kind, &cell, amount)?;
-        self.emit(Op::Add { at: address(key, kind, field), added })
+        self.emit(Op::Add { at: address(key, kind, field), added })?;
+        if self.has_write_rules && kind == Kind::Hash { self.add_in_copy(key, field, amount) } else { Ok(()) }
     }
 
     /// Removes an element. Returns whether it existed. Removing the last element deletes the key with its expiry.
@@ -600,6 +609,9 @@ impl<'a> Txn<'a> {
     /// Like [`Txn::emit`] for an op on a string whose head was just read.
     fn emit_on(&mut self, stored: StoredHead, op: Op) -> Result<(), Error> {
         stored.apply(self.rows, &self.stamp, &op)?;
+        if self.has_write_rules {
+            return self.push_under_rules(&op);
+        }
         // Most entries have a single op, so reserve room for exactly one; a second op moves it once.
         if self.ops.is_empty() {
             self.ops.reserve_exact(1);
@@ -615,6 +627,9 @@ impl<'a> Txn<'a> {
 
     fn emit(&mut self, op: Op) -> Result<(), Error> {
         apply_op(self.rows, &self.stamp, &op)?;
+        if self.has_write_rules {
+            return self.push_under_rules(&op);
+        }
         self.ops.push(op);
         Ok(())
     }

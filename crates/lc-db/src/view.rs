@@ -15,6 +15,7 @@ use lc_policy::{Tables, is_mark};
 use crate::{AttemptId, Error, Room};
 
 mod budget;
+pub(crate) mod global_copies;
 mod lists;
 mod streams;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_policy::{DEFAULT_TABLE, table_of, tagged_table_of};
+use lc_policy::{DEFAULT_TABLE, partition_of, table_of, tagged_table_of};
 
 /// What the edge may do with the keys of one table. The default allows nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -19,6 +19,7 @@ pub(crate) struct Rule {
 pub(crate) struct Tables {
     default: Rule,
     declared: BTreeMap<Vec<u8>, Rule>,
+    has_partitions: bool,
 }
 
 impl Tables {
@@ -31,17 +32,18 @@ impl Tables {
             };
             let is_restricted = field("regions") != "*";
             let is_held_in = |region| !is_restricted || field("regions").split('|').any(|it| Some(it) == region);
-            let may_cache = is_held_in(counts_as) && matches!(field("read"), "eventual" | "causal" | "session");
+            // A node that fetches a table from another region sends no invalidations for it.
+            let may_cache = is_held_in(counts_as)
+                && is_held_in(Some(node_region))
+                && matches!(field("read"), "eventual" | "causal" | "session");
             let rule = Rule {
                 may_cache,
                 // Any other table promises more for an acknowledged write than one disk at an edge can keep.
-                may_write_behind: may_cache
-                    && field("primary") == "0"
-                    && field("ack") == "local"
-                    && is_held_in(Some(node_region)),
+                may_write_behind: may_cache && field("primary") == "0" && field("ack") == "local",
                 is_restricted,
                 hash_tags: field("hash_tags") == "1",
             };
+            tables.has_partitions |= field("name").contains(':');
             match field("name") {
                 DEFAULT_TABLE => tables.default = rule,
                 name => drop(tables.declared.insert(name.as_bytes().to_vec(), rule)),
@@ -52,7 +54,9 @@ impl Tables {
 
     pub(crate) fn of_key(&self, key: &[u8]) -> Rule {
         let tagged = || self.declared.get(tagged_table_of(key)?).filter(|rule| rule.hash_tags);
-        *self.declared.get(table_of(key)).or_else(tagged).unwrap_or(&self.default)
+        let partition =
+            if self.has_partitions { partition_of(key).and_then(|name| self.declared.get(&name)) } else { None };
+        *partition.or_else(|| self.declared.get(table_of(key))).or_else(tagged).unwrap_or(&self.default)
     }
 }
 
@@ -79,6 +83,16 @@ mod tests {
     #[test]
     fn a_write_that_the_node_would_refuse_is_not_queued() {
         assert!(!Tables::parse(INFO, Some("eu-west"), "us-east").of_key(b"eu:1").may_write_behind);
+    }
+
+    #[test]
+    fn a_partition_has_its_own_rule_and_fetched_replies_are_not_cached() {
+        let info = "table0:name=users,regions=*,primary=0,ack=local,read=session,hash_tags=1\r\n\
+            table1:name=users:eu,regions=eu-west,primary=0,ack=local,read=session,hash_tags=1\r\n";
+        for counts_as in [None, Some("eu-west")] {
+            let tables = Tables::parse(info, counts_as, "us-east");
+            assert!(tables.of_key(b"users:us:1").may_cache && !tables.of_key(b"{users:eu}:1").may_cache);
+        }
     }
 
     #[test]

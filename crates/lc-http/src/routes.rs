@@ -31,6 +31,7 @@ mod records;
 mod regions;
 mod repairs;
 mod reports;
+mod residency;
 mod routing;
 mod scores;
 mod sessions;
@@ -50,6 +51,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         scores::ROUTES,
         sessions::ROUTES,
         tables::ROUTES,
+        residency::ROUTES,
         conflicts::ROUTES,
         stamps::ROUTES,
         regions::ROUTES,

@@ -3,6 +3,7 @@
 mod erasures;
 mod keys;
 mod reports;
+mod residency;
 mod routing;
 
 use serde_json::{Map, Value, json};
@@ -15,6 +16,7 @@ pub(crate) fn all() -> Map<String, Value> {
         transactions(),
         elements(),
         tables(),
+        residency::schemas(),
         control(),
         losses(),
         homes(),
@@ -242,6 +244,11 @@ fn dials() -> Value {
         "hash_tags": text("`on` or `off`: whether keys that begin with `{name}:` or `{name:` belong to the table. On for new tables; absent means off."),
         "failback": text("`manual` or `auto`: whether the table returns to its home by itself after a failover."),
         "rehome": text("`manual`, `auto` or `auto(20m)`: whether the home moves to the region that has had most writes, by default for 5 minutes."),
+        "within": text("A jurisdiction that every region of the placement must be in, or `anywhere`."),
+        "partitioned": text("`on` or `off`: whether writes to keys outside the table's partitions are refused."),
+        "global_fields": text("Comma-separated hash fields that are copied to every region, or `none`."),
+        "outside": text("`refuse` or `forward`: what a region outside the placement does with other commands."),
+        "key_names": text("`opaque` or `any`: whether global fields are copied only for numeric and hexadecimal ids."),
         "ack_timeout_ms": { "type": "integer", "description": "How long a write may wait for acknowledgements from other regions." },
         "wait_ms": { "type": "integer", "description": "How long a read may wait to meet its consistency level." },
         "ledger_bytes_max": { "type": "integer", "description": "The size limit of the conflict ledger, in bytes." },

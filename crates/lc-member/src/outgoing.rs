@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lc_core::NodeId;
 use lc_crdt::Entry;
-use lc_policy::{Table, Tables};
+use lc_policy::{Table, Tables, table_prefix};
 
 use crate::placement::first_withheld;
 use crate::wire::{self, Frame};
@@ -26,6 +26,8 @@ pub enum Label {
     Metadata,
     /// Keys or values of the tables of these keys. One key for each table is enough.
     Keys(Vec<Bytes>),
+    /// The reply to a request for these keys from a region that need not store their tables. The receiver stores nothing.
+    Transit(Vec<Bytes>),
     /// Keys or values of any table, such as the reply to `SCAN`.
     AnyTable,
     /// Journal entries. The check reads their keys from the frame.
@@ -59,10 +61,12 @@ impl Label {
 
     /// The label of these keys and their values. Keeps only the prefixes, which select the tables.
     pub fn of_keys(keys: &[impl AsRef<[u8]>]) -> Label {
-        let mut prefixes: Vec<&[u8]> = keys.iter().map(|key| prefix(key.as_ref())).collect();
-        prefixes.sort_unstable();
-        prefixes.dedup();
-        Label::Keys(prefixes.into_iter().map(Bytes::copy_from_slice).collect())
+        Label::Keys(prefixes(keys))
+    }
+
+    /// The label of a reply that the residency dials of these keys' tables allow to leave their placement.
+    pub fn in_transit(keys: &[impl AsRef<[u8]>]) -> Label {
+        Label::Transit(prefixes(keys))
     }
 
     /// The label of data that was just filtered by these tables.
@@ -71,9 +75,11 @@ impl Label {
     }
 }
 
-/// A key up to and including its first `:`; empty if it has none.
-fn prefix(key: &[u8]) -> &[u8] {
-    &key[..key.iter().position(|&byte| byte == b':').map_or(0, |at| at + 1)]
+fn prefixes(keys: &[impl AsRef<[u8]>]) -> Vec<Bytes> {
+    let mut prefixes: Vec<&[u8]> = keys.iter().map(|key| table_prefix(key.as_ref())).collect();
+    prefixes.sort_unstable();
+    prefixes.dedup();
+    prefixes.into_iter().map(Bytes::copy_from_slice).collect()
 }
 
 impl Outgoing {
@@ -96,6 +102,10 @@ impl Outgoing {
                 Some(key) => Err(withheld(tables.of_key(key))),
                 None => Ok(()),
             },
+            Label::Transit(keys) => {
+                let mut outside = keys.iter().map(|key| tables.of_key(key)).filter(|table| !table.receives(region));
+                outside.find(|table| !table.policy.residency.allows_transit()).map_or(Ok(()), |it| Err(withheld(it)))
+            }
             Label::Filtered { placement } if *placement == tables.placement_version() => Ok(()),
             Label::Filtered { .. } => Err(Withheld::Outdated),
             Label::Entries => {
@@ -142,6 +152,7 @@ mod tests {
             (Label::Metadata, Bytes::new(), Ok(())),
             (Label::of_command(&["open:1", "eu"]), Bytes::new(), Ok(())),
             (Label::of_command(&["open:1", "eu:1"]), Bytes::new(), restricted.clone()),
+            (Label::in_transit(&["eu:1"]), Bytes::new(), restricted.clone()),
             (Label::of_command(&[""; 0]), Bytes::new(), restricted.clone()),
             (Label::Filtered { placement: 7 }, Bytes::new(), Ok(())),
             (Label::Filtered { placement: 6 }, Bytes::new(), Err(Withheld::Outdated)),

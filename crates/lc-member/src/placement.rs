@@ -209,10 +209,9 @@ fn holds(tables: &Tables, region: &str, table: &[u8]) -> bool {
     table_named(tables, table).receives(region)
 }
 
-/// The table of this name. Keys of a table that is not declared any more belong to the default table.
+/// The table of this name. Keys of a table that is not declared any more belong to its parent or the default table.
 fn table_named<'a>(tables: &'a Tables, table: &[u8]) -> &'a Arc<Table> {
-    let named = std::str::from_utf8(table).ok().and_then(|name| tables.named(name));
-    named.unwrap_or_else(|| tables.of_key(b""))
+    tables.named_or_enclosing(std::str::from_utf8(table).unwrap_or_default())
 }
 
 #[cfg(test)]

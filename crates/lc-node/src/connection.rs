@@ -465,6 +465,9 @@ impl Engine for Connection {
         (self.pending, self.hold) = (None, None);
         let (node, pending, slot) = (&self.node, &mut self.pending, &mut self.slot);
         self.request.require(requirement, |requirement| {
+            if let Some(fetch) = requirement.fetch {
+                return Some(pending.insert(node.start_fetch(*fetch)).ticket());
+            }
             let mut frames = Vec::new();
             let mut member = node.member.write();
             let ticket = member.require(node.now(), requirement, &mut frames)?;

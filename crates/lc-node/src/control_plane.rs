@@ -98,7 +98,7 @@ impl Known {
         Known {
             has_neighbours: !neighbours.is_empty(),
             zones: zones.collect::<BTreeSet<String>>().len(),
-            tables: control_plane.restored.or_those_of(catalogue),
+            tables: crate::test_hooks::enforced_tables(config, control_plane.restored.or_those_of(catalogue)),
             regions,
             left: catalogue.nodes().filter(|node| !node.is_active()).map(|node| node.id).collect(),
             session_keys: session_keys.iter().map(|key| SessionKey::new(*key.secret.bytes())).collect(),

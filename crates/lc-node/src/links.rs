@@ -110,6 +110,7 @@ impl Node {
 
 async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
     let mut double = Double::default();
+    let mut capture = crate::test_hooks::FrameCapture::open(&node.config);
     while let Some(event) = events.recv().await {
         if node.stopping.load(Ordering::Relaxed) {
             return;
@@ -122,6 +123,9 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
             other => other,
         };
         if let LinkEvent::Frame { peer, frame, .. } = &event {
+            if let Some(capture) = &mut capture {
+                capture.record(frame);
+            }
             if drill::is_drill_frame(frame) {
                 drill::on_frame(&node, *peer, frame);
                 continue;
@@ -135,6 +139,10 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
             }
             if messages::is_message_frame(frame) {
                 messages::on_frame(&node, *peer, frame);
+                continue;
+            }
+            if crate::fetching::is_fetch_frame(frame) {
+                crate::fetching::on_frame(&node, *peer, frame);
                 continue;
             }
             if reports::is_report_frame(frame) {

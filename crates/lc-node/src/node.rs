@@ -65,6 +65,7 @@ pub struct Node {
     pub(crate) glances: crate::overview::Glances,
     pub(crate) size_count: crate::admin::table_sizes::SizeCount,
     pub(crate) errands: crate::relayed_commands::Errands,
+    pub(crate) fetches: crate::fetching::Fetches,
     seeds: AtomicU64,
     /// Frames that the placement check has dropped.
     pub(crate) frames_withheld: AtomicU64,
@@ -144,6 +145,7 @@ impl Node {
             glances: crate::overview::Glances::default(),
             size_count: crate::admin::table_sizes::SizeCount::default(),
             errands: crate::relayed_commands::Errands::default(),
+            fetches: crate::fetching::Fetches::default(),
             seeds: AtomicU64::new(RealRandom.u64()),
             frames_withheld: AtomicU64::new(0),
             threads: parking_lot::Mutex::default(),
@@ -163,6 +165,7 @@ impl Node {
         control_plane::follow(&node);
         crate::routing::start(&node);
         tokio::spawn(crate::aggregates::follow(node.clone()));
+        tokio::spawn(crate::global_copies::run(Arc::downgrade(&node)));
         tokio::spawn(crate::admin::ask_around(node.clone()));
         Ok(node)
     }

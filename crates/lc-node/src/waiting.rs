@@ -46,6 +46,12 @@ impl Waiting {
 }
 
 impl Awaited {
+    /// A request that a task of the node settles, instead of the member.
+    pub(crate) fn detached() -> (oneshot::Sender<Settled>, Awaited) {
+        let (sender, told) = oneshot::channel();
+        (sender, Awaited { ticket: Ticket(u64::MAX), node: Weak::new(), told: Some(told) })
+    }
+
     pub(crate) fn ticket(&self) -> Ticket {
         self.ticket
     }

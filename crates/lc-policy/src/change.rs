@@ -10,7 +10,8 @@ use toml::Spanned;
 
 use crate::given::Given;
 use crate::{
-    Ack, Dial, Drain, Error, Failback, Failover, Home, Placement, Policy, Read, Rehome, Writers, hash_tags, merge_text,
+    Ack, Dial, Drain, Error, Failback, Failover, Home, Placement, Policy, Read, Rehome, ResidencyChange, Writers,
+    hash_tags, merge_text,
 };
 
 /// The dials to turn; `None` leaves one as it is. As JSON or TOML: an object of the dials that it names.
@@ -44,6 +45,8 @@ pub struct PolicyChange {
     pub hash_tags: Option<bool>,
     /// Whether the home follows the writes.
     pub rehome: Option<Rehome>,
+    /// The residency dials.
+    pub residency: ResidencyChange,
 }
 
 impl PolicyChange {
@@ -107,6 +110,7 @@ impl PolicyChange {
             failover: self.failover.clone().unwrap_or_else(kept),
             failback: self.failback.unwrap_or(if has_home { to.failback } else { Failback::Manual }),
             hash_tags: self.hash_tags.unwrap_or(to.hash_tags),
+            residency: self.residency.apply(&to.residency),
             writers,
             consensus,
             ack: self.ack.unwrap_or(to.ack),
@@ -157,6 +161,9 @@ impl PolicyChange {
             Dial::Failback => self.failback.is_some(),
             Dial::HashTags => self.hash_tags.is_some(),
             Dial::Rehome => self.rehome.is_some(),
+            Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
+                self.residency.names(dial)
+            }
         }
     }
 
@@ -189,6 +196,9 @@ impl PolicyChange {
             Dial::Failback => self.failback = Some(given.text(dial)?.parse()?),
             Dial::Rehome => self.rehome = Some(given.text(dial)?.parse()?),
             Dial::HashTags => self.hash_tags = Some(hash_tags::parse(given.text(dial)?)?),
+            Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
+                self.residency.give(dial, given)?
+            }
         }
         Ok(())
     }
@@ -242,7 +252,12 @@ pub(crate) fn bounds(dial: Dial) -> (u64, u64) {
         | Dial::Failover
         | Dial::Failback
         | Dial::Rehome
-        | Dial::HashTags => (0, 0),
+        | Dial::HashTags
+        | Dial::Within
+        | Dial::Partitioned
+        | Dial::GlobalFields
+        | Dial::Outside
+        | Dial::KeyNames => (0, 0),
     }
 }
 

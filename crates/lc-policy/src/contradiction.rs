@@ -9,6 +9,7 @@ use crate::suggestion::{nearest_name, suggestion};
 use crate::text::clipped;
 use crate::{
     Ack, Dial, Failback, Failover, Home, Placement, Policy, Read, Rehome, Topology, Why, Writers, change, consensus,
+    residency,
 };
 
 /// A rule that a policy breaks.
@@ -32,6 +33,8 @@ const RULES: &[Rule] = &[
     placement_names_a_region,
     placement_names_each_once,
     placement_names_what_exists,
+    residency::placement_is_within_the_jurisdiction,
+    residency::global_fields_need_hashes,
     consensus::has_three_regions,
     a_home_is_said,
     a_home_holds_the_table,
@@ -163,7 +166,12 @@ fn a_bound_is_in_range(policy: &Policy, _: &Topology) -> Option<Problem> {
         | Dial::Failover
         | Dial::Failback
         | Dial::Rehome
-        | Dial::HashTags => {
+        | Dial::HashTags
+        | Dial::Within
+        | Dial::Partitioned
+        | Dial::GlobalFields
+        | Dial::Outside
+        | Dial::KeyNames => {
             return None;
         }
     };

@@ -38,11 +38,21 @@ pub enum Dial {
     HashTags,
     /// Whether the home follows the writes.
     Rehome,
+    /// The jurisdiction that the table must stay in.
+    Within,
+    /// Whether writes to keys outside the table's partitions are refused.
+    Partitioned,
+    /// The hash fields that are copied to every region.
+    GlobalFields,
+    /// Whether regions outside the placement refuse or forward commands.
+    Outside,
+    /// Which keys may have their global fields copied.
+    KeyNames,
 }
 
 impl Dial {
     /// The five dials, then what goes with them.
-    pub const ALL: [Dial; 13] = [
+    pub const ALL: [Dial; 18] = [
         Dial::Writers,
         Dial::Ack,
         Dial::Merge,
@@ -56,6 +66,11 @@ impl Dial {
         Dial::Failback,
         Dial::HashTags,
         Dial::Rehome,
+        Dial::Within,
+        Dial::Partitioned,
+        Dial::GlobalFields,
+        Dial::Outside,
+        Dial::KeyNames,
     ];
 
     /// The name as it is written in a policy.
@@ -74,6 +89,11 @@ impl Dial {
             Dial::Failback => "failback",
             Dial::HashTags => "hash_tags",
             Dial::Rehome => "rehome",
+            Dial::Within => "within",
+            Dial::Partitioned => "partitioned",
+            Dial::GlobalFields => "global_fields",
+            Dial::Outside => "outside",
+            Dial::KeyNames => "key_names",
         }
     }
 
@@ -124,7 +144,8 @@ mod tests {
         assert_eq!(
             error,
             "unknown dial 'wirters'; did you mean 'writers'? dials: writers, ack, merge, placement, read, \
-             ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback, hash_tags, rehome"
+             ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback, hash_tags, rehome, \
+             within, partitioned, global_fields, outside, key_names"
         );
         let error = "shards".parse::<Dial>().expect_err("unknown").to_string();
         assert!(error.starts_with("unknown dial 'shards'; dials: writers, "), "{error}");

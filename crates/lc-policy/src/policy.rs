@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     Ack, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_FOR_FAILOVER, Read, Region, Rehome,
-    Topology, Writers, hash_tags, merge_text,
+    Residency, Topology, Writers, hash_tags, merge_text,
 };
 
 /// One setting of each dial, and limits for the data kept beside the records.
@@ -42,6 +42,8 @@ pub struct Policy {
     pub hash_tags: bool,
     /// Whether the home follows the writes.
     pub rehome: Rehome,
+    /// The jurisdiction that the table must stay in, and what other regions may do with its records.
+    pub residency: Residency,
 }
 
 impl Default for Policy {
@@ -61,6 +63,7 @@ impl Default for Policy {
             failback: Failback::default(),
             hash_tags: false,
             rehome: Rehome::default(),
+            residency: Residency::default(),
         }
     }
 }
@@ -107,6 +110,9 @@ impl Policy {
             Dial::Failback => self.failback.to_string(),
             Dial::Rehome => self.rehome.to_string(),
             Dial::HashTags => hash_tags::print(self.hash_tags).to_owned(),
+            Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
+                self.residency.setting(dial)
+            }
         }
     }
 
@@ -117,6 +123,9 @@ impl Policy {
             Dial::Failback => self.failback != Failback::Manual,
             Dial::HashTags => self.hash_tags,
             Dial::Rehome => self.rehome != Rehome::Manual,
+            Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
+                self.residency.setting(dial) != Residency::default().setting(dial)
+            }
             _ => true,
         }
     }
@@ -187,7 +196,12 @@ impl Policy {
             | Dial::Failover
             | Dial::Failback
             | Dial::Rehome
-            | Dial::HashTags => None,
+            | Dial::HashTags
+            | Dial::Within
+            | Dial::Partitioned
+            | Dial::GlobalFields
+            | Dial::Outside
+            | Dial::KeyNames => None,
         }
     }
 

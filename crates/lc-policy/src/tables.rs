@@ -7,7 +7,9 @@ use hashbrown::HashMap;
 use lc_core::{Dot, Level, NodeId, VersionVector};
 use lc_crdt::Merge;
 
-use crate::hash_tags::{tagged_name, tagged_table_of};
+use crate::global_copies::{GLOBAL_COPIES_TABLE, is_global_copy, owner_key};
+use crate::hash_tags::tagged_name;
+use crate::partitions::{names_table, parent_of, second_segment};
 use crate::{Ack, Home, Homes, Placement, Policy, Read, Writers};
 
 /// The name of the table for keys that belong to no declared table.
@@ -45,6 +47,7 @@ impl Table {
         policy.writers == Writers::Any
             && policy.merge == Merge::Typed
             && !self.is_restricted()
+            && !self.has_write_rules()
             && policy.ack == Ack::Local
             && matches!(policy.read, Read::Eventual | Read::Causal | Read::Session)
     }
@@ -71,6 +74,10 @@ impl Table {
         self.target.as_ref().is_some_and(|target| target.holds(region))
     }
 
+    fn has_write_rules(&self) -> bool {
+        self.policy.residency.is_partitioned || !self.policy.residency.global_fields.is_empty()
+    }
+
     fn is_restricted(&self) -> bool {
         self.policy.placement != Placement::Everywhere || self.target.is_some()
     }
@@ -82,7 +89,12 @@ pub struct Tables {
     /// The version of the catalogue that this copy was made from; 0: no table was ever declared.
     pub version: u64,
     default: Arc<Table>,
-    declared: HashMap<Vec<u8>, Arc<Table>, RandomState>,
+    declared: ByName,
+    /// The partitions of each table that has any, by their second segment. They are in `declared` too.
+    partitions: HashMap<String, ByName, RandomState>,
+    /// The built-in table of all global copies.
+    global_copies: Arc<Table>,
+    has_write_rules: bool,
     plain: bool,
     restricted: Vec<Arc<Table>>,
     /// The catalogue's version at which any placement changed last.
@@ -91,6 +103,8 @@ pub struct Tables {
     level: Level,
     homes: Homes,
 }
+
+type ByName = HashMap<Vec<u8>, Arc<Table>, RandomState>;
 
 /// The node that decides a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -144,8 +158,13 @@ impl Tables {
             target: None,
         });
         let placed = tables.iter().map(|table| table.placement_version).max().unwrap_or(0);
-        let mut declared = HashMap::default();
+        let global_copies = Arc::new(Table { name: GLOBAL_COPIES_TABLE.to_owned(), ..Table::clone(&default) });
+        let has_write_rules = tables.iter().any(Table::has_write_rules);
+        let (mut declared, mut partitions) = (ByName::default(), HashMap::<String, ByName, RandomState>::default());
         for table in tables.into_iter().map(Arc::new) {
+            if let Some((parent, segment)) = table.name.split_once(':') {
+                partitions.entry(parent.to_owned()).or_default().insert(segment.into(), table.clone());
+            }
             if table.name == DEFAULT_TABLE {
                 default = table;
             } else {
@@ -157,7 +176,20 @@ impl Tables {
         let mut restricted: Vec<Arc<Table>> = restricted.collect();
         restricted.sort_by(|a, b| a.name.cmp(&b.name));
         let (preparing, level, homes) = (None, Level::FIRST, Homes::default());
-        Tables { version, default, plain, restricted, declared, placed, preparing, level, homes }
+        Tables {
+            version,
+            default,
+            plain,
+            restricted,
+            declared,
+            partitions,
+            global_copies,
+            has_write_rules,
+            placed,
+            preparing,
+            level,
+            homes,
+        }
     }
 
     /// The same tables, while regions prepare for a change of placement or primary.
@@ -177,7 +209,7 @@ impl Tables {
     /// The key has no home.
     pub fn primary(&self, key: &[u8]) -> Result<Primary<'_>, NoHome> {
         let (table, key) = (self.of_key(key), without_mark(key));
-        if self.is_changing(key, &table.name) {
+        if !is_global_copy(key) && self.is_changing(key, &table.name) {
             return Ok(Primary::Changing);
         }
         let Writers::Home(home) = &table.policy.writers else { return Ok(Primary::Anybody) };
@@ -215,8 +247,9 @@ impl Tables {
         let changing = self.preparing.as_ref().filter(|preparing| preparing.primary_changes);
         changing.is_some_and(|preparing| {
             let name = &preparing.table.name;
-            let is_tagged = preparing.table.policy.hash_tags && tagged_table_of(key) == Some(name.as_bytes());
-            name == table || name.as_bytes() == table_of(key) || is_tagged
+            // The keys of a declared partition do not follow a change of its parent.
+            let is_in_other_partition = parent_of(table) == Some(name);
+            name == table || !is_in_other_partition && names_table(key, name, preparing.table.policy.hash_tags)
         })
     }
 
@@ -242,7 +275,8 @@ impl Tables {
         if self.homes.discards.is_empty() || is_stranded(key) {
             return false;
         }
-        let table = &self.of_key(key).name;
+        // A global copy is written in the same entry as its record.
+        let table = &self.of_key(owner_key(key)).name;
         let exempt = self.homes.untagged_discards.get(table).filter(|_| key.starts_with(b"{")).copied().unwrap_or(0);
         self.homes
             .discards
@@ -302,10 +336,43 @@ impl Tables {
         if self.declared.is_empty() {
             return &self.default;
         }
-        self.of_prefix(table_of(key))
+        if is_global_copy(key) {
+            return &self.global_copies;
+        }
+        let table = self.of_prefix(table_of(key));
+        if self.partitions.is_empty() {
+            return table;
+        }
+        let partition = self.partitions.get(&table.name).and_then(|of_table| of_table.get(&key[second_segment(key)?]));
+        partition.unwrap_or(table)
     }
 
-    /// The table of keys that begin with this text and a `:`.
+    /// Whether the keys that begin with this text, which contains a `:`, may be in several partitions of their table.
+    pub fn spans_partitions(&self, prefix: &[u8]) -> bool {
+        second_segment(prefix).is_none() && self.partitions.contains_key(&self.of_key(prefix).name)
+    }
+
+    /// The table that has the keys of `name`: that table, or while it is not declared its parent or the default table.
+    pub fn named_or_enclosing(&self, name: &str) -> &Arc<Table> {
+        self.named(name).or_else(|| self.named(parent_of(name)?)).unwrap_or(&self.default)
+    }
+
+    /// Whether any table has `partitioned=on` or global fields, so that writes must look up their tables.
+    pub fn has_write_rules(&self) -> bool {
+        self.has_write_rules
+    }
+
+    /// The same tables, all placed everywhere. For tests that must show that they would notice a leak.
+    pub fn without_placements(&self) -> Tables {
+        let everywhere = |table: &Arc<Table>| {
+            let policy = Policy { placement: Placement::Everywhere, ..table.policy.clone() };
+            Table { policy, target: None, ..Table::clone(table) }
+        };
+        let tables = Tables::new(self.version, self.iter().map(everywhere).collect());
+        tables.at_level(self.level).decided_by(self.homes.clone())
+    }
+
+    /// The table of keys that begin with this text and a `:`, apart from those in its partitions.
     pub fn of_prefix(&self, prefix: &[u8]) -> &Arc<Table> {
         let tagged = || self.declared.get(tagged_name(prefix)?).filter(|table| table.policy.hash_tags);
         self.declared.get(prefix).or_else(tagged).unwrap_or(&self.default)
@@ -358,7 +425,7 @@ impl Tables {
     pub fn keeps_refills(&self, after: &Tables, regions: &[&str]) -> bool {
         // `preparing` is ignored, because not every node knows of the change being prepared.
         let gives = |table: &Table, from: &str, to: &str| table.is_held_in(from) && table.receives(to);
-        let moved = after.restricted.iter().map(|now| (self.named(&now.name).unwrap_or(&self.default), now));
+        let moved = after.restricted.iter().map(|now| (self.named_or_enclosing(&now.name), now));
         let moved: Vec<(&Arc<Table>, &Arc<Table>)> = moved.collect();
         let keeps = |from: &str, to: &str| {
             let has_less = |(then, now): &(&Arc<Table>, &Arc<Table>)| {
@@ -427,9 +494,9 @@ pub fn is_stranded(key: &[u8]) -> bool {
     key.ends_with(STRANDED)
 }
 
-/// Whether a key is that of a stored reply, of stranded writes or of locks, and so not a client's record.
+/// Whether a key is that of a stored reply, of stranded writes, of locks or of a global copy, and so not a client's record.
 pub fn is_mark(key: &[u8]) -> bool {
-    without_mark(key).len() < key.len() || is_stranded(key) || is_locks(key)
+    without_mark(key).len() < key.len() || is_stranded(key) || is_locks(key) || is_global_copy(key)
 }
 
 /// The client's id of a request, if a key is that of the note about it.

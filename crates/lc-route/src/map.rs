@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-use lc_policy::{DEFAULT_TABLE, table_of, tagged_table_of};
+use lc_policy::{DEFAULT_TABLE, partition_of, table_of, tagged_table_of};
 use serde::{Deserialize, Serialize};
 
 use crate::{FULL_WEIGHT, Location, Network, Service, TableRoute};
@@ -139,7 +139,11 @@ impl RouteMap {
     pub fn table_of(&self, key: &[u8]) -> Option<(&str, &TableRoute)> {
         let named = |name: &[u8]| self.tables.get_key_value(str::from_utf8(name).ok()?);
         let tagged = || named(tagged_table_of(key)?).filter(|(_, table)| table.hash_tags);
-        let found = named(table_of(key)).or_else(tagged).or_else(|| self.tables.get_key_value(DEFAULT_TABLE));
+        let partition = partition_of(key).and_then(|name| named(&name));
+        let found = partition
+            .or_else(|| named(table_of(key)))
+            .or_else(tagged)
+            .or_else(|| self.tables.get_key_value(DEFAULT_TABLE));
         found.map(|(name, table)| (name.as_str(), table))
     }
 

@@ -118,8 +118,21 @@ impl Schema {
             let name = prefix.strip_prefix(b"{")?;
             self.tables.get(name.strip_suffix(b"}").unwrap_or(name)).filter(|table| table.hash_tags)
         };
-        self.tables.get(prefix).or_else(tagged).or_else(|| self.tables.get(b"default".as_slice()))
+        let partition = if database > 0 { partition_of(&[prefix, b":", key].concat()) } else { partition_of(key) };
+        let partition = partition.and_then(|name| self.tables.get(name.as_slice()));
+        partition.or_else(|| self.tables.get(prefix)).or_else(tagged).or_else(|| self.tables.get(b"default".as_slice()))
     }
+}
+
+/// The name of the partition that a key belongs to if it is declared: its first two segments, without a hash tag.
+fn partition_of(key: &[u8]) -> Option<Vec<u8>> {
+    let mut segments = key.splitn(3, |byte| *byte == b':');
+    let (mut table, mut partition, _) = (segments.next()?, segments.next()?, segments.next()?);
+    if let Some(tagged) = table.strip_prefix(b"{") {
+        (table, partition) =
+            (tagged.strip_suffix(b"}").unwrap_or(tagged), partition.strip_suffix(b"}").unwrap_or(partition));
+    }
+    Some([table, b":", partition].concat())
 }
 
 fn sets_state(name: &[u8], command: &Cmd) -> bool {

@@ -24,6 +24,7 @@ pub use crate::commands::monitoring_options::{
 };
 pub use crate::commands::new_node::options::NewNodeOptions;
 pub use crate::commands::plan::options::PlanOptions;
+pub use crate::commands::record::options::RecordOptions;
 pub use crate::commands::region::options::{RegionAction, RegionOptions};
 pub use crate::commands::repair::options::RepairOptions;
 pub use crate::commands::report::options::ReportOptions;
@@ -91,6 +92,8 @@ pub enum Command {
     Dashboards(DashboardsOptions),
     /// Create tables, change their dials online, and show each dial's guarantees and costs.
     Table(TableOptions),
+    /// Move records between the partitions of a table.
+    Record(RecordOptions),
     /// Move a table's home region, or fail over manually.
     Home(HomeOptions),
     /// List writes that lost a conflict with a concurrent write, and restore their values.

@@ -20,6 +20,7 @@ pub(crate) mod keys;
 pub(crate) mod monitoring_options;
 pub(crate) mod new_node;
 pub(crate) mod plan;
+pub(crate) mod record;
 pub(crate) mod region;
 pub(crate) mod repair;
 pub(crate) mod report;

@@ -70,6 +70,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Conflicts(options) => on(Builder::new_current_thread(), conflicts::run(options)),
         Command::Stamps(options) => on(Builder::new_current_thread(), stamps::run(options)),
         Command::Repair(options) => on(Builder::new_current_thread(), repair::run(options)),
+        Command::Record(options) => on(Builder::new_current_thread(), commands::record::run(options)),
         Command::Region(options) => on(Builder::new_current_thread(), region::run(options)),
         Command::Route(options) => on(Builder::new_current_thread(), commands::route::run(options)),
         Command::Canary(options) => on(Builder::new_current_thread(), commands::canary::run(options)),

@@ -91,6 +91,7 @@ impl Catalogue {
         if self.node(node).is_some() {
             return Err(Refused::NodeTaken { node: node.0 });
         }
+        self.check_new_node(&claim)?;
         self.admit(command.at_ms, &claim);
         let invitation = self.invitations.get_mut(token_hash).expect("found above");
         invitation.used = Some(Used { instance: newcomer.instance, at_ms: command.at_ms });

@@ -20,13 +20,15 @@ impl Catalogue {
         let policy_of = |name: &str| self.history(name).and_then(TableHistory::policy);
         let default = policy_of(DEFAULT_TABLE)?;
         match &command.change {
-            Change::CreateTable { name, policy, .. } if policy_of(name).is_none() => dials::drain(default, policy),
+            Change::CreateTable { name, policy, .. } if policy_of(name).is_none() => {
+                dials::drain(&self.enclosing(name).1.policy, policy)
+            }
             Change::AlterTable { name, alteration, .. } => {
                 let policy = policy_of(name)?;
                 let before = if self.tagged_by(&command.change).is_some() { default } else { policy };
                 dials::drain(before, &dials::altered(policy, alteration))
             }
-            Change::DropTable { name, .. } => dials::drain(policy_of(name)?, default),
+            Change::DropTable { name, .. } => dials::drain(policy_of(name)?, &self.enclosing(name).1.policy),
             _ => None,
         }
     }
@@ -34,7 +36,7 @@ impl Catalogue {
     /// Checks the requested dials against the distances between regions. Only the proposer does so.
     pub(super) fn check_distances(&self, command: &Command) -> Result<(), Refused> {
         match &command.change {
-            Change::CreateTable { name, policy, .. } => self.created(policy).check(name, &self.topology()),
+            Change::CreateTable { name, policy, .. } => self.created(name, policy).check(name, &self.topology()),
             Change::AlterTable { name, alteration, .. } => {
                 let (_, old) = self.declared_table(name)?;
                 self.altered(&old, alteration).check(name, &self.topology())
@@ -43,10 +45,10 @@ impl Catalogue {
         }
     }
 
-    /// The placement of a table that is declared with these dials. Its keys may have been in `default`, so the table is placed like `default` until
+    /// The placement of a table that is declared with these dials. Its keys may have been in its parent or in `default`, so the table is placed like that table until
     /// other regions have arrived.
-    pub(super) fn created(&self, policy: &Policy) -> Placed {
-        Placed::between(&self.default_placed().policy.placement, self.with_homes(policy), &self.regions)
+    pub(super) fn created(&self, name: &str, policy: &Policy) -> Placed {
+        Placed::between(&self.enclosing(name).1.policy.placement, self.with_homes(policy), &self.regions)
     }
 
     /// The placement of a table after an alteration. The requested dials are compared with the table's current placement and with its target.
@@ -80,9 +82,10 @@ impl Catalogue {
             let right = format!("at most {} tables can be declared; drop a table first", limits::TABLES_MAX);
             return Err(Refused::Full { what: format!("table {name:?}"), right });
         }
-        let new = self.created(policy);
+        let new = self.created(name, policy);
         self.check_homes(name, &new.policy)?;
         new.check(name, &self.placeless())?;
+        self.check_residency(name, &new)?;
         self.record(command, name, Some(new), note)?;
         Ok(Done::changed(declared(&self.tables[name])))
     }
@@ -110,6 +113,7 @@ impl Catalogue {
         }
         self.check_homes(name, &new.policy)?;
         new.check(name, &self.placeless())?;
+        self.check_residency(name, &new)?;
         self.record(command, name, Some(new), terms.note)?;
         Ok(Done::changed(declared(&self.tables[name])))
     }
@@ -126,7 +130,8 @@ impl Catalogue {
         }
         let (table, placed) = self.declared_table(name)?;
         check_version(table, terms)?;
-        check_dropped(name, &self.default_placed(), &placed, &self.regions)?;
+        self.check_residency_of_drop(name, &placed.policy)?;
+        check_dropped(name, self.enclosing(name), &placed, &self.regions)?;
         let outcome = Outcome::Dropped { table: name.to_owned(), version: table.version() + 1 };
         self.record(command, name, None, terms.note)?;
         Ok(Done::changed(outcome))

@@ -150,7 +150,7 @@ impl Catalogue {
     pub(super) fn new_writers(&self, change: &Change) -> Option<Writers> {
         let (name, placed) = self.placed_by(change)?;
         let before = self.history(&name).and_then(|table| table.policy());
-        let before = before.map_or_else(|| self.default_placed().policy.writers, |policy| policy.writers.clone());
+        let before = before.map_or_else(|| self.enclosing(&name).1.policy.writers, |policy| policy.writers.clone());
         let moves_tagged_keys = self.tagged_by(change).is_some() && self.default_placed().policy.writers != before;
         let gains_consensus = placed.policy.consensus && !self.is_consensus(&name);
         (before != placed.policy.writers || self.gives_back(change) || moves_tagged_keys || gains_consensus)

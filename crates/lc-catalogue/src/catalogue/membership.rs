@@ -64,11 +64,16 @@ impl Catalogue {
         let Some(known) = self.nodes.get(&claim.node.0) else {
             self.check_not_reserved(claim.node, command.at_ms)?;
             self.check_address_free(claim)?;
+            self.check_new_node(claim)?;
             self.admit(command.at_ms, claim);
             return Ok(Done::changed(outcome));
         };
         check_same_node(known, claim)?;
         self.check_address_free(claim)?;
+        // A founding node lists its peers without their jurisdictions.
+        if !known.has_started() {
+            self.check_new_node(claim)?;
+        }
         let mut node = known.clone();
         node.address = claim.address.clone();
         node.instance = claim.instance.or(known.instance);
@@ -78,7 +83,7 @@ impl Catalogue {
             node.incarnation = node.incarnation.max(self.incarnation_of(claim));
         }
         let mut region = self.regions.get(&known.region).cloned().expect("an active node's region is there");
-        refresh(&mut region, claim);
+        refresh(&mut region, claim, self.accepts_claimed_jurisdictions(claim));
         let changed = node != *known || self.regions.get(&region.name) != Some(&region);
         if node.incarnation != known.incarnation {
             self.end_fences_of_old_replica(node.id);
@@ -240,8 +245,9 @@ impl Catalogue {
             state: NodeState::Active,
         };
         self.nodes.insert(claim.node.0, node);
+        let accepts_jurisdictions = self.accepts_claimed_jurisdictions(claim);
         let region = self.regions.entry(claim.region.clone()).or_insert_with(|| new_region(&claim.region, at_ms));
-        refresh(region, claim);
+        refresh(region, claim, accepts_jurisdictions);
     }
 
     /// Removes a region that has no nodes any more. Tables that name it get a new version without it.
@@ -271,6 +277,7 @@ impl Catalogue {
                 }
                 (_, None) => return Err(refuse_last(table.name(), &placed, region, &self.regions)),
             };
+            self.check_within(table.name(), &after)?;
             leaving.check(table.name(), &placed.policy, &after.policy)?;
             leaving.check(table.name(), &placed.wanted(), &after.wanted())?;
             if after != placed {
@@ -375,13 +382,19 @@ fn check_same_node(known: &Node, claim: &NodeClaim) -> Result<(), Refused> {
 }
 
 fn new_region(name: &str, at_ms: u64) -> Region {
-    Region { name: name.to_owned(), coordinates: None, jurisdictions: Default::default(), joined_ms: at_ms }
+    Region {
+        name: name.to_owned(),
+        coordinates: None,
+        jurisdictions: Default::default(),
+        is_pinned: false,
+        joined_ms: at_ms,
+    }
 }
 
 /// Keeps the known details of a region that the claim leaves out.
-fn refresh(region: &mut Region, claim: &NodeClaim) {
+fn refresh(region: &mut Region, claim: &NodeClaim, accepts_jurisdictions: bool) {
     region.coordinates = claim.coordinates.or(region.coordinates);
-    if !claim.jurisdictions.is_empty() {
+    if accepts_jurisdictions && !claim.jurisdictions.is_empty() {
         region.jurisdictions = claim.jurisdictions.clone();
     }
 }

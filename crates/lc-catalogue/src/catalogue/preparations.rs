@@ -55,7 +55,7 @@ impl Preparation {
         let now = catalogue.history(&name).and_then(crate::TableHistory::placed);
         // Keys that come into the table are placed like `default` until then.
         let now =
-            now.filter(|now| now.policy.hash_tags == self.hash_tags).unwrap_or_else(|| catalogue.default_placed());
+            now.filter(|now| now.policy.hash_tags == self.hash_tags).unwrap_or_else(|| catalogue.enclosing(&name).1);
         Preparing {
             version: self.version,
             placement_changes: (&now.policy.placement, &now.target) != (&self.placement, &self.target),
@@ -82,7 +82,7 @@ impl Catalogue {
     /// The placement and target that a table would get by this change. `None`: the change does not affect placements, or is refused.
     pub(super) fn placed_by(&self, change: &Change) -> Option<(String, Placed)> {
         match change {
-            Change::CreateTable { name, policy, .. } => Some((name.clone(), self.created(policy))),
+            Change::CreateTable { name, policy, .. } => Some((name.clone(), self.created(name, policy))),
             Change::AlterTable { name, alteration, .. } => {
                 let (_, old) = self.declared_table(name).ok()?;
                 Some((name.clone(), self.altered(&old, alteration)))

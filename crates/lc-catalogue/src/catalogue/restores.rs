@@ -161,7 +161,12 @@ impl Catalogue {
             None => names::check_table(name)?,
         }
         dials::check_encoding(policy)?;
-        self.record(command, name, Some(Placed { policy: policy.clone(), target: None }), "restored from a backup")?;
+        self.record(
+            command,
+            name,
+            Some(Placed { policy: self.confined(name, policy), target: None }),
+            "restored from a backup",
+        )?;
         // The floor is empty, because no node serves clients before it has the restored records.
         self.decides_from(name, Vec::new());
         for (gone, heir) in heirs {
@@ -181,7 +186,7 @@ impl Catalogue {
         for name in self.waiting_tables() {
             let (_, placed) = self.declared_table(&name)?;
             if names_region(&placed.policy, old) {
-                let placed = Placed { policy: renamed(&placed.policy, old, new), ..placed };
+                let placed = Placed { policy: self.confined(&name, &renamed(&placed.policy, old, new)), ..placed };
                 self.record(command, &name, Some(placed), &format!("{new} was restored in place of {old}"))?;
             }
         }

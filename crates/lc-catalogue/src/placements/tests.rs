@@ -8,6 +8,7 @@ fn regions_of(names: &[&str]) -> Regions {
         name: name.to_owned(),
         coordinates: None,
         jurisdictions: Default::default(),
+        is_pinned: false,
         joined_ms: 0,
     };
     names.iter().map(|name| ((*name).to_owned(), region(name))).collect()
@@ -121,7 +122,9 @@ fn said(refused: Result<(), Refused>) -> String {
 
 #[test]
 fn keys_of_a_dropped_table_go_back_to_where_default_lies() {
-    let dropped = |default: &Placed, table: &Placed| said(check_dropped("carts", default, table, &regions()));
+    let dropped = |default: &Placed, table: &Placed| {
+        said(check_dropped("carts", ("default", default.clone()), table, &regions()))
+    };
     let lying = |text: &str| between(text, text);
     for (default, table) in [("everywhere", "kyiv,oslo,paris"), ("kyiv,oslo,paris", "everywhere"), ("oslo", "oslo")] {
         assert_eq!(dropped(&lying(default), &lying(table)), "", "{default} and {table}");

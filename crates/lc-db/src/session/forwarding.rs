@@ -228,7 +228,7 @@ pub(super) fn forwardable(write: ForwardedWrite, wait_ms: u64) -> Result<Forward
     if lacks_script(&write) { Err(no_script()) } else { Ok(Forwardable { write, wait_ms }) }
 }
 
-fn is_of_records(queued: &Queued) -> bool {
+pub(super) fn is_of_records(queued: &Queued) -> bool {
     matches!(queued.command.run, Run::Read(_) | Run::Write(_)) || queued.command.name == "dbsize"
 }
 

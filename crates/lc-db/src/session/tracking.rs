@@ -60,7 +60,8 @@ impl Session {
         let (keys, tables, chosen) = (keys_of(command, args), engine.tables(), self.once.or(self.overrides).read);
         let is_strict = |key: &&[u8]| {
             let level = chosen.unwrap_or(tables.of_key(key).policy.read);
-            !matches!(level, Read::Eventual | Read::Causal | Read::Session)
+            // This region does not see the changes of a table that it does not store.
+            !matches!(level, Read::Eventual | Read::Causal | Read::Session) || !tables.may_hold(engine.region(), key)
         };
         // A cache cannot keep a stricter level. A read that has waited may get its reply from another region, and
         // then the changes of the local rows say nothing about it.

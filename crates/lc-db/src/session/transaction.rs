@@ -230,13 +230,21 @@ impl Session {
     /// entries that its session has seen must be applied here. A transaction that only reads has the `read` level of
     /// its tables, except that it is never a quorum read. One that `was_refused` here waits like a forwarded one.
     fn prepare_exec(&mut self, engine: &mut dyn Engine, was_refused: bool) -> Result<Prepared, Error> {
+        if self.fetching.is_pending {
+            return self.resume_fetch(engine).map(Prepared::Done);
+        }
         let queue = self.queue.as_deref().unwrap_or_default();
         let mut keys = Vec::new();
         for queued in queue {
             keys.extend(commands::keys_of(queued.command, &refs(&queued.args)).into_iter().map(Bytes::copy_from_slice));
         }
         let keys: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
-        let dials = self.dials(engine, &keys)?;
+        let dials = match self.dials(engine, &keys) {
+            Err(Error::Elsewhere { .. }) if !self.routing.may_have_run() => {
+                return self.exec_outside(engine).map(Prepared::Done);
+            }
+            dials => dials?,
+        };
         let reply = match self.transaction_elsewhere(engine, &keys, was_refused)? {
             None => None,
             Some(Elsewhere::Changed) => Some(Reply::NilArray),

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use lc_core::{Level, ReplicaId};
 use lc_crdt::Kind;
-use lc_policy::{Placement, Primary, Table, Tables, table_of};
+use lc_policy::{Placement, Primary, Table, Tables};
 
 use super::{GroupNames, Id};
 use crate::{Error, View};
@@ -125,7 +125,11 @@ fn has_left(tables: &Tables, key: &[u8], region: &[u8]) -> bool {
 /// The key's placement once a change in progress is complete. Consumers may move as soon as `table alter` returns,
 /// which can be before this node sees the end of the change.
 fn next_placement<'a>(tables: &'a Tables, key: &[u8]) -> &'a Placement {
-    let is_of_key = |table: &&Table| table.name == tables.of_key(key).name || table.name.as_bytes() == table_of(key);
+    let is_of_key = |table: &&Table| {
+        table.name == tables.of_key(key).name
+            || lc_policy::names_table(key, &table.name, false)
+                && lc_policy::parent_of(&tables.of_key(key).name).is_none()
+    };
     let prepared = tables.preparing().map(|preparing| &preparing.table).filter(is_of_key);
     let table = prepared.unwrap_or(tables.of_key(key));
     table.target.as_ref().unwrap_or(&table.policy.placement)

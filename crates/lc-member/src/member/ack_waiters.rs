@@ -131,7 +131,7 @@ impl Member {
     /// another table may count a region too few.
     pub(super) fn recount_holds(&mut self, tables: &Tables) {
         let moved = tables.restricted().iter().filter(|table| {
-            let before = self.tables.named(&table.name).unwrap_or_else(|| self.tables.of_key(b""));
+            let before = self.tables.named_or_enclosing(&table.name);
             before.policy.placement != table.policy.placement
         });
         let moved: Vec<_> = moved.cloned().collect();

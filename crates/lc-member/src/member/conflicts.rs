@@ -123,7 +123,9 @@ impl Member {
 
     /// Whether a key belongs to a table, or would by its prefix if the table were declared.
     pub(super) fn belongs(&self, key: &[u8], table: &str) -> bool {
-        self.tables.of_key(key).name == table || lc_policy::table_of(key) == table.as_bytes()
+        let present = &self.tables.of_key(key).name;
+        let is_in_partition = lc_policy::parent_of(present).is_some() || lc_policy::is_global_copy(key);
+        present == table || !is_in_partition && lc_policy::names_table(key, table, false)
     }
 
     /// Collapses each of these keys to one value, all of them in one write.
@@ -197,7 +199,7 @@ pub(super) fn note_lost(records: &mut Records, region: &str, ledger: &mut Ledger
 
 /// How much of a table's losses is kept here: nothing in a region that must not have the table.
 fn bounds(tables: &lc_policy::Tables, region: &str, table: &str) -> Bounds {
-    let table = tables.named(table).unwrap_or_else(|| tables.of_key(b""));
+    let table = tables.named_or_enclosing(table);
     if !table.is_held_in(region) {
         return Bounds { bytes_max: 0, age_max_ms: 0 };
     }

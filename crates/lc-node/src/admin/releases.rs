@@ -57,7 +57,9 @@ impl Node {
         let what = match change.level() {
             // The level proves it, even if a node is down now.
             level if self.tables().level() >= level => None,
-            Level::CONSENSUS => Some("tables can have writers=consensus or rehome=auto"),
+            Level::CONSENSUS => {
+                Some("residency rules can be set, and tables can have writers=consensus or rehome=auto")
+            }
             Level::HANDOVER => Some("failback and hash_tags can be chosen"),
             Level::FAILOVER => Some("failover=auto and read=strong can be chosen"),
             Level::HOMES => Some("tables can have a home"),

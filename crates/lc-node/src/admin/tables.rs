@@ -11,11 +11,13 @@ use lc_core::Level;
 use lc_db::Reply;
 use lc_member::{Collapse, Member};
 use lc_policy::{
-    DEFAULT_TABLE, Home, Measured, Placement, Policy, PolicyChange, Preset, Table, Topology, Writers, explain_towards,
+    DEFAULT_TABLE, Home, Measured, Placement, Policy, PolicyChange, Preset, ResidencyChange, Table, Topology, Writers,
+    explain_towards, parent_of,
 };
 use serde_json::{Value, json};
 
 use self::holders::{Move, Standing};
+use super::residency::{add_placement, inherited};
 use super::{Refusal, RefusalKind};
 use crate::Node;
 use crate::status::temporary_primaries;
@@ -112,10 +114,7 @@ impl Node {
         let collapse = body.flag("collapse")?;
         let restored = body.flag("restored")?;
         let mut dials = body.change()?;
-        let base = match preset {
-            Some(preset) => self.preset(&preset, dials.placement.as_ref(), &dials)?,
-            None => Policy::default(),
-        };
+        let base = self.base_of_new_table(&name, preset.as_deref(), &mut dials, restored).await?;
         self.add_first_home(&mut dials, &base);
         // A restored table has the keys that it had in the backup.
         let base = Policy { hash_tags: self.reaches_level(Level::HANDOVER).await && !restored, ..base };
@@ -126,8 +125,8 @@ impl Node {
         policy.check(&topology)?;
         let change = Change::CreateTable { name: name.clone(), policy: policy.clone(), note };
         let foreseen = self.preview(&change)?;
-        // Keys may exist before their table is declared; they have the default table's dials until then.
-        let source = self.tables().of_key(b"").clone();
+        // Keys may exist before their table is declared; they have the dials of its parent or of `default` until then.
+        let source = self.tables().named_or_enclosing(&name).clone();
         if !restored {
             self.check_home_rule(&name, &policy, &source).await?;
         }
@@ -153,6 +152,35 @@ impl Node {
         shown["collapsed_keys"] = json!(collapsed);
         shown["removes_copies_in"] = moved.removed_json(&topology);
         Ok(shown)
+    }
+
+    /// The dials that a new table has unless its request names them. Adds the placement that `within` implies to `dials`.
+    async fn base_of_new_table(
+        &self,
+        name: &str,
+        preset: Option<&str>,
+        dials: &mut PolicyChange,
+        restored: bool,
+    ) -> Result<Policy, Refusal> {
+        if parent_of(name).is_some() || dials.residency != ResidencyChange::default() {
+            self.reaches_level(Level::CONSENSUS).await;
+        }
+        let (tables, topology) = (self.tables(), self.topology());
+        add_placement(dials, &tables.named_or_enclosing(name).policy.placement, &topology);
+        let parent = parent_of(name).and_then(|parent| tables.named(parent)).filter(|_| !restored);
+        let Some(parent) = parent.map(|parent| &parent.policy) else {
+            return preset.map_or(Ok(Policy::default()), |preset| self.preset(preset, dials.placement.as_ref(), dials));
+        };
+        let placement = dials.placement.get_or_insert_with(|| parent.placement.clone()).clone();
+        let base = inherited(parent, &placement, &topology);
+        match preset {
+            Some(preset) => Ok(Policy { residency: base.residency, ..self.preset(preset, Some(&placement), dials)? }),
+            None if base.writers != Writers::Any && dials.writers.is_none() => {
+                dials.failover.get_or_insert_with(|| base.failover.clone());
+                Ok(base)
+            }
+            None => Ok(base),
+        }
     }
 
     /// The dials of a table that gets a home: unless the request says otherwise, another region takes its place when it is lost, if there are enough regions.
@@ -195,6 +223,7 @@ impl Node {
         let mut dials = body.change()?;
         let table = self.tables().named(name).cloned().ok_or_else(|| no_such_table(name, &self.tables()))?;
         let (current, from) = (&table.policy, Standing::of(&table));
+        add_placement(&mut dials, from.wanted(), &self.topology());
         let base = preset.map(|preset| self.preset_of_table(&preset, &dials, from.wanted())).transpose()?;
         let base = base.map(|base| with_kept_dials(base, current));
         let wanted = Policy { placement: from.wanted().clone(), ..current.clone() };
@@ -451,12 +480,12 @@ impl Body {
     }
 }
 
-/// A preset's dials for an existing table: it keeps its `hash_tags`, and its home if a consensus preset names none.
+/// A preset's dials for an existing table: it keeps its `hash_tags` and residency dials, and its home if a consensus preset names none.
 fn with_kept_dials(preset: Policy, current: &Policy) -> Policy {
     let keeps_home =
         preset.consensus && preset.writers == Writers::Home(Home::Unsaid) && current.writers != Writers::Any;
     let writers = if keeps_home { current.writers.clone() } else { preset.writers.clone() };
-    Policy { writers, hash_tags: current.hash_tags, ..preset }
+    Policy { writers, hash_tags: current.hash_tags, residency: current.residency.clone(), ..preset }
 }
 
 fn version(version: &Version) -> Value {

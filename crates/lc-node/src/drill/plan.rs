@@ -55,7 +55,8 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
     }
     let decided: Vec<(&Arc<Table>, String)> = tables
         .iter()
-        .filter(|table| table.is_held_in(&node.config.region))
+        // A partitioned table has keys only in its partitions.
+        .filter(|table| table.is_held_in(&node.config.region) && !table.policy.residency.is_partitioned)
         .filter_map(|table| Some((table, key_decided_in(&tables, table, region)?)))
         .collect();
     let topology = node.topology();

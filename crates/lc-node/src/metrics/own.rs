@@ -100,6 +100,12 @@ pub(super) const METRICS: &[Metric] = &[
     ),
     counter(
         Section::Clients,
+        "lightcone_fetches_served_total",
+        "Requests that this node has executed for regions outside the placement of their tables.",
+        |node, _| Some(node.fetches.served.load(Ordering::Relaxed) as f64),
+    ),
+    counter(
+        Section::Clients,
         "lightcone_frames_withheld_total",
         "Frames for other nodes that the placement check dropped. A few are normal while a placement changes.",
         |node, _| Some(node.frames_withheld.load(Ordering::Relaxed) as f64),

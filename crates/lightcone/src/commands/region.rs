@@ -5,6 +5,7 @@ pub(crate) mod options;
 
 use std::path::Path;
 
+use lc_api::residency::{NewJurisdictions, RegionJurisdictions};
 use lc_net::Fingerprint;
 use lc_node::admin::Invitation;
 use serde_json::{Value, json};
@@ -39,6 +40,7 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         RegionAction::Drain { region, timeout, no_wait } => {
             drain::run(&door, region, (!no_wait).then_some(*timeout)).await?
         }
+        RegionAction::Set { region, jurisdictions } => set_jurisdictions(&door, region, jurisdictions).await?,
         RegionAction::Undrain { region } => drain::end(&door, region).await?,
         RegionAction::Weight { region, weight } => drain::set_weight(&door, region, *weight).await?,
         RegionAction::Invitations => {
@@ -82,6 +84,14 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         }
     };
     Ok(if options.door.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
+}
+
+async fn set_jurisdictions(node: &NodeDoor, region: &str, names: &str) -> Result<(Body, String), Error> {
+    let jurisdictions = names.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect();
+    let path = format!("/v1/regions/{}/jurisdictions", segment(region));
+    let body = node.ask("PUT", &path, Some(&lc_api::to_json(&NewJurisdictions { jurisdictions })), &[]).await?;
+    let names = body.parse::<RegionJurisdictions>()?.jurisdictions.join(", ");
+    Ok((body, format!("the jurisdictions of {region} are: {}\n", if names.is_empty() { "none" } else { &names })))
 }
 
 /// A region, or one node of it, that is lost together with most of the nodes that vote.

@@ -105,6 +105,7 @@ async fn restore<T>(
     check_tables(tables, "--table", &options.table)?;
     check_tables(tables, "--may-leave-out", &options.may_leave_out)?;
     let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
+    check_jurisdictions(tables, node, in_place_of)?;
     let (cluster, region, only) = (&node.cluster, &node.region, &options.table);
     let target = Target { cluster, node_id: node.node_id, region, in_place_of, only, erasures: &erasures };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
@@ -128,6 +129,25 @@ async fn restore<T>(
     };
     // If this fails as well, the next restore removes the draft.
     outcome.inspect_err(|_| drop(lc_node::discard_draft(&node.data_dir)))
+}
+
+/// Refuses a node that would take the place of a table's region without being in that table's jurisdiction.
+fn check_jurisdictions(tables: &Value, node: &lc_node::Config, in_place_of: &str) -> Result<(), Error> {
+    let tables = || tables.as_array().into_iter().flatten();
+    for table in tables() {
+        let name = table["name"].as_str().unwrap_or_default();
+        let is_held =
+            table["policy"]["placement"].as_array().is_some_and(|names| names.iter().any(|it| it == in_place_of));
+        let parent = tables().filter(|other| name.split_once(':').is_some_and(|(parent, _)| other["name"] == parent));
+        let mut constraints = [table].into_iter().chain(parent).filter_map(|it| it["policy"]["within"].as_str());
+        if let Some(within) = constraints.find(|within| is_held && !node.jurisdictions.iter().any(|it| it == within)) {
+            return Err(Error::Usage(format!(
+                "nothing was restored: table {name} has within={within}, and this node's `jurisdictions` setting does \
+                 not include {within}\nrestore the backup on a node in that jurisdiction"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn check_tables(tables: &Value, option: &str, named: &[String]) -> Result<(), Error> {

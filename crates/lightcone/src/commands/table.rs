@@ -53,7 +53,8 @@ async fn said(options: TableOptions, bold: bool) -> Result<String, Error> {
         }
         TableAction::Drop { name } => {
             let body = door.ask("DELETE", &path(&name), None, &[]).await?;
-            (body, format!("table {name} was dropped; its keys are kept and now belong to 'default'\n"))
+            let heir = name.split_once(':').map_or("default", |(parent, _)| parent);
+            (body, format!("table {name} was dropped; its keys are kept and now belong to '{heir}'\n"))
         }
         TableAction::History { name } => {
             let body = door.ask("GET", &format!("{}/history", path(&name)), None, &[]).await?;

@@ -97,7 +97,7 @@ fn a_table_that_is_there_cannot_be_created_and_one_that_is_not_cannot_be_altered
     let missing = || Refused::NoSuchTable { table: "users".to_owned() };
     assert_eq!(apply(&mut catalogue, 22, alter("users", &[], None)), Err(missing()));
     assert_eq!(apply(&mut catalogue, 22, drop("users", None)), Err(missing()));
-    let refused = apply(&mut catalogue, 22, create("a:b", &[])).expect_err("no key would be in it");
+    let refused = apply(&mut catalogue, 22, create("a:b:c", &[])).expect_err("no key would be in it");
     assert!(matches!(refused, Refused::Name { .. }), "{refused:?}");
     let refused = apply(&mut catalogue, 22, create("default", &[])).expect_err("there from the beginning");
     assert!(matches!(refused, Refused::TableExists { .. }), "{refused:?}");

@@ -185,11 +185,15 @@ impl Member {
                     let of_table = |op: &&Op| {
                         op.key().is_some_and(|key| match entry.anchor() {
                             Some(anchor) => anchor == table,
-                            None => self.belongs(key, table) && self.tables.is_discarded(key, dot),
+                            None => {
+                                self.belongs(lc_policy::owner_key(key), table) && self.tables.is_discarded(key, dot)
+                            }
                         })
                     };
-                    let ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
+                    let mut ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
                     spans.extend(ops.iter().filter_map(|op| op.key()).map(|key| key_span(key)));
+                    // A replay of the record's ops updates its global copy again.
+                    ops.retain(|op| !op.key().is_some_and(|key| lc_policy::is_global_copy(key)));
                     // An entry that only stores a reply again is not a write of its own.
                     let is_write = ops.iter().any(|op| op.key().is_some_and(|key| !is_mark(key)));
                     // A discarded transaction over several primaries was never acknowledged.

@@ -406,7 +406,8 @@ impl Records {
     /// Records as lost the `siblings` that the table's rule does not keep in full.
     fn lose(&mut self, at: &Address, siblings: &[Sibling], rule: Option<&'static str>) {
         // Regions routinely record the progress of a stream's groups concurrently, and no client has written these values.
-        if at.kind == Kind::Group {
+        // A conflict in a global copy repeats the one in its record.
+        if at.kind == Kind::Group || lc_policy::is_global_copy(&at.key) {
             return;
         }
         let table = self.tables.of_key(&at.key).clone();
@@ -533,6 +534,10 @@ impl Records {
         let [old_head, new_head] = [old, new].map(general_head);
         let ((before, old_end), (after, new_end)) = (life(old, old_head.as_ref()), life(new, new_head.as_ref()));
         self.plain_collections.head_changed(head_of(row), old_head.as_ref(), new_head.as_ref());
+        // A global copy is a part of its record, not a key of its own.
+        if lc_policy::is_global_copy(head_of(row)) {
+            return;
+        }
         if self.ended.replace(row, old_end, new_end) && self.undoable {
             let lost = old_head.is_some_and(|head| has_parts(&head) && !self.ended.is_settled(&head));
             self.ended.replaced += u64::from(lost);

@@ -213,7 +213,9 @@ impl Sums {
         if matches!(kind, RowKind::Head | RowKind::Element) {
             self.digest.replace(row, None, Some(value));
         }
-        self.keys += u64::from(kind == RowKind::Head && Head::row_exists(value));
+        self.keys += u64::from(
+            kind == RowKind::Head && Head::row_exists(value) && !lc_policy::is_global_copy(lc_crdt::head_of(row)),
+        );
     }
 }
 

@@ -60,7 +60,7 @@ impl ScrubPass {
         }
         let (digest, keys) = &mut self.sums;
         digest.replace(row, old.map(AsRef::as_ref), new.map(AsRef::as_ref));
-        if kind == RowKind::Head {
+        if kind == RowKind::Head && !lc_policy::is_global_copy(lc_crdt::head_of(row)) {
             *keys += u64::from(new.is_some_and(Head::row_exists));
             *keys = keys.saturating_sub(u64::from(old.is_some_and(Head::row_exists)));
         }

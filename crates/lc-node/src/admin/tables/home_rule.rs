@@ -1,6 +1,6 @@
 //! Refuses a home rule under which existing keys would have no home, and so could no longer be written or deleted.
 
-use lc_policy::{Home, Policy, Table, Writers, table_of, tagged_table_of};
+use lc_policy::{Home, Policy, Table, Writers, names_table, parent_of};
 
 use super::super::{Refusal, RefusalKind};
 use crate::Node;
@@ -27,9 +27,8 @@ impl Node {
         let removed = tables.homes().heirs.get(name).into_iter().flat_map(|heirs| heirs.keys());
         let homes: Vec<&str> = regions.iter().copied().chain(removed.map(String::as_str)).collect();
         let belongs = |key: &[u8]| {
-            tables.of_key(key).name == name
-                || table_of(key) == name.as_bytes()
-                || (policy.hash_tags && tagged_table_of(key) == Some(name.as_bytes()))
+            let present = &tables.of_key(key).name;
+            present == name || parent_of(present).is_none() && names_table(key, name, policy.hash_tags)
         };
         let fits = |key: &[u8]| home.of_key(key).is_some_and(|named| homes.iter().any(|it| it.as_bytes() == named));
         let (mut count, mut examples) = (0_u64, Vec::new());

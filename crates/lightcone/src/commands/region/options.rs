@@ -29,6 +29,14 @@ pub enum RegionAction {
         #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
         expires_s: Option<u64>,
     },
+    /// Set the legal jurisdictions that apply to a region. They replace those in its nodes' configuration files.
+    Set {
+        /// The region.
+        region: String,
+        /// All its jurisdictions, separated by commas, such as eu,nl. An empty value removes them.
+        #[arg(long, value_name = "NAMES")]
+        jurisdictions: String,
+    },
     /// List open, used, expired and revoked invitations. Their tokens are never shown again.
     Invitations,
     /// Revoke an unused invitation.

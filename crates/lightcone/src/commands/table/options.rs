@@ -29,7 +29,8 @@ pub enum TableAction {
     },
     /// Create a table. Keys that start with its name followed by ':' then belong to it.
     Create {
-        /// The table's name: the part of its keys before the first ':'.
+        /// The table's name: the part of its keys before the first ':'. A name such as users:eu creates a partition of
+        /// the table users, which starts with that table's dials.
         name: String,
         /// The table's dials. Omitted dials are the same as in `default`.
         #[command(flatten)]
@@ -117,6 +118,23 @@ pub struct DialOptions {
     /// Whether keys that begin with `{NAME}:` or `{NAME:` belong to the table: on, the default for a new table, or off.
     #[arg(long, value_name = "HOW")]
     pub hash_tags: Option<String>,
+    /// The jurisdiction that the table must never leave, such as eu, or anywhere. Without --placement, the table is
+    /// placed in the regions of that jurisdiction.
+    #[arg(long, value_name = "JURISDICTION")]
+    pub within: Option<String>,
+    /// Refuse writes to keys that are in none of the table's partitions. Turn it off with --partitioned=off.
+    #[arg(long, value_name = "HOW", num_args = 0..=1, require_equals = true, default_missing_value = "on")]
+    pub partitioned: Option<String>,
+    /// Comma-separated hash fields that are copied to every region, or none. All other data stays in the placement.
+    #[arg(long, value_name = "FIELDS")]
+    pub global_fields: Option<String>,
+    /// What a region outside the placement does with a command on other data: refuse, or forward it and store nothing.
+    #[arg(long, value_name = "HOW")]
+    pub outside: Option<String>,
+    /// The keys whose global fields are copied, which reveals their names: opaque (numeric, UUID or hexadecimal ids) or
+    /// any.
+    #[arg(long, value_name = "WHICH")]
+    pub key_names: Option<String>,
     /// The tables that `lightcone home move` moves together with this one.
     #[arg(skip)]
     pub with: Vec<String>,

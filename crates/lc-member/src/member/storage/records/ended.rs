@@ -67,7 +67,7 @@ impl Records {
                 return false;
             }
             left -= 1;
-            keys += u64::from(self.ends_at(key) == Some(end_ms));
+            keys += u64::from(self.ends_at(key) == Some(end_ms) && !lc_policy::is_global_copy(key));
             true
         });
         // Unreadable rows are counted once they can be read again.

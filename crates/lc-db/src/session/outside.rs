@@ -1,0 +1,132 @@
+//! Commands on tables that this region does not store. They are answered from global copies or by a region of the table,
+//! as far as the residency dials allow.
+
+use bytes::Bytes;
+use lc_core::VersionVector;
+use lc_policy::{Read, global_copy_key};
+
+use super::{Engine, Session, bounded, refs};
+use crate::arguments::Args;
+use crate::consistency::{Dials, ReadRequirement};
+use crate::crossing::refusal;
+use crate::{Command, Crossing, Error, Fetch, Reply, Run, View};
+
+/// A connection's requests to regions that store tables which this region does not.
+#[derive(Default)]
+pub(super) struct Fetching {
+    /// Whether the current command waits for such a region.
+    pub is_pending: bool,
+    /// The writes that these regions had applied when they answered. The next one may be another region.
+    seen: VersionVector,
+}
+
+impl Session {
+    /// Runs a command that names a table which this region does not store.
+    #[cold]
+    pub(super) fn run_outside(
+        &mut self,
+        command: &'static Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Reply, Error> {
+        let fetch = self.fetch_of(vec![words(command, args)], false);
+        let crossing = fetch.check(&engine.tables(), engine.region())?;
+        if crossing == Crossing::Global
+            && matches!(command.run, Run::Read(_))
+            && fetch.keys().len() == 1
+            && let Some(reply) = self.read_global_copy(command, args, engine)?
+        {
+            return Ok(reply);
+        }
+        self.fetch(fetch, crossing, engine)
+    }
+
+    /// Runs the queued transaction, which names a table that this region does not store.
+    #[cold]
+    pub(super) fn exec_outside(&mut self, engine: &mut dyn Engine) -> Result<Reply, Error> {
+        let queue = self.queue.iter().flatten();
+        let of_records = queue.filter(|queued| super::forwarding::is_of_records(queued));
+        let fetch = self.fetch_of(of_records.map(|queued| words(queued.command, &refs(&queued.args))).collect(), true);
+        let tables = engine.tables();
+        let crossing = fetch.check(&tables, engine.region())?;
+        if !self.watched.is_empty()
+            && let Some(key) = fetch.keys().into_iter().find(|key| !tables.may_hold(engine.region(), key))
+        {
+            return Err(refusal(tables.of_key(key), engine.region(), "a transaction with WATCH is never forwarded"));
+        }
+        self.fetch(fetch, crossing, engine)
+    }
+
+    /// `None` if the local copy cannot give the table's guarantees.
+    fn read_global_copy(
+        &mut self,
+        command: &Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Option<Reply>, Error> {
+        let (tables, copy) = (engine.tables(), global_copy_key(args[0]));
+        let dials = Dials::of(&tables, &args[..1], self.once.or(self.overrides), engine.region_count());
+        if !matches!(dials.read, Read::Eventual | Read::Causal | Read::Session) {
+            return Ok(None);
+        }
+        let requirement = dials.require(&self.seen(false), &[&copy], false)?;
+        if !requirement.is_empty() {
+            match self.ask(requirement, engine) {
+                Err(Error::Later) => return Err(Error::Later),
+                Err(_) => return Ok(None),
+                Ok(_) => {}
+            }
+        }
+        let (table, bounds, mut is_complete) = (tables.of_key(args[0]), engine.host().bounds(), true);
+        let outcome = self.read_together(engine, &[&copy], dials.read != Read::Eventual, &mut |view: &View<'_>| {
+            bounded(view, bounds, |view| {
+                let reply = view.read_copy(table, command, args)?;
+                is_complete = reply.is_some();
+                Ok(reply.unwrap_or(Reply::Nil))
+            })
+        });
+        outcome.filter(|_| is_complete).transpose()
+    }
+
+    fn fetch_of(&self, commands: Vec<Vec<Bytes>>, is_transaction: bool) -> Fetch {
+        let mut seen = self.seen(false);
+        seen.merge(&self.fetching.seen);
+        Fetch { commands, is_transaction, overrides: self.once.or(self.overrides), id: self.request_id.clone(), seen }
+    }
+
+    fn fetch(&mut self, fetch: Fetch, _crossing: Crossing, engine: &mut dyn Engine) -> Result<Reply, Error> {
+        let outcome = engine.require(ReadRequirement { fetch: Some(Box::new(fetch)), ..ReadRequirement::default() });
+        self.fetched(outcome, engine)
+    }
+
+    /// Takes the outcome of the pending request. It may have been executed, whatever the tables say by now.
+    #[cold]
+    pub(super) fn resume_fetch(&mut self, engine: &mut dyn Engine) -> Result<Reply, Error> {
+        let outcome = engine.require(ReadRequirement::default());
+        self.fetched(outcome, engine)
+    }
+
+    fn fetched(&mut self, outcome: Result<Option<Reply>, Error>, engine: &mut dyn Engine) -> Result<Reply, Error> {
+        self.fetching.is_pending = outcome == Err(Error::Later);
+        let not_sent = || Error::Unavailable("the command was not forwarded and not executed; retry".to_owned());
+        let reply = outcome?.ok_or_else(not_sent)?;
+        let seen = engine.take_seen();
+        self.required.merge(&seen);
+        self.fetching.seen.merge(&seen);
+        Ok(reply)
+    }
+
+    /// A session that executes another region's request: it has that client's levels, and has seen what that client has.
+    pub fn for_fetch(id: u64, fetch: &Fetch) -> Session {
+        Session { authenticated: true, overrides: fetch.overrides, required: fetch.seen.clone(), ..Session::new(id) }
+    }
+
+    /// The writes that this session has seen and that this node may lack.
+    pub fn shown(&self) -> VersionVector {
+        self.seen(false)
+    }
+}
+
+fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {
+    std::iter::once(command.name.as_bytes()).chain(args.iter().copied()).map(Bytes::copy_from_slice).collect()
+}

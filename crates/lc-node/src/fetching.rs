@@ -1,0 +1,263 @@
+//! Fetch on demand: a node outside a table's placement has a region of the table execute a client's request. The reply
+//! goes to the client and is stored nowhere.
+//!
+//! ```text
+//! 60  number varint  purpose byte  lc_db::Fetch
+//! 61  number varint  version vector  reply
+//! ```
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_core::wire::{Malformed, Reader, put_varint};
+use lc_core::{NodeId, VersionVector};
+use lc_db::{Error, Fetch, Reply, Session, held_here, primary_of};
+use lc_member::{Delivered, Label, MAX_FRAME_BYTES, Outgoing, Settled};
+use lc_policy::{Primary, Tables, Topology};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use crate::admin::record_moves::is_adoption;
+use crate::waiting::Awaited;
+use crate::{ClientInfo, Node};
+
+/// The requests that this node has sent, and those that it executes for others.
+#[derive(Default)]
+pub(crate) struct Fetches {
+    awaited: Mutex<HashMap<(u16, u64), oneshot::Sender<Bytes>>>,
+    /// The memory of the requests that this node is executing.
+    running_bytes: AtomicUsize,
+    /// The requests that this node has executed for other regions.
+    pub served: AtomicU64,
+}
+
+/// Why a request crosses a border.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// A client's request, which the tables' residency dials must allow.
+    Client = 0,
+    /// An operator moves a record into the receiver's partition. The reply carries no data.
+    Move = 1,
+}
+
+impl Node {
+    /// Starts a client's request. Dropping the result ends the wait, not the request.
+    pub(crate) fn start_fetch(self: &Arc<Node>, fetch: Fetch) -> Awaited {
+        let (node, (sender, awaited)) = (self.clone(), Awaited::detached());
+        tokio::spawn(async move {
+            let settled = match node.fetch(&fetch, Purpose::Client).await {
+                Ok((reply, delivered)) => Settled::Answered(reply, delivered),
+                Err(error) => Settled::Failed(error),
+            };
+            // The client may have disconnected.
+            let _ = sender.send(settled);
+        });
+        awaited
+    }
+
+    /// Has another region execute a request. A read tries each reachable node of its tables; a write is sent only once.
+    /// If the future is dropped, a write may still be executed.
+    pub(crate) async fn fetch(&self, fetch: &Fetch, purpose: Purpose) -> Result<(Reply, Delivered), Error> {
+        let (tables, keys, started) = (self.tables(), fetch.keys(), self.now());
+        let Some(table) = keys.iter().map(|key| tables.of_key(key)).find(|it| !it.is_held_in(&self.config.region))
+        else {
+            return Err(Error::Unavailable(
+                "the placement has changed; the command was not executed, retry".to_owned(),
+            ));
+        };
+        // The sequence has a random start, so a late answer from before a restart matches no new request.
+        let number = self.seed();
+        let mut frame = vec![REQUEST_FRAME];
+        put_varint(&mut frame, number);
+        frame.push(purpose as u8);
+        fetch.encode(&mut frame);
+        if frame.len() > BYTES_MAX {
+            return Err(Error::TooLarge { what: "transaction", bytes: frame.len(), max: BYTES_MAX });
+        }
+        let (frame, policy) = (Bytes::from(frame), &table.policy);
+        let wait_ms = 2 * policy.wait_ms + if fetch.writes() { policy.ack_timeout_ms } else { 0 };
+        for (node, rtt) in self.holders(&tables, &keys)? {
+            let (sender, answer) = oneshot::channel();
+            self.fetches.awaited.lock().insert((node, number), sender);
+            let outgoing = Outgoing { to: NodeId(node), frame: frame.clone(), label: Label::of_keys(&keys) };
+            let is_sent = !self.drills.away.is_away() && self.send_frame(outgoing);
+            let timeout = if is_sent { Duration::from_millis(wait_ms) + rtt * 3 + MARGIN } else { Duration::ZERO };
+            let answer = tokio::time::timeout(timeout, answer).await.ok().and_then(Result::ok);
+            self.fetches.awaited.lock().remove(&(node, number));
+            if let Some(answer) = answer
+                && let Ok((reply, seen)) = decode_answer(answer.clone())
+            {
+                let is_write = fetch.writes() && !matches!(reply, Reply::Error(_));
+                let ack = fetch.overrides.ack.unwrap_or(policy.ack);
+                let delivered = Delivered {
+                    copies: ack.needed(policy.region_count(&Topology::default())),
+                    regions: vec![NodeId(node)],
+                    wan_bytes: (frame.len() + answer.len()) as u64,
+                    waited: self.now().saturating_sub(started),
+                    seen,
+                    fallback: Some(format!("this region does not store table {}", table.name)),
+                    decided: is_write.then_some(ack),
+                    ..Delivered::default()
+                };
+                return Ok((reply, delivered));
+            }
+            if is_sent && fetch.writes() {
+                let region = self.region_of(node);
+                return Err(Error::Unknown(format!(
+                    "{region} did not respond in time; the write may have been applied"
+                )));
+            }
+        }
+        Err(Error::Unavailable(format!(
+            "table {} is stored in {}, and none of these regions responds; the command was not executed",
+            table.name, policy.placement
+        )))
+    }
+
+    /// The linked nodes that store all the keys, with their round trips: the primary first, then the nearest.
+    fn holders(&self, tables: &Tables, keys: &[&[u8]]) -> Result<Vec<(u16, Duration)>, Error> {
+        let known = self.known();
+        let holders = known.peers.iter().filter(|peer| held_here(tables, &peer.region, keys).is_ok());
+        let holders: Vec<u16> = holders.map(|peer| peer.node_id).collect();
+        if holders.is_empty() {
+            held_here(tables, &self.config.region, keys)?;
+        }
+        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        let linked = links.iter().filter(|link| link.up && holders.contains(&link.node_id));
+        let mut linked: Vec<(u16, Duration)> = linked.map(|link| (link.node_id, link.rtt.unwrap_or(MARGIN))).collect();
+        let primary = if let Ok(Primary::Node(node, _)) = primary_of(tables, keys) { Some(node.0) } else { None };
+        linked.sort_by_key(|&(node, rtt)| (Some(node) != primary, rtt));
+        Ok(linked)
+    }
+
+    /// Executes a peer's request if the residency dials allow it, and returns the answer's frame.
+    async fn serve_fetch(
+        self: &Arc<Node>,
+        peer: u16,
+        fetch: &Fetch,
+        purpose: Purpose,
+    ) -> (Reply, VersionVector, Label) {
+        let region = self.region_of(peer);
+        let check = |tables: &Tables| {
+            held_here(tables, &self.config.region, &fetch.keys())?;
+            match purpose {
+                Purpose::Client => fetch.check(tables, &region).map(drop),
+                Purpose::Move if is_adoption(fetch) => Ok(()),
+                Purpose::Move => Err(Error::caller("the nodes run releases that move records differently")),
+            }
+        };
+        let refused = |error: Error| (Reply::Error(error), VersionVector::new(), Label::Metadata);
+        if let Err(error) = check(&self.tables()) {
+            return refused(Error::Raised(error.line()));
+        }
+        let (reply, seen) = self.execute_fetch(fetch).await;
+        self.fetches.served.fetch_add(1, Ordering::Relaxed);
+        // The dials may have changed while the request waited.
+        let withheld =
+            |error: Error| Error::Unknown(format!("the command was executed, but its reply is withheld: {error}"));
+        match check(&self.tables()).and_then(|()| reply.encoded_bytes(BYTES_MAX)) {
+            Ok(_) if purpose == Purpose::Move => (reply, seen, Label::Metadata),
+            Ok(_) => (reply, seen, Label::in_transit(&fetch.keys())),
+            Err(error) if fetch.writes() => refused(withheld(error)),
+            Err(error) => refused(Error::Raised(error.line())),
+        }
+    }
+
+    /// Executes a request here, and returns once its reply may be sent. If the future is dropped, a write may still
+    /// have been applied.
+    pub(crate) async fn execute_fetch(self: &Arc<Node>, fetch: &Fetch) -> (Reply, VersionVector) {
+        let mut connection = self.connect(ClientInfo { address: "forwarded".to_owned(), ..ClientInfo::default() });
+        let mut session = Session::for_fetch(connection.id(), fetch);
+        let with_id: Vec<&[u8]> = fetch.id.iter().flat_map(|id| [b"WITH".as_slice(), b"ID", id]).collect();
+        let mut commands: Vec<Vec<&[u8]>> = Vec::new();
+        commands.extend(fetch.is_transaction.then(|| vec![b"MULTI".as_slice()]));
+        commands.extend(
+            fetch.commands.iter().map(|it| with_id.iter().copied().chain(it.iter().map(AsRef::as_ref)).collect()),
+        );
+        commands.extend(fetch.is_transaction.then(|| vec![b"EXEC".as_slice()]));
+        let mut reply = Reply::Nil;
+        for words in &commands {
+            reply = session.execute(words, &mut connection);
+            while reply == Reply::Error(Error::Later) {
+                connection.settle().await;
+                reply = session.execute(words, &mut connection);
+            }
+        }
+        let (wait, hold) = (connection.take_wait(), connection.take_hold());
+        if let Some(wait) = wait
+            && let Err(error) = self.durable(wait).await
+        {
+            return (Reply::Error(error), VersionVector::new());
+        }
+        if let Some(hold) = hold
+            && let Err(error) = connection.held(hold).await
+        {
+            reply = Reply::Error(error);
+        }
+        // The vector must not name a write that a crash could still undo.
+        let (seen, wait) = self.member.read().session_vector(&session.shown());
+        match wait {
+            Some(wait) if self.durable(wait).await.is_err() => (reply, session.shown()),
+            _ => (reply, seen),
+        }
+    }
+}
+
+/// Whether a frame is one of those in this file.
+pub(crate) fn is_fetch_frame(frame: &[u8]) -> bool {
+    matches!(frame.first(), Some(&(REQUEST_FRAME | ANSWER_FRAME)))
+}
+
+pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
+    if let Err(error) = handle(node, peer, frame) {
+        tracing::warn!(peer, %error, "ignored a malformed frame of a forwarded request");
+    }
+}
+
+fn handle(node: &Arc<Node>, peer: u16, frame: &Bytes) -> Result<(), Malformed> {
+    let mut reader = Reader::new(frame.clone());
+    let (tag, number) = (reader.byte("frame tag")?, reader.varint("request number")?);
+    if tag == ANSWER_FRAME {
+        if let Some(sender) = node.fetches.awaited.lock().remove(&(peer, number)) {
+            // The request may have timed out.
+            let _ = sender.send(reader.rest());
+        }
+        return Ok(());
+    }
+    let purpose = if reader.byte("purpose")? == Purpose::Move as u8 { Purpose::Move } else { Purpose::Client };
+    let (fetch, node, bytes) = (Fetch::decode(&mut reader)?, node.clone(), frame.len() + REQUEST_OVERHEAD_BYTES);
+    let is_full = node.fetches.running_bytes.fetch_add(bytes, Ordering::Relaxed) > RUNNING_BYTES_MAX;
+    tokio::spawn(async move {
+        let (reply, seen, label) = match is_full {
+            true => (Reply::Error(Error::Unavailable(FULL.to_owned())), VersionVector::new(), Label::Metadata),
+            false => node.serve_fetch(peer, &fetch, purpose).await,
+        };
+        node.fetches.running_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        let mut frame = vec![ANSWER_FRAME];
+        put_varint(&mut frame, number);
+        seen.encode(&mut frame);
+        reply.encode(&mut frame);
+        node.send(vec![Outgoing { to: NodeId(peer), frame: frame.into(), label }]);
+    });
+    Ok(())
+}
+
+fn decode_answer(answer: Bytes) -> Result<(Reply, VersionVector), Malformed> {
+    let mut reader = Reader::new(answer);
+    let seen = VersionVector::decode(&mut reader)?;
+    Ok((Reply::decode(&mut reader)?, seen))
+}
+
+const REQUEST_FRAME: u8 = 60;
+const ANSWER_FRAME: u8 = 61;
+/// The limit for a request and for a reply.
+const BYTES_MAX: usize = MAX_FRAME_BYTES / 2;
+/// Added to every timeout, for the other node's disk.
+const MARGIN: Duration = Duration::from_millis(500);
+/// The memory of a request's task, connection and session. With the next limit, 4,096 small requests run at once.
+const REQUEST_OVERHEAD_BYTES: usize = 16 << 10;
+const RUNNING_BYTES_MAX: usize = 64 << 20;
+const FULL: &str = "the table's region is executing too many forwarded requests; the command was not executed, retry";

@@ -1,0 +1,28 @@
+//! `lightcone record move`: moves records between the partitions of a table.
+
+pub(crate) mod options;
+
+use lc_api::residency::{NewRecordMove, RecordMove};
+
+use self::options::{RecordAction, RecordOptions};
+use crate::Error;
+use crate::client::endpoint::NodeDoor;
+use crate::output::shown::printable;
+use crate::output::terminal;
+
+/// Moves the records one by one, and prints a line for each. If the future is dropped, the current move continues.
+pub async fn run(options: RecordOptions) -> Result<(), Error> {
+    let node = NodeDoor::open(&options.door)?;
+    let RecordAction::Move { keys, to, replace } = options.action;
+    for key in keys {
+        let request = lc_api::to_json(&NewRecordMove { key: key.clone(), to: to.clone(), replace });
+        let body = node.ask("POST", "/v1/record-moves", Some(&request), &[]).await;
+        let body = body.inspect_err(|_| eprintln!("cannot move {}", printable(&key)))?;
+        let moved: RecordMove = body.parse()?;
+        terminal::print(&match options.door.json {
+            true => format!("{}\n", body.text),
+            false => body.in_cluster(format!("moved {} to {}\n", printable(&moved.from), printable(&moved.to))),
+        })?;
+    }
+    Ok(())
+}

@@ -123,6 +123,12 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "residency",
+        usage: "test jurisdictions, global fields, users, encryption, erasure, audit and reports; -k NAME selects tests",
+        is_pytest: true,
+        ..PLAIN
+    },
+    Story {
         name: "catchup",
         usage: "test state transfer to regions that are far behind, new or emptied; --short, --long, --json FILE, \
             SCENARIO…",

@@ -157,6 +157,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("routing", form),
     },
     Step {
+        name: "residency",
+        purpose: "restricted data stays in its jurisdiction; users, encryption, erasure, the audit log and reports work",
+        long: Long::Only,
+        run: |form| stories::check("residency", form),
+    },
+    Step {
         name: "disk",
         purpose: "a node with a full disk rejects writes, loses nothing and recovers automatically; the journal stays \
             small",

@@ -33,13 +33,15 @@ const ROOMS: &[Room] = &[
     Room { name: "lc-repl", ring: Ring::Decide, below: &["lc-core"] },
     Room { name: "lc-policy", ring: Ring::Decide, below: &["lc-core", "lc-crdt"] },
     Room { name: "lc-route", ring: Ring::Decide, below: &["lc-policy"] },
-    Room { name: "lc-catalogue", ring: Ring::Decide, below: &["lc-core", "lc-policy", "lc-route"] },
+    Room { name: "lc-acl", ring: Ring::Decide, below: &[] },
+    Room { name: "lc-catalogue", ring: Ring::Decide, below: &["lc-acl", "lc-core", "lc-policy", "lc-route"] },
     Room { name: "lc-plan", ring: Ring::Decide, below: &["lc-core", "lc-policy"] },
     Room { name: "lc-script", ring: Ring::Decide, below: &[] },
     Room { name: "lc-api", ring: Ring::Decide, below: &[] },
     Room { name: "lc-watch", ring: Ring::Decide, below: &[] },
-    Room { name: "lc-db", ring: Ring::Decide, below: &["lc-core", "lc-crdt", "lc-policy", "lc-script"] },
+    Room { name: "lc-db", ring: Ring::Decide, below: &["lc-acl", "lc-core", "lc-crdt", "lc-policy", "lc-script"] },
     Room { name: "lc-env", ring: Ring::Engine, below: &["lc-core"] },
+    Room { name: "lc-audit", ring: Ring::Engine, below: &["lc-api", "lc-env"] },
     Room { name: "lc-journal", ring: Ring::Engine, below: &["lc-core", "lc-env"] },
     Room { name: "lc-store", ring: Ring::Engine, below: &["lc-core", "lc-env"] },
     Room {
@@ -55,6 +57,8 @@ const ROOMS: &[Room] = &[
         name: "lc-node",
         ring: Ring::World,
         below: &[
+            "lc-acl",
+            "lc-audit",
             "lc-api",
             "lc-core",
             "lc-crdt",
@@ -84,7 +88,7 @@ const ROOMS: &[Room] = &[
     Room {
         name: "lc-http",
         ring: Ring::World,
-        below: &["lc-api", "lc-core", "lc-policy", "lc-catalogue", "lc-db", "lc-env", "lc-node", "lc-route"],
+        below: &["lc-acl", "lc-api", "lc-core", "lc-policy", "lc-catalogue", "lc-db", "lc-env", "lc-node", "lc-route"],
     },
     Room {
         name: "lc-sim",
@@ -108,6 +112,7 @@ const ROOMS: &[Room] = &[
         name: "lightcone",
         ring: Ring::World,
         below: &[
+            "lc-audit",
             "lc-api",
             "lc-core",
             "lc-policy",

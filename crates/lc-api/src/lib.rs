@@ -17,6 +17,7 @@
 //! - Each body has a golden file. docs/internals/admin-api.md lists all steps for a new route.
 
 pub mod alarms;
+pub mod audit;
 pub mod availability;
 pub mod cost;
 pub mod erasures;
@@ -28,6 +29,7 @@ pub mod sessions;
 pub mod stranded;
 pub mod table_sizes;
 pub mod transactions;
+pub mod users;
 pub mod webhooks;
 
 use serde::Serialize;

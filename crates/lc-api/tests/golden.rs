@@ -32,6 +32,13 @@ fn key_status_is_compatible() {
 }
 
 #[test]
+fn user_and_audit_bodies_are_compatible() {
+    assert_compatible_since::<lc_api::users::Users>(&[], "users");
+    assert_compatible_since::<lc_api::audit::AuditSettings>(&[], "audit_settings");
+    assert_compatible_since::<lc_api::audit::Report>(&[], "audit_report");
+}
+
+#[test]
 fn cost_is_compatible() {
     assert_compatible::<Cost>("cost");
 }

@@ -1,5 +1,6 @@
 //! The catalogue itself: its state, the application of commands, and the view for the data path.
 
+mod access;
 mod admission;
 mod arrivals;
 mod declarations;
@@ -71,6 +72,9 @@ pub struct Catalogue {
     /// Services, weights, drains, canaries and latencies.
     #[serde(default, skip_serializing_if = "Traffic::is_empty")]
     traffic: Traffic,
+    /// Users, roles and the audit log's settings.
+    #[serde(default, skip_serializing_if = "crate::Access::is_empty")]
+    access: crate::Access,
     /// Size of all tables' versions when encoded, bytes.
     #[serde(skip)]
     versions_bytes: usize,
@@ -325,6 +329,7 @@ impl Catalogue {
             Change::Erasure(change) => self.change_erasures(command, change),
             Change::Report(change) => self.change_reports(command, change),
             Change::Restore(restore) => self.add_restore(command, restore),
+            Change::Access(change) => self.change_access(change),
             Change::Traffic(change) => self.change_traffic(command, change),
             Change::SetJurisdictions { region, jurisdictions } => self.set_jurisdictions(region, jurisdictions),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),

@@ -241,6 +241,8 @@ pub enum Change {
     Report(crate::ReportChange),
     /// Changes a service, a weight, a drain, a canary or the latencies.
     Traffic(TrafficChange),
+    /// Changes users, roles or the audit log's settings.
+    Access(crate::AccessChange),
     /// Raises the format level, because every node can read a newer one. Has no effect if the level is reached already, or if there is an active node that is
     /// not in `nodes`.
     Level {
@@ -294,6 +296,7 @@ impl Change {
             }
             Change::Traffic(_) => Level::CONSENSUS,
             Change::Erasure(_) | Change::Report(_) => Level::CONSENSUS,
+            Change::Access(_) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }

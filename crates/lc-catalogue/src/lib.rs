@@ -6,6 +6,7 @@
 //! Proof: unit tests beside each file, tests/laws.rs for snapshots, retries and arbitrary bytes.
 //! Start: [`Catalogue::apply`] in catalogue.rs; the bytes are in docs/formats/catalogue.md.
 
+mod access;
 mod answer;
 mod catalogue;
 mod command;
@@ -27,6 +28,7 @@ mod session_keys;
 mod table_history;
 mod traffic;
 
+pub use access::{Access, AccessChange, Audit};
 pub use answer::{Answer, Outcome};
 pub use catalogue::restores::{Restore, RestoredTable};
 pub use catalogue::{Catalogue, Cluster};

@@ -292,6 +292,12 @@ pub enum Refused {
     /// A session key that was used before.
     #[error("the new session key was used before: generate a new one")]
     KeyReused,
+    /// An invalid change of users, roles or the audit log's settings.
+    #[error("{why}")]
+    Access {
+        /// The problem, and the next step.
+        why: String,
+    },
     /// A change of routing that is invalid, or that the present state prevents.
     #[error("{why}")]
     Routing {
@@ -323,6 +329,7 @@ impl Refused {
             | Refused::Routing { is_conflict: true, .. }
             | Refused::KeyChanged { .. } => Fault::Conflict,
             Refused::Malformed { .. }
+            | Refused::Access { .. }
             | Refused::Name { .. }
             | Refused::Bounds { .. }
             | Refused::TwoDirectories { .. }

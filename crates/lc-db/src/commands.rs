@@ -19,7 +19,7 @@ use keyspace::{
 use lists::{lmove, lmpop, lpop, lpos, lpush, lrange, lset, sort};
 use pubsub::{publish, subscribe};
 use scripts::{eval, fcall, function, script};
-use server::{cluster, command, config, info, time};
+use server::{acl, cluster, command, config, info, time};
 use sets::{
     sadd, scard, sdiff, sinter, sintercard, sismember, smembers, smismember, smove, spop, srandmember, srem, sscan,
     sunion,
@@ -225,6 +225,7 @@ pub static COMMANDS: &[&Command] = &[
     &readonly::READWRITE,
     &reset::COMMAND,
     &select::COMMAND,
+    &acl::COMMAND,
     &cluster::COMMAND,
     &command::COMMAND,
     &config::COMMAND,
@@ -288,10 +289,16 @@ pub(crate) fn keys_of<'a>(command: &Command, args: &[&'a [u8]]) -> Vec<&'a [u8]>
 
 /// Refuses an unknown subcommand, or one with too few or too many arguments, before anything is done.
 pub(crate) fn check_subcommand(command: &Command, args: Args<'_>) -> Result<(), Error> {
-    let subcommands = match command.name {
+    subcommands_of(command).filter(|_| !args.is_empty()).map_or(Ok(()), |subcommands| subcommands.find(args).map(drop))
+}
+
+/// The subcommands of a command that has any.
+pub(crate) fn subcommands_of(command: &Command) -> Option<&'static subcommand::Subcommands> {
+    Some(match command.name {
+        "acl" => &acl::SUBCOMMANDS,
         "client" => &client::SUBCOMMANDS,
         "cluster" => &cluster::SUBCOMMANDS,
-        "command" if !args.is_empty() => &command::SUBCOMMANDS,
+        "command" => &command::SUBCOMMANDS,
         "config" => &config::SUBCOMMANDS,
         "object" => &object::SUBCOMMANDS,
         "pubsub" => &publish::SUBCOMMANDS,
@@ -299,9 +306,8 @@ pub(crate) fn check_subcommand(command: &Command, args: Args<'_>) -> Result<(), 
         "script" => &script::SUBCOMMANDS,
         "xgroup" => &xgroup::SUBCOMMANDS,
         "xinfo" => &xinfo::SUBCOMMANDS,
-        _ => return Ok(()),
-    };
-    subcommands.find(args).map(drop)
+        _ => return None,
+    })
 }
 
 /// The error for a command outside the catalogue: either a Redis command that is not offered, or an unknown one.
@@ -363,7 +369,6 @@ pub static NOT_OFFERED: &[(&[&str], &str)] = &[
             "debug",
             "latency",
             "slowlog",
-            "acl",
             "dump",
             "restore",
             "migrate",

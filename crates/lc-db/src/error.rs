@@ -69,6 +69,9 @@ pub enum Error {
     /// Wrong user or password.
     #[error("invalid username-password pair or user is disabled.")]
     WrongPass,
+    /// The user lacks a permission; with the rule.
+    #[error("{0}")]
+    NoPerm(String),
     /// A protocol version that is not supported.
     #[error("unsupported protocol version")]
     NoProto,
@@ -197,6 +200,7 @@ impl Error {
             Error::ExecAbort => "EXECABORT",
             Error::NoAuth => "NOAUTH",
             Error::WrongPass => "WRONGPASS",
+            Error::NoPerm(_) => "NOPERM",
             Error::NoProto => "NOPROTO",
             Error::Unavailable(_) | Error::JournalFull { .. } => "UNAVAILABLE",
             Error::DiskFull(_) => "DISKFULL",
@@ -265,6 +269,7 @@ impl Error {
             | Error::ReplyTooLarge { .. }
             | Error::NoAuth
             | Error::WrongPass
+            | Error::NoPerm(_)
             | Error::NoProto
             | Error::Token(_)
             | Error::Elsewhere { .. }

@@ -28,6 +28,7 @@ mod lists;
 mod locks;
 mod messages;
 mod notices;
+mod permissions;
 mod proxying;
 mod receipt;
 mod relayed;
@@ -62,12 +63,14 @@ pub use lists::{End, pushed_at};
 pub use locks::{Arrival, AttemptId, Lock, LockHolder, LockMode, LockRequest};
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use notices::{Keys, Notices};
+pub use permissions::{AccessPolicy, Audited, Principal, check_command_rules};
 pub use proxying::{Access, database_prefix, matches_pattern};
 pub use receipt::{Receipt, Source};
 pub use relayed::check_relayed;
 pub use reply::Reply;
 pub use reply_scope::{possible_reply_keys, reply_key};
 pub use reply_wire::REPLY_DEPTH_MAX;
+pub use session::access::{AccessNotes, TableAccess, UNKNOWN_USER};
 pub use session::{
     Engine, Host, Outcome, Queued, Session, Tally, Turn, WatchStamp, may_answer, put_back, read_command,
 };

@@ -1,5 +1,6 @@
 //! The state of one client connection, and the dispatch of its commands: run at once, queued by `MULTI`, or refused.
 
+pub(crate) mod access;
 mod engine;
 mod flushing;
 mod forwarding;
@@ -82,6 +83,7 @@ pub struct Session {
     usual: bool,
     /// A cached result: the client needs no further authentication. Reset whenever that may have changed.
     admitted: bool,
+    guard: access::Guard,
     queue: Option<Vec<Queued>>,
     queue_broken: bool,
     queued_bytes: usize,
@@ -164,6 +166,7 @@ impl Session {
             Reply::Error(error)
         });
         let is_later = matches!(reply, Reply::Error(Error::Later));
+        self.guard.is_repeated = is_later;
         if is_later || !self.routing.is_idle() {
             self.routing.end(is_later);
         }
@@ -203,9 +206,23 @@ impl Session {
             let Named { command, args } = databases::refused(&error);
             return self.enqueue(command, &refs(&args));
         }
+        let epoch = engine.host().access_epoch();
+        if epoch > 0 {
+            return self.dispatch_guarded(command, args, engine, epoch);
+        }
         if !self.admitted {
             self.check_admitted(command, engine)?;
         }
+        self.run_admitted(command, args, engine)
+    }
+
+    /// Runs a command that the client may send, on the keys of the selected database.
+    fn run_admitted(
+        &mut self,
+        command: &'static Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Reply, Error> {
         if matches!(command.name, "flushall" | "flushdb") && self.flushes_in_steps(engine) {
             return self.flush(command, args, engine);
         }

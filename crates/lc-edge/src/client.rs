@@ -17,10 +17,12 @@ use crate::upstream::Stream;
 mod forwarding;
 mod local;
 mod reads;
+mod sign_in;
 
 use forwarding::Forwarding;
 use local::Served;
 use reads::Waiting;
+use sign_in::Login;
 
 struct Connection<'a> {
     edge: &'a Edge,
@@ -29,6 +31,10 @@ struct Connection<'a> {
     output: Vec<u8>,
     options: Options,
     is_authenticated: bool,
+    /// `None`: the default user.
+    login: Option<Login>,
+    /// The node's verdict on the login in the current request.
+    verdict: Option<Result<(Login, forwarding::Open), Error>>,
     /// Replies that are not ready, each with its place in `output`.
     waiting: Vec<(usize, Waiting)>,
     forwarding: Forwarding,
@@ -64,6 +70,8 @@ enum Step {
     AfterEarlier,
     /// The same, and the write-behind queue must be replayed up to this number.
     AfterReplay(u64),
+    /// The node must verify this login, and then the request is handled again.
+    SignIn(Login),
     /// From this request on, the connection's bytes are passed through unchanged.
     Tunnel,
     Close,
@@ -78,6 +86,8 @@ pub(crate) async fn serve(edge: &Edge, stream: Box<dyn Stream>, id: u64) -> io::
         output: Vec::new(),
         options: Options::default(),
         is_authenticated: edge.password.is_none(),
+        login: None,
+        verdict: None,
         waiting: Vec::new(),
         forwarding: Forwarding::default(),
         last: None,
@@ -127,6 +137,7 @@ impl Connection<'_> {
                         input.advance(length);
                     }
                 }
+                Step::SignIn(login) => Box::pin(self.verify(login)).await,
                 Step::Tunnel => return self.tunnel(&input).await,
                 Step::Close => return Ok(()),
             }
@@ -158,6 +169,7 @@ impl Connection<'_> {
         }
         let command = command.filter(|command| command.arity.allows(words.len() - 1));
         let step = command.and_then(|command| match command.name {
+            name if self.login.is_some() => self.handle_locally(name, words),
             "set" => self.write_behind(words),
             _ => self.read_through(command, words).or_else(|| self.handle_locally(command.name, words)),
         });

@@ -42,6 +42,15 @@ impl Address {
 
     /// Opens an authenticated RESP3 connection. A refusal by the node has the kind `PermissionDenied`.
     pub(crate) async fn connect(&self, password: Option<&str>) -> io::Result<Upstream> {
+        let connected = self.connect_as(password.map(|password| (&b"default"[..], password.as_bytes()))).await;
+        connected.map_err(|error| match error.kind() {
+            io::ErrorKind::PermissionDenied => refusal(format!("{error} Check --password-file")),
+            _ => error,
+        })
+    }
+
+    /// Like [`Address::connect`], with a user and its password. A refusal has the node's error as its text.
+    pub(crate) async fn connect_as(&self, login: Option<(&[u8], &[u8])>) -> io::Result<Upstream> {
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, async {
             let host = self.host.trim_start_matches('[').trim_end_matches(']');
             let tcp = TcpStream::connect((host, self.port)).await?;
@@ -52,11 +61,11 @@ impl Address {
             };
             let mut upstream = Upstream { stream, replies: Replies::default() };
             let mut hello: Vec<&[u8]> = vec![b"HELLO", b"3"];
-            hello.extend(password.iter().flat_map(|password| [&b"AUTH"[..], b"default", password.as_bytes()]));
+            hello.extend(login.into_iter().flat_map(|(user, password)| [&b"AUTH"[..], user, password]));
             let [greeting] = upstream.call([&hello]).await?;
             match frame::text_of(&greeting) {
-                text if text.starts_with("NOAUTH") || text.starts_with("WRONGPASS") => {
-                    Err(refusal(format!("{text} Check --password-file")))
+                text if ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|code| text.starts_with(code)) => {
+                    Err(refusal(text))
                 }
                 text if frame::is_error(&greeting) => Err(io::Error::other(text)),
                 _ => Ok(upstream),

@@ -18,6 +18,10 @@ pub(crate) enum Access {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Caller(pub SocketAddr);
 
+/// The user whose password a request has shown.
+#[derive(Clone, Debug)]
+pub(crate) struct SignedIn(pub String);
+
 impl Access {
     /// Whether a request may pass.
     pub(crate) fn allows(self, method: &Method, path: &str) -> bool {

@@ -1,4 +1,4 @@
-//! Authorizes requests: by the node's token or its read-only one, or without a configured token by signs that no web page sent the request.
+//! Authenticates requests: by the node's tokens or a user's password, or without a configured token by signs that no web page sent the request.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,9 +10,10 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use lc_db::Credential;
+use lc_node::Node;
 
 use crate::Problem;
-use crate::access::Access;
+use crate::access::{Access, SignedIn};
 use crate::rate_limit::RateLimit;
 
 /// The tokens of a listener. Each can be replaced while the listener is open.
@@ -33,22 +34,39 @@ pub(crate) struct Admission {
     metrics_token: Option<Credential>,
     /// Rate limit for paths whose body brings a credential of its own, so that callers without the node's token may try them.
     knocks: Option<Arc<RateLimit>>,
+    /// The node whose users may sign in.
+    node: Option<Arc<Node>>,
 }
 
 impl Admission {
     pub(crate) fn new(token: Option<&Credential>) -> Admission {
-        Admission { token: token.cloned(), read_token: None, metrics_token: None, knocks: None }
+        Admission { token: token.cloned(), read_token: None, metrics_token: None, knocks: None, node: None }
     }
 
-    /// Also accepts the tokens with limited rights.
-    pub(crate) fn of_all(tokens: &Tokens) -> Admission {
+    /// Also accepts the tokens with limited rights, and the node's users.
+    pub(crate) fn of_all(tokens: &Tokens, node: Option<Arc<Node>>) -> Admission {
         let Tokens { full, read, metrics } = tokens.clone();
-        Admission { token: full, read_token: read, metrics_token: metrics, knocks: None }
+        Admission { token: full, read_token: read, metrics_token: metrics, knocks: None, node }
     }
 
     /// The admission for requests of invited nodes.
     pub(crate) fn of_invited(token: Option<&Credential>) -> Admission {
         Admission { knocks: Some(Arc::new(RateLimit::new())), ..Admission::new(token) }
+    }
+
+    /// Signs in the user that a request names, if it names one. `passed`: the outcome of [`Admission::check`].
+    fn sign_in(&self, request: &Request, passed: bool) -> Option<Result<(Access, SignedIn), Problem>> {
+        // A valid token wins. Without a configured token, the checks against web pages hold for users too.
+        let node = self.node.as_ref().filter(|node| passed == self.token.is_none() && node.has_users())?;
+        // Health checks of Redis clients send made-up credentials to a node that needs none.
+        if passed && request.uri().path().starts_with("/v1/bdbs") {
+            return None;
+        }
+        let authorization = request.headers().get(header::AUTHORIZATION)?.to_str().ok()?;
+        let pair = basic(authorization).or_else(|| bearer(authorization).map(str::to_owned))?;
+        let (name, password) = pair.split_once(':')?;
+        let access = || if node.has_right(name, lc_acl::Right::Admin) { Access::Full } else { Access::Read };
+        Some(node.sign_in(name, password).map(|()| (access(), SignedIn(name.to_owned()))).map_err(Problem::from))
     }
 
     fn check(&self, request: &Request) -> Result<Access, Problem> {
@@ -103,7 +121,18 @@ fn check_stranger(request: &Request, knocks: &RateLimit) -> Result<(), Problem> 
 
 /// Passes a request on, or answers with the reason for refusing it.
 pub(crate) async fn admit(State(admission): State<Admission>, mut request: Request, next: Next) -> Response {
-    match admission.check(&request) {
+    let outcome = admission.check(&request);
+    match admission.sign_in(&request, outcome.is_ok()) {
+        // The route checks the user's rights.
+        Some(Ok((access, user))) => {
+            request.extensions_mut().insert(access);
+            request.extensions_mut().insert(user);
+            return next.run(request).await;
+        }
+        Some(Err(problem)) => return problem.into_response(),
+        None => {}
+    }
+    match outcome {
         Ok(access) if !access.allows(request.method(), request.uri().path()) && admission.knocks.is_none() => {
             Problem::read_only().into_response()
         }
@@ -123,9 +152,13 @@ fn bearer(value: &str) -> Option<&str> {
 
 /// The password in an `Authorization` header of the scheme `Basic`.
 fn basic_password(value: &str) -> Option<String> {
+    basic(value)?.split_once(':').map(|(_, password)| password.to_owned())
+}
+
+/// `NAME:PASSWORD` in such a header.
+fn basic(value: &str) -> Option<String> {
     let (_, encoded) = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
-    let pair = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
-    pair.split_once(':').map(|(_, password)| password.to_owned())
+    String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()
 }
 
 /// Whether a `Host` header contains an IP address or `localhost`.

@@ -16,7 +16,7 @@ use lc_db::Reply;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::access::{Access, Caller};
+use crate::access::{Access, Caller, SignedIn};
 use crate::errors::Kind;
 use crate::exchange::Exchange;
 use crate::parameter::{Parameter, places};
@@ -61,8 +61,9 @@ impl Asked {
         let undecodable = || Problem::invalid("the path has a '%' without two hex digits");
         let decoded = |(name, text): (_, &str)| percent::decode(text).map(|bytes| (name, bytes));
         let places: Option<Vec<_>> = places(path, parts.uri.path()).map(decoded).collect();
+        let user = parts.extensions.get().map(|SignedIn(user)| user.clone());
         Ok(Asked {
-            exchange: Exchange::new(behind.database.clone(), &parts.headers)?,
+            exchange: Exchange::new(behind.database.clone(), &parts.headers, user)?,
             headers: parts.headers,
             access: parts.extensions.get().copied().unwrap_or_default(),
             caller: parts.extensions.get::<Option<Caller>>().copied().flatten(),

@@ -64,13 +64,15 @@ pub struct Call {
     pub read: Option<String>,
     /// The caller's `traceparent`. An invalid value is ignored.
     pub parent: Option<String>,
+    /// The signed-in user; `None` for a caller with a token.
+    pub user: Option<String>,
 }
 
 impl Call {
     /// The command's words, and its options as a node takes them.
     pub(crate) fn parse(self) -> Result<(Vec<Bytes>, Asked), lc_db::Error> {
         let overrides = ConsistencyOverride { ack: dial(self.ack.as_deref())?, read: dial(self.read.as_deref())? };
-        Ok((self.words, Asked { session: self.session, overrides, parent: self.parent }))
+        Ok((self.words, Asked { session: self.session, overrides, parent: self.parent, user: self.user }))
     }
 }
 

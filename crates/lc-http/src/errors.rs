@@ -130,6 +130,7 @@ const COMMAND_ERRORS: &[(&str, Kind)] = &[
     ("TOKEN", Kind::BAD_TOKEN),
     ("NOAUTH", Kind::UNAUTHORIZED),
     ("WRONGPASS", Kind::UNAUTHORIZED),
+    ("NOPERM", Kind::FORBIDDEN),
     ("NOACK", Kind::NO_ACK),
     ("NOQUORUM", Kind::NO_QUORUM),
     ("STALE", Kind::STALE),

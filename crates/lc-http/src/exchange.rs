@@ -31,6 +31,10 @@ pub(crate) struct Exchange {
     id: Option<String>,
     /// The caller's `traceparent`.
     pub parent: Option<String>,
+    /// The signed-in user; `None` for a caller with a token.
+    pub user: Option<String>,
+    /// Set if the caller's permissions are checked only for commands, so that it must not reach the node otherwise.
+    pub only_runs_commands: bool,
     /// How many writes the request has made, each of which has an id of its own.
     writes: usize,
     receipt: Option<Receipt>,
@@ -40,7 +44,11 @@ pub(crate) struct Exchange {
 
 impl Exchange {
     /// Reads the options from the request's headers. Refuses a header that is no text or far too long.
-    pub(crate) fn new(database: Option<Arc<dyn Database>>, headers: &HeaderMap) -> Result<Exchange, Problem> {
+    pub(crate) fn new(
+        database: Option<Arc<dyn Database>>,
+        headers: &HeaderMap,
+        user: Option<String>,
+    ) -> Result<Exchange, Problem> {
         Ok(Exchange {
             database,
             session: text(headers, &SESSION)?,
@@ -49,6 +57,8 @@ impl Exchange {
             id: text(headers, &IDEMPOTENCY_KEY)?,
             // W3C Trace Context requires that an invalid value is ignored.
             parent: text(headers, &TRACEPARENT).unwrap_or_default(),
+            user,
+            only_runs_commands: false,
             writes: 0,
             receipt: None,
             session_known: false,
@@ -62,7 +72,15 @@ impl Exchange {
 
     /// The node behind the door, for operators' actions.
     pub(crate) fn node(&self) -> Result<Arc<Node>, Problem> {
+        if self.only_runs_commands {
+            return Err(lc_db::Error::NoPerm("this request needs the node's token".to_owned()).into());
+        }
         self.database()?.node().ok_or_else(|| Problem::unavailable("this endpoint has no node"))
+    }
+
+    /// The caller's name in the audit log.
+    pub(crate) fn caller(&self) -> &str {
+        self.user.as_deref().unwrap_or(lc_node::OPERATOR)
     }
 
     /// Executes a command in the request's session.
@@ -83,8 +101,14 @@ impl Exchange {
 
     async fn carry_out(&mut self, words: Vec<Bytes>, read: Option<String>) -> Result<(Reply, Receipt), Problem> {
         let words = self.with_id(words);
-        let call =
-            Call { words, session: self.session.clone(), ack: self.ack.clone(), read, parent: self.parent.clone() };
+        let call = Call {
+            words,
+            session: self.session.clone(),
+            ack: self.ack.clone(),
+            read,
+            parent: self.parent.clone(),
+            user: self.user.clone(),
+        };
         let done = self.database()?.call(call).await?;
         // The next command of this request, and the next request, see everything that this command saw.
         self.session = done.session.or(self.session.take());

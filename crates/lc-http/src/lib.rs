@@ -28,6 +28,7 @@ mod prometheus;
 mod rate_limit;
 mod record_key;
 mod reply_shape;
+mod rights;
 mod room;
 mod route;
 mod routes;

@@ -110,6 +110,8 @@ pub(crate) fn place_meaning(name: &str) -> &'static str {
         "erasure" => "The erasure's id.",
         "report" => "The report's name.",
         "service" => "The service's name.",
+        "user" => "The user's name.",
+        "role" => "The role's name.",
         "uid" => "The database's id, always 1.",
         _ => "",
     }

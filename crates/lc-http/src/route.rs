@@ -66,6 +66,7 @@ pub(crate) enum Group {
     Tables,
     Conflicts,
     Regions,
+    Users,
     Routing,
     Backups,
     Erasures,
@@ -124,7 +125,7 @@ impl Verb {
 }
 
 impl Group {
-    pub(crate) const ALL: [Group; 15] = [
+    pub(crate) const ALL: [Group; 16] = [
         Group::Records,
         Group::Fields,
         Group::Members,
@@ -133,6 +134,7 @@ impl Group {
         Group::Tables,
         Group::Conflicts,
         Group::Regions,
+        Group::Users,
         Group::Routing,
         Group::Backups,
         Group::Erasures,
@@ -153,6 +155,7 @@ impl Group {
             Group::Tables => "Tables",
             Group::Conflicts => "Conflicts",
             Group::Regions => "Regions",
+            Group::Users => "Users and the audit log",
             Group::Routing => "Routing",
             Group::Backups => "Backups",
             Group::Erasures => "Erasure",
@@ -189,9 +192,11 @@ impl Route {
             Guard::Nothing => &[],
             Guard::Invitation => &[Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN, Kind::TOO_MANY_TRIES],
             Guard::Token if self.verb == Verb::Get || CHANGE_NOTHING.contains(&self.path) => {
-                &[Kind::UNAUTHORIZED, Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN]
+                &[Kind::UNAUTHORIZED, Kind::FORBIDDEN, Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN]
             }
-            Guard::Token => &[Kind::UNAUTHORIZED, Kind::READ_ONLY, Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN],
+            Guard::Token => {
+                &[Kind::UNAUTHORIZED, Kind::FORBIDDEN, Kind::READ_ONLY, Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN]
+            }
         };
         let any: &[Kind] = &[Kind::INVALID, Kind::TIMEOUT];
         let database: &[Kind] = &[Kind::UNAVAILABLE, Kind::INTERNAL, Kind::STOPPED, Kind::RETRY, Kind::BUSY];
@@ -249,6 +254,9 @@ async fn handle(route: &'static Route, behind: Arc<Behind>, request: Request) ->
         Ok(asked) => asked,
         Err(problem) => return problem.into_response(),
     };
+    if let Err(problem) = crate::rights::check(route, &mut asked) {
+        return problem.into_response();
+    }
     let outcome = match tokio::time::timeout(route.patience(), (route.answer)(&mut asked)).await {
         Ok(outcome) => outcome,
         Err(_) => Err(Problem::slow()),
@@ -256,6 +264,9 @@ async fn handle(route: &'static Route, behind: Arc<Behind>, request: Request) ->
     if outcome.is_ok() && route.is_operators_change() {
         let caller = asked.caller.map(|Caller(address)| address.to_string()).unwrap_or_default();
         tracing::info!(method = route.verb.name(), path = asked.path, caller, "changed over HTTP");
+    }
+    if outcome.is_ok() {
+        crate::rights::record(route, &asked, route.is_operators_change());
     }
     let mut response = outcome.into_response();
     asked.exchange.sign(response.headers_mut());

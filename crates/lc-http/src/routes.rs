@@ -39,6 +39,7 @@ mod stamps;
 mod tables;
 mod traffic;
 mod transactions;
+mod users;
 mod watching;
 
 /// Every route, in the order of the description.
@@ -56,6 +57,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         stamps::ROUTES,
         regions::ROUTES,
         homes::ROUTES,
+        users::ROUTES,
         routing::ROUTES,
         traffic::ROUTES,
         bdbs::ROUTES,
@@ -82,7 +84,7 @@ pub(crate) fn router(behind: Behind, tokens: &Tokens) -> Router {
         .fallback(|| async { Problem::not_found("no such path; GET /v1/openapi.json lists all paths") });
     let invited =
         behind_guard(Guard::Invitation).layer(middleware::from_fn_with_state(Admission::of_invited(token), admit));
-    let admission = Admission::of_all(tokens);
+    let admission = Admission::of_all(tokens, behind.database.as_ref().and_then(|database| database.node()));
     behind_guard(Guard::Nothing).merge(console::router()).merge(invited).merge(guarded_by(guarded, admission))
 }
 

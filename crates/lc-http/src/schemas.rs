@@ -5,6 +5,7 @@ mod keys;
 mod reports;
 mod residency;
 mod routing;
+mod users;
 
 use serde_json::{Map, Value, json};
 
@@ -20,6 +21,8 @@ pub(crate) fn all() -> Map<String, Value> {
         control(),
         losses(),
         homes(),
+        users::users(),
+        users::audit(),
         routing::routes(),
         routing::traffic(),
         stamps(),

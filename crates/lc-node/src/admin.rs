@@ -25,6 +25,7 @@ pub(crate) mod stranded;
 pub(crate) mod table_sizes;
 mod tables;
 mod traffic;
+mod users;
 
 pub(crate) use backups::Backups;
 pub(crate) use conflicts::text_or_base64;

@@ -14,6 +14,8 @@ pub struct Asked {
     pub overrides: ConsistencyOverride,
     /// The caller's `traceparent`.
     pub parent: Option<String>,
+    /// The signed-in user; `None` for an operator, who may run any command.
+    pub user: Option<String>,
 }
 
 /// A command that was carried out.
@@ -32,7 +34,9 @@ impl Connection {
     async fn run(&mut self, session: &mut Session, words: &[Bytes]) -> Reply {
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
         loop {
-            match session.execute(&words, self) {
+            let reply = session.execute(&words, self);
+            self.node.audit.collect(session);
+            match reply {
                 Reply::Error(Error::Later) => self.settle().await,
                 reply => return reply,
             }
@@ -42,7 +46,7 @@ impl Connection {
     /// Runs several commands as one transaction, and returns the reply of `EXEC` once everything is durable.
     pub async fn transact(&mut self, commands: &[Vec<Bytes>]) -> Result<Reply, Error> {
         let mut session = Session::new(self.id());
-        session.authenticated = true;
+        session.act_for(crate::OPERATOR);
         let word = |word: &'static str| vec![Bytes::from_static(word.as_bytes())];
         for words in [word("MULTI")].iter().chain(commands) {
             if let Reply::Error(error) = self.run(&mut session, words).await {
@@ -64,7 +68,10 @@ impl Connection {
     /// dropped half-way, a write may have been made without anybody being told.
     pub async fn call(&mut self, words: &[Bytes], asked: Asked) -> Result<Answered, Error> {
         let mut session = Session::new(self.id());
-        session.authenticated = true;
+        match &asked.user {
+            Some(user) => session.sign_in_as(user),
+            None => session.act_for(crate::OPERATOR),
+        }
         session.overrides = asked.overrides;
         if let Some(token) = &asked.session {
             session.resume(self, token.as_bytes())?;

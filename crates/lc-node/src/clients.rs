@@ -129,6 +129,10 @@ pub(crate) struct Client {
     subscribed: [AtomicU64; 3],
     /// Name and other details, as last reported by the session.
     pub described: Mutex<String>,
+    /// The user that it has signed in as.
+    pub user: Mutex<Option<String>>,
+    /// Whether it has subscribed, is blocked or tracks keys.
+    pub receives_unasked: AtomicBool,
 }
 
 impl Default for Clients {
@@ -204,6 +208,8 @@ impl Clients {
             invalidations: Arc::default(),
             subscribed: Default::default(),
             described: Mutex::default(),
+            user: Mutex::default(),
+            receives_unasked: AtomicBool::new(false),
         });
         self.connected.lock().insert(id, client.clone());
         self.accepted.fetch_add(1, Ordering::Relaxed);
@@ -273,6 +279,9 @@ impl Client {
         *self.last.lock() = session.last;
         self.queued.store(session.queued().map_or(-1, |queued| queued as i64), Ordering::Relaxed);
         self.is_blocked.store(session.is_waiting(), Ordering::Relaxed);
+        if self.receives_unasked.load(Ordering::Relaxed) != session.receives_unasked() {
+            self.receives_unasked.store(session.receives_unasked(), Ordering::SeqCst);
+        }
         self.database.store(session.database(), Ordering::Relaxed);
         self.watched.store(session.watched() as u64, Ordering::Relaxed);
         for (count, now) in self.subscribed.iter().zip(session.subscriptions()) {
@@ -321,7 +330,8 @@ impl Client {
             line,
             " age={age} idle={idle} flags={flags} db={database} sub={channels} psub={patterns} ssub={shards} multi={queued} watch={watched}"
         );
-        let _ = write!(line, " {described} user=default cmd={last}");
+        let user = self.user.lock();
+        let _ = write!(line, " {described} user={} cmd={last}", user.as_deref().unwrap_or(lc_acl::DEFAULT_USER));
         line
     }
 }

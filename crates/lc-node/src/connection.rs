@@ -156,6 +156,8 @@ impl Connection {
     /// Stores the details of the last commands for `CLIENT LIST` and `INFO`.
     pub fn worked(&self, session: &mut Session) {
         self.client.worked(session, self.node.wall_ms());
+        session.recheck_access(self.node.as_ref());
+        self.node.audit.collect(session);
         self.node.clients.count_lookups(std::mem::take(&mut session.lookups));
     }
 

@@ -139,6 +139,7 @@ pub(crate) struct ControlPlane {
     newcomer: Newcomer,
     pub(crate) restored: RestoredTables,
     pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) audit: Arc<crate::audit::Audit>,
 }
 
 impl ControlPlane {
@@ -147,7 +148,9 @@ impl ControlPlane {
         let directory = Directory::open(disk.as_ref(), &config.data_dir)?;
         let (publish, published) = watch::channel(Arc::new(Catalogue::default()));
         let publish = Arc::new(publish);
-        let machine = CatalogueMachine { catalogue: Catalogue::default(), publish: publish.clone() };
+        let audit = Arc::<crate::audit::Audit>::default();
+        let machine =
+            CatalogueMachine { catalogue: Catalogue::default(), publish: publish.clone(), audit: audit.clone() };
         let links = Arc::new(LinkCarrier::default());
         let removal = Removal::open(disk.as_ref())?;
         let newcomer = Newcomer::open(config, disk.as_ref())?;
@@ -171,6 +174,7 @@ impl ControlPlane {
             rehoming: Mutex::default(),
             whereabouts: Whereabouts::default(),
             newcomer,
+            audit,
             restored: RestoredTables::open(disk.as_ref())?,
             disk,
         })
@@ -374,6 +378,7 @@ fn apply(node: &Node, catalogue: &Catalogue) {
         *node.known.write() = known.clone();
         node.plain.store(plain, Ordering::Relaxed);
     }
+    node.refresh_access();
     if peers_changed
         && let Some(wired) = node.links.get()
         && let Err(error) = wired.links.set_peers(known.peers.iter().map(Peer::link_address).collect())
@@ -447,13 +452,20 @@ impl Node {
 
 /// The catalogue as consensus applies it.
 struct CatalogueMachine {
+    audit: Arc<crate::audit::Audit>,
     catalogue: Catalogue,
     publish: Arc<watch::Sender<Arc<Catalogue>>>,
 }
 
 impl Machine for CatalogueMachine {
     fn apply(&mut self, _index: u64, command: &[u8]) -> Vec<u8> {
-        self.catalogue.apply_bytes(command)
+        let is_audited = |catalogue: &Catalogue| catalogue.access().active_audit().is_some();
+        let (version, was_audited) = (self.catalogue.version(), is_audited(&self.catalogue));
+        let answer = self.catalogue.apply_bytes(command);
+        if self.catalogue.version() != version && (was_audited || is_audited(&self.catalogue)) {
+            crate::audit::note_change(&self.audit, command, &self.catalogue);
+        }
+        answer
     }
 
     fn snapshot(&self) -> Vec<u8> {

@@ -186,6 +186,7 @@ impl Node {
                 reply = session.execute(words, &mut connection);
             }
         }
+        self.audit.collect(&mut session);
         let (wait, hold) = (connection.take_wait(), connection.take_hold());
         if let Some(wait) = wait
             && let Err(error) = self.durable(wait).await

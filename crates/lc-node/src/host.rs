@@ -104,7 +104,34 @@ impl Host for Node {
     }
 
     fn password_required(&self) -> bool {
+        self.has_password() || self.access.needs_sign_in.load(Ordering::Acquire)
+    }
+
+    fn has_password(&self) -> bool {
         self.config.password.is_some()
+    }
+
+    fn access(&self) -> Arc<lc_db::AccessPolicy> {
+        self.access.policy()
+    }
+
+    fn access_epoch(&self) -> u64 {
+        self.access.epoch.load(Ordering::SeqCst)
+    }
+
+    fn set_client_user(&self, client: u64, user: &str) {
+        if let Some(client) = self.clients.of(client) {
+            *client.user.lock() = Some(user.to_owned());
+        }
+    }
+
+    fn change_users(&self, by: &str, change: lc_acl::UserChange, is_admin: bool) -> Result<(), Error> {
+        self.change_users_blocking(by, change, is_admin)
+    }
+
+    fn fill_random(&self, into: &mut [u8]) -> Result<(), Error> {
+        lc_env::Random::fill(&lc_env::RealRandom, into);
+        Ok(())
     }
 
     fn authenticate(&self, user: &[u8], password: &[u8]) -> bool {

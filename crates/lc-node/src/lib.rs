@@ -6,11 +6,13 @@
 //! Proof: the black-box tests; what it carries is proved in `lc-sim`.
 //! Start: [`Node::start`] in node.rs, then disk_threads.rs and connection.rs.
 
+mod access;
 mod activity;
 pub mod admin;
 mod aggregates;
 pub mod archive;
 mod audience;
+mod audit;
 mod blocking;
 mod call;
 mod clients;
@@ -55,6 +57,7 @@ mod tracking;
 mod waiting;
 mod write_queue;
 
+pub use access::OPERATOR;
 pub use blocking::run_blocking;
 pub use call::{Answered, Asked};
 pub use clients::{ClientExcess, ClientInfo};
@@ -62,6 +65,7 @@ pub use config::{Config, LinkConfig, Peer, Queues};
 pub use connection::Connection;
 pub use control_plane::BEGINS_CLUSTER;
 pub use error::Error;
+pub use lc_audit::Event as AuditEvent;
 pub use lc_journal::Position as Wait;
 pub use lc_member::backup;
 pub use measures::{CommandCounts, Commands, TableTraffic};

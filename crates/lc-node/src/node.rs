@@ -31,6 +31,8 @@ pub struct Node {
     pub(crate) member: RwLock<Member>,
     pub(crate) clock: RealClock,
     pub(crate) clients: Clients,
+    pub(crate) access: crate::access::AccessControl,
+    pub(crate) audit: Arc<crate::audit::Audit>,
     pub(crate) links: std::sync::OnceLock<Wired>,
     pub(crate) wakeup: Wakeup,
     pub(crate) slices: crate::slices::Slices,
@@ -104,18 +106,15 @@ impl Node {
             member.trace_writes(traces.one_in);
         }
         member.raise_level(known.tables.level())?;
-        if control_plane.has_place(&control_plane.catalogue()) {
-            member.await_records();
-            member.await_missed();
-        } else if !control_plane.founds_alone(&config) {
-            member.await_membership();
-        }
+        await_cluster(&mut member, &control_plane, &config);
         crate::disk_repair_log::tell_put_aside(&member, &config.data_dir);
         let durable = Durable { position: member.durable(), ..Durable::default() };
         let node = Arc::new(Node {
             member: RwLock::new(member),
             clock: RealClock::new(),
             clients: Clients::new(config.cluster_enabled),
+            access: Default::default(),
+            audit: control_plane.audit.clone(),
             links: std::sync::OnceLock::new(),
             wakeup: Wakeup::default(),
             slices: crate::slices::Slices::default(),
@@ -156,6 +155,8 @@ impl Node {
 
     /// Starts the threads, links and tasks of a node that is fully built.
     fn start_tasks(node: Arc<Node>) -> Result<Arc<Node>, Error> {
+        node.refresh_access();
+        node.open_audit();
         let wait = control_plane::why_wait(&node);
         node.member.write().wait_with_writes(wait);
         crate::erasure::start(&node);
@@ -163,6 +164,7 @@ impl Node {
         *node.threads.lock() = threads;
         links::start(&node)?;
         control_plane::follow(&node);
+        tokio::spawn(crate::audit::run(node.clone()));
         crate::routing::start(&node);
         tokio::spawn(crate::aggregates::follow(node.clone()));
         tokio::spawn(crate::global_copies::run(Arc::downgrade(&node)));
@@ -268,6 +270,7 @@ impl Node {
         if joined.is_err() {
             tracing::error!("cannot join a disk thread");
         }
+        crate::run_blocking(|| self.close_audit());
         if let Err(error) = self.member.write().close() {
             tracing::error!(%error, "the journal was not closed cleanly");
         }
@@ -356,6 +359,16 @@ pub fn check_data_owner(config: &Config) -> Result<(), Error> {
         lc_member::Identity::read(&RealDisk::open(&config.data_dir)?, &config.cluster, NodeId(config.node_id))?;
     }
     Ok(())
+}
+
+/// Tells a starting member what it must get from the other nodes first.
+fn await_cluster(member: &mut Member, control_plane: &ControlPlane, config: &Config) {
+    if control_plane.has_place(&control_plane.catalogue()) {
+        member.await_records();
+        member.await_missed();
+    } else if !control_plane.founds_alone(config) {
+        member.await_membership();
+    }
 }
 
 /// Opens the data directory and locks it for this process.

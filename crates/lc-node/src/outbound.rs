@@ -33,7 +33,10 @@ impl Node {
             return true;
         }
         #[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]
-        let sent = wired.links.send(outgoing.to.0, outgoing.frame);
+        let sent = wired.links.send(outgoing.to.0, outgoing.frame.clone());
+        if sent.is_ok() {
+            self.audit_frame(&outgoing);
+        }
         sent.inspect_err(|error| tracing::debug!(to = %outgoing.to, %error, "frame not sent")).is_ok()
     }
 

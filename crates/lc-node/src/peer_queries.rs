@@ -86,7 +86,7 @@ impl Node {
         self.query_some(&self.known().peers, TIMEOUT, topic, query).await
     }
 
-    async fn query_some<T: DeserializeOwned>(
+    pub(crate) async fn query_some<T: DeserializeOwned>(
         &self,
         peers: &[Peer],
         limit: Duration,
@@ -129,7 +129,7 @@ pub(crate) fn is_query_frame(frame: &[u8]) -> bool {
     matches!(frame.first(), Some(&(QUERY_FRAME | RESPONSE_FRAME)))
 }
 
-pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
+pub(crate) fn on_frame(node: &std::sync::Arc<Node>, peer: u16, frame: &Bytes) {
     let mut reader = Reader::new(frame.slice(1..));
     let Ok(number) = reader.varint("number of a query") else { return };
     let body = frame.slice(frame.len() - reader.remaining()..);
@@ -138,6 +138,13 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
             // The query may have timed out.
             let _ = sender.send(body);
         }
+        return;
+    }
+    if body.first().copied().is_some_and(crate::audit::is_audit_topic) {
+        let node = node.clone();
+        tokio::spawn(
+            async move { send_response(&node, peer, number, crate::audit::respond(node.clone(), body).await) },
+        );
         return;
     }
     let response = match body.split_first() {
@@ -150,6 +157,10 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
         }
         _ => None,
     };
+    send_response(node, peer, number, response);
+}
+
+fn send_response(node: &Node, peer: u16, number: u64, response: Option<Value>) {
     let mut frame = vec![RESPONSE_FRAME];
     put_varint(&mut frame, number);
     frame.extend_from_slice(response.unwrap_or_default().to_string().as_bytes());

@@ -181,7 +181,11 @@ fn decode(frame: Bytes) -> Result<(u64, Vec<Bytes>, Asked), Malformed> {
     while reader.remaining() > 0 {
         words.push(reader.bytes(limits::ENTRY_BYTES_MAX, "word of a command")?);
     }
-    Ok((number, words, Asked { session: Some(session).filter(|session| !session.is_empty()), overrides, parent: None }))
+    Ok((
+        number,
+        words,
+        Asked { session: Some(session).filter(|session| !session.is_empty()), overrides, ..Asked::default() },
+    ))
 }
 
 fn refused(error: &Error) -> Value {
@@ -252,7 +256,7 @@ mod tests {
     fn a_command_is_read_as_it_was_sent_and_garbage_is_refused() {
         let words = vec![Bytes::from_static(b"SET"), Bytes::from_static(b"a\0b"), Bytes::new()];
         let overrides = ConsistencyOverride { ack: "regions(2)".parse().ok(), read: None };
-        let asked = Asked { session: Some("token".to_owned()), overrides, parent: None };
+        let asked = Asked { session: Some("token".to_owned()), overrides, ..Asked::default() };
         let frame = encode(300, &words, &asked);
         assert_eq!(decode(frame.slice(1..)), Ok((300, words, asked)));
         assert!((1..12).all(|length| decode(frame.slice(1..length)).is_err()), "{frame:?}");

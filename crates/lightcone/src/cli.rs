@@ -118,6 +118,12 @@ pub enum Command {
     Erase(EraseOptions),
     /// Count records across regions. Only rounded figures of large groups leave a region.
     Report(ReportOptions),
+    /// List, create, change and delete users.
+    User(crate::commands::user::options::UserOptions),
+    /// List, create, change and delete roles: sets of permissions that users share.
+    Role(crate::commands::user::options::RoleOptions),
+    /// Enable and verify the audit log, and print its reports.
+    Audit(crate::commands::audit::options::AuditOptions),
     /// Rotate the key that signs session tokens.
     Session(SessionOptions),
     /// Add this machine to a cluster as a new node, using an invitation token.

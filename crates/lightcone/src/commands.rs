@@ -2,6 +2,7 @@
 
 pub(crate) mod alarms;
 pub(crate) mod archive;
+pub(crate) mod audit;
 pub(crate) mod availability;
 pub(crate) mod backup;
 pub(crate) mod canary;
@@ -34,3 +35,4 @@ pub(crate) mod status;
 pub(crate) mod stranded;
 pub(crate) mod table;
 pub(crate) mod top;
+pub(crate) mod user;

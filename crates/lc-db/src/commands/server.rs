@@ -1,5 +1,6 @@
 //! Commands about the node.
 
+pub(crate) mod acl;
 pub(crate) mod cluster;
 pub(crate) mod command;
 pub(crate) mod config;

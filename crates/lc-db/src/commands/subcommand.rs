@@ -14,6 +14,16 @@ pub(crate) struct Subcommands {
 }
 
 impl Subcommands {
+    /// The names of the offered subcommands.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.offered.iter().map(|(name, _)| *name)
+    }
+
+    /// Whether a subcommand of this lower-case name is offered, or known to be left out.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.names().any(|known| known == name) || self.left_out.iter().any(|(names, _)| names.contains(&name))
+    }
+
     /// Finds the subcommand in the first argument, and checks the number of its arguments.
     pub(crate) fn find<'a>(&self, args: Args<'a>) -> Result<Subcommand<'a>, Error> {
         let sub = Subcommand::new(self.of, args);

@@ -32,6 +32,7 @@ impl Error {
             Error::NoHome(text) => tagged_bytes(TAG_NO_HOME, text.as_bytes(), out),
             Error::Unknown(text) => tagged_bytes(TAG_UNKNOWN, text.as_bytes(), out),
             Error::CrossHome(text) => tagged_bytes(TAG_CROSS_HOME, text.as_bytes(), out),
+            Error::NoPerm(_) => tagged_bytes(TAG_RAISED, self.line().as_bytes(), out),
             Error::Raised(text) => tagged_bytes(TAG_RAISED, text.as_bytes(), out),
             Error::Later
             | Error::JournalFull { .. }

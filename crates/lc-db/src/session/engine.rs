@@ -28,8 +28,34 @@ pub trait Host {
     fn reset_statistics(&self);
     /// Whether a client must authenticate.
     fn password_required(&self) -> bool;
-    /// Whether the password is right for the user.
+    /// Whether the node has a password of its own.
+    fn has_password(&self) -> bool {
+        self.password_required()
+    }
+    /// Whether this is the default user with the node's own password.
     fn authenticate(&self, user: &[u8], password: &[u8]) -> bool;
+    /// The users, and the audit log's settings.
+    fn access(&self) -> Arc<crate::AccessPolicy> {
+        Arc::default()
+    }
+    /// The epoch of [`Host::access`]. Called for every command.
+    fn access_epoch(&self) -> u64 {
+        0
+    }
+    /// Records the user of a connection.
+    fn set_client_user(&self, client: u64, user: &str) {
+        let _ = (client, user);
+    }
+    /// Changes users in all regions on behalf of the user `by`, and waits for the outcome.
+    fn change_users(&self, by: &str, change: lc_acl::UserChange, is_admin: bool) -> Result<(), Error> {
+        let _ = (by, change, is_admin);
+        Err(Error::NotOffered("users cannot be changed on this endpoint".to_owned()))
+    }
+    /// Fills `into` with bytes that are fit for a password.
+    fn fill_random(&self, into: &mut [u8]) -> Result<(), Error> {
+        let _ = into;
+        Err(Error::NotOffered("passwords cannot be generated on this endpoint".to_owned()))
+    }
     /// The id and the `CLIENT LIST` line of each connection.
     fn clients(&self) -> Vec<(u64, String)>;
     /// Ends a connection; false if no connection has this id.

@@ -90,6 +90,15 @@ impl Session {
         if command.group == Group::Blocking || command.reads_streams() {
             return false;
         }
+        let is_forwarded =
+            self.may_forward_ahead(command, args, engine.host()) && self.translate_ahead(command, args, engine);
+        if is_forwarded {
+            self.note_access(command, args, self.names_in, None);
+        }
+        is_forwarded
+    }
+
+    fn translate_ahead(&mut self, command: &'static Command, args: Args<'_>, engine: &mut dyn Engine) -> bool {
         if self.names_in == 0 && !names_another(command) {
             return self.pass_write_ahead(command, args, engine);
         }

@@ -94,7 +94,10 @@ impl Session {
         Fetch { commands, is_transaction, overrides: self.once.or(self.overrides), id: self.request_id.clone(), seen }
     }
 
-    fn fetch(&mut self, fetch: Fetch, _crossing: Crossing, engine: &mut dyn Engine) -> Result<Reply, Error> {
+    fn fetch(&mut self, fetch: Fetch, crossing: Crossing, engine: &mut dyn Engine) -> Result<Reply, Error> {
+        if crossing != Crossing::Global {
+            self.check_transit()?;
+        }
         let outcome = engine.require(ReadRequirement { fetch: Some(Box::new(fetch)), ..ReadRequirement::default() });
         self.fetched(outcome, engine)
     }
@@ -118,7 +121,10 @@ impl Session {
 
     /// A session that executes another region's request: it has that client's levels, and has seen what that client has.
     pub fn for_fetch(id: u64, fetch: &Fetch) -> Session {
-        Session { authenticated: true, overrides: fetch.overrides, required: fetch.seen.clone(), ..Session::new(id) }
+        let mut session = Session { overrides: fetch.overrides, required: fetch.seen.clone(), ..Session::new(id) };
+        // The client's node has checked the request, and its audit log names the user.
+        session.act_for("(forwarded)");
+        session
     }
 
     /// The writes that this session has seen and that this node may lack.

@@ -41,6 +41,7 @@ impl Session {
 
     /// The client has hung up: its command does not wait any longer.
     pub fn give_up(&mut self) {
+        self.guard.is_abandoned = true;
         self.waiting.iter_mut().for_each(|waiting| waiting.until_ms = Some(0));
     }
 

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use lc_db::{Access, Command, Group};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{BATCH_BYTES, BATCH_REQUESTS, Connection, NO_NODE, Options, Step, send};
+use super::{BATCH_BYTES, BATCH_REQUESTS, Connection, Login, NO_NODE, Options, Step, send};
 use crate::edge::Edge;
 use crate::frame;
 use crate::upstream::{Stream, Upstream};
@@ -37,7 +37,7 @@ struct NodeSide {
     has_session: bool,
 }
 
-struct Open {
+pub(super) struct Open {
     upstream: Upstream,
     node: usize,
     losses: u64,
@@ -78,6 +78,11 @@ impl Forwarding {
         self.count >= BATCH_REQUESTS || self.requests.len() >= BATCH_BYTES || self.may_block
     }
 
+    /// Continues on the connection of another user. State of the previous one is lost, which ends the client's too.
+    pub(super) fn replace_connection(&mut self, open: Option<Open>) {
+        self.open = open.filter(|_| !self.has_state());
+    }
+
     pub(super) fn in_transaction(&self) -> bool {
         self.state.in_transaction
     }
@@ -101,7 +106,12 @@ impl Open {
             let (protocol, database) = (wanted.protocol.to_string(), wanted.database.to_string());
             let receipts: &[u8] = if wanted.receipts { b"ON" } else { b"OFF" };
             let hello: &[&[u8]] = &[b"HELLO", protocol.as_bytes(), b"SETNAME", &wanted.name];
-            self.upstream.call([hello, &[b"SELECT", database.as_bytes()], &[b"RECEIPT", receipts]]).await?;
+            let [_, selected, _] =
+                self.upstream.call([hello, &[b"SELECT", database.as_bytes()], &[b"RECEIPT", receipts]]).await?;
+            // A user may lack SELECT. Its commands must not run in another database then.
+            if frame::is_error(&selected) && self.options.database != wanted.database {
+                return Err(io::Error::other(frame::text_of(&selected)));
+            }
             self.options = wanted.clone();
         }
         Ok(())
@@ -139,6 +149,17 @@ impl Connection<'_> {
         Step::Done
     }
 
+    /// A new connection to the current node, as a user or as the edge itself; `None` if no node is reachable.
+    pub(super) async fn connect_as(&mut self, login: Option<&Login>) -> io::Result<Option<Open>> {
+        let settings = &self.edge.settings;
+        let Some((node, losses)) = self.edge.connected().await else { return Ok(None) };
+        let upstream = match login {
+            Some(login) => settings.nodes[node].connect_as(Some((&login.user, &login.password))).await?,
+            None => settings.nodes[node].connect(settings.password.as_deref()).await?,
+        };
+        Ok(Some(Open { upstream, node, losses, options: Options { protocol: 3, ..Options::default() } }))
+    }
+
     /// The client's connection to the current node; `None` if no node is reachable. Fails if state was lost with the
     /// previous connection.
     async fn take_open(&mut self, options: &Options) -> io::Result<Option<Open>> {
@@ -153,10 +174,13 @@ impl Connection<'_> {
         if open.is_none() && has_state {
             return Err(io::Error::other("the session was lost with its connection to the node"));
         }
-        if let (None, Some((node, losses))) = (&open, current) {
-            let upstream = edge.settings.nodes[node].connect(edge.settings.password.as_deref()).await.ok();
-            let options = Options { protocol: 3, ..Options::default() };
-            open = upstream.map(|upstream| Open { upstream, node, losses, options });
+        if open.is_none() && current.is_some() {
+            let login = self.login.clone();
+            open = match self.connect_as(login.as_ref()).await {
+                // As at a node, the connection of a deleted or disabled user ends.
+                Err(error) if login.is_some() && error.kind() == io::ErrorKind::PermissionDenied => return Err(error),
+                outcome => outcome.unwrap_or_default(),
+            };
         }
         let Some(mut open) = open else { return Ok(None) };
         open.apply(options).await?;

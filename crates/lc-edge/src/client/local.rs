@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lc_db::{Error, Receipt, Reply, database_prefix};
 
-use super::{Connection, Options, Step};
+use super::{Connection, Login, Options, Step};
 use crate::edge::Edge;
 
 /// How the edge answered a command.
@@ -66,7 +66,11 @@ impl Connection<'_> {
         if needs_tunnel || changes_options && in_transaction {
             return Some(self.queued_before(&lc_db::Access::default()).map_or(Step::Tunnel, Step::AfterReplay));
         }
+        if let Some(login) = Login::in_request(name, words).filter(|_| self.verdict.is_none()) {
+            return Some(Step::SignIn(login));
+        }
         let outcome = self.execute(name, &words[1..]);
+        self.verdict = None;
         self.reply(outcome.into());
         Some(if name == "quit" { Step::Close } else { Step::Done })
     }
@@ -93,21 +97,13 @@ impl Connection<'_> {
             ("client", [word, _, _]) if is(word, "setinfo") => {}
             ("reset", _) => {
                 (self.options, self.forwarding) = (Options::default(), Default::default());
-                self.is_authenticated = self.edge.password.is_none();
+                (self.is_authenticated, self.login) = (self.edge.password.is_none(), None);
                 return Ok(Reply::Word("RESET"));
             }
             ("quit", _) => {}
             _ => return Err(Error::Syntax),
         }
         Ok(Reply::OK)
-    }
-
-    fn authenticate(&mut self, user: &[u8], password: &[u8]) -> Result<(), Error> {
-        if user != b"default" || self.edge.password.as_ref().is_some_and(|right| !right.is(password)) {
-            return Err(Error::WrongPass);
-        }
-        self.is_authenticated = true;
-        Ok(())
     }
 
     fn hello(&mut self, args: &[&[u8]]) -> Result<Reply, Error> {

@@ -37,8 +37,18 @@ impl Kind {
         "Token not accepted",
         "The session or invitation token is forged, already used, from another cluster or from the future. Get a new token.",
     );
-    pub const UNAUTHORIZED: Kind =
-        kind(StatusCode::UNAUTHORIZED, "unauthorized", "Unauthorized", "The node's token is missing or wrong.");
+    pub const UNAUTHORIZED: Kind = kind(
+        StatusCode::UNAUTHORIZED,
+        "unauthorized",
+        "Unauthorized",
+        "The token, or the user's password, is missing or wrong.",
+    );
+    pub const FORBIDDEN: Kind = kind(
+        StatusCode::FORBIDDEN,
+        "forbidden",
+        "Forbidden",
+        "The user lacks a permission. The detail names the rule.",
+    );
     pub const READ_ONLY: Kind =
         kind(StatusCode::FORBIDDEN, "read_only", "Read-only token", "The token permits reads only.");
     pub const FOREIGN_HOST: Kind = kind(
@@ -222,6 +232,7 @@ impl Kind {
         Kind::INVALID,
         Kind::BAD_TOKEN,
         Kind::UNAUTHORIZED,
+        Kind::FORBIDDEN,
         Kind::READ_ONLY,
         Kind::FOREIGN_HOST,
         Kind::FOREIGN_ORIGIN,

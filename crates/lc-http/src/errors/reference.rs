@@ -154,6 +154,12 @@ fn redis_errors() -> Vec<RespError> {
         ),
         row(Error::NoAuth, "The connection is not authenticated.", "no", "Send `AUTH` first."),
         row(Error::WrongPass, "The user name or password is wrong.", "no", "Correct the credentials."),
+        row(
+            Error::NoPerm(String::new()),
+            "The [user](../operate/users.md) lacks a permission. The message names the rule.",
+            "no",
+            "Change the user's rules, or connect to a region where they apply.",
+        ),
         row(Error::NoProto, "`HELLO` requested an unsupported protocol version.", "no", "Use version 2 or 3."),
         row(raised("NOSCRIPT"), "The script is not in this node's cache.", "no", "Send the script with `EVAL`."),
         row(raised("NOTBUSY"), "There is no running script or function to kill.", "no", "None."),

@@ -219,8 +219,18 @@ async fn run(asked: &mut Asked) -> Result<Response, Problem> {
         return Err(Problem::invalid("words: must contain at least the command name, as in [\"GET\", \"greeting\"]"));
     }
     let words = words.into_iter().map(|Sent(word)| word).collect();
-    let (words, options) = Call { words, session, ack, read, parent: asked.exchange.parent.clone() }.parse()?;
-    let done = asked.exchange.node()?.run_command(region.as_deref(), words, options).await?;
+    let (parent, user, node) = (asked.exchange.parent.clone(), asked.exchange.user.clone(), asked.exchange.node()?);
+    let (words, options) = Call { words, session, ack, read, parent, user }.parse()?;
+    if let Some(region) = region.as_ref().filter(|region| **region != node.config().region) {
+        // The other region runs the command as an operator's.
+        crate::rights::require(asked, lc_acl::Right::Admin, "a command for another region")?;
+        let name = lc_db::find(&words[0]).map_or("an unknown command", |command| command.name);
+        let region: String = region.chars().take(40).collect();
+        node.audit(
+            lc_node::AuditEvent::new("request", format!("send {name} to {region}")).user(asked.exchange.caller()),
+        );
+    }
+    let done = node.run_command(region.as_deref(), words, options).await?;
     asked.answer(StatusCode::OK, &done)
 }
 

@@ -35,6 +35,9 @@ fn body(schema: &str) -> Value {
         "LatencyReport" => json!({ "network": "10.0.0.0/24", "rtt_ms": { "oslo": 3.5 } }),
         "RequestReport" => json!({ "succeeded": 9, "failed": 1 }),
         "SessionWait" => json!({ "session": "unsigned" }),
+        "SetUser" | "SetRole" => json!({ "rules": ["+get"] }),
+        "AuditSettings" => json!({ "enabled": true }),
+        "AuditSearch" => json!({}),
         "Weight" => json!({ "weight": 50 }),
         "Silence" => json!({ "for_ms": 1000 }),
         "CommandOrder" => json!({ "words": ["GET", 42], "region": "oslo" }),
@@ -68,6 +71,8 @@ fn filled(path: &str, made: &Made) -> String {
         ("erasure", "00000000000000ff"),
         ("report", "plans"),
         ("service", "shop"),
+        ("user", "ann"),
+        ("role", "support"),
         ("uid", "1"),
     ];
     places.into_iter().fold(path.to_owned(), |path, (name, value)| path.replace(&format!("{{{name}}}"), value))
@@ -107,6 +112,7 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "POST /v1/tables/{table}/take-over" => "invalid_request",
         "GET /v1/erasures/{erasure}" | "POST /v1/reports/{report}/refresh" => "not_found",
         "GET /v1/reports/{report}" | "DELETE /v1/reports/{report}" => "not_found",
+        "DELETE /v1/users/{user}" | "DELETE /v1/roles/{role}" => "not_found",
         "POST /v1/drill" => "conflict",
         "DELETE /v1/drill" => "not_found",
         "GET /v1/services/{service}" | "PATCH /v1/services/{service}" | "DELETE /v1/services/{service}" => "not_found",

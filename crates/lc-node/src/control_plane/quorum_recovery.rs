@@ -237,7 +237,11 @@ impl ControlPlane {
     ) -> Result<(), lc_raft::Error> {
         self.group().stop().await;
         let changed = change.await;
-        let machine = CatalogueMachine { catalogue: Catalogue::default(), publish: Arc::clone(&self.publish) };
+        let machine = CatalogueMachine {
+            catalogue: Catalogue::default(),
+            publish: Arc::clone(&self.publish),
+            audit: self.audit.clone(),
+        };
         let group = Group::start(self.settings(), self.disk.clone(), Box::new(machine), self.links.clone()).await?;
         *self.group.write() = group;
         changed

@@ -177,6 +177,9 @@ fn wrong_token(file: &Path, node: &str) -> String {
         return "the file's first line is empty; it must contain the node's token".to_owned();
     }
     lc_env::unseen_character(&line).unwrap_or_else(|| {
+        if line.contains(':') {
+            return format!("{node} rejected this NAME:PASSWORD; the password is wrong, or the user is disabled");
+        }
         format!(
             "{node} rejected the token; the correct token is in the file that `http.token_file` names in that \
              node's node.toml"

@@ -19,7 +19,7 @@ pub struct DoorOptions {
     /// For HTTPS: the CA certificate (PEM) that signed the node's certificate.
     #[arg(long, value_name = "FILE", env = "LIGHTCONE_AUTHORITY", global = true)]
     pub authority: Option<PathBuf>,
-    /// File with the node's HTTP API token on its first line.
+    /// File with the node's HTTP API token, or a user's NAME:PASSWORD, on its first line.
     #[arg(long, value_name = "FILE", env = "LIGHTCONE_TOKEN_FILE", global = true)]
     pub token_file: Option<PathBuf>,
 }

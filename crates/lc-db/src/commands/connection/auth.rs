@@ -9,7 +9,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Connection,
     keys: KeySpec::NONE,
     syntax: "[username] password",
-    summary: "Authenticates the connection; the only user is default.",
+    summary: "Authenticates the connection as a user, or as the default user.",
     concurrent: "",
     run: Run::Session(run),
 };
@@ -19,25 +19,12 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
         [_] if !host.password_required() => Err(Error::caller(
             "AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?",
         )),
-        [password] => authenticate(session, host, DEFAULT_USER, password),
-        [user, password] => authenticate(session, host, user, password),
+        [password] => session.sign_in(host, lc_acl::DEFAULT_USER.as_bytes(), password),
+        [user, password] => session.sign_in(host, user, password),
         _ => Err(Error::Syntax),
     }
     .map(|()| Reply::OK)
 }
-
-/// Marks the session as authenticated, or fails. A node without a password accepts any password of the default user.
-pub(crate) fn authenticate(session: &mut Session, host: &dyn Host, user: &[u8], password: &[u8]) -> Result<(), Error> {
-    let right = if host.password_required() { host.authenticate(user, password) } else { user == DEFAULT_USER };
-    if !right {
-        return Err(Error::WrongPass);
-    }
-    session.authenticated = true;
-    Ok(())
-}
-
-/// The only user.
-pub(crate) const DEFAULT_USER: &[u8] = b"default";
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,5 @@
 //! `HELLO`: selects the protocol, authenticates the client, and describes the node.
 
-use super::auth::authenticate;
 use super::client::checked_name;
 use crate::arguments::{Args, int, is, shown};
 use crate::{Arity, Command, Error, Group, Host, KeySpec, Reply, Run, Session};
@@ -28,7 +27,7 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
         session.name = checked_name(name, "Client names")?;
     }
     if let Some((user, password)) = options.login {
-        authenticate(session, host, user, password)?;
+        session.sign_in(host, user, password)?;
     }
     if host.password_required() && !session.authenticated {
         return Err(Error::NoAuth);

@@ -20,7 +20,7 @@ pub(crate) static COMMAND: Command = Command {
         session.stop_tracking(host);
         session.name = Bytes::new();
         session.protocol = 2;
-        session.authenticated = false;
+        session.sign_out(host);
         session.silent = false;
         session.select(0);
         session.overrides = ConsistencyOverride::default();

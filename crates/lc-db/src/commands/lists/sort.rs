@@ -64,6 +64,12 @@ fn write(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     Ok(Reply::count(found.len()))
 }
 
+/// Whether `BY` or `GET` reads keys that the command does not name.
+pub(crate) fn reads_other_keys(args: &[&[u8]]) -> bool {
+    let Ok(options) = parse(args.get(1..).unwrap_or_default()) else { return false };
+    options.by.iter().chain(&options.get).any(|pattern| pattern.contains(&b'*'))
+}
+
 /// Where the key after `STORE` is.
 pub(crate) fn destination_at(args: &[&[u8]]) -> Option<usize> {
     let store = parse(args.get(1..)?).ok()?.store?;

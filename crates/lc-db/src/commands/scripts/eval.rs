@@ -12,6 +12,7 @@ use crate::commands::pubsub::publish;
 use crate::commands::server::time;
 use crate::coordination::{check_strong_unlocked, check_undeclared};
 use crate::databases::{self, Named};
+use crate::permissions::ScriptScope;
 use crate::reply_wire;
 use crate::session::run_one;
 use crate::{
@@ -53,18 +54,22 @@ pub(crate) static EVALSHA_RO: Command = Command {
     ..EVALSHA
 };
 
-/// `EVAL` within a database: the first argument is its number. See `databases.rs`.
+/// `EVAL` within a database: the first argument is a [`ScriptScope`]. See `databases.rs`.
 pub(crate) static EVAL_IN: Command = Command {
     name: "db:eval",
     arity: Arity::AtLeast(3),
     syntax: "database script numkeys [key [key ...]] [arg [arg ...]]",
-    run: Run::Write(|txn, args| write_in(txn, &args[1..], &|| Ok(Bytes::copy_from_slice(args[1])), database(args[0])?)),
+    run: Run::Write(|txn, args| {
+        write_in(txn, &args[1..], &|| Ok(Bytes::copy_from_slice(args[1])), &ScriptScope::parse(args[0])?)
+    }),
     ..EVAL
 };
 
 pub(crate) static EVAL_RO_IN: Command = Command {
     name: "db:eval_ro",
-    run: Run::Read(|view, args| read_in(view, &args[1..], &|| Ok(Bytes::copy_from_slice(args[1])), database(args[0])?)),
+    run: Run::Read(|view, args| {
+        read_in(view, &args[1..], &|| Ok(Bytes::copy_from_slice(args[1])), &ScriptScope::parse(args[0])?)
+    }),
     ..EVAL_IN
 };
 
@@ -109,13 +114,18 @@ fn split<'a>(args: Args<'a>) -> Result<(Args<'a>, Args<'a>), Error> {
 pub(crate) type Text<'a> = dyn Fn() -> Result<Bytes, Error> + 'a;
 
 fn write(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error> {
-    write_in(txn, args, text, 0)
+    write_in(txn, args, text, &ScriptScope::default())
 }
 
-pub(crate) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, database: u8) -> Result<Reply, Error> {
-    let ((keys, arguments), text) = (split(args)?, text()?);
+pub(crate) fn write_in(
+    txn: &mut Txn<'_>,
+    args: Args<'_>,
+    text: &Text<'_>,
+    scope: &ScriptScope,
+) -> Result<Reply, Error> {
+    let ((keys, arguments), text, database) = (split(args)?, text()?, scope.database);
     if lc_script::only_reads(&text) {
-        return read_in(&txn.view(), args, &|| Ok(text.clone()), database);
+        return read_in(&txn.view(), args, &|| Ok(text.clone()), scope);
     }
     let (named, mut selected) = (named_keys(keys, database), database);
     // The entry's own bound is checked at its end, and by then a loop could have filled the node's memory.
@@ -131,7 +141,7 @@ pub(crate) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
         // A script cannot widen the placement of its messages by selecting database 0.
         let published_in = if selected > 0 { selected } else { database };
         let before = txn.extent();
-        let reply = call_in(words, &mut selected, &mut |command, args| {
+        let reply = call_in(words, scope, &mut selected, &mut |command, args| {
             let used = commands::keys_of(command, args);
             check_unnamed(&txn.view(), &used, &named)?;
             check_undeclared(&txn.view(), &used, &named, command.run.writes())
@@ -162,16 +172,16 @@ pub(crate) fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, datab
 }
 
 fn read(view: &View<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error> {
-    read_in(view, args, text, 0)
+    read_in(view, args, text, &ScriptScope::default())
 }
 
-pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, database: u8) -> Result<Reply, Error> {
-    let ((keys, arguments), text) = (split(args)?, text()?);
+pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &ScriptScope) -> Result<Reply, Error> {
+    let ((keys, arguments), text, database) = (split(args)?, text()?, scope.database);
     let (named, mut selected) = (named_keys(keys, database), database);
     // A script that catches a temporary failure would answer as if the record were something else.
     let mut fatal = None;
     let outcome = run(&text, (&shown_keys(keys, database), arguments), view.has_budget(), &mut |words| {
-        let reply = call_in(words, &mut selected, &mut |command, args| {
+        let reply = call_in(words, scope, &mut selected, &mut |command, args| {
             let used = commands::keys_of(command, args);
             check_unnamed(view, &used, &named)?;
             check_undeclared(view, &used, &named, false)?;
@@ -203,7 +213,7 @@ pub(crate) fn named_keys<'a>(keys: &[&'a [u8]], database: u8) -> Vec<&'a [u8]> {
 /// The database of a command that runs a script or a function within one.
 pub(crate) fn database_of(command: &Command, args: Args<'_>) -> Option<u8> {
     let is_within = command.group == Group::Scripts && command.name.starts_with("db:");
-    database(args.first().filter(|_| is_within)?).ok()
+    ScriptScope::database_in(args.first().filter(|_| is_within)?).ok()
 }
 
 /// The keys as the script knows them: without the prefix of its database.
@@ -215,10 +225,12 @@ fn shown_keys<'a>(keys: Args<'a>, database: u8) -> Vec<&'a [u8]> {
 /// Runs the command that a script calls, on the keys of its database.
 fn call_in(
     words: &[&[u8]],
+    scope: &ScriptScope,
     selected: &mut u8,
     run: &mut dyn FnMut(&'static Command, Args<'_>) -> Result<Reply, Error>,
 ) -> Result<Reply, Error> {
     let (command, args) = callable(words)?;
+    scope.check(command, args, *selected)?;
     match (command.name, args) {
         ("ping", []) => return Ok(Reply::Word("PONG")),
         ("ping" | "echo", [message]) => return Ok(Reply::bulk(message)),

@@ -99,6 +99,23 @@ impl Conditional {
         Ok(head.into_iter().chain(keys.into_iter().map(Bytes::copy_from_slice)).collect())
     }
 
+    /// Visits the commands that an encoded transaction may run, including the reads of its comparisons.
+    pub(crate) fn each_command(
+        args: Args<'_>,
+        visit: &mut dyn FnMut(&Command, Args<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let Conditional { compare, then, otherwise } = declared(args)?;
+        let reads = compare.into_iter().map(|Comparison { key, field, .. }| match field {
+            Some(field) => vec![Bytes::from_static(b"hget"), key, field],
+            None => vec![Bytes::from_static(b"get"), key],
+        });
+        for words in reads.chain(then).chain(otherwise) {
+            let (command, args) = allowed(&words)?;
+            visit(command, &args)?;
+        }
+        Ok(())
+    }
+
     /// Checks all that does not depend on records, and returns each key once.
     fn checked_keys(&self) -> Result<Vec<&[u8]>, Error> {
         if [self.compare.len(), self.then.len(), self.otherwise.len()].iter().any(|&count| count > Self::ITEMS_MAX) {
@@ -199,11 +216,17 @@ impl Comparison {
     }
 }
 
-fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+/// The transaction in a command's arguments.
+fn declared(args: Args<'_>) -> Result<Conditional, Error> {
     let transaction = Conditional::decode(args[0]).map_err(|_| Error::Syntax)?;
     if transaction.checked_keys()? != args[1..] {
         return Err(Error::caller("the declared keys are not those of the transaction"));
     }
+    Ok(transaction)
+}
+
+fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+    let transaction = declared(args)?;
     txn.run_together();
     let mut holds = true;
     for (index, comparison) in transaction.compare.iter().enumerate() {

@@ -2,7 +2,6 @@
 
 use super::check_kind;
 use crate::arguments::{Args, int, is, shown};
-use crate::commands::connection::auth::DEFAULT_USER;
 use crate::{Error, Host, Reply, Session};
 
 /// Runs `CLIENT KILL`; `args` are the arguments after `KILL`, at least one.
@@ -16,6 +15,9 @@ pub(super) fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Res
         };
     }
     let filter = Filter::parse(args)?;
+    if let Some(user) = filter.user.map(shown).filter(|user| host.access().directory().user(user).is_none()) {
+        return Err(Error::caller(format!("No such user '{user}'")));
+    }
     Ok(Reply::count(end(session, host, &filter)))
 }
 
@@ -39,6 +41,7 @@ struct Filter<'a> {
     address: Option<&'a [u8]>,
     local_address: Option<&'a [u8]>,
     kind: Option<&'a [u8]>,
+    user: Option<&'a [u8]>,
     include_self: bool,
 }
 
@@ -54,10 +57,7 @@ impl<'a> Filter<'a> {
                 }
                 _ if is(word, "addr") => filter.address = Some(value),
                 _ if is(word, "laddr") => filter.local_address = Some(value),
-                _ if is(word, "user") && value != DEFAULT_USER => {
-                    return Err(Error::caller(format!("No such user '{}'", shown(value))));
-                }
-                _ if is(word, "user") => {}
+                _ if is(word, "user") => filter.user = Some(value),
                 _ if is(word, "type") => {
                     check_kind(value)?;
                     filter.kind = Some(value);
@@ -72,6 +72,8 @@ impl<'a> Filter<'a> {
 
     fn accepts(&self, id: u64, line: &str) -> bool {
         self.id.is_none_or(|wanted| wanted == id)
+            // From the end, because a client chooses some of the earlier fields.
+            && self.user.is_none_or(|user| line.rsplit(' ').find_map(|it| it.strip_prefix("user=")).map(str::as_bytes) == Some(user))
             && self.kind.is_none_or(|kind| is(kind, "normal"))
             && [("addr=", self.address), ("laddr=", self.local_address)].into_iter().all(|(name, wanted)| {
                 wanted.is_none_or(|wanted| field(line, name).is_some_and(|value| value.as_bytes() == wanted))

@@ -2,6 +2,7 @@
 
 use super::key_arguments::counted_at;
 use crate::command_spec::Command;
+use crate::permissions::categories::{ALL, contains};
 use crate::{Group, KeySpec, Reply, Run};
 
 /// The ten fields of `COMMAND INFO`.
@@ -39,27 +40,8 @@ pub(super) fn docs(command: &Command) -> Reply {
 
 /// The ACL categories for `COMMAND LIST FILTERBY ACLCAT`, with their `@`.
 pub(super) fn categories(command: &Command) -> Vec<&'static str> {
-    let of_group = match command.group {
-        Group::Strings | Group::Counters => "@string",
-        Group::Hashes => "@hash",
-        Group::Lists => "@list",
-        Group::Streams => "@stream",
-        Group::Blocking => "@blocking",
-        Group::Sets => "@set",
-        Group::SortedSets => "@sortedset",
-        Group::Keys => "@keyspace",
-        Group::Transactions => "@transaction",
-        Group::Scripts => "@scripting",
-        Group::Messages => "@pubsub",
-        Group::Consistency => "@consistency",
-        Group::Connection => "@connection",
-        Group::Server => "@admin",
-    };
-    match command.run {
-        Run::Read(_) => vec!["@read", of_group],
-        Run::Write(_) => vec!["@write", of_group],
-        Run::Session(_) | Run::Transaction(_) => vec![of_group],
-    }
+    let listed = ALL.into_iter().filter(|category| !matches!(*category, "@fast" | "@slow"));
+    listed.filter(|category| contains(&category[1..], command, b"")).collect()
 }
 
 fn flags(command: &Command) -> Vec<&'static str> {

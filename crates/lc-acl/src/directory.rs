@@ -1,0 +1,252 @@
+//! All users and roles of a cluster, and their changes.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Error, Rules, Selector, User};
+
+/// The user of connections that name none. It always exists, and starts with every command, key and channel.
+pub const DEFAULT_USER: &str = "default";
+
+/// Users and roles by name.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Directory {
+    /// Contains the default user only while it differs from its initial state.
+    users: BTreeMap<String, User>,
+    roles: BTreeMap<String, Rules>,
+}
+
+/// A change of users or roles. Its rules come from [`crate::hash_passwords`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub enum UserChange {
+    /// Creates a user, or applies rules to an existing one.
+    SetUser {
+        /// The user.
+        name: String,
+        /// The rules, in order.
+        rules: Vec<String>,
+    },
+    /// Deletes those of the users that exist.
+    DeleteUsers(Vec<String>),
+    /// Creates a role, or replaces its rules.
+    SetRole {
+        /// The role.
+        name: String,
+        /// The rules, in order.
+        rules: Vec<String>,
+    },
+    /// Deletes a role that no user has.
+    DeleteRole(String),
+}
+
+impl UserChange {
+    /// The change in words, without password hashes.
+    pub fn describe(&self) -> String {
+        let shown = |rules: &[String]| {
+            let rules = rules.iter().map(|rule| match rule.as_bytes().first() {
+                Some(b'#') => "[password added]",
+                Some(b'!') => "[password removed]",
+                _ => rule.as_str(),
+            });
+            rules.collect::<Vec<_>>().join(" ")
+        };
+        match self {
+            UserChange::SetUser { name, rules } => format!("set user {name}: {}", shown(rules)),
+            UserChange::DeleteUsers(names) => format!("delete user {}", names.join(", ")),
+            UserChange::SetRole { name, rules } => format!("set role {name}: {}", shown(rules)),
+            UserChange::DeleteRole(name) => format!("delete role {name}"),
+        }
+    }
+
+    /// The change's rules.
+    pub fn rules(&self) -> &[String] {
+        match self {
+            UserChange::SetUser { rules, .. } | UserChange::SetRole { rules, .. } => rules,
+            UserChange::DeleteUsers(_) | UserChange::DeleteRole(_) => &[],
+        }
+    }
+}
+
+impl Directory {
+    /// Whether there is no role, and no user but the unchanged default user.
+    pub fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.roles.is_empty()
+    }
+
+    /// The user of this name.
+    pub fn user(&self, name: &str) -> Option<&User> {
+        self.users.get(name).or_else(|| (name == DEFAULT_USER).then(|| &*INITIAL))
+    }
+
+    /// All users by name, including the default user.
+    pub fn users(&self) -> BTreeMap<&str, &User> {
+        let stored = self.users.iter().map(|(name, user)| (name.as_str(), user));
+        [(DEFAULT_USER, &*INITIAL)].into_iter().chain(stored).collect()
+    }
+
+    /// All roles by name.
+    pub fn roles(&self) -> &BTreeMap<String, Rules> {
+        &self.roles
+    }
+
+    /// The directory after a change. Unless `is_admin` is set, the change must not involve a right in the admin API:
+    /// otherwise an application's Redis password would open that API.
+    pub fn apply(&self, change: &UserChange, is_admin: bool) -> Result<Directory, Error> {
+        let mut after = self.clone();
+        let users = match change {
+            UserChange::SetUser { name, rules } => {
+                after.set_user(name, rules)?;
+                std::slice::from_ref(name)
+            }
+            UserChange::DeleteUsers(names) if names.iter().any(|name| name == DEFAULT_USER) => {
+                return Err(Error::Change("The 'default' user cannot be removed".to_owned()));
+            }
+            UserChange::DeleteUsers(names) => {
+                after.users.retain(|name, _| !names.contains(name));
+                names.as_slice()
+            }
+            _ if !is_admin => return Err(Error::Change("changing a role needs right:admin".to_owned())),
+            UserChange::SetRole { name, rules } => {
+                let mut role = Rules::default();
+                rules.iter().try_for_each(|rule| role.apply(rule))?;
+                check_size("role", name, &role)?;
+                after.roles.insert(name.clone(), role);
+                &[]
+            }
+            UserChange::DeleteRole(name) => {
+                if let Some((user, _)) = self.users.iter().find(|(_, user)| user.roles.contains(name)) {
+                    return Err(Error::Change(format!(
+                        "user {user} has role {name}; remove it with -role:{name} first"
+                    )));
+                }
+                after.roles.remove(name);
+                &[]
+            }
+        };
+        if let Some(name) = users.iter().find(|name| !is_admin && (self.has_rights(name) || after.has_rights(name))) {
+            return Err(Error::Change(format!(
+                "user {name} has or would get a right in the admin API, so the change needs right:admin; use \
+                 `lightcone user`"
+            )));
+        }
+        if after.users.len() > USERS_MAX || bytes_of(&after) > DIRECTORY_BYTES_MAX {
+            let kib = DIRECTORY_BYTES_MAX >> 10;
+            return Err(Error::Change(format!("a cluster has at most {USERS_MAX} users, and {kib} KiB of rules")));
+        }
+        Ok(after)
+    }
+
+    fn set_user(&mut self, name: &str, rules: &[String]) -> Result<(), Error> {
+        let mut user = self.user(name).cloned().unwrap_or_default();
+        rules.iter().try_for_each(|rule| user.apply(rule))?;
+        check_size("user", name, &user)?;
+        if let Some(role) = user.roles.iter().find(|role| !self.roles.contains_key(*role)) {
+            return Err(Error::rule(
+                &format!("role:{role}"),
+                "there is no such role; create it with `lightcone role set`",
+            ));
+        }
+        if name == DEFAULT_USER && user == *INITIAL {
+            self.users.remove(name);
+        } else {
+            self.users.insert(name.to_owned(), user);
+        }
+        Ok(())
+    }
+
+    /// Whether a user has a right in the admin API, in any region.
+    pub fn has_rights(&self, name: &str) -> bool {
+        let Some(user) = self.users.get(name) else { return false };
+        let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
+        roles.chain([&user.rules]).flat_map(Rules::all).any(|selector| !selector.rights.is_empty())
+    }
+}
+
+fn check_size(kind: &str, name: &str, content: &impl Serialize) -> Result<(), Error> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte);
+    if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
+        return Err(Error::Change(format!("a {kind}'s name must be 1 to {NAME_BYTES_MAX} letters, digits or -_.@")));
+    }
+    if bytes_of(content) > ENTRY_BYTES_MAX {
+        return Err(Error::Change(format!("the rules of {kind} {name} would exceed {ENTRY_BYTES_MAX} bytes")));
+    }
+    Ok(())
+}
+
+fn bytes_of(content: &impl Serialize) -> usize {
+    serde_json::to_vec(content).map_or(usize::MAX, |json| json.len())
+}
+
+static INITIAL: LazyLock<User> = LazyLock::new(|| {
+    let root = Selector::parse("~* &* +@all").expect("valid rules");
+    User { on: true, nopass: true, rules: Rules { root, selectors: Vec::new() }, ..User::default() }
+});
+
+const NAME_BYTES_MAX: usize = 64;
+const USERS_MAX: usize = 1000;
+/// One user or role, as JSON.
+const ENTRY_BYTES_MAX: usize = 8 << 10;
+/// The directory's share of a catalogue snapshot, as JSON.
+const DIRECTORY_BYTES_MAX: usize = 256 << 10;
+
+#[cfg(test)]
+mod tests {
+    use super::{Directory, UserChange};
+    use crate::hash_passwords;
+
+    fn user(name: &str, rules: &str) -> UserChange {
+        let rules = hash_passwords(&rules.split(' ').collect::<Vec<_>>()).expect("closed selectors");
+        UserChange::SetUser { name: name.to_owned(), rules }
+    }
+
+    fn with_role() -> Directory {
+        let role = UserChange::SetRole { name: "ops".to_owned(), rules: vec!["right:admin".to_owned()] };
+        Directory::default().apply(&role, true).unwrap()
+    }
+
+    #[test]
+    fn a_user_has_several_passwords_and_survives_json() {
+        let directory = with_role().apply(&user("ann", "on >a >b <a role:ops (+get ~x)"), true).unwrap();
+        let ann = directory.user("ann").unwrap();
+        assert!(ann.on && ann.has_password(b"b") && !ann.has_password(b"a"));
+        assert_eq!(serde_json::from_slice::<Directory>(&serde_json::to_vec(&directory).unwrap()).unwrap(), directory);
+        assert_eq!(user("ann", "on >a").describe(), "set user ann: on [password added]");
+    }
+
+    #[test]
+    fn only_an_admin_touches_users_with_rights() {
+        let directory = with_role().apply(&user("ann", "role:ops"), true).unwrap();
+        let delete = UserChange::DeleteUsers(vec!["ann".to_owned()]);
+        for change in [user("bob", "role:ops"), user("bob", "(right:audit)"), user("ann", "reset"), delete] {
+            assert!(directory.apply(&change, false).is_err() && directory.apply(&change, true).is_ok(), "{change:?}");
+        }
+    }
+
+    #[test]
+    fn invalid_changes_are_refused() {
+        let directory = with_role().apply(&user("ann", "role:ops"), true).unwrap();
+        let long = format!("~{}", "x".repeat(9000));
+        for change in [
+            user("a:b", "on"),
+            user("bob", "role:none"),
+            user("bob", "#abc"),
+            user("bob", "<never"),
+            user("bob", &long),
+            UserChange::DeleteRole("ops".to_owned()),
+            UserChange::DeleteUsers(vec!["default".to_owned()]),
+        ] {
+            assert!(directory.apply(&change, true).is_err(), "{change:?}");
+        }
+    }
+
+    #[test]
+    fn the_default_user_returns_to_its_initial_state() {
+        let off = Directory::default().apply(&user("default", "off"), false).unwrap();
+        assert!(!off.is_empty() && !off.users()["default"].on);
+        assert!(off.apply(&user("default", "on"), false).unwrap().is_empty());
+    }
+}

@@ -1,0 +1,19 @@
+//! Users and roles: the rules of Redis' `ACL SETUSER`, with roles, places and operator rights added.
+//!
+//! In:    rules as words.
+//! Out:   a [`Directory`] of users and roles, which the catalogue replicates.
+//! Never: the list of commands, or the check of a command (both in lc-db); consensus; randomness.
+//! Proof: tests beside each file; tests/residency/test_users.py compares decisions with redis-server.
+//! Start: [`Directory::apply`] in directory.rs, then selector.rs for the rules.
+
+mod directory;
+mod error;
+mod password;
+mod selector;
+mod user;
+
+pub use directory::{DEFAULT_USER, Directory, UserChange};
+pub use error::Error;
+pub use password::{hash_passwords, hex};
+pub use selector::{KeyPattern, Right, Selector};
+pub use user::{Rules, User};

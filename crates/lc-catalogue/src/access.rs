@@ -1,0 +1,57 @@
+//! Users, roles and the settings of the audit log.
+
+use lc_acl::{Directory, UserChange};
+use serde::{Deserialize, Serialize};
+
+use crate::Secret;
+
+/// Who may do what, and what is recorded.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Access {
+    /// Users and roles.
+    pub directory: Directory,
+    /// `None` until the audit log is first enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<Audit>,
+}
+
+impl Access {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.directory.is_empty() && self.audit.is_none()
+    }
+
+    /// The audit log's settings while it is enabled.
+    pub fn active_audit(&self) -> Option<&Audit> {
+        self.audit.as_ref().filter(|audit| audit.enabled)
+    }
+}
+
+/// The settings of every node's audit log.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Audit {
+    /// Whether the log is written.
+    pub enabled: bool,
+    /// How long records are kept.
+    pub retain_days: u32,
+    /// Whether the keys of all audited commands are recorded, and not only those of refused ones.
+    pub keys: bool,
+    /// The key for fingerprints. The first one stays, so that old records can still be searched.
+    pub secret: Secret,
+}
+
+/// A change of [`Access`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub enum AccessChange {
+    /// Changes users or roles.
+    Users {
+        /// The change.
+        change: UserChange,
+        /// Whether the requester has the right `admin`.
+        is_admin: bool,
+    },
+    /// Replaces the audit log's settings.
+    Audit(Audit),
+}

@@ -1,0 +1,95 @@
+//! Applies changes of users, roles and the audit log's settings.
+
+use std::collections::BTreeSet;
+
+use lc_core::Level;
+
+use super::{Catalogue, Done};
+use crate::{Access, AccessChange, Audit, Outcome, Refused};
+
+impl Catalogue {
+    /// Users, roles and the audit log's settings.
+    pub fn access(&self) -> &Access {
+        &self.access
+    }
+
+    pub(super) fn change_access(&mut self, change: &AccessChange) -> Result<Done, Refused> {
+        if self.level() < Level::CONSENSUS {
+            return Err(refused("users and the audit log need every node to run a release that supports them"));
+        }
+        let mut after = self.access.clone();
+        match change {
+            AccessChange::Users { change, is_admin } => {
+                change
+                    .rules()
+                    .iter()
+                    .flat_map(|rule| rule.split(' '))
+                    .try_for_each(|rule| self.check_place_rule(rule))?;
+                after.directory = after.directory.apply(change, *is_admin).map_err(refused)?;
+            }
+            AccessChange::Audit(audit) if !(1..=RETAIN_DAYS_MAX).contains(&audit.retain_days) => {
+                return Err(refused(format!("retain_days = {}: must be 1 to {RETAIN_DAYS_MAX}", audit.retain_days)));
+            }
+            AccessChange::Audit(audit) => {
+                let secret = after.audit.as_ref().unwrap_or(audit).secret.clone();
+                after.audit = Some(Audit { secret, ..audit.clone() });
+            }
+        }
+        let changed = after != self.access;
+        self.access = after;
+        Ok(Done { changed, outcome: Outcome::Noted })
+    }
+
+    /// Refuses a rule that names an unknown region or jurisdiction.
+    fn check_place_rule(&self, rule: &str) -> Result<(), Refused> {
+        let lower = rule.trim_start_matches('(').trim_end_matches(')').to_ascii_lowercase();
+        let (kind, name, known): (_, _, BTreeSet<&str>) = match lower.split_once(':') {
+            Some(("region", name)) => ("region", name, self.regions.keys().map(String::as_str).collect()),
+            Some(("within", name)) => {
+                ("jurisdiction", name, self.regions().flat_map(|it| &it.jurisdictions).map(String::as_str).collect())
+            }
+            _ => return Ok(()),
+        };
+        if known.contains(name) {
+            return Ok(());
+        }
+        let known = if known.is_empty() { "none".to_owned() } else { Vec::from_iter(known).join(", ") };
+        Err(refused(lc_acl::Error::rule(&lower, format!("unknown {kind}; the cluster has: {known}"))))
+    }
+}
+
+fn refused(why: impl ToString) -> Refused {
+    Refused::Access { why: why.to_string() }
+}
+
+const RETAIN_DAYS_MAX: u32 = 36_500;
+
+#[cfg(test)]
+mod tests {
+    use lc_acl::UserChange;
+    use lc_core::{Level, NodeId};
+
+    use crate::catalogue::testing::{apply, three_regions};
+    use crate::{AccessChange, Catalogue, Change};
+
+    fn set(rule: &str) -> Change {
+        let change = UserChange::SetUser { name: "ann".to_owned(), rules: vec!["on".to_owned(), rule.to_owned()] };
+        Change::Access(AccessChange::Users { change, is_admin: true })
+    }
+
+    #[test]
+    fn users_need_the_format_level_and_known_places_and_survive_a_snapshot() {
+        let mut catalogue = three_regions();
+        assert!(apply(&mut catalogue, 20, set("+get")).is_err());
+        let nodes = [1, 2, 3].map(NodeId).to_vec();
+        apply(&mut catalogue, 21, Change::Level { level: Level::CONSENSUS.0, nodes }).unwrap();
+        for rule in ["within:mars", "(+get region:mars)"] {
+            let refused = apply(&mut catalogue, 22, set(rule)).unwrap_err().to_string();
+            assert!(refused.contains(":mars': unknown") && catalogue.access().is_empty(), "{refused}");
+        }
+        let region = format!("region:{}", catalogue.regions().next().unwrap().name);
+        assert!(apply(&mut catalogue, 23, set(&region)).unwrap().changed);
+        assert!(!apply(&mut catalogue, 24, set(&region)).unwrap().changed);
+        assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue));
+    }
+}

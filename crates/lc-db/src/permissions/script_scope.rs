@@ -1,0 +1,62 @@
+//! The database and the permissions with which a script runs.
+//!
+//! A script may run on another node, and only then are its commands known. So both travel with it, as the first
+//! argument of `db:eval` or `db:fcall`: the database's number, and for a restricted user further lines with its name and
+//! with each selector as `OWNER=RULES`.
+
+use bytes::Bytes;
+use lc_acl::Selector;
+
+use super::{Grant, Principal};
+use crate::arguments::{Args, database};
+use crate::commands::scripts::eval;
+use crate::databases::{self, Named};
+use crate::{Command, Error};
+
+/// Where a script runs, and for whom.
+#[derive(Default)]
+pub(crate) struct ScriptScope {
+    pub database: u8,
+    /// `None`: the script may call anything.
+    principal: Option<Principal>,
+}
+
+impl ScriptScope {
+    pub(crate) fn parse(argument: &[u8]) -> Result<ScriptScope, Error> {
+        let database = ScriptScope::database_in(argument)?;
+        let mut lines = std::str::from_utf8(argument).map_err(|_| Error::Syntax)?.split('\n').skip(1);
+        let Some(name) = lines.next() else { return Ok(ScriptScope { database, principal: None }) };
+        let grant = |line: &str| {
+            let (owner, rules) = line.split_once('=')?;
+            Some(Grant { selector: Selector::parse(rules).ok()?, owner: owner.to_owned() })
+        };
+        let grants = lines.map(grant).collect::<Option<_>>().ok_or(Error::Syntax)?;
+        Ok(ScriptScope { database, principal: Some(Principal { name: name.into(), grants, ..Principal::default() }) })
+    }
+
+    pub(crate) fn database_in(argument: &[u8]) -> Result<u8, Error> {
+        database(argument.split(|byte| *byte == b'\n').next().unwrap_or_default())
+    }
+
+    /// Checks a command that the script calls.
+    pub(crate) fn check(&self, command: &Command, args: Args<'_>, selected: u8) -> Result<(), Error> {
+        self.principal.as_ref().map_or(Ok(()), |principal| principal.check_nested(command, args, selected))
+    }
+}
+
+impl Principal {
+    /// Translates `EVAL`, `FCALL` or one of their variants into the internal command that carries these permissions.
+    pub(crate) fn confine(&self, command: &'static Command, args: Args<'_>, database: u8) -> Result<Named, Error> {
+        let mut named = match database {
+            0 => {
+                let (command, text) = eval::within_database(command, args)?;
+                let rest = args[1..].iter().map(|arg| Bytes::copy_from_slice(arg));
+                Named { command, args: [Bytes::new(), text].into_iter().chain(rest).collect() }
+            }
+            _ => databases::named(command, args, database)?,
+        };
+        let grants: String = self.grants.iter().map(|grant| format!("\n{}={}", grant.owner, grant.selector)).collect();
+        named.args[0] = format!("{database}\n{}{grants}", self.name).into();
+        Ok(named)
+    }
+}

@@ -1,0 +1,315 @@
+//! A connection's user: sign-in, the permission check, changes of permissions, and notes for the audit log.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_acl::{DEFAULT_USER, Right};
+use lc_policy::Placement;
+
+use super::{Engine, Host, Session, refs};
+use crate::arguments::Args;
+use crate::command_spec::{Command, Group};
+use crate::databases::{self, Named};
+use crate::permissions::keys::{self, Need};
+use crate::permissions::{Audited, Principal};
+use crate::{Error, Reply};
+
+/// The access control state of one connection.
+#[derive(Default)]
+pub(super) struct Guard {
+    /// `None`: the default user.
+    user: Option<Arc<str>>,
+    /// Set for the node's tokens, and for commands that another node has checked.
+    is_trusted: bool,
+    /// The epoch of the policy that `principal` and `audited` are from.
+    epoch: u64,
+    principal: Option<Arc<Principal>>,
+    audited: Option<Audited>,
+    /// Whether the current command has waited, so that it was checked and noted already. It may have run elsewhere.
+    pub is_repeated: bool,
+    /// Set once the client is gone. The element that a blocking command took is put back whatever the user may do.
+    pub is_abandoned: bool,
+    /// Whether the user has lost a permission since `MULTI`.
+    is_transaction_revoked: bool,
+    notes: AccessNotes,
+}
+
+/// What a connection has done since the node last took its notes.
+#[derive(Default)]
+pub struct AccessNotes {
+    /// Commands on restricted tables.
+    pub tables: Vec<TableAccess>,
+    /// Each refusal's user, command and error code.
+    pub refusals: Vec<(String, &'static str, &'static str)>,
+}
+
+/// One user's commands on one table.
+#[derive(Default)]
+pub struct TableAccess {
+    /// The user.
+    pub user: String,
+    /// The table; `*` for commands that use keys without naming them.
+    pub table: String,
+    /// Keys that were read, written and refused.
+    pub counts: [u64; 3],
+    /// The keys that are to be recorded.
+    pub keys: Vec<Bytes>,
+}
+
+impl Session {
+    /// The connection's user.
+    pub fn user(&self) -> &str {
+        self.guard.user.as_deref().unwrap_or(DEFAULT_USER)
+    }
+
+    /// Continues as a user whose password the caller has verified.
+    pub fn sign_in_as(&mut self, user: &str) {
+        (self.guard.user, self.guard.is_trusted, self.guard.epoch) = (Some(user.into()), false, 0);
+        (self.authenticated, self.admitted) = (true, false);
+    }
+
+    /// Continues without permission checks. The audit log shows the commands under this name.
+    pub fn act_for(&mut self, user: &str) {
+        self.sign_in_as(user);
+        self.guard.is_trusted = true;
+    }
+
+    /// `AUTH`. A node without a password accepts any password of a `nopass` user, such as the initial default user.
+    pub(crate) fn sign_in(&mut self, host: &dyn Host, user: &[u8], password: &[u8]) -> Result<(), Error> {
+        let (policy, name) = (host.access(), std::str::from_utf8(user).unwrap_or_default());
+        let account = policy.directory().user(name);
+        let is_right = account.is_some_and(|account| {
+            let is_open = account.nopass && !host.has_password();
+            (account.has_password(password) || is_open || host.authenticate(user, password)) && account.on
+        });
+        let outcome = if is_right { policy.principal(name).check_enabled() } else { Err(Error::WrongPass) };
+        match &outcome {
+            Ok(()) => {
+                self.sign_in_as(name);
+                host.set_client_user(self.id, name);
+            }
+            // An unknown name may be a password in the wrong place.
+            Err(error) if policy.audited.is_some() => {
+                let name = if account.is_some() { name } else { UNKNOWN_USER };
+                self.guard.notes.refusals.push((name.to_owned(), "auth", error.code()));
+            }
+            Err(_) => {}
+        }
+        outcome
+    }
+
+    /// `RESET`.
+    pub(crate) fn sign_out(&mut self, host: &dyn Host) {
+        self.sign_in_as(DEFAULT_USER);
+        self.authenticated = false;
+        host.set_client_user(self.id, DEFAULT_USER);
+    }
+
+    /// Whether the user may change users, and whether also those with rights in the admin API.
+    pub(crate) fn check_user_admin(&self, host: &dyn Host) -> Result<bool, Error> {
+        let principal = host.access().principal(self.user());
+        let is_admin = self.guard.is_trusted || principal.has_right(Right::Admin);
+        if is_admin || principal.is_superuser() {
+            return Ok(is_admin);
+        }
+        Err(Error::NoPerm(format!(
+            "User {} has no permissions to change users: that needs right:admin, or +@all ~* &* in every region",
+            self.user()
+        )))
+    }
+
+    /// Fails unless the user may fetch records from a region that stores them.
+    pub fn check_transit(&self) -> Result<(), Error> {
+        self.guard.principal.as_ref().map_or(Ok(()), |principal| principal.check_transit())
+    }
+
+    /// Takes the notes for the audit log, if there are any.
+    pub fn take_access_notes(&mut self) -> Option<AccessNotes> {
+        let notes = &mut self.guard.notes;
+        (!notes.tables.is_empty() || !notes.refusals.is_empty()).then(|| std::mem::take(notes))
+    }
+
+    /// Ends a connection that has just subscribed or blocked under permissions that were revoked meanwhile. The node
+    /// ends all others when it applies the change.
+    pub fn recheck_access(&mut self, host: &dyn Host) {
+        if self.receives_unasked() && self.guard.epoch != host.access_epoch() {
+            // The outcome is in `closing`.
+            let _ = self.refresh_access(host);
+        }
+    }
+
+    /// Whether the connection gets data without sending another command.
+    pub fn receives_unasked(&self) -> bool {
+        self.has_subscribed() || self.waiting.is_some() || self.tracking.is_some()
+    }
+
+    /// Adopts the node's current policy. An error means that the connection ends.
+    #[cold]
+    fn refresh_access(&mut self, host: &dyn Host) -> Result<(), Error> {
+        let policy = host.access();
+        (self.guard.epoch, self.guard.audited, self.admitted) = (policy.epoch, policy.audited.clone(), false);
+        if self.guard.is_trusted {
+            self.guard.principal = None;
+            return Ok(());
+        }
+        let principal = policy.principal(self.user());
+        let is_narrower = match self.guard.principal.replace(principal.clone()) {
+            Some(earlier) => principal.is_narrower_than(&earlier),
+            None => !principal.is_unrestricted(),
+        };
+        self.guard.is_transaction_revoked |= is_narrower && self.queue.is_some();
+        let mut outcome = if self.authenticated { principal.check_enabled() } else { Ok(()) };
+        if outcome.is_ok() && is_narrower && self.receives_unasked() {
+            outcome = Err(Error::NoPerm(format!("User {} has lost permissions; connect again", self.user())));
+        }
+        self.closing |= outcome.is_err();
+        outcome
+    }
+
+    /// Dispatches a command on a node that has users or an audit log.
+    pub(super) fn dispatch_guarded(
+        &mut self,
+        command: &'static Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+        epoch: u64,
+    ) -> Result<Reply, Error> {
+        let (is_new, database) = (!self.guard.is_repeated && !self.guard.is_abandoned, self.names_in);
+        let checked = if is_new { self.check_permissions(command, args, engine, epoch) } else { Ok(()) };
+        let outcome = checked.and_then(|()| match command.name {
+            "keys" | "scan" => self.run_listing(command, args, engine),
+            _ if command.group == Group::Scripts => self.run_script(command, args, engine),
+            _ => self.run_admitted(command, args, engine),
+        });
+        if self.guard.audited.is_some() {
+            let refusal = match &outcome {
+                Err(error) | Ok(Reply::Error(error)) => refusal_code(error),
+                Ok(_) => None,
+            };
+            // These have their own notes.
+            if (is_new || refusal.is_some()) && !matches!(command.name, "with" | "auth" | "hello") {
+                self.note_access(command, args, database, refusal);
+            }
+        }
+        outcome
+    }
+
+    fn check_permissions(
+        &mut self,
+        command: &Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+        epoch: u64,
+    ) -> Result<(), Error> {
+        if self.guard.epoch != epoch {
+            self.refresh_access(engine.host())?;
+        }
+        if !self.admitted {
+            self.check_admitted(command, engine)?;
+        }
+        let Some(principal) = &self.guard.principal else { return Ok(()) };
+        if self.queue.is_none() {
+            self.guard.is_transaction_revoked = false;
+            return principal.check(command, args, self.names_in);
+        }
+        let mut outcome = principal.check_nested(command, args, self.names_in);
+        if command.name == "exec" && self.guard.is_transaction_revoked {
+            let why = format!("User {} has lost permissions since MULTI; the transaction was discarded", self.user());
+            outcome = outcome.and(Err(Error::NoPerm(why)));
+        }
+        if command.name == "exec" && outcome.is_err() {
+            self.discard(engine);
+        }
+        outcome
+    }
+
+    fn restricted_principal(&self) -> Option<&Principal> {
+        self.guard.principal.as_deref().filter(|principal| !principal.is_unrestricted())
+    }
+
+    fn run_listing(
+        &mut self,
+        command: &'static Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Reply, Error> {
+        let mut reply = self.run_admitted(command, args, engine)?;
+        if let Some(principal) = self.restricted_principal() {
+            principal.filter_listing(command, self.names_in, &mut reply);
+        }
+        Ok(reply)
+    }
+
+    fn run_script(
+        &mut self,
+        command: &'static Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Reply, Error> {
+        let principal = self.restricted_principal().filter(|_| !matches!(command.name, "script" | "function"));
+        let Some(principal) = principal else { return self.run_admitted(command, args, engine) };
+        let Named { command, args } = match principal.confine(command, args, self.names_in) {
+            Err(error) if self.queue.is_some() => databases::refused(&error),
+            named => named?,
+        };
+        self.run_command(command, &refs(&args), engine)
+    }
+
+    /// Whether a pipelined write may be forwarded before its turn. If not, it is checked in its turn.
+    pub(super) fn may_forward_ahead(&self, command: &Command, args: Args<'_>, host: &dyn Host) -> bool {
+        let allows = |principal: &Principal| {
+            command.group != Group::Scripts && principal.check(command, args, self.names_in).is_ok()
+        };
+        self.guard.epoch == host.access_epoch() && self.restricted_principal().is_none_or(allows)
+    }
+
+    /// Notes a command for the audit log, if that is on.
+    pub(super) fn note_access(
+        &mut self,
+        command: &Command,
+        args: Args<'_>,
+        database: u8,
+        refusal: Option<&'static str>,
+    ) {
+        let Guard { audited: Some(audited), notes, user, .. } = &mut self.guard else { return };
+        let user = user.as_deref().unwrap_or(DEFAULT_USER);
+        notes.refusals.extend(refusal.map(|code| (user.to_owned(), command.name, code)));
+        if audited.tables.restricted().is_empty() {
+            return;
+        }
+        let kind = |is_write: bool| if refusal.is_some() { 2 } else { usize::from(is_write) };
+        keys::each(command, args, database, &mut |at, key| {
+            let table = audited.tables.of_key(key);
+            if table.policy.placement == Placement::Everywhere && table.target.is_none() {
+                return;
+            }
+            let access = notes.of(user, &table.name);
+            access.counts[kind(keys::needed(command, args, at) != Need::Read)] += 1;
+            if audited.keys || refusal.is_some() {
+                access.keys.push(Bytes::copy_from_slice(key));
+            }
+        });
+        if let Some(need) = keys::needed_of_all(command, args, false) {
+            notes.of(user, "*").counts[kind(need != Need::Read)] += 1;
+        }
+    }
+}
+
+impl AccessNotes {
+    fn of(&mut self, user: &str, table: &str) -> &mut TableAccess {
+        let at = self.tables.iter().position(|it| it.table == table && it.user == user).unwrap_or_else(|| {
+            self.tables.push(TableAccess { user: user.to_owned(), table: table.to_owned(), ..TableAccess::default() });
+            self.tables.len() - 1
+        });
+        &mut self.tables[at]
+    }
+}
+
+/// The code of an error that the audit log records, also if a script raised it.
+fn refusal_code(error: &Error) -> Option<&'static str> {
+    let code = if let Error::Raised(line) = error { line.split(' ').next()? } else { error.code() };
+    ["NOPERM", "ELSEWHERE"].into_iter().find(|known| *known == code)
+}
+
+/// The audit log's name for a user that does not exist.
+pub const UNKNOWN_USER: &str = "(unknown)";

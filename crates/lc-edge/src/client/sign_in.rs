@@ -1,0 +1,65 @@
+//! Named users. The edge has no copy of their rules: it signs in at the node in their name and forwards all their
+//! commands, so that the node checks and audits each one.
+
+use std::io;
+
+use bytes::Bytes;
+use lc_db::Error;
+
+use super::{Connection, NO_NODE};
+
+/// A user's name and password.
+#[derive(Clone)]
+pub(super) struct Login {
+    pub user: Bytes,
+    pub password: Bytes,
+}
+
+impl Login {
+    /// The credentials in `AUTH` or `HELLO`, unless they are the default user's.
+    pub(super) fn in_request(name: &str, words: &[&[u8]]) -> Option<Login> {
+        let mut options = match name {
+            "auth" => words,
+            "hello" => words.get(2..)?,
+            _ => return None,
+        };
+        while let [word, _, rest @ ..] = options
+            && word.eq_ignore_ascii_case(b"setname")
+        {
+            options = rest;
+        }
+        let [word, user, password, ..] = options else { return None };
+        let login = Login { user: Bytes::copy_from_slice(user), password: Bytes::copy_from_slice(password) };
+        (word.eq_ignore_ascii_case(b"auth") && *user != b"default").then_some(login)
+    }
+}
+
+impl Connection<'_> {
+    /// Asks the node whether a login is right. The request is then handled again, and takes the verdict.
+    pub(super) async fn verify(&mut self, login: Login) {
+        let unreachable = || Error::Unavailable(format!("{NO_NODE}, which has to verify this user"));
+        let verdict = match self.connect_as(Some(&login)).await {
+            Ok(Some(open)) => Ok((login, open)),
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(Error::Raised(error.to_string())),
+            _ => Err(unreachable()),
+        };
+        self.verdict = Some(verdict);
+    }
+
+    pub(super) fn authenticate(&mut self, user: &[u8], password: &[u8]) -> Result<(), Error> {
+        if user == b"default" {
+            if self.edge.password.as_ref().is_some_and(|right| !right.is(password)) {
+                return Err(Error::WrongPass);
+            }
+            if self.login.take().is_some() {
+                self.forwarding.replace_connection(None);
+            }
+        } else {
+            let (login, open) = self.verdict.take().unwrap_or(Err(Error::WrongPass))?;
+            self.login = Some(login);
+            self.forwarding.replace_connection(Some(open));
+        }
+        self.is_authenticated = true;
+        Ok(())
+    }
+}

@@ -1,0 +1,103 @@
+//! Lists and changes users and roles.
+
+use lc_acl::{UserChange, hash_passwords, hex};
+use lc_api::users::{Deleted, Role, SetRole, SetUser, User, Users};
+use lc_catalogue::{AccessChange, Change};
+use lc_core::Level;
+use lc_db::{Error, check_command_rules};
+use lc_env::{Random, RealRandom};
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+use super::{Refusal, RefusalKind};
+use crate::Node;
+
+impl Node {
+    /// All users and roles, without their passwords' hashes.
+    pub fn users(&self) -> Users {
+        let policy = self.access.policy();
+        let user = |(name, user): (&str, &lc_acl::User)| User {
+            name: name.to_owned(),
+            enabled: user.on,
+            nopass: user.nopass,
+            passwords: user.passwords.len(),
+            roles: user.roles.iter().cloned().collect(),
+            rules: user.rules.to_string(),
+            password: None,
+        };
+        let roles = policy.directory().roles().iter();
+        Users {
+            users: policy.directory().users().into_iter().map(user).collect(),
+            roles: roles.map(|(name, rules)| Role { name: name.clone(), rules: rules.to_string() }).collect(),
+        }
+    }
+
+    /// Creates or changes a user for the caller `by`. If the future is dropped, the change may still be made.
+    pub async fn set_user(&self, by: &str, name: &str, mut request: SetUser) -> Result<User, Refusal> {
+        let password = request.generate_password.then(|| {
+            let mut bytes = [0; 32];
+            RealRandom.fill(&mut bytes);
+            hex(&bytes)
+        });
+        request.rules.extend(password.iter().map(|password| format!(">{password}")));
+        let change = UserChange::SetUser { name: name.to_owned(), rules: prepared(&request.rules)? };
+        self.change_access(by, AccessChange::Users { change, is_admin: true }).await?;
+        let user = self.users().users.into_iter().find(|user| user.name == name);
+        Ok(User { password, ..user.ok_or_else(not_applied_here)? })
+    }
+
+    /// Creates a role or replaces its rules. If the future is dropped, the change may still be made.
+    pub async fn set_role(&self, by: &str, name: &str, request: SetRole) -> Result<Role, Refusal> {
+        let change = UserChange::SetRole { name: name.to_owned(), rules: prepared(&request.rules)? };
+        self.change_access(by, AccessChange::Users { change, is_admin: true }).await?;
+        self.users().roles.into_iter().find(|role| role.name == name).ok_or_else(not_applied_here)
+    }
+
+    /// Deletes a user. If the future is dropped, the change may still be made.
+    pub async fn delete_user(&self, by: &str, name: String) -> Result<Deleted, Refusal> {
+        self.delete_entry(by, "user", UserChange::DeleteUsers(vec![name.clone()]), name).await
+    }
+
+    /// Deletes a role. If the future is dropped, the change may still be made.
+    pub async fn delete_role(&self, by: &str, name: String) -> Result<Deleted, Refusal> {
+        self.delete_entry(by, "role", UserChange::DeleteRole(name.clone()), name).await
+    }
+
+    async fn delete_entry(&self, by: &str, kind: &str, change: UserChange, name: String) -> Result<Deleted, Refusal> {
+        match self.change_access(by, AccessChange::Users { change, is_admin: true }).await? {
+            true => Ok(Deleted { name }),
+            false => Err(Refusal::new(RefusalKind::NotFound, format!("there is no {kind} {name:?}"))),
+        }
+    }
+
+    /// `ACL SETUSER` and `ACL DELUSER`. They are rare, so the connection's thread waits, and other connections move on.
+    pub(crate) fn change_users_blocking(&self, by: &str, change: UserChange, is_admin: bool) -> Result<(), Error> {
+        let runtime = Handle::try_current().ok().filter(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread);
+        let runtime = runtime.ok_or(Error::NotOffered("users cannot be changed on this endpoint".to_owned()))?;
+        let change = self.change_access(by, AccessChange::Users { change, is_admin });
+        crate::run_blocking(|| runtime.block_on(change)).map(drop).map_err(|refusal| match refusal.is_final() {
+            true => Error::caller(refusal.text),
+            false => Error::Unavailable(refusal.text),
+        })
+    }
+
+    /// Proposes a change, and waits until it is in force here. Returns whether it changed anything.
+    pub(crate) async fn change_access(&self, by: &str, change: AccessChange) -> Result<bool, Refusal> {
+        if !self.reaches_level(Level::CONSENSUS).await {
+            return Err(Refusal::unavailable(
+                "users and the audit log need every node to run a release that supports them",
+            ));
+        }
+        let answer = self.control_plane.propose(self.right_ms(), by.to_owned(), Change::Access(change)).await?;
+        self.control_plane.wait_for(answer.version).await;
+        Ok(answer.changed)
+    }
+}
+
+fn prepared(rules: &[String]) -> Result<Vec<String>, Refusal> {
+    let rules = hash_passwords(rules).and_then(|rules| check_command_rules(&rules).map(|()| rules));
+    rules.map_err(|error| Refusal::invalid(error.to_string()))
+}
+
+fn not_applied_here() -> Refusal {
+    Refusal::new(RefusalKind::Unknown, "the change was made, but this node does not show it yet; list the users")
+}

@@ -1,0 +1,82 @@
+//! Describes changes of the catalogue for the audit log.
+
+use lc_audit::Event;
+use lc_catalogue::{AccessChange, Catalogue, Change, TrafficChange, decode_command};
+use lc_policy::Policy;
+use serde_json::Value;
+
+use super::Audit;
+
+/// Records a command that has changed the catalogue. Every node does, so that one node's loss hides no change.
+pub(crate) fn note_change(audit: &Audit, command: &[u8], after: &Catalogue) {
+    let Ok(command) = decode_command(command) else { return };
+    if let Some(detail) = describe(&command.change, after) {
+        let event = Event::new("policy", detail).user(&command.actor);
+        audit.push_event(command.at_ms, Event { version: Some(after.version()), ..event });
+    }
+}
+
+/// `None` for the nodes' routine steps.
+fn describe(change: &Change, after: &Catalogue) -> Option<String> {
+    let dials = |name: &str| {
+        let Some(history) = after.history(name) else { return String::new() };
+        let Some(policy) = history.policy() else { return String::new() };
+        let dials = policy.differences(&Policy::default()).into_iter();
+        let mut words: Vec<String> = dials.map(|dial| format!("{dial}={}", policy.setting(dial))).collect();
+        words.extend(history.target().map(|target| format!("(moving to {target})")));
+        if words.is_empty() { "default dials".to_owned() } else { words.join(" ") }
+    };
+    Some(match change {
+        Change::RegisterNode(_) | Change::Prepare { .. } | Change::Ready { .. } | Change::CallOff { .. } => {
+            return None;
+        }
+        Change::Fence { .. } | Change::Reopen { .. } | Change::Primary(_) => return None,
+        Change::Traffic(TrafficChange::Latencies(_) | TrafficChange::EndStep { .. }) => return None,
+        Change::Prepared { change, .. } => return describe(change, after),
+        Change::MoveHomes { changes } => {
+            changes.iter().filter_map(|it| describe(it, after)).collect::<Vec<_>>().join("; ")
+        }
+        Change::CreateTable { name, .. } => format!("create table {name}: {}", dials(name)),
+        Change::AlterTable { name, .. } => format!("alter table {name}: {}", dials(name)),
+        Change::Access(AccessChange::Users { change, .. }) => change.describe(),
+        Change::Access(AccessChange::Audit(audit)) if audit.enabled => {
+            let keys = if audit.keys { "with" } else { "without" };
+            format!("enable the audit log, {keys} key fingerprints; keep it for {} days", audit.retain_days)
+        }
+        Change::Access(AccessChange::Audit(_)) => "disable the audit log".to_owned(),
+        other => outline(&serde_json::to_value(other).ok()?),
+    })
+}
+
+/// The names of a change's variants, and those of its fields that are known to hold no secret.
+fn outline(change: &Value) -> String {
+    let Some(fields) = change.as_object() else { return String::new() };
+    let part = |(name, value): (&String, &Value)| match name.as_str() {
+        "name" | "table" | "region" | "node" | "of" | "to" | "jurisdictions" | "level" => {
+            (!value.is_null()).then(|| format!("{name}={}", value.to_string().replace('"', "")))
+        }
+        _ if name.starts_with(char::is_uppercase) => {
+            let spaced = name.chars().flat_map(|c| c.is_uppercase().then_some(' ').into_iter().chain(c.to_lowercase()));
+            Some(format!("{} {}", spaced.collect::<String>(), outline(value)).trim().to_owned())
+        }
+        _ => None,
+    };
+    fields.iter().filter_map(part).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use lc_catalogue::{Catalogue, Change, Secret};
+
+    use super::describe;
+
+    #[test]
+    fn a_change_without_a_description_of_its_own_shows_no_secret() {
+        let described = |change| describe(&change, &Catalogue::default()).unwrap();
+        assert_eq!(
+            described(Change::RotateSessionKey { secret: Secret::new([7; 32]), replaces: 1 }),
+            "rotate session key"
+        );
+        assert_eq!(described(Change::RemoveRegion { region: "oslo".to_owned() }), "remove region region=oslo");
+    }
+}

@@ -1,0 +1,94 @@
+//! Counts the clients' data that leaves this region, by the labels of frames.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_catalogue::Catalogue;
+use lc_crdt::Entry;
+use lc_member::{Frame, Label, Outgoing, wire};
+use lc_policy::{Placement, Tables};
+
+use crate::Node;
+
+/// The frames that are counted together.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Route {
+    pub to: Arc<str>,
+    pub crosses_border: bool,
+    /// A restricted table; empty for all data that is not counted by table.
+    pub table: String,
+    pub reason: &'static str,
+}
+
+/// The region of each node outside `here`, and whether the two regions have no jurisdiction in common.
+pub(super) fn destinations(catalogue: &Catalogue, here: &str) -> BTreeMap<u16, (Arc<str>, bool)> {
+    let crosses = |there: &str| match (catalogue.region(here), catalogue.region(there)) {
+        (Some(here), Some(there)) => here.jurisdictions.is_disjoint(&there.jurisdictions),
+        _ => true,
+    };
+    let others = catalogue.nodes().filter(|node| node.region != here);
+    others.map(|node| (node.id.0, (node.region.as_str().into(), crosses(&node.region)))).collect()
+}
+
+impl Node {
+    /// Counts a frame that was handed to its link.
+    pub(crate) fn audit_frame(&self, outgoing: &Outgoing) {
+        if !self.audit.is_on() || outgoing.label == Label::Metadata {
+            return;
+        }
+        let Some((to, crosses_border)) = self.audit.destinations.read().get(&outgoing.to.0).cloned() else { return };
+        let (tables, length) = (self.tables(), outgoing.frame.len());
+        let mut parts: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut by_keys =
+            |keys: &[Bytes]| parts.extend(keys.iter().map(|key| (restricted_table(&tables, key), length)));
+        let reason = match &outgoing.label {
+            Label::Keys(keys) => {
+                by_keys(keys);
+                "request"
+            }
+            Label::Transit(keys) => {
+                by_keys(keys);
+                "fetch"
+            }
+            Label::AnyTable | Label::Metadata => "request",
+            Label::Filtered { .. } => "transfer",
+            Label::Entries => {
+                // Decoding is not free, so only entries that can take a restricted table across a border are split.
+                if crosses_border && tables.restricted().iter().any(|table| table.receives(&to)) {
+                    parts = split_entries(&outgoing.frame, &tables);
+                }
+                "replication"
+            }
+        };
+        let mut totals = self.audit.totals.lock();
+        let whole = parts.is_empty().then_some(("", length));
+        for (table, bytes) in parts.into_iter().chain(whole) {
+            let route = Route { to: to.clone(), crosses_border, table: table.to_owned(), reason };
+            let sums = totals.flows.entry(route).or_default();
+            *sums = (sums.0 + 1, sums.1 + bytes as u64);
+        }
+    }
+}
+
+/// The name of a key's table if that is restricted, otherwise empty.
+fn restricted_table<'a>(tables: &'a Tables, key: &[u8]) -> &'a str {
+    let table = tables.of_key(key);
+    if table.policy.placement == Placement::Everywhere { "" } else { &table.name }
+}
+
+/// The bytes of a frame's entries by table. An entry with several tables counts for each.
+fn split_entries<'a>(frame: &Bytes, tables: &'a Tables) -> BTreeMap<&'a str, usize> {
+    let mut parts = BTreeMap::new();
+    let Ok(Frame::Entries { entries, .. }) = wire::decode(frame.clone()) else { return parts };
+    for bytes in entries {
+        let length = bytes.len();
+        let Ok(entry) = Entry::decode_outline(bytes) else { continue };
+        let mut names: Vec<&str> =
+            entry.ops.iter().filter_map(|op| Some(restricted_table(tables, op.key()?))).collect();
+        names.sort_unstable();
+        names.dedup();
+        names.into_iter().for_each(|name| *parts.entry(name).or_default() += length);
+    }
+    parts
+}

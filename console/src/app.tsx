@@ -46,6 +46,7 @@ const PAGES: Page[] = [
 export function App() {
   const live = useLive();
   if (live.problem?.status === 401) return <SignIn refused={token() !== null} />;
+  if (live.problem?.status === 403 && token() !== null) return <SignIn refused why={live.problem.message} />;
   if (live.overview === null) return <Waiting live={live} />;
   return (
     <LiveContext.Provider value={live}>

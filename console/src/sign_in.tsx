@@ -1,18 +1,28 @@
 import { useState } from "preact/hooks";
 import { keepToken } from "./api/token.ts";
 
-/** Asks for the node's token. `refused`: the one that was given before is wrong. */
-export function SignIn({ refused }: { refused: boolean }) {
+/** Asks for the node's token, or a user and its password. `refused`: the last attempt failed, perhaps with a reason. */
+export function SignIn({ refused, why }: { refused: boolean; why?: string }) {
   const [text, setText] = useState("");
+  const [user, setUser] = useState("");
   const submit = (event: Event) => {
     event.preventDefault();
-    if (text.trim() !== "") keepToken(text.trim());
+    if (text.trim() !== "") keepToken(user.trim() === "" ? text.trim() : `${user.trim()}:${text}`);
   };
   return (
     <form class="sign-in card" onSubmit={submit}>
       <h1>Lightcone</h1>
       <label>
-        The node's token
+        User (optional)
+        <input
+          name="user"
+          autocomplete="username"
+          value={user}
+          onInput={(event) => setUser(event.currentTarget.value)}
+        />
+      </label>
+      <label>
+        {user.trim() === "" ? "The node's token" : "Password"}
         <input
           type="password"
           name="token"
@@ -23,7 +33,7 @@ export function SignIn({ refused }: { refused: boolean }) {
       </label>
       {refused && (
         <p class="notice bad" role="alert">
-          This node rejected the token.
+          {why ?? `This node rejected the ${user.trim() === "" ? "token" : "user or password"}.`}
         </p>
       )}
       <button type="submit" class="main">

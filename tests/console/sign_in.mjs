@@ -20,6 +20,13 @@ export async function tokensAreAsked(page, world) {
     hold((await create.count()) === 0, "the read-only token shows tables, and no way to change them");
 
     await page.getByRole("button", { name: "Sign out" }).click();
+    await signInAsNewUser(page, address, "app", "+@read");
+    await page.getByText("needs right:monitor").waitFor();
+    await signInAsNewUser(page, address, "ann", "right:monitor");
+    await page.getByText("read only").waitFor();
+    hold((await create.count()) === 0, "a user signs in only with the right to monitor");
+
+    await page.getByRole("button", { name: "Sign out" }).click();
     await signIn(page, FULL);
     await create.waitFor();
     hold(true, "the full token has it");
@@ -45,5 +52,20 @@ export async function tokensAreAsked(page, world) {
  */
 async function signIn(page, token) {
   await page.getByLabel("The node's token").fill(token);
+  await page.getByRole("button", { name: "Sign in" }).click();
+}
+
+/**
+ * @param {import("playwright-core").Page} page
+ * @param {string} address
+ * @param {string} name
+ * @param {string} rule
+ */
+async function signInAsNewUser(page, address, name, rule) {
+  const headers = { Authorization: `Bearer ${FULL}`, "Content-Type": "application/json" };
+  const body = JSON.stringify({ rules: ["on", ">a password", rule] });
+  await fetch(`${address}/v1/users/${name}`, { method: "PUT", headers, body });
+  await page.getByLabel("User (optional)").fill(name);
+  await page.getByLabel("Password").fill("a password");
   await page.getByRole("button", { name: "Sign in" }).click();
 }

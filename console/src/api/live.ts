@@ -43,7 +43,7 @@ export function useLive(): Live {
         setLive({ overview, problem: null, answered_ms: Date.now() });
       } catch (error) {
         const problem = Problem.from(error);
-        refused = problem.status === 401 ? token() : undefined;
+        refused = problem.status === 401 || problem.status === 403 ? token() : undefined;
         setLive((before) => ({ ...before, problem }));
       }
     });

@@ -1,0 +1,162 @@
+"""The audit log: what it records, what it leaves out, and how edits come to light."""
+
+import hashlib
+import json
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+import redis
+from harness import Cluster, Node, wait_until
+
+US, EU, ASIA = "us-east", "eu-west", "ap-northeast"
+SECRET = "Zq7-never-in-the-log"
+
+
+@pytest.fixture
+def audited(start_cluster: Callable[..., Cluster]) -> Cluster:
+    """`people` is stored in eu-west and ap-northeast."""
+    cluster = start_cluster(options=("--rtt-scale", "0.1"))
+    assert "audit enable" in cluster.run("audit", "verify").stderr
+    assert not list(cluster.data.rglob("audit"))
+    cluster.cli("audit", "enable", "--keys", "on")
+    cluster.cli("user", "set", "ann", f"on >{SECRET} +@all ~people:*")
+    cluster.create_table("people", "--placement", f"{EU},{ASIA}")
+    return cluster
+
+
+def directory(cluster: Cluster, node: str) -> Path:
+    return next(cluster.directory(node).rglob("audit"))
+
+
+def copies(cluster: Cluster) -> list[str]:
+    return [word for node in cluster.regions for word in ("--dir", str(directory(cluster, node)))]
+
+
+def verdicts(cluster: Cluster, *options: str) -> dict[str, Any]:
+    done = cluster.run("audit", "verify", "--json", *options)
+    logs = {log["region"]: log for log in json.loads(done.stdout)["nodes"]}
+    assert (done.returncode == 0) == all(log["status"] == "verified" for log in logs.values())
+    return logs
+
+
+def test_the_report_has_flows_access_and_changes_but_no_data(audited: Cluster) -> None:
+    ann = audited.redis(EU, username="ann", password=SECRET)
+    (ann.set(f"people:{SECRET}", SECRET), ann.get(f"people:{SECRET}"), ann.mget("people:2", "people:3"))
+    audited.redis(EU).set("open", 1)
+    with pytest.raises(redis.ResponseError, match="ELSEWHERE"):
+        audited.redis(US, username="ann", password=SECRET).set(f"people:{SECRET}", SECRET)
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        ann.set(SECRET, SECRET)
+    with pytest.raises(redis.AuthenticationError):
+        audited.redis(US, username=SECRET, password=SECRET).ping()
+    assert audited.http("GET", "/v1/tables/people/records/2", node=EU)[0] == 404
+    wait_until(lambda: audited.http("GET", "/status", node=ASIA)[1]["keys"] == 2, "the writes arrive")
+
+    report = audited.json("audit", "report")
+    crossed = {(flow["from"], flow["to"]) for flow in report["flows"] if flow["table"] == "people"}
+    assert crossed == {(EU, ASIA)} and any(flow["to"] == US and flow["bytes"] > 0 for flow in report["flows"])
+    access = {(it["user"], it["region"]): (it["reads"], it["writes"], it["refused"]) for it in report["access"]}
+    assert (access["ann", EU], access["ann", US]) == ((3, 1, 0), (0, 0, 1)) and ("(operator)", EU) in access
+    refusals = {(it["user"], it["action"], it["code"]) for it in report["refusals"]}
+    assert refusals == {("ann", "set", "ELSEWHERE"), ("ann", "set", "NOPERM"), ("(unknown)", "auth", "WRONGPASS")}
+    changes = [change["detail"] for change in report["changes"] if change["kind"] == "policy"]
+    assert changes[0].startswith("enable the audit log") and "set user ann: on [password added]" in changes[1]
+    assert sum(change.startswith("create table people: placement=") for change in changes) == 1
+
+    text = audited.cli("audit", "report")
+    assert "Logs verified: all 3" in text and "across a border: people" in text
+    assert audited.json("audit", "report", "--quarter", "2001-Q1")["access"] == []
+    assert audited.json("audit", "report", *copies(audited))["access"] == report["access"]
+    for node, counts in ((EU, (1, 0)), (US, (0, 1))):
+        (record,) = map(json.loads, audited.cli("audit", "log", "--key", f"people:{SECRET}", node=node).splitlines())
+        assert (record["user"], record["writes"], record["refused"]) == ("ann", *counts)
+    assert audited.cli("audit", "log", "--key", "people:never-read", node=EU) == ""
+    forbidden = (SECRET.encode(), hashlib.sha256(SECRET.encode()).hexdigest().encode())
+    files = [*audited.data.rglob("audit/*"), *audited.data.rglob("*.log")]
+    assert files and not [path for path in files if any(text in path.read_bytes() for text in forbidden)]
+
+
+def test_an_edited_file_fails_verification(audited: Cluster) -> None:
+    assert all(log["status"] == "verified" for log in verdicts(audited).values())
+    path = min(directory(audited, EU).glob("*.jsonl"))
+    original = path.read_text()
+    path.write_text(original.replace("set user ann", "set user bob"))
+    for options in ([], copies(audited)):
+        logs = verdicts(audited, *options)
+        assert [logs[region]["status"] for region in (US, EU)] == ["verified", "damaged"]
+        assert f"{path.name}, line 3: the hash chain breaks; record 2 or 3 was edited" in logs[EU]["problems"]
+    assert "MAY BE INCOMPLETE OR WRONG" in audited.run("audit", "report").stdout
+
+
+def test_witnesses_expose_a_log_that_was_rewritten_with_a_valid_chain(audited: Cluster) -> None:
+    assert len(verdicts(audited)[EU]["witnesses"]) == 2
+    audited.terminate(EU)
+    assert verdicts(audited)[EU]["status"] == "unreachable"
+    logs, previous = directory(audited, EU), ""
+    for path in sorted(logs.glob("*.jsonl")):
+        lines = []
+        for line in path.read_text().replace("set user ann", "set user bob").splitlines():
+            record = {**json.loads(line), "prev": previous}
+            lines.append(json.dumps(record, separators=(",", ":")))
+            previous = hashlib.sha256(lines[-1].encode()).hexdigest()
+        path.write_text("\n".join(lines) + "\n")
+    state = json.loads((logs / "state.json").read_text())
+    (logs / "state.json").write_text(json.dumps({**state, "head": {**state["head"], "hash": previous}}))
+    assert verdicts(audited, "--dir", str(logs))[EU]["status"] == "verified", "the chain alone cannot show it"
+    assert "differs from the hash that node" in verdicts(audited, *copies(audited))[EU]["problems"][0]
+    audited.fault("start", EU)
+    wait_until(lambda: verdicts(audited)[EU]["status"] == "damaged", "the witnesses notice")
+    assert "rewritten or cut" in verdicts(audited)[EU]["problems"][0]
+
+
+def test_a_crash_leaves_a_gap_and_a_restart_repeats_no_record(audited: Cluster) -> None:
+    verdicts(audited)
+    audited.redis(ASIA).get("people:1")
+    audited.terminate(ASIA)
+    audited.fault("kill", EU)
+    audited.fault("start", EU), audited.fault("start", ASIA)
+    wait_until(lambda: audited.run("audit", "verify").returncode == 0, "all logs are verified")
+    report = audited.json("audit", "report")
+    assert [change["region"] for change in report["changes"] if change["kind"] == "gap"] == [EU]
+    assert [(it["region"], it["reads"]) for it in report["access"]] == [(ASIA, 1)]
+    assert audited.cli("audit", "log", node=EU).count("set user ann") == 1
+
+
+def test_disabling_is_recorded_and_needs_an_admin(node: Node, tmp_path: Path) -> None:
+    node.start()
+    assert "must be 1 to" in node.run("audit", "enable", "--retain-days", "0").stderr
+    (node.run("audit", "enable"), node.run("user", "set", "officer", "on >pw right:audit"))
+    (tmp_path / "login").write_text("officer:pw\n")
+    login = ("--token-file", str(tmp_path / "login"))
+    assert "needs right:admin" in node.run("audit", "disable", *login).stderr
+    node.run("audit", "disable"), node.run("user", "set", "unseen", "on")
+    done = node.run("audit", "report", *login)
+    assert done.returncode == 0 and "disable the audit log" in done.stdout and "PUT /v1/audit" in done.stdout
+    assert "unseen" not in done.stdout and "The audit log is off now." in done.stdout
+
+
+def test_fetching_across_a_border_needs_transit_and_is_recorded(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=(US, EU, "eu-central"), options=("--rtt-scale", "0.1"))
+    for region in cluster.regions:
+        cluster.cli("region", "set", region, "--jurisdictions", region[:2])
+    cluster.cli("audit", "enable")
+    cluster.cli("user", "set", "ann", "on >pw +@all ~people:*")
+    cluster.cli("user", "set", "eva", "on >pw +@all ~* within:eu")
+    cluster.create_table("people", "--within", "eu", "--outside", "forward")
+    cluster.redis(EU, username="eva", password="pw").set("people:1", SECRET)
+    with pytest.raises(redis.exceptions.NoPermissionError, match="limited to within:eu"):
+        cluster.redis(US, username="eva", password="pw").ping()
+    ann = cluster.redis(US, username="ann", password="pw")
+    with pytest.raises(redis.exceptions.NoPermissionError, match="transit"):
+        ann.get("people:1")
+    cluster.cli("user", "set", "ann", "transit")
+    wait_until(lambda: ann.get("people:1") == SECRET, "ann fetches the record")
+    with pytest.raises(redis.exceptions.NoPermissionError, match="allows only"):
+        ann.eval("return redis.call('get', 'other')", 1, "people:1")
+    report = cluster.json("audit", "report")
+    crossing = {(it["to"], it["reason"]) for it in report["flows"] if it["crosses_border"] and it["table"] == "people"}
+    assert {reason for to, reason in crossing if to == US} == {"fetch"}
+    assert any(it["to"] == "eu-central" and not it["crosses_border"] for it in report["flows"])
+    assert {it["user"] for it in report["access"]} == {"ann", "eva", "(forwarded)"}

@@ -1,18 +1,32 @@
 //! The hidden keys that an erasure uses, and the hidden keys that it removes with a record.
 
-use crate::tables::{stranded_key, without_mark};
+use crate::global_copies::{GLOBAL_COPIES_TABLE, global_copy_key, owner_key};
+use crate::tables::{Tables, stranded_key, without_mark};
+
+/// The name of the list that every region has. It lists the erased keys that have a global copy.
+pub const GLOBAL_ERASURE_LIST: &str = GLOBAL_COPIES_TABLE;
+
+impl Tables {
+    /// The names of all lists of erased keys that may exist.
+    pub fn erasure_lists(&self) -> impl Iterator<Item = &str> {
+        self.iter().map(|table| table.name.as_str()).chain([GLOBAL_ERASURE_LIST])
+    }
+}
 
 /// The key of the hash that lists a table's erased keys. It ends like [`stranded_key`], because the same rules apply:
 /// it follows the table's placement, every holder may write it, and no failover discards its writes.
 pub fn erasure_list_key(table: &str) -> Vec<u8> {
+    if table == GLOBAL_ERASURE_LIST {
+        return global_copy_key(&erasure_list_key(crate::DEFAULT_TABLE));
+    }
     let suffix = stranded_key(crate::DEFAULT_TABLE);
     let stranded = stranded_key(table);
     [&stranded[..stranded.len() - suffix.len()], b"\0erased", &suffix].concat()
 }
 
-/// The client's key that a stored key belongs to: the key itself, or the record beside which a reply is stored.
+/// The client's key that a stored key belongs to: the key itself, or the record of a stored reply or a global copy.
 pub fn record_key(key: &[u8]) -> &[u8] {
-    without_mark(key)
+    without_mark(owner_key(key))
 }
 
 #[cfg(test)]

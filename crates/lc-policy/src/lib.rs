@@ -44,7 +44,7 @@ pub use change::PolicyChange;
 pub use contradiction::REGIONS_FOR_FAILOVER;
 pub use dial::Dial;
 pub use drain::Drain;
-pub use erasures::{erasure_list_key, record_key};
+pub use erasures::{GLOBAL_ERASURE_LIST, erasure_list_key, record_key};
 pub use error::Error;
 pub use explanation::{Exclusion, Explanation, Latency, Measured, explain, explain_towards};
 pub use failback::Failback;

@@ -41,9 +41,9 @@ impl Member {
     /// The tables that have a list of erased keys here, each with the number of fields in that list.
     pub fn erasure_lists(&self) -> Result<Vec<(String, u64)>, Error> {
         let (view, mut lists) = (View::new(&self.records, 0, 0), Vec::new());
-        for table in self.tables.iter() {
-            let length = view.length(&erasure_list_key(&table.name), Kind::Hash)?;
-            lists.extend((length > 0).then(|| (table.name.clone(), length)));
+        for table in self.tables.erasure_lists() {
+            let length = view.length(&erasure_list_key(table), Kind::Hash)?;
+            lists.extend((length > 0).then(|| (table.to_owned(), length)));
         }
         Ok(lists)
     }

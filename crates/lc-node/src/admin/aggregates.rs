@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use lc_api::reports::{self as api, Group, NewReport, Reports, Source};
-use lc_catalogue::{Catalogue, Report, ReportChange, ReportDefinition};
+use lc_catalogue::{Catalogue, Report, ReportChange, ReportDefinition, ReportResult};
 use lc_core::Level;
 
 use super::{Refusal, RefusalKind};
@@ -64,7 +64,12 @@ impl Node {
 
 fn shown(catalogue: &Catalogue, name: &str, report: &Report, now_ms: u64) -> api::Report {
     let (definition, tables) = (report.definition.clone(), catalogue.tables());
-    let present = sources(&report.definition, &tables).map(|table| {
+    // A partitioned table is listed only if it has records outside its partitions.
+    let has_records = |result: &ReportResult| result.has_withheld || !result.groups.is_empty();
+    let listed = sources(&report.definition, &tables).filter(|table| {
+        !table.policy.residency.is_partitioned || report.results.get(&table.name).is_some_and(has_records)
+    });
+    let present = listed.map(|table| {
         let holders = catalogue.regions().filter(|region| table.is_held_in(&region.name));
         Source { regions: holders.map(|region| region.name.clone()).collect(), ..source(report, &table.name, now_ms) }
     });

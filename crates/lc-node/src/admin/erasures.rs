@@ -11,6 +11,7 @@ use lc_catalogue::{Catalogue, Erasure, ErasureChange, ErasureStage};
 use lc_core::{Level, limits};
 use lc_db::erasure::{ErasedKeys, hash_of};
 use lc_env::{Random, RealRandom};
+use lc_policy::GLOBAL_ERASURE_LIST;
 
 use super::{Refusal, RefusalKind};
 use crate::erasure::Delays;
@@ -85,8 +86,11 @@ impl Node {
                 let elsewhere = lc_db::Error::elsewhere(table, &self.config.region);
                 return Err(Refusal::new(RefusalKind::Conflict, format!("{elsewhere}; nothing was erased")));
             }
-            let new = || ErasedKeys { id, table: table.name.clone(), requested_ms, ..ErasedKeys::default() };
-            lists.entry(&table.name).or_insert_with(new).hashes.push(hash_of(key));
+            let global = table.has_global_copy(key).then_some(GLOBAL_ERASURE_LIST);
+            for list in global.into_iter().chain([table.name.as_str()]) {
+                let new = || ErasedKeys { id, table: list.to_owned(), requested_ms, ..ErasedKeys::default() };
+                lists.entry(list).or_insert_with(new).hashes.push(hash_of(key));
+            }
         }
         Ok(lists.into_values().collect())
     }
@@ -145,7 +149,7 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
     api::Erasure {
         id: format!("{:016x}", erasure.id),
         state: state.to_owned(),
-        tables: erasure.tables.iter().cloned().collect(),
+        tables: erasure.tables.iter().filter(|table| *table != GLOBAL_ERASURE_LIST).cloned().collect(),
         keys: erasure.keys,
         requested_ms: erasure.requested_ms,
         purge_due_ms: erasure.purge_due_ms,

@@ -29,7 +29,7 @@ impl Restoring {
     /// Applies the erasures in `known` and in the records' own lists. Cleans the ledger and the stranded writes; the
     /// caller leaves the keys out in [`Restoring::finish`], which keeps the ledger if the node `has_all_tables`.
     pub fn apply_erasures(&mut self, known: &[ErasedKeys], has_all_tables: bool) -> Result<Erased, Error> {
-        let declared = self.records.tables.iter().map(|table| table.name.clone());
+        let declared = self.records.tables.erasure_lists().map(str::to_owned);
         let tables: BTreeSet<String> = declared.chain(known.iter().map(|keys| keys.table.clone())).collect();
         let mut own = Vec::new();
         for table in &tables {

@@ -6,6 +6,7 @@ import { keepToken, token } from "./api/token.ts";
 import { ConflictsPage } from "./conflicts/conflicts_page.tsx";
 import { CostPage } from "./cost/cost_page.tsx";
 import { DataPage } from "./data/data_page.tsx";
+import { ErasuresPage } from "./erasures/erasures_page.tsx";
 import { FaultsPage } from "./faults/faults_page.tsx";
 import { counted, moment } from "./format.ts";
 import { LossPage } from "./loss/loss_page.tsx";
@@ -14,9 +15,12 @@ import { MapPage } from "./map/map_page.tsx";
 import { NodesPage } from "./nodes/nodes_page.tsx";
 import { link, usePage } from "./page.ts";
 import { PlanPage } from "./plan/plan_page.tsx";
+import { ReportsPage } from "./reports/reports_page.tsx";
+import { ResidencyPage } from "./residency/residency_page.tsx";
 import { SignIn } from "./sign_in.tsx";
 import { StrandedPage } from "./stranded/stranded_page.tsx";
 import { TablesPage } from "./tables/tables_page.tsx";
+import { UsersPage } from "./users/users_page.tsx";
 
 interface Page {
   name: string;
@@ -38,6 +42,10 @@ const PAGES: Page[] = [
   { name: "stranded", title: "Stranded writes", show: StrandedPage },
   { name: "conflicts", title: "Conflicts", show: ConflictsPage },
   { name: "data", title: "Data", show: DataPage },
+  { name: "residency", title: "Residency", show: ResidencyPage },
+  { name: "erasures", title: "Erasures", show: ErasuresPage },
+  { name: "reports", title: "Reports", show: ReportsPage },
+  { name: "users", title: "Users", show: UsersPage, fullOnly: true },
   { name: "cost", title: "Cost", show: CostPage },
   { name: "plan", title: "Plan", show: PlanPage, fullOnly: true },
   { name: "faults", title: "Faults", show: FaultsPage, devOnly: true },

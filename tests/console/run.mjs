@@ -12,6 +12,7 @@ import { lossIsForetold } from "./loss.mjs";
 import { mapShowsCuts } from "./map.mjs";
 import { pictures } from "./pictures.mjs";
 import { plansAreReckoned } from "./plan.mjs";
+import { pendingWorkIsNamed, residencyIsShown, usersAreManaged } from "./residency.mjs";
 import { mapShowsRoutes } from "./routing.mjs";
 import { tokensAreAsked } from "./sign_in.mjs";
 import { strandedWriteIsReplayed } from "./stranded.mjs";
@@ -40,6 +41,9 @@ try {
     plansAreReckoned,
     lossIsForetold,
     strandedWriteIsReplayed,
+    pendingWorkIsNamed,
+    residencyIsShown,
+    usersAreManaged,
     everyoneCanUseIt,
     tokensAreAsked,
   ]) {

@@ -25,6 +25,14 @@ export class World {
   }
 
   /**
+   * Runs a command of `lightcone` against the first region.
+   * @param {string[]} words
+   */
+  async run(...words) {
+    await promisify(execFile)(this.lightcone, [...words, "--at", this.door("us-east")]);
+  }
+
+  /**
    * Runs `lightcone fault`.
    * @param {string[]} words
    */

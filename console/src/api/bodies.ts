@@ -94,6 +94,11 @@ export interface Policy {
   read: string;
   failover?: string;
   failback?: string;
+  within?: string;
+  partitioned?: string;
+  /** Separated by commas. */
+  global_fields?: string;
+  outside?: string;
   ack_timeout_ms: number;
   wait_ms: number;
   ledger_bytes_max: number;
@@ -261,7 +266,7 @@ export interface TableSizes {
 }
 
 export interface RegionList {
-  regions: { nodes: { node_id: number; address: string }[] }[];
+  regions: { name: string; jurisdictions: string[]; nodes: { node_id: number; address: string }[] }[];
 }
 
 export interface Invitation {
@@ -271,6 +276,75 @@ export interface Invitation {
   expires_ms: number;
   /** Tables whose quorums would no longer overlap, with the read level that restores the overlap. */
   overlap_lost: { table: string; read: string }[];
+}
+
+export interface AuditReport {
+  enabled: boolean;
+  nodes: { node: number; region: string; status: string; problems: string[] }[];
+  flows: Flow[];
+}
+
+export interface Flow {
+  from: string;
+  to: string;
+  table: string;
+  reason: string;
+  frames: number;
+  bytes: number;
+  crosses_border: boolean;
+}
+
+export interface Erasure {
+  id: string;
+  state: string;
+  tables: string[];
+  keys: number;
+  requested_ms: number;
+  purge_due_ms: number;
+  nodes: { node: number; region: string; state: string; why: string }[];
+}
+
+export interface Report {
+  name: string;
+  group_by: string | null;
+  sum: string | null;
+  min_group: number;
+  round_to: number;
+  sources: ReportSource[];
+  groups: ReportGroup[];
+}
+
+export interface ReportSource {
+  table: string;
+  regions: string[];
+  state: string;
+  why: string;
+  computed_ms: number | null;
+  /** Null if the table has no result. */
+  withheld: boolean | null;
+}
+
+export interface ReportGroup {
+  value: string | null;
+  count: number;
+  sum: number | null;
+  counts: Record<string, number>;
+}
+
+export interface Users {
+  users: User[];
+  roles: Role[];
+}
+
+export interface Role {
+  name: string;
+  rules: string;
+}
+
+export interface User extends Role {
+  enabled: boolean;
+  passwords: number;
+  roles: string[];
 }
 
 export interface StrandedWrites {

@@ -105,3 +105,14 @@ def test_a_report_that_could_identify_people_is_refused(start_cluster: Callable[
     assert "drop it first" in cluster.run(*create, "--group-by", "plan").stderr
     cluster.cli("report", "drop", "plans")
     assert 'no report "plans"' in cluster.run("report", "show", "plans").stderr
+
+
+def test_a_report_includes_the_partitions_of_its_table(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(options=FAST)
+    cluster.create_table("users", "--partitioned")
+    for partition, region in (("eu", "eu-west"), ("us", "us-east")):
+        cluster.create_table(f"users:{partition}", "--placement", region)
+        fill(cluster, region, f"users:{partition}", ["pro"] * 20)
+    cluster.cli("report", "create", "plans", "--table", "users", "--group-by", "plan")
+    wait_until(lambda: states(report(cluster, "plans")) == {"users:eu": "current", "users:us": "current"}, "both have counted")
+    assert report(cluster, "plans")["groups"][0]["counts"] == {"users:eu": 20, "users:us": 20}

@@ -39,6 +39,13 @@ fn user_and_audit_bodies_are_compatible() {
 }
 
 #[test]
+fn erasures_and_reports_are_compatible() {
+    assert_compatible_since::<lc_api::erasures::Erasures>(&[], "erasures");
+    assert_compatible_since::<lc_api::erasures::ErasureList>(&[], "erased_keys");
+    assert_compatible_since::<lc_api::reports::Reports>(&[], "reports");
+}
+
+#[test]
 fn cost_is_compatible() {
     assert_compatible::<Cost>("cost");
 }

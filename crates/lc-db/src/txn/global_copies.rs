@@ -40,6 +40,12 @@ impl Txn<'_> {
             self.put_in_copy(&copy, TYPE_FIELD, Bytes::from_static(at.kind.name().as_bytes()))?;
             self.typed_copy = Some(copy.clone());
         }
+        // Removing the last element ends a record without a `Delete` op.
+        let removes = matches!(op, Op::Delete { .. } | Op::Remove { .. } | Op::RemoveSpan { .. });
+        if removes && !self.view().stored_head(key)?.is_some_and(|head| head.exists()) {
+            self.typed_copy = None;
+            return self.delete(&copy).map(drop);
+        }
         let is_global = |at: &Address| at.kind == Kind::Hash && table.policy.residency.is_global(&at.field);
         match op {
             Op::Put { at, value, .. } if is_global(at) => self.put_in_copy(&copy, &at.field, value.clone()),
@@ -48,10 +54,6 @@ impl Txn<'_> {
                 self.emit(Op::Expire { key: copy, at_ms: *expires_ms })
             }
             Op::Expire { at_ms, .. } => self.emit(Op::Expire { key: copy, at_ms: *at_ms }),
-            Op::Delete { .. } => {
-                self.typed_copy = None;
-                self.delete(&copy).map(drop)
-            }
             _ => Ok(()),
         }
     }

@@ -153,7 +153,7 @@ def test_fetching_across_a_border_needs_transit_and_is_recorded(start_cluster: C
         ann.get("people:1")
     cluster.cli("user", "set", "ann", "transit")
     wait_until(lambda: ann.get("people:1") == SECRET, "ann fetches the record")
-    with pytest.raises(redis.exceptions.NoPermissionError, match="allows only"):
+    with pytest.raises(redis.ResponseError, match="ELSEWHERE.*never forwarded"):
         ann.eval("return redis.call('get', 'other')", 1, "people:1")
     report = cluster.json("audit", "report")
     crossing = {(it["to"], it["reason"]) for it in report["flows"] if it["crosses_border"] and it["table"] == "people"}

@@ -18,7 +18,7 @@ pub(super) static ROUTES: &[Route] = &[
         headers: &[],
         takes: Takes::Nothing,
         gives: &[Gives { status: 200, meaning: "The keys, without their secrets.", body: Body::Json("KeyStatus") }],
-        problems: &[],
+        problems: &[Kind::NOT_FOUND],
         answer: |asked| Box::pin(answer(asked, KeysRequest::Status)),
     },
     Route {

@@ -249,7 +249,7 @@ fn answers_to_other_nodes_wait_too() {
 #[test]
 fn a_quorum_read_of_a_large_collection_waits_for_the_writes_of_the_quorum() {
     let mut cluster = cluster_of(3, "local");
-    let members: String = (0..5000).map(|number| format!(" {number}")).collect();
+    let members: String = (0..300).map(|number| format!(" {number:030000}")).collect();
     write(&mut cluster, PRIMARY, &format!("SADD t:big{members}"));
     cluster.pass(500);
     let quorum = ReadRequirement { quorum: Some(3), keys: vec!["t:big".into()], wait_ms: 300, ..Default::default() };
@@ -257,7 +257,7 @@ fn a_quorum_read_of_a_large_collection_waits_for_the_writes_of_the_quorum() {
     let ticket = cluster.require(1, quorum);
     let Some(Settled::Here(delivered)) = outcome(&mut cluster, 1, ticket, 300) else { panic!("rows were merged") };
     assert_eq!((delivered.copies, delivered.wan_bytes < 1000), (3, true));
-    assert_eq!(read(&mut cluster, 1, &["SCARD", "t:big"]).reply, Ok(Reply::Int(5001)));
+    assert_eq!(read(&mut cluster, 1, &["SCARD", "t:big"]).reply, Ok(Reply::Int(301)));
 }
 
 #[test]

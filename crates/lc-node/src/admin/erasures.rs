@@ -59,6 +59,8 @@ impl Node {
                 .extend(self.query_erasure_delays().await.into_iter().filter_map(|peer| Some((peer.node, peer.body?))));
         }
         let (catalogue, now_ms) = (self.control_plane.catalogue(), self.right_ms());
+        // A client that is told `deleted` may write the keys at once.
+        self.update_erasure_fence();
         Erasures { erasures: catalogue.erasures().iter().map(|it| progress(&catalogue, it, &delays, now_ms)).collect() }
     }
 

@@ -69,7 +69,7 @@ export async function usersAreManaged(page, world) {
   await page.getByText("The password is shown only now").waitFor();
   const row = page.getByRole("row").filter({ hasText: "~guests:*" });
   await row.getByRole("button", { name: "Disable" }).click();
-  await row.getByText("disabled").waitFor();
+  await row.getByRole("button", { name: "Enable" }).waitFor();
   const { users } = await world.ask("us-east", "GET", "/v1/users");
   const user = users.find((/** @type {any} */ { name }) => name === "support");
   hold(!user.enabled && user.passwords === 1, "a user is added and disabled");

@@ -48,6 +48,8 @@ def transfer_state(scene: Scene, region: str) -> None:
     wait_until(lambda: cluster.run(*renew, node=other).returncode == 0, "the node is reinitialized")
     cluster.fault("start", region)
     scene.settle()
+    # Until then, the control plane would not survive the loss of another node.
+    wait_until(lambda: len(cluster.http("GET", "/status", node=other)[1]["control_plane"]["voters"]) == 3, "it votes")
 
 
 def test_no_canary_leaves_the_jurisdiction(scene: Scene, tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -96,6 +97,14 @@ def test_an_archive_is_encrypted_across_a_restart_and_a_rotation(new_node: Calla
     key.save()
     must("keys", "rotate", "--at", node.url)
     node.redis().set("after", MARKER)
+    written = time.monotonic()
+
+    def is_archived() -> bool:
+        age_ms = (time.monotonic() - written) * 1000
+        lag_ms = node.http("GET", "/status")[1]["archive"]["lag_ms"]
+        return lag_ms is not None and lag_ms < age_ms
+
+    wait_until(is_archived, "the archive has the write")
     node.stop()
     objects = [path for path in archive.glob("*/**/*") if path.is_file()]
     assert objects and all(path.read_bytes().startswith(b"LCAENC") for path in objects)

@@ -163,5 +163,6 @@ def test_other_regions_fetch_on_demand_and_store_nothing(scene: Scene) -> None:
         outside.get(key)
     cluster.fault("heal")
     wait_until(lambda: cluster.run("table", "alter", "notes", "--outside", "refuse").returncode == 0, "the change")
+    wait_until(lambda: "forward" not in cluster.cli("table", "show", "notes", "--json", node=OUTSIDE), "it arrives")
     with pytest.raises(redis.ResponseError, match="^ELSEWHERE"):
         outside.get(key)

@@ -154,8 +154,8 @@ def test_a_long_write_outlives_its_client_and_a_crash_leaves_all_or_nothing(
         assert sorted(cluster.redis(region).hlen(key) for key in ("first", "second")) == [0, 500_000]
 
 
-def longest_wait(cluster: Cluster, command: Command, regions: list[str] = REGIONS) -> float:
-    """Runs a command, and returns the longest wait of another client in any region until the regions agree."""
+def longest_wait(cluster: Cluster, command: Command | Callable[[], object], regions: list[str] = REGIONS) -> float:
+    """Runs a command or a function, and returns another client's longest wait in any region until they agree."""
     done, waits = threading.Event(), [0.0]
 
     def stand_by(region: str) -> None:
@@ -169,7 +169,7 @@ def longest_wait(cluster: Cluster, command: Command, regions: list[str] = REGION
     for bystander in bystanders:
         bystander.start()
     try:
-        cluster.redis_cli(REGIONS[0], *command)
+        command() if callable(command) else cluster.redis_cli(REGIONS[0], *command)
         # An expired key is deleted a moment later.
         time.sleep(1)
         cluster.wait_converged()
@@ -251,6 +251,42 @@ def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Ca
     assert longest_wait(cluster, count, regions) < 0.4
     client = cluster.redis("us-east", socket_timeout=60)
     wait_until(lambda: client.execute_command(*count) == 1_000_000, "the primary answers")
+
+
+@pytest.mark.long
+def test_a_forwarded_blocking_pop_of_many_elements_delays_no_other_client(cluster: Cluster) -> None:
+    create(cluster, "t", "us-east")
+    fill(cluster, "list", 300_000, "t:source")
+    with ThreadPoolExecutor() as pool, Pipeline(cluster.resp_port("eu-west")) as client:
+        client.socket.settimeout(120)
+        pop = pool.submit(client.run, [["BLMPOP", 0, 1, "t:queue", "LEFT", "COUNT", 250_000]])
+        wait_until(lambda: cluster.metric("lightcone_commands_blocked", "us-east") >= 1, "the client waits")
+        primary = cluster.redis("us-east", socket_timeout=120)
+        assert longest_wait(cluster, lambda: (primary.rename("t:source", "t:queue"), pop.result())) < 0.4
+        assert pop.result()[0][1] == [str(number).encode() for number in range(250_000)]
+    assert primary.llen("t:queue") == 50_000
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("prefix", ["", "t:"])
+def test_a_write_of_many_keys_delays_no_other_client(cluster: Cluster, prefix: str) -> None:
+    create(cluster, "t", "us-east")
+    client = cluster.redis("us-east", socket_timeout=120)
+    for call in ["'SET', ARGV[1] .. i, 1", "'DEL', ARGV[1] .. i"]:
+        script = f"for i = 1, 300000 do redis.call({call}) end"
+        assert longest_wait(cluster, lambda script=script: client.eval(script, 1, f"{prefix}1", prefix)) < 0.4, call
+        assert cluster.redis("eu-west").exists(f"{prefix}300000") == call.startswith("'SET'")
+
+
+@pytest.mark.long
+def test_flushall_after_a_partition_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    fill(cluster, "keys", 500_000)
+    cluster.fault("cut", *REGIONS)
+    write(cluster, "keys", 100_000, "", "eu-west")
+    cluster.redis("us-east", socket_timeout=60).flushall()
+    assert longest_wait(cluster, lambda: cluster.fault("heal")) < 0.4
+    assert [cluster.redis(region).dbsize() for region in REGIONS] == [100_000, 100_000]
 
 
 def test_a_large_collection_can_be_watched_and_read_by_a_quorum(start_cluster: Callable[..., Cluster]) -> None:

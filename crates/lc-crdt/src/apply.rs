@@ -46,9 +46,12 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
             Vec::new()
         }),
         Op::Clear { resets } => {
-            let resets = Resets::new(resets);
-            bulk::remove_keys(rows, stamp, &resets)?;
+            bulk::remove_keys(rows, stamp, &Resets::new(resets))?;
             let keys = keys(rows, 0, &|_| true)?;
+            // After a bulk removal few keys are left, and sorting the resets of all others would take long.
+            let left: std::collections::HashSet<&Bytes> = keys.iter().collect();
+            let resets: Vec<_> = resets.iter().filter(|cell| left.contains(&cell.at.key)).cloned().collect();
+            let resets = Resets::new(&resets);
             keys.iter().try_for_each(|key| delete(rows, stamp, key, &resets, &|_, _| true))
         }
     }

@@ -24,7 +24,7 @@ pub trait BulkRows {
     fn rows_min(&self) -> u64;
 
     /// The heads and elements in `range` that were changed by writes which `stamp` did not see, and perhaps others.
-    /// `None` if that is not known any more.
+    /// `None` if that is not known any more, or if they are many.
     fn unseen_rows(&self, stamp: &Stamp<'_>, range: &RowRange) -> Option<BTreeSet<Vec<u8>>>;
 
     /// Removes these ranges of elements and of their index rows.
@@ -77,7 +77,7 @@ pub(crate) fn remove_elements(
 /// Removes the keys and elements that the write certainly saw, if there are many.
 pub(crate) fn remove_keys(rows: &mut dyn Rows, stamp: &Stamp<'_>, resets: &Resets<'_>) -> Result<(), RowError> {
     let Some(rows_min) = rows.bulk().map(|bulk| bulk.rows_min()) else { return Ok(()) };
-    let records = b"e".to_vec()..b"i".to_vec();
+    let records = all_records();
     // Removed rows count too, because the ordinary deletion would have to step over them.
     let (mut count, mut dead_rows_left) = (0, rows_min);
     rows.scan_within(&records.start..&records.end, false, &mut dead_rows_left, &mut |_, _| {
@@ -104,6 +104,11 @@ pub(crate) fn remove_keys(rows: &mut dyn Rows, stamp: &Stamp<'_>, resets: &Reset
     let Some(bulk) = rows.bulk() else { return Err(lost_bulk()) };
     bulk.remove_all(ROW_TAGS.iter().map(|&tag| vec![tag]..vec![tag + 1]).collect())?;
     keys.into_iter().try_for_each(|(key, kept)| kept.put_back(rows, &key))
+}
+
+/// The rows of all elements and heads.
+pub(crate) fn all_records() -> RowRange {
+    b"e".to_vec()..b"i".to_vec()
 }
 
 /// The rows of a key that the removal of all keys has to put back.

@@ -59,6 +59,6 @@ pub use row::{
     Meeting, RowError, RowKind, Rows, element_of, element_prefix, element_row, expiry_of, expiry_row, expiry_span,
     head_of, head_row, head_span, put_head_row, score_bytes, score_from_bytes, score_of, score_prefix, score_row,
 };
-pub use slicing::{remove_slice, rows_changed_by};
+pub use slicing::{keys_slice, remove_slice, rows_changed_by};
 pub use span_rows::{DigestScan, FINGERPRINT_BYTES, Known, Room, SpanRows, SpanWriter, fingerprints};
 pub use tail::{Tail, Touched};

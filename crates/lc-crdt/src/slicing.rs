@@ -2,15 +2,19 @@
 
 use bytes::Bytes;
 
-use crate::apply::{StoredHead, apply_op};
-use crate::bulk::{RowRange, count_rows_within};
+use crate::apply::StoredHead;
+use crate::bulk::{RowRange, all_records, count_rows_within};
 use crate::cell::plain_at;
-use crate::row::{element_key_kind, element_of, element_prefix, past, score_span};
+use crate::row::{element_key_kind, element_of, element_prefix, head_of, head_span, past, score_span};
 use crate::{Address, Kind, Op, RowError, RowKind, Rows, Stamp};
 
 /// About how many rows applying an op would change one by one, or step over because they were removed before. A result above `rows_max` may be far too high.
 pub fn rows_changed_by(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op, rows_max: u64) -> Result<u64, RowError> {
-    let (Op::Delete { key, .. } | Op::RemoveSpan { key, .. }) = op else { return Ok(1) };
+    let key = match op {
+        Op::Delete { key, .. } | Op::RemoveSpan { key, .. } => key,
+        Op::Clear { .. } => return rows_changed_by_clear(rows, stamp, rows_max),
+        _ => return Ok(1),
+    };
     let head = StoredHead::read(rows, key)?.head;
     let mut total = 1;
     for kind in Kind::COLLECTIONS.into_iter().filter(|kind| head.length(*kind) > 0) {
@@ -35,15 +39,47 @@ pub fn rows_changed_by(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op, rows_max
     Ok(total)
 }
 
+fn rows_changed_by_clear(rows: &mut dyn Rows, stamp: &Stamp<'_>, rows_max: u64) -> Result<u64, RowError> {
+    let (records, mut count, mut dead_rows_left) = (all_records(), 0, rows_max + 1);
+    rows.scan_within(&records.start..&records.end, false, &mut dead_rows_left, &mut |_, _| {
+        count += 1;
+        count <= rows_max
+    })?;
+    let one_by_one = count + rows_max + 1 - dead_rows_left;
+    let bulk = rows.bulk().filter(|bulk| count >= bulk.rows_min() || dead_rows_left == 0);
+    // A bulk removal writes each unseen row back, and then visits it.
+    Ok(bulk
+        .and_then(|bulk| bulk.unseen_rows(stamp, &records))
+        .map_or(one_by_one, |unseen| 2 * unseen.len() as u64)
+        .max(1))
+}
+
+/// Up to `keys_max` keys in the order of their heads, from the row `from` on. Also returns the row at which to continue;
+/// `None` after the last key.
+pub fn keys_slice(rows: &dyn Rows, from: &[u8], keys_max: u64) -> Result<(Vec<Bytes>, Option<Vec<u8>>), RowError> {
+    let (first, end) = head_span(0);
+    let (mut keys, mut next, mut dead_rows_left) = (Vec::new(), None, keys_max);
+    let stopped_at = rows.scan_within(from.max(&first)..&end, false, &mut dead_rows_left, &mut |row, _| {
+        match (keys.len() as u64) < keys_max {
+            true => keys.push(Bytes::copy_from_slice(head_of(row))),
+            false => next = Some(row.to_vec()),
+        }
+        next.is_none()
+    })?;
+    Ok((keys, next.or(stopped_at.map(Vec::from))))
+}
+
+/// Applies an op that removes one element.
+pub type RemoveElement<'a> = dyn FnMut(&mut dyn Rows, &Op) -> Result<(), RowError> + 'a;
+
 /// Does a part of the work of a deletion: visits up to `rows_max` elements from the row `from` on, and removes the plain
 /// values that the deletion saw. Returns the row at which to continue; `None` once all were visited. The caller then
 /// applies the op as usual, which gives the same rows as without any slices.
 pub fn remove_slice(
     rows: &mut dyn Rows,
-    stamp: &Stamp<'_>,
-    op: &Op,
-    from: &[u8],
-    rows_max: u64,
+    (stamp, op): (&Stamp<'_>, &Op),
+    (from, rows_max): (&[u8], u64),
+    remove: &mut RemoveElement<'_>,
 ) -> Result<Option<Vec<u8>>, RowError> {
     let mut ranges: Vec<RowRange> = Kind::COLLECTIONS.into_iter().filter_map(|kind| removed_range(op, kind)).collect();
     ranges.extend(index_range(op, Kind::Sorted));
@@ -64,7 +100,7 @@ pub fn remove_slice(
         })?;
         let next = next.or(stopped_at.map(Vec::from));
         if !seen.is_empty() {
-            seen.into_iter().try_for_each(|at| apply_op(rows, stamp, &Op::Remove { at, resets: Vec::new() }))?;
+            seen.into_iter().try_for_each(|at| remove(rows, &Op::Remove { at, resets: Vec::new() }))?;
             // The store learns from a scan that it can skip these rows. Otherwise the op would step over all of them at once.
             rows.scan(start, next.as_ref().unwrap_or(&range.end), &mut |_, _| true)?;
         }

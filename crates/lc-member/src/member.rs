@@ -601,7 +601,10 @@ impl Member {
         if self.tables.has_primaries() {
             self.overtake_long_writes(&entry.ops);
             let keys = first_of_each_key(&entry.ops).filter_map(lc_crdt::Op::key);
-            keys.for_each(|key| self.exchange.recently.changed(key_hash(key), entry.dot));
+            match self.has_many_keys(&entry.ops) {
+                true => self.exchange.recently.changed_all(entry.dot),
+                false => keys.for_each(|key| self.exchange.recently.changed(key_hash(key), entry.dot)),
+            }
             let now = self.last_time();
             self.exchange.answered.applied(now, entry);
         }

@@ -172,7 +172,7 @@ impl Member {
     /// Treats the last entry of each of a table's writers as if it had changed all keys.
     fn assume_uncommitted(&mut self, table: &Arc<str>) {
         for dot in self.last_writes_to(table) {
-            self.commits.uncommitted.changed_all(table, dot);
+            self.commits.uncommitted.changed_all((table, table), dot);
         }
         // A transaction over several primaries keeps its locks until its coordinator's entry is committed.
         let view = View::new(&self.records, 0, 0).under(&self.tables);
@@ -206,21 +206,28 @@ impl Member {
 
     /// Records the keys of guarded tables that an applied entry has changed.
     pub(super) fn note_uncommitted(&mut self, entry: &Entry) {
-        let commits = &mut self.commits;
-        if commits.guards.is_empty() {
+        if self.commits.guards.is_empty() {
             return;
         }
-        let mut previous = None;
+        let (has_many_keys, commits) = (self.has_many_keys(&entry.ops), &mut self.commits);
+        let (mut previous, mut previous_table) = (None, None);
         for key in entry.ops.iter().filter(|op| !matches!(op, Op::Answered { .. })).filter_map(Op::key) {
             if previous.replace(key) == Some(key) || is_stranded(key) {
                 continue;
             }
-            let Some((table, guard)) = commits.guards.get_key_value(self.tables.of_key(key).name.as_str()) else {
+            let table = self.tables.of_key(key);
+            if has_many_keys && previous_table.replace(table).is_some_and(|other| std::sync::Arc::ptr_eq(other, table))
+            {
                 continue;
-            };
+            }
+            let Some((table, guard)) = commits.guards.get_key_value(table.name.as_str()) else { continue };
             // A transaction over several primaries is committed or discarded as a write to its anchor table.
             let anchor = entry.anchor().and_then(|anchor| commits.guards.get_key_value(anchor));
-            commits.uncommitted.changed((table, anchor.map_or(table, |(anchor, _)| anchor)), key_hash(key), entry.dot);
+            let tables = (table, anchor.map_or(table, |(anchor, _)| anchor));
+            match has_many_keys {
+                true => commits.uncommitted.changed_all(tables, entry.dot),
+                false => commits.uncommitted.changed(tables, key_hash(key), entry.dot),
+            }
             if guard.rule.has_leases && entry.dot.replica != self.me {
                 commits.reports.acknowledge_to(entry.dot.replica.node());
             }

@@ -11,6 +11,7 @@
 
 mod backlog;
 pub(crate) mod batches;
+mod clearing;
 pub(crate) mod jobs;
 pub(crate) mod key_set;
 pub(crate) mod long_write;
@@ -23,6 +24,7 @@ use parking_lot::Mutex;
 
 use super::Member;
 use backlog::Backlog;
+pub(super) use backlog::Delayed;
 use jobs::LongJob;
 use write_locks::WriteLocks;
 
@@ -42,6 +44,13 @@ impl Default for SliceSettings {
     /// About 15 ms, 10 ms and 2 ms.
     fn default() -> SliceSettings {
         SliceSettings { write_budget: 48_000, entry_rows_max: 4096, slice_rows: 512 }
+    }
+}
+
+impl SliceSettings {
+    fn has_many_keys(&self, ops: &[Op]) -> bool {
+        let keys_max = self.entry_rows_max as usize * 4;
+        ops.len() > keys_max && key_set::first_of_each_key(ops).nth(keys_max).is_some()
     }
 }
 
@@ -117,6 +126,12 @@ impl Member {
             |key: &[u8]| matches!(self.tables.primary(key), Ok(Primary::Node(node, _)) if node == self.settings.node);
         let keys = key_set::first_of_each_key(ops).filter_map(Op::key);
         keys.filter(|key| !lc_policy::is_mark(key) && is_mine(key)).for_each(|key| self.slices.locks.overtake(key));
+    }
+
+    /// Whether ops change so many keys that recording each of them would take long. They count as a change of every
+    /// key then, wherever that only makes others wait for a sync or check again.
+    pub(super) fn has_many_keys(&self, ops: &[Op]) -> bool {
+        self.settings.slices.is_some_and(|slices| slices.has_many_keys(ops))
     }
 
     /// Whether a long write has locked this key against local writes.

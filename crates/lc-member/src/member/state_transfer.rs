@@ -366,7 +366,7 @@ impl Member {
     /// Reads and installs some records. That needs rows which reflect the applied vector, so it waits for the backlog.
     fn tick_ranges(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let is_due = !self.state_transfer.ranges.is_idle() || !self.state_transfer.postponed.is_empty();
-        if self.backlog_delays_transfer(is_due) || !is_due {
+        if self.backlog_delays(super::slices::Delayed::Transfer, is_due) || !is_due {
             return;
         }
         self.settle_contexts();

@@ -229,10 +229,13 @@ impl Member {
         self.write_path.unsynced.appended(end, entry.dot);
         let changed = self.records.keep();
         self.write_path.unsynced.changed(end, changed);
-        for key in changed.iter().flatten() {
-            self.exchange.waiters.changed(*key);
+        for key in changed {
+            self.exchange.waiters.changed_any(*key);
             if self.tables.has_primaries() {
-                self.exchange.recently.changed(*key, entry.dot);
+                match key {
+                    Some(key) => self.exchange.recently.changed(*key, entry.dot),
+                    None => self.exchange.recently.changed_all(entry.dot),
+                }
             }
         }
         self.note_uncommitted(entry);

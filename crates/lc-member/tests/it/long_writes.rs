@@ -78,6 +78,7 @@ impl Client {
             (None, Some(attempts)) => match member.begin_long_write((wall_ms, 1), attempts, true) {
                 Begun::Long(write) => return self.goes_on(write, false),
                 Begun::Wait => return None,
+                Begun::Refused(error) => Err(error),
                 Begun::Blocking => member.write(wall_ms, 1, run).0,
             },
             (Some((mut write, false)), _) => {
@@ -410,4 +411,50 @@ fn an_expired_hash_is_searched_for_increments_without_the_member() {
     cluster.members[0].finish_long_job(moment, job, &mut Vec::new());
     cluster.pass(2000);
     assert_eq!((cluster.stored_rows(0, b"ehx"), cluster.members[0].counters().keys_expired), (Vec::new(), 1));
+}
+
+/// The third member has many writes that the `FLUSHALL` has not seen, so it cannot remove the keys in bulk.
+#[test]
+fn flushall_after_a_partition_unlocks_each_key_that_a_command_needs() {
+    let mut cluster = cluster(3);
+    (0..150).for_each(|number| drop(write(&mut cluster, 0, &format!("INCRBY old{number} 5")).unwrap()));
+    write(&mut cluster, 0, &format!("SADD big{}", numbers(60))).unwrap();
+    cluster.pass(1000);
+    (0..2).for_each(|other| cluster.cut(other, 2));
+    (0..20).for_each(|number| drop(write(&mut cluster, 2, &format!("INCR old{number}; SADD big n{number}")).unwrap()));
+    write(&mut cluster, 1, "FLUSHALL").unwrap();
+    cluster.pass(500);
+    cluster.heal();
+    while !cluster.members[2].has_backlog() {
+        cluster.pass(10);
+    }
+    for (key, expected) in [("old3", 2), ("old100", 1), ("new", 1)] {
+        let increment = format!("INCR {key}");
+        assert!(is_locked(write(&mut cluster, 2, &increment)));
+        cluster.pass(10);
+        assert_eq!(write(&mut cluster, 2, &increment), Ok(Reply::Array(vec![Reply::Int(expected)])), "{key}");
+    }
+    write(&mut cluster, 1, "INCRBY old101 7").unwrap();
+    cluster.pass(100);
+    assert_eq!(read(&cluster, 2, "GET old101"), Ok(Reply::bulk(b"7")), "another region's entry overtakes the clear");
+    assert!(cluster.members[2].has_backlog() && is_locked(read(&cluster, 2, "KEYS *")));
+    cluster.pass_until("the backlogs are empty", |cluster| !cluster.members.iter().any(Member::has_backlog));
+    cluster.pass(2000);
+    let rows = [0, 1, 2].map(|at| cluster.stored_rows(at, b"ehxz"));
+    assert!(cluster.is_settled() && rows[0] == rows[1] && rows[2] == rows[1]);
+    assert_eq!((read(&cluster, 2, "SCARD big"), cluster.members[2].key_count()), (Ok(Reply::Int(20)), 24));
+}
+
+#[test]
+fn a_long_write_fails_if_the_tables_keep_changing() {
+    let mut cluster = with_large_set(1);
+    let mut client = Client::new("SUNIONSTORE copy big");
+    let outcome = (1..100).find_map(|version| {
+        let tables = Arc::new(Tables::new(version, Vec::new()).at_level(Level::NEWEST));
+        cluster.members[0].set_tables(tables);
+        client.step(&mut cluster, 0)
+    });
+    assert!(matches!(outcome, Some(Err(Error::Unavailable(_)))), "{outcome:?}");
+    assert_eq!(read(&cluster, 0, "EXISTS copy"), Ok(Reply::Int(0)));
+    write(&mut cluster, 0, "SADD big unlocked").unwrap();
 }

@@ -91,6 +91,7 @@ impl Connection {
             let mut write = match begun {
                 Begun::Long(write) => write,
                 Begun::Wait => return Err(self.wait_for_unlock()),
+                Begun::Refused(error) => return Err(error),
                 Begun::Blocking => {
                     return self.decide(|member, wall_ms, seed| member.write_if_unchanged(wall_ms, seed, watched, run));
                 }

@@ -68,6 +68,7 @@ impl Client<'_> {
             }
             Begun::Long(write) => self.run_on_snapshot(write, watched, run),
             Begun::Wait => return Err(self.wait_for_tick()),
+            Begun::Refused(error) => Err(error),
             Begun::Blocking => {
                 self.execute_write(|member, wall_ms, seed| member.write_if_unchanged(wall_ms, seed, watched, run))
             }

@@ -139,6 +139,16 @@ impl Waiters {
         self.call_first(key);
     }
 
+    /// Like [`Waiters::changed`]; `None`: any key may have changed.
+    pub(crate) fn changed_any(&mut self, key: Option<u64>) {
+        let Some(key) = key else {
+            // In a fixed order, so that the simulator is repeatable.
+            let keys: std::collections::BTreeSet<u64> = self.lines.keys().chain(self.readers.keys()).copied().collect();
+            return keys.into_iter().for_each(|key| self.changed(key));
+        };
+        self.changed(key);
+    }
+
     fn call_first(&mut self, key: u64) {
         let has_reserved = |ticket: &Ticket| self.waiting.get(ticket).is_some_and(|waiter| waiter.has_reserved);
         let first = self.lines.get(&key).and_then(|line| line.iter().copied().find(|ticket| !has_reserved(ticket)));

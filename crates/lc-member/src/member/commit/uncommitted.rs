@@ -47,8 +47,8 @@ impl Uncommitted {
     }
 
     /// Records a write that may have changed any key of a table.
-    pub(super) fn changed_all(&mut self, table: &Arc<str>, dot: Dot) {
-        let writes = self.writes_of(table, table, dot.replica);
+    pub(super) fn changed_all(&mut self, (table, ruled_by): (&Arc<str>, &Arc<str>), dot: Dot) {
+        let writes = self.writes_of(table, ruled_by, dot.replica);
         writes.unlisted = writes.unlisted.max(dot.seq);
     }
 

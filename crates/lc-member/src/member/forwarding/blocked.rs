@@ -17,6 +17,7 @@ use lc_repl::Time;
 
 use super::primary::{Executed, Origin};
 use crate::Outgoing;
+use crate::member::slices::long_write::Attempts;
 use crate::member::{Member, Ticket};
 use crate::wire::{Forwarding, Intent, WriteRequest};
 
@@ -44,6 +45,14 @@ enum State {
     Offered(Time),
     Confirmed,
     Cancelled,
+}
+
+/// The result of a blocked command's turn.
+enum Step {
+    Stays,
+    Done(Executed),
+    /// It pops many elements on a snapshot, or waits for a locked key, like any other request.
+    ContinuesLong,
 }
 
 impl Blocked {
@@ -111,11 +120,12 @@ impl Member {
             let blocked = &mut self.exchange.forwarding.primary.blocked.0;
             let Some(mut command) = blocked.iter().position(is_due).and_then(|at| blocked.remove(at)) else { break };
             match self.try_blocked((now, wall_ms), &mut command, out) {
-                Ok(None) => {
+                Ok(Step::Stays) => {
                     self.exchange.forwarding.primary.blocked.0.push_back(command);
                     continue;
                 }
-                Ok(Some(executed)) => self.exchange.forwarding.primary.finish(command.origin, executed),
+                Ok(Step::Done(executed)) => self.exchange.forwarding.primary.finish(command.origin, executed),
+                Ok(Step::ContinuesLong) => {}
                 Err(why) => self.refuse(&command.origin, &command.request, &why.to_string(), out),
             }
             self.leave_wait_queue(command.ticket);
@@ -123,13 +133,12 @@ impl Member {
         self.send_outcomes(out);
     }
 
-    /// `None`: the command stays blocked.
     fn try_blocked(
         &mut self,
         (now, wall_ms): (Time, u64),
         command: &mut Command,
         out: &mut Vec<Outgoing>,
-    ) -> Result<Option<Executed>, Error> {
+    ) -> Result<Step, Error> {
         let (request, sender) = (&command.request, command.origin.route.node);
         let (keys, takes) = (request.write.keys(), request.write.takes());
         self.check_receiver(sender, &keys)?;
@@ -138,37 +147,43 @@ impl Member {
         let is_silent = !can_confirm && !self.has_live_link(now, sender);
         let mut nil = Executed::without_write(Reply::NilArray);
         if is_silent || matches!(command.state, State::Offered(_) | State::Cancelled) {
-            return Ok(Some(nil));
+            return Ok(Step::Done(nil));
         }
         self.check_is_primary(now, &keys)?;
         let is_confirmed = command.state == State::Confirmed;
         if self.is_free(Some(command.ticket), &keys) || !takes {
             if is_confirmed || !can_confirm {
-                let executed = self.execute((now, wall_ms), &command.origin, request, command.again.as_ref())?;
+                let (again, attempts) = (command.again.as_ref(), Some(Attempts::locking(&keys)));
+                let outcome =
+                    self.execute_or_continue_later((now, wall_ms), &command.origin, (request, again), attempts);
+                let Some(executed) = outcome.transpose()? else { return Ok(Step::ContinuesLong) };
                 if request.write.waits(&executed.reply).is_none() {
-                    return Ok(Some(executed));
+                    return Ok(Step::Done(executed));
                 }
             } else if self.would_return(wall_ms, request) {
                 self.offer(now, command, out);
-                return Ok(None);
+                return Ok(Step::Stays);
             }
         }
         if now >= command.until {
             // The keys may be empty only because of an uncommitted pop.
             nil.ticket = self.wait_for_commit(now, self.dependency_on(&keys));
-            return Ok(Some(nil));
+            return Ok(Step::Done(nil));
         }
         let (_, has_news) = self.join_wait_queue(now, Some(command.ticket), &keys, takes);
         command.state = if has_news { State::Woken } else { State::Asleep };
-        Ok(None)
+        Ok(Step::Stays)
     }
 
     /// Whether the command would return an element or an error now. It is run and rolled back.
     fn would_return(&mut self, wall_ms: u64, request: &WriteRequest) -> bool {
         let mut finds_nothing = false;
-        let _rolled_back = self.write(wall_ms, 0, &mut |txn| {
-            finds_nothing = request.write.waits(&request.write.answer(txn, None, None)?).is_some();
-            Err(Error::Later)
+        // A command that exceeds the budget has found many elements.
+        let _rolled_back = self.within_budget(|member| {
+            member.write(wall_ms, 0, &mut |txn| {
+                finds_nothing = request.write.waits(&request.write.answer(txn, None, None)?).is_some();
+                Err(Error::Later)
+            })
         });
         !finds_nothing
     }

@@ -352,7 +352,10 @@ impl Member {
         let was_executed = again.as_ref().is_some_and(|again| again.reply.is_some());
         let outcome = match !was_executed && (must_confirm || request.intent == Intent::Cancel) {
             true => Some(Ok(Executed::without_write(Reply::NilArray))),
-            false => self.execute_or_continue_later((now, wall_ms), &origin, request, again.as_ref()),
+            false => {
+                let attempts = self.exchange.forwarding.primary.long.attempts.take();
+                self.execute_or_continue_later((now, wall_ms), &origin, (request, again.as_ref()), attempts)
+            }
         };
         let Some(outcome) = outcome else { return };
         match outcome {

@@ -34,6 +34,14 @@ impl RecentWrites {
         }
     }
 
+    /// Records a write that may have changed any key.
+    pub(crate) fn changed_all(&mut self, dot: Dot) {
+        for (_, dot) in self.order.drain(..).chain([(0, dot)]) {
+            self.forgotten.raise(dot.replica, dot.seq);
+        }
+        self.last.clear();
+    }
+
     /// Raises a vector so that it covers the last write of a key.
     pub(crate) fn add_last_write(&self, key: u64, vector: &mut VersionVector) {
         match self.last.get(&key) {
@@ -70,6 +78,16 @@ mod tests {
         recently.changed(7, Dot::new(ReplicaId(1), 8));
         assert!(recently.is_changed(7, &seen(7)) && !recently.is_changed(7, &seen(8)));
         assert!(!recently.is_changed(9, &seen(5)) && recently.is_changed(9, &seen(4)), "that was before");
+    }
+
+    #[test]
+    fn a_write_of_any_keys_changes_every_key() {
+        let mut recently = RecentWrites::default();
+        recently.changed(7, Dot::new(ReplicaId(1), 8));
+        recently.changed_all(Dot::new(ReplicaId(1), 9));
+        assert!(
+            [7, 8].into_iter().all(|key| recently.is_changed(key, &seen(8)) && !recently.is_changed(key, &seen(9)))
+        );
     }
 
     #[test]

@@ -7,9 +7,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use lc_crdt::{Entry, Op, RowError, remove_slice, rows_changed_by};
+use lc_crdt::{Entry, Op, RowError, Rows, remove_slice, rows_changed_by};
 use lc_repl::Time;
 
+use super::clearing::Clearing;
 use super::key_set::Keys;
 use crate::member::Member;
 use crate::member::storage::disk_repair::apply_ops_readable;
@@ -27,6 +28,14 @@ pub(super) struct Backlog {
     transfer_waits_since: Option<Time>,
 }
 
+/// Work that needs rows which match the applied vector.
+#[derive(Clone, Copy)]
+pub(in crate::member) enum Delayed {
+    Flush,
+    /// A step of a state transfer.
+    Transfer,
+}
+
 struct Pending {
     entry: Entry,
     bytes: usize,
@@ -34,6 +43,10 @@ struct Pending {
     next: usize,
     /// Set while that op is a deletion that takes several slices: the row at which it continues.
     cursor: Option<Vec<u8>>,
+    /// Set while that op is a clear that takes several slices.
+    clearing: Option<Box<Clearing>>,
+    /// The indexes of the entry's clears.
+    clears: Vec<usize>,
     /// The keys that had expired when the entry deleted them; `None` until its first slice.
     expired: Option<Vec<Bytes>>,
 }
@@ -62,18 +75,31 @@ impl Member {
     /// Whether an entry of another node goes to the backlog, because it is large or has to follow an entry there.
     pub(in crate::member) fn goes_to_backlog(&mut self, entry: &Entry) -> bool {
         let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return false };
+        if self.records.locked.has_clear() && entry.ops.len() as u64 <= rows_max {
+            entry.ops.iter().filter_map(Op::key).for_each(|key| _ = self.clear_early(key));
+        }
         if self.follows_backlog(entry) {
             return true;
         }
         self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
         let mut rows = 0;
         let is_large = entry.ops.iter().any(|op| {
-            // Applying the op reports rows that cannot be read.
-            rows += rows_changed_by(&mut self.records, &entry.stamp(), op, rows_max).unwrap_or(1);
+            rows += self.size_of_op(entry, op).0;
             rows > rows_max
         });
         self.records.set_writer(None);
         is_large
+    }
+
+    /// About how many rows an op changes one by one, and whether that takes several slices.
+    pub(super) fn size_of_op(&mut self, entry: &Entry, op: &Op) -> (u64, bool) {
+        let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return (1, false) };
+        // A clear also deletes the keys whose records are being fetched.
+        self.records.filling = matches!(op, Op::Clear { .. });
+        // Applying the op reports rows that cannot be read.
+        let rows = rows_changed_by(&mut self.records, &entry.stamp(), op, rows_max).unwrap_or(1);
+        self.records.filling = false;
+        (rows, rows > rows_max)
     }
 
     /// Whether an entry of another node has to be sent again later, because the backlog must shrink first.
@@ -89,22 +115,20 @@ impl Member {
         let backlog = &mut self.slices.backlog;
         backlog.bytes += bytes;
         backlog.own += usize::from(entry.dot.replica.node() == self.settings.node);
-        backlog.entries.push_back(Pending { entry, bytes, next: 0, cursor: None, expired: None });
+        let clears = (0..entry.ops.len()).filter(|index| matches!(entry.ops[*index], Op::Clear { .. })).collect();
+        let pending = Pending { entry, bytes, next: 0, cursor: None, clearing: None, clears, expired: None };
+        backlog.entries.push_back(pending);
     }
 
-    /// Whether a flush that is due has to wait. A flush that is not due any more does not wait.
-    pub(in crate::member) fn backlog_delays_flush(&mut self, is_due: bool) -> bool {
+    /// Whether work that is due has to wait for the backlog. Work that is not due any more does not wait.
+    pub(in crate::member) fn backlog_delays(&mut self, work: Delayed, is_due: bool) -> bool {
         let (now, backlog) = (self.last_time(), &mut self.slices.backlog);
         let waits = is_due && !backlog.entries.is_empty();
-        backlog.flush_waits_since = waits.then(|| backlog.flush_waits_since.unwrap_or(now));
-        waits
-    }
-
-    /// Whether a step of a state transfer that is due has to wait.
-    pub(in crate::member) fn backlog_delays_transfer(&mut self, is_due: bool) -> bool {
-        let (now, backlog) = (self.last_time(), &mut self.slices.backlog);
-        let waits = is_due && !backlog.entries.is_empty();
-        backlog.transfer_waits_since = waits.then(|| backlog.transfer_waits_since.unwrap_or(now));
+        let since = match work {
+            Delayed::Flush => &mut backlog.flush_waits_since,
+            Delayed::Transfer => &mut backlog.transfer_waits_since,
+        };
+        *since = waits.then(|| since.unwrap_or(now));
         waits
     }
 
@@ -137,14 +161,19 @@ impl Member {
     fn apply_backlog(&mut self, rows_max: u64) -> Vec<Entry> {
         let (mut left, mut complete) = (rows_max, Vec::new());
         let ignored_locks = std::mem::replace(&mut self.records.ignores_locks, true);
+        // The backlog itself gets half of the slice or more.
+        while left > rows_max / 2
+            && let Some(key) = self.records.locked.take_wanted()
+        {
+            left = left.saturating_sub(self.clear_early(&key)).max(1);
+            self.slices.unlocks += 1;
+        }
         while left > 0
             && !self.broken
             && let Some(mut pending) = self.slices.backlog.entries.pop_front()
         {
             if let Err(error) = self.apply_pending(&mut pending, &mut left, rows_max) {
-                self.broken = true;
-                self.health.fail(format!("apply {}: {error}", pending.entry.dot));
-                self.slices.unlocks += 1;
+                self.fail_backlog(&pending.entry, &error);
             }
             if self.broken || pending.next < pending.entry.ops.len() {
                 self.slices.backlog.entries.push_front(pending);
@@ -171,13 +200,10 @@ impl Member {
         let (first, mut outcome) = (pending.next, Ok(()));
         self.records.set_writer(self.has_exact_rows().then_some(pending.entry.dot));
         while *left > 0 && outcome.is_ok() && pending.next < pending.entry.ops.len() {
-            let (rows, is_ready) = self.prepare_next_op(pending, slice_rows);
-            *left = left.saturating_sub(rows);
-            if is_ready {
-                let op = &pending.entry.ops[pending.next..=pending.next];
-                outcome = apply_ops_readable(&mut self.records, &self.state_transfer.ranges, &pending.entry, op);
-                pending.next += 1;
-            }
+            outcome = self.continue_next_op(pending, slice_rows).map(|(rows, is_done)| {
+                *left = left.saturating_sub(rows);
+                pending.next += usize::from(is_done);
+            });
         }
         self.records.set_writer(None);
         if !is_own {
@@ -188,29 +214,81 @@ impl Member {
         outcome
     }
 
-    /// Returns the rows that the next op takes in this slice, and whether it can be applied now. A deletion that would
-    /// take longer than a slice first removes its elements over several slices.
-    fn prepare_next_op(&mut self, pending: &mut Pending, slice_rows: u64) -> (u64, bool) {
-        let (op, stamp) = (&pending.entry.ops[pending.next], pending.entry.stamp());
+    fn fail_backlog(&mut self, entry: &Entry, error: &RowError) {
+        self.broken = true;
+        self.health.fail(format!("apply {}: {error}", entry.dot));
+        self.slices.unlocks += 1;
+    }
+
+    /// Applies the backlog's clears to a key that nothing else locks, and unlocks it. Returns the rows that this was
+    /// worth.
+    fn clear_early(&mut self, key: &Bytes) -> u64 {
+        if !self.records.locked.awaits_only_clear(key) || self.broken {
+            return 0;
+        }
+        let (entries, mut total, mut is_cleared) = (std::mem::take(&mut self.slices.backlog.entries), 0, true);
+        for pending in &entries {
+            for &index in pending.clears.iter().filter(|index| **index >= pending.next) {
+                let Op::Clear { resets } = &pending.entry.ops[index] else { continue };
+                let clearing = pending.clearing.as_deref().filter(|_| index == pending.next);
+                let (rows, is_done) = self.clear_key((&pending.entry, resets), clearing, key).unwrap_or_else(|error| {
+                    self.fail_backlog(&pending.entry, &error);
+                    (0, false)
+                });
+                (total, is_cleared) = (total + rows, is_cleared && is_done);
+            }
+        }
+        self.slices.backlog.entries = entries;
+        if is_cleared {
+            self.records.locked.key_cleared(key);
+        }
+        total
+    }
+
+    /// Takes the next step of an entry's next op. Returns the rows that the step is worth, and whether the op is done.
+    fn continue_next_op(&mut self, pending: &mut Pending, slice_rows: u64) -> Result<(u64, bool), RowError> {
+        let Pending { entry, next, cursor, clearing, .. } = pending;
+        let op = &entry.ops[*next];
+        let Op::Clear { resets } = op else { return self.continue_op(entry, op, cursor, slice_rows) };
+        if clearing.is_none() && self.size_of_op(entry, op).1 {
+            *clearing = Some(Box::default());
+        }
+        let Some(progress) = clearing else { return self.continue_op(entry, op, cursor, u64::MAX) };
+        let (rows, is_done) = self.continue_clear((entry, op, resets), (progress, cursor), slice_rows)?;
+        if is_done {
+            *clearing = None;
+        }
+        Ok((rows, is_done))
+    }
+
+    /// Like [`Member::continue_next_op`], for an op on one key. A deletion that would take longer than a slice first
+    /// removes its elements over several slices; `cursor` is set meanwhile.
+    pub(super) fn continue_op(
+        &mut self,
+        entry: &Entry,
+        op: &Op,
+        cursor: &mut Option<Vec<u8>>,
+        slice_rows: u64,
+    ) -> Result<(u64, bool), RowError> {
         let is_deletion = matches!(op, Op::Delete { .. } | Op::RemoveSpan { .. });
-        let applies_fully = |key: &Bytes| {
-            !self.records.missing.has(key) && self.state_transfer.ranges.applies_fully(&pending.entry, key)
+        let may_split =
+            is_deletion && slice_rows < u64::MAX && op.key().is_some_and(|key| !self.records.missing.has(key));
+        let (rows, is_large) = match cursor {
+            _ if !may_split => (1, false),
+            Some(_) => (slice_rows, true),
+            None => self.size_of_op(entry, op),
         };
-        let may_split = is_deletion && slice_rows < u64::MAX && op.key().is_some_and(applies_fully);
-        let Some(slices) = self.settings.slices.filter(|_| may_split) else {
-            pending.cursor = None;
-            return (1, true);
-        };
-        let from = match pending.cursor.take() {
-            Some(cursor) => cursor,
-            None => match rows_changed_by(&mut self.records, &stamp, op, slices.entry_rows_max) {
-                Ok(rows) if rows > slices.entry_rows_max => Vec::new(),
-                rows => return (rows.unwrap_or(1), true),
-            },
-        };
-        // After an error the op is applied as a whole, which handles rows that cannot be read.
-        pending.cursor = remove_slice(&mut self.records, &stamp, op, &from, slice_rows).unwrap_or_default();
-        (slice_rows, pending.cursor.is_none())
+        let (from, ranges) = (cursor.take().unwrap_or_default(), &self.state_transfer.ranges);
+        if is_large {
+            let remove = &mut |rows: &mut dyn Rows, removal: &Op| ranges.apply_op(rows, entry, removal);
+            // After an error the op is applied as a whole, which handles rows that cannot be read.
+            *cursor =
+                remove_slice(&mut self.records, (&entry.stamp(), op), (&from, slice_rows), remove).unwrap_or_default();
+        }
+        if cursor.is_none() {
+            apply_ops_readable(&mut self.records, ranges, entry, std::slice::from_ref(op))?;
+        }
+        Ok((if is_large { slice_rows } else { rows }, cursor.is_none()))
     }
 }
 

@@ -98,7 +98,7 @@ impl Member {
                 self.add_long_job(write, Box::new(RemoveExpired { keys, early }));
                 true
             }
-            Begun::Wait => true,
+            Begun::Wait | Begun::Refused(_) => true,
             Begun::Blocking => false,
         }
     }

@@ -17,6 +17,7 @@ use lc_journal::Position;
 use lc_policy::Tables;
 use lc_repl::Time;
 
+use super::SliceSettings;
 use super::key_set::{KeySet, Keys, first_of_each_key};
 use super::overlay::Overlay;
 use crate::member::Member;
@@ -29,6 +30,7 @@ pub struct LongWrite {
     takes_locks: bool,
     rows: Overlay,
     tables: Arc<Tables>,
+    slices: SliceSettings,
     region: String,
     /// The dot under which it runs. Its ops are renumbered when they are committed.
     dot: Dot,
@@ -53,8 +55,10 @@ pub struct LongWrite {
 struct Executed {
     reply: Reply,
     ops: Vec<Op>,
-    /// One op for each key, for the checks that depend only on keys.
+    /// One op for each key, for the checks that depend only on keys. If the keys are many, one op for each table and
+    /// primary.
     samples: Vec<Op>,
+    has_many_keys: bool,
     next: Option<Part>,
 }
 
@@ -66,14 +70,25 @@ pub struct Attempts {
     conflicts: u32,
 }
 
+impl Attempts {
+    /// For a first attempt that locks these keys before it takes its snapshot, so that no local write makes it repeat.
+    pub(crate) fn locking(keys: &[&[u8]]) -> Attempts {
+        let mut attempts = Attempts::default();
+        keys.iter().for_each(|key| _ = attempts.keys.insert(Keys::One(key)));
+        attempts
+    }
+}
+
 /// How a write that is over its budget continues.
 pub enum Begun {
     /// On a snapshot.
     Long(Box<LongWrite>),
     /// Later, once keys have been unlocked.
     Wait,
-    /// Without a budget, holding the member, because no snapshot can be used now.
+    /// Without a budget, holding the member, because the store cannot flush and so provides no more snapshots.
     Blocking,
+    /// Not at all: it was repeated too often.
+    Refused(Error),
 }
 
 impl LongWrite {
@@ -97,10 +112,28 @@ impl LongWrite {
         let is_outdated = self.rows.is_outdated.get() && outcome.is_ok() && !ops.is_empty();
         self.outcome = match self.rows.must_wait.get() || is_outdated {
             true => Err(RowError::locked().into()),
-            false => {
-                outcome.map(|reply| Executed { reply, samples: first_of_each_key(&ops).cloned().collect(), ops, next })
-            }
+            false => outcome.map(|reply| self.executed(reply, ops, next)),
         };
+    }
+
+    fn executed(&self, reply: Reply, ops: Vec<Op>, next: Option<Part>) -> Executed {
+        // The keys of a part stay locked one by one.
+        let has_many_keys = next.is_none() && self.slices.has_many_keys(&ops);
+        let mut seen = Vec::new();
+        let is_sample = |op: &&Op| {
+            let Some(key) = op.key().filter(|_| has_many_keys) else { return true };
+            let class = (Arc::as_ptr(self.tables.of_key(key)), self.tables.primary(key).ok(), lc_policy::is_mark(key));
+            let is_new = !seen.contains(&class);
+            seen.extend(is_new.then_some(class));
+            is_new
+        };
+        Executed {
+            reply,
+            samples: first_of_each_key(&ops).filter(is_sample).cloned().collect(),
+            has_many_keys,
+            ops,
+            next,
+        }
     }
 
     /// Whether the part that has run is not the last one. It goes to [`Member::commit_part`] then.
@@ -139,11 +172,17 @@ impl LongWrite {
 impl Member {
     /// Takes the snapshot for a write that has exceeded its budget. A command that only reads needs no locks.
     pub fn begin_long_write(&mut self, (wall_ms, seed): (u64, u64), attempts: &Attempts, takes_locks: bool) -> Begun {
+        if attempts.conflicts >= CONFLICTS_MAX {
+            return Begun::Refused(Error::Unavailable(format!(
+                "this long write was started {CONFLICTS_MAX} times, but tables or primaries kept changing; it was not \
+                 applied, retry"
+            )));
+        }
         if self.must_wait_to_begin(attempts) {
             return Begun::Wait;
         }
-        let is_possible = self.records.table.can_add_layer() && attempts.conflicts < CONFLICTS_MAX;
-        let Some(snapshot) = is_possible.then(|| self.records.table.snapshot().ok()).flatten() else {
+        let table = &mut self.records.table;
+        let Some(snapshot) = table.can_add_layer().then(|| table.snapshot().ok()).flatten() else {
             // A blocking write of several entries must not meet a locked key after its first entry.
             return if self.slices.running > 0 { Begun::Wait } else { Begun::Blocking };
         };
@@ -161,6 +200,7 @@ impl Member {
             takes_locks,
             rows: Overlay::new((snapshot, &self.records), self.settings.table.hash_seed, locks, attempts.keys.clone()),
             tables: self.tables.clone(),
+            slices: self.settings.slices.unwrap_or_default(),
             region: self.settings.region.clone(),
             dot: Dot::new(self.me, self.write_path.next_seq),
             hlc: self.write_path.clock.next(now_ms),
@@ -261,12 +301,14 @@ impl Member {
             if write.dot.replica != self.me || self.slices.locks.is_overtaken(write.id) {
                 return Err(RowError::locked().into());
             }
-            self.check_ops(&executed.samples)?;
+            // Any key may have a lock of a transaction.
+            let checks_all = executed.has_many_keys && (self.records.may_have_locks || write.attempt.is_some());
+            self.check_ops(if checks_all { &executed.ops } else { &executed.samples })?;
             self.check_not_erasing(&executed.ops)?;
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
             self.check_write_locks(Some(write.id), &executed.ops)?;
         }
-        let Executed { reply, mut ops, samples, next } =
+        let Executed { reply, mut ops, samples, has_many_keys, next } =
             std::mem::replace(&mut write.outcome, Err(RowError::locked().into()))?;
         if ops.is_empty() {
             return Ok((reply, None));
@@ -279,6 +321,9 @@ impl Member {
         self.records.begin();
         Keys::of_ops(&samples)
             .for_each(|keys| self.records.touched(if let Keys::One(key) = keys { Some(key) } else { None }));
+        if has_many_keys {
+            self.records.touched(None);
+        }
         self.write_path.part = write.part;
         let appended = self.append_entry(&entry);
         self.write_path.part = None;
@@ -330,5 +375,5 @@ fn renumber(op: &mut Op, tentative: Dot, seq: u64) {
 const RUNNING_MAX: usize = 8;
 /// A script may use other keys each time. After this many conflicts it locks all keys against writes.
 const CONFLICTS_BEFORE_LOCKING_ALL: u32 = 3;
-/// After this many, it holds the member.
-const CONFLICTS_MAX: u32 = 5;
+/// After this many, it fails. No local write can cause the later ones.
+const CONFLICTS_MAX: u32 = 8;

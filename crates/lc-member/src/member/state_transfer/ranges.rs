@@ -384,7 +384,7 @@ impl Ranges {
     }
 
     /// Whether an entry changes a key as it would without a transfer, because no received row of the key includes it.
-    pub(crate) fn applies_fully(&self, entry: &Entry, key: &[u8]) -> bool {
+    fn applies_fully(&self, entry: &Entry, key: &[u8]) -> bool {
         self.contexts.is_empty()
             || self.alone.has(key)
             || !self.contexts.most(&key_span(key), &VersionVector::new()).covers(entry.dot)

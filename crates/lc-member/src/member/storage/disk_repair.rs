@@ -139,10 +139,10 @@ pub(crate) fn apply_ops_readable(
     ops: &[Op],
 ) -> Result<(), RowError> {
     let failed_before = records.table.store().corrupt_reads();
-    let they_come = ranges.progress().is_some_and(|(purpose, _)| matches!(purpose, Purpose::Mend(_)));
+    let is_fetching = is_fetching_missing(ranges);
     for op in ops {
         let is_missing = is_of_missing(records, op);
-        if is_missing && !they_come {
+        if is_missing && !is_fetching {
             records.touched(op.key().map(AsRef::as_ref));
             op.key().into_iter().for_each(|key| records.watches.changed(key, Change::Noticeable));
             if matches!(op, Op::Clear { .. }) {
@@ -162,6 +162,15 @@ pub(crate) fn apply_ops_readable(
         records.miss([op.key().map_or_else(Span::all, |key| key_span(key))]);
     }
     Ok(())
+}
+
+fn is_fetching_missing(ranges: &Ranges) -> bool {
+    ranges.progress().is_some_and(|(purpose, _)| matches!(purpose, Purpose::Mend(_)))
+}
+
+/// Whether [`apply_readable`] deletes no key for a clear, and has all records fetched instead.
+pub(crate) fn clear_marks_all_missing(records: &Records, ranges: &Ranges) -> bool {
+    !records.missing.is_empty() && !is_fetching_missing(ranges)
 }
 
 /// Whether an op changes missing keys.

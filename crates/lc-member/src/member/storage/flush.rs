@@ -9,6 +9,7 @@ use super::records::Standing;
 use crate::Error;
 use crate::member::Member;
 use crate::member::backup::FlushWish;
+use crate::member::slices::Delayed;
 
 /// The current flush, and the requested one.
 #[derive(Default)]
@@ -42,7 +43,7 @@ impl Member {
             return Some((job, self.upkeep.retention.flushing()));
         }
         // A repeated flush has only rows from before the backlog.
-        let waits = self.backlog_delays_flush(wanted && !again) || self.upkeep.disk_repair.blocks_flush;
+        let waits = self.backlog_delays(Delayed::Flush, wanted && !again) || self.upkeep.disk_repair.blocks_flush;
         if !(again || wanted) || waits {
             return None;
         }

@@ -139,14 +139,13 @@ impl Member {
     }
 
     /// Like [`Member::execute`]. `None`: the request is running on a snapshot, or is parked.
-    pub(super) fn execute_or_continue_later(
+    pub(in crate::member::forwarding) fn execute_or_continue_later(
         &mut self,
         (now, wall_ms): (Time, u64),
         origin: &Origin,
-        request: &WriteRequest,
-        again: Option<&Again>,
+        (request, again): (&WriteRequest, Option<&Again>),
+        attempts: Option<Attempts>,
     ) -> Option<Result<Executed, Error>> {
-        let attempts = self.exchange.forwarding.primary.long.attempts.take();
         let is_locked = |(key, _): &(bytes::Bytes, u128)| self.records.locked.has_any(Keys::One(key));
         if request.write.watched.iter().any(is_locked) {
             return self.park_or_refuse(origin, request, attempts);
@@ -171,6 +170,7 @@ impl Member {
                 None
             }
             Begun::Wait => self.park_or_refuse(origin, request, Some(attempts)),
+            Begun::Refused(error) => Some(Ok(Executed::without_write(Reply::Error(error)))),
             Begun::Blocking => Some(self.execute((now, wall_ms), origin, request, again)),
         }
     }

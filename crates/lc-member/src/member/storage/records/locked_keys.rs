@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use foldhash::fast::FixedState;
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use lc_crdt::Op;
+use parking_lot::Mutex;
 
-use crate::member::slices::key_set::{KeySet, Keys};
+use crate::member::slices::key_set::{KeySet, Keys, first_of_each_key};
 use crate::unsynced::key_hash;
 
 #[derive(Clone, Default)]
@@ -19,6 +21,11 @@ pub(crate) struct LockedKeys {
     last_of_key: HashMap<u64, u64, FixedState>,
     /// The last entry that changes all keys.
     last_of_all: u64,
+    /// The keys to which all clears of the backlog have been applied ahead of their turn.
+    cleared: Arc<HashSet<Bytes, FixedState>>,
+    cleared_bytes: usize,
+    /// The keys that commands have found locked by a clear alone. Readers of snapshots add to the same list.
+    wanted: Arc<Mutex<Vec<Bytes>>>,
     /// The keys that the unfinished writes of several entries have changed, with the number of each write.
     unfinished: Vec<(u64, Arc<KeySet>)>,
 }
@@ -29,34 +36,80 @@ impl LockedKeys {
         self.added == self.applied && self.unfinished.is_empty()
     }
 
+    /// Whether any of these keys is locked. A key that only a clear locks is cleared next.
     pub(crate) fn has_any(&self, keys: Keys<'_>) -> bool {
-        !self.is_empty() && (self.is_in_backlog(keys) || self.unfinished.iter().any(|(_, set)| set.has_any(keys)))
+        !self.is_empty() && self.is_locked(keys)
+    }
+
+    fn is_locked(&self, keys: Keys<'_>) -> bool {
+        if let Keys::One(key) = keys
+            && self.awaits_only_clear(key)
+            && let mut wanted = self.wanted.lock()
+            && wanted.len() < WANTED_MAX
+        {
+            wanted.push(Bytes::copy_from_slice(key));
+        }
+        self.is_in_backlog(keys) || self.unfinished.iter().any(|(_, set)| set.has_any(keys))
     }
 
     /// Whether an entry of the backlog may change any of these keys.
     pub(crate) fn is_in_backlog(&self, keys: Keys<'_>) -> bool {
         match keys {
-            Keys::One(key) => self.has_hash(key_hash(key)),
+            Keys::One(key) => self.is_named(key_hash(key)) || self.awaits_clear(key),
             Keys::Databases(_) => self.added > self.applied,
         }
     }
 
-    fn has_hash(&self, hash: u64) -> bool {
-        self.last_of_all > self.applied || self.last_of_key.get(&hash).is_some_and(|last| *last > self.applied)
+    /// Whether an entry of the backlog has an op on the key with this hash.
+    fn is_named(&self, hash: u64) -> bool {
+        self.last_of_key.get(&hash).is_some_and(|last| *last > self.applied)
+    }
+
+    pub(crate) fn has_clear(&self) -> bool {
+        self.last_of_all > self.applied
+    }
+
+    fn awaits_clear(&self, key: &[u8]) -> bool {
+        self.has_clear() && !self.cleared.contains(key)
+    }
+
+    /// Whether applying the backlog's clears to a key would unlock it.
+    pub(crate) fn awaits_only_clear(&self, key: &[u8]) -> bool {
+        self.awaits_clear(key) && !self.is_named(key_hash(key))
+    }
+
+    /// Takes a key that a command waits for.
+    pub(crate) fn take_wanted(&self) -> Option<Bytes> {
+        self.wanted.lock().pop()
+    }
+
+    /// Unlocks a key to which all clears have been applied.
+    pub(crate) fn key_cleared(&mut self, key: &[u8]) {
+        if self.cleared_bytes > CLEARED_BYTES_MAX {
+            // These keys are cleared again when they are next used.
+            (self.cleared, self.cleared_bytes) = Default::default();
+        }
+        self.cleared_bytes += key.len() + size_of::<Bytes>();
+        Arc::make_mut(&mut self.cleared).insert(Bytes::copy_from_slice(key));
     }
 
     pub(crate) fn overlaps(&self, keys: &KeySet) -> bool {
-        let is_in_backlog = || keys.whole_databases() != 0 || keys.hashes().any(|hash| self.has_hash(hash));
+        let is_in_backlog =
+            || keys.whole_databases() != 0 || keys.hashes().any(|hash| self.has_clear() || self.is_named(hash));
         self.added > self.applied && is_in_backlog() || self.unfinished.iter().any(|(_, set)| set.overlaps(keys))
     }
 
     /// Locks the keys of an entry that joins the backlog.
     pub(crate) fn entry_added(&mut self, ops: &[Op]) {
         self.added += 1;
+        // Growing step by step would move every key several times.
+        self.last_of_key.reserve(first_of_each_key(ops).count());
         for keys in Keys::of_ops(ops) {
             match keys {
                 Keys::One(key) => drop(self.last_of_key.insert(key_hash(key), self.added)),
-                Keys::Databases(_) => self.last_of_all = self.added,
+                Keys::Databases(_) => {
+                    (self.last_of_all, self.cleared, self.cleared_bytes) = (self.added, Arc::default(), 0);
+                }
             }
         }
     }
@@ -64,6 +117,9 @@ impl LockedKeys {
     /// Unlocks the keys of the backlog's first entry, unless later entries change them.
     pub(crate) fn entry_applied(&mut self) {
         self.applied += 1;
+        if self.applied == self.last_of_all {
+            (self.cleared, self.cleared_bytes, self.wanted) = Default::default();
+        }
         if self.applied == self.added {
             self.last_of_key = HashMap::default();
         }
@@ -83,3 +139,7 @@ impl LockedKeys {
         self.unfinished.retain(|(id, _)| *id != write);
     }
 }
+
+const CLEARED_BYTES_MAX: usize = 2 << 20;
+/// At most 4 MiB. Further commands ask again when they are next woken.
+const WANTED_MAX: usize = 256;

@@ -40,13 +40,22 @@ impl RecentRows {
         latest.raise(dot.replica, dot.seq);
     }
 
-    /// The rows in `range` whose writes `stamp` did not see; `None` if the log has forgotten such a write.
+    /// The rows in `range` whose writes `stamp` did not see; `None` if the log has forgotten such a write, or has
+    /// more than [`UNSEEN_MAX`].
     pub(super) fn unseen(&self, stamp: &Stamp<'_>, range: &RowRange) -> Option<BTreeSet<Vec<u8>>> {
         let saw_all = |vector: &VersionVector| vector.iter().all(|(replica, seq)| stamp.saw(Dot::new(replica, seq)));
         let segments = [&self.older, &self.newer].into_iter().filter(|segment| !saw_all(&segment.latest));
         let is_wanted = |(dot, row): &(Dot, &[u8])| !stamp.saw(*dot) && (&*range.start..&*range.end).contains(row);
-        saw_all(&self.forgotten)
-            .then(|| segments.flat_map(Segment::iter).filter(is_wanted).map(|(_, row)| row.to_vec()).collect())
+        if !saw_all(&self.forgotten) {
+            return None;
+        }
+        let mut rows = BTreeSet::new();
+        for (_, row) in segments.flat_map(Segment::iter).filter(is_wanted) {
+            if !rows.contains(row) && rows.insert(row.to_vec()) && rows.len() > UNSEEN_MAX {
+                return None;
+            }
+        }
+        Some(rows)
     }
 }
 
@@ -64,6 +73,8 @@ impl Segment {
     }
 }
 
+/// A bulk removal writes these rows back in one step, which takes about 15 ms.
+const UNSEEN_MAX: usize = 2048;
 const HEADER_BYTES: usize = 14;
 /// About 50,000 short row keys.
 const SEGMENT_BYTES: usize = 2 << 20;
@@ -71,19 +82,21 @@ const SEGMENT_BYTES: usize = 2 << 20;
 #[cfg(test)]
 mod tests {
     use lc_core::{Dot, Hlc, ReplicaId, VersionVector};
-    use lc_crdt::Stamp;
+    use lc_crdt::{RowRange, Stamp};
 
     use super::RecentRows;
 
     #[test]
-    fn unseen_rows_are_found_until_one_of_them_is_forgotten() {
+    fn unseen_rows_are_found_unless_they_are_many_or_forgotten() {
         let mut recent = RecentRows::default();
         (1..=1_000_000).for_each(|seq: u64| recent.record(Dot::new(ReplicaId(1), seq), &seq.to_be_bytes()));
-        let unseen = |seen: u64| {
+        let unseen = |seen: u64, range: &RowRange| {
             let deps: VersionVector = [(ReplicaId(1), seen)].into_iter().collect();
             let stamp = Stamp { dot: Dot::new(ReplicaId(2), 1), hlc: Hlc(1), deps: &deps };
-            recent.unseen(&stamp, &(vec![0]..vec![1])).map(|rows| rows.len())
+            recent.unseen(&stamp, range).map(|rows| rows.len())
         };
-        assert_eq!([unseen(1_000_000), unseen(950_000), unseen(500_000)], [Some(0), Some(50_000), None]);
+        let (all, none) = (vec![0]..vec![1], vec![1]..vec![2]);
+        assert_eq!([1_000_000, 998_000, 950_000].map(|seen| unseen(seen, &all)), [Some(0), Some(2000), None]);
+        assert_eq!([950_000, 500_000].map(|seen| unseen(seen, &none)), [Some(0), None]);
     }
 }

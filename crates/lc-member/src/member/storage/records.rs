@@ -471,7 +471,8 @@ impl Records {
         let has_primaries = self.tables.has_primaries();
         let homed = self.tables.iter().filter(|_| has_primaries);
         let keys = homed.flat_map(|table| [table.locks_key(), lc_policy::stranded_key(&table.name)]);
-        let keys = keys.chain(self.tables.erasure_lists().map(lc_policy::erasure_list_key));
+        // The list of erased global copies is one of them, and so is not among the keys in the first place.
+        let keys = keys.chain(self.tables.iter().map(|table| lc_policy::erasure_list_key(&table.name)));
         keys.filter(|key| self.table.get(&head_row(key)).is_ok_and(|head| life_of(head.as_ref()).0)).count() as u64
     }
 

@@ -46,7 +46,9 @@ def test_partitions_of_one_table_have_their_own_regions(scene: Scene) -> None:
 def test_no_change_breaks_a_jurisdiction(scene: Scene) -> None:
     cluster = scene.cluster
     cluster.create_table("papers", "--within", "eu", "--placement", INSIDE, "--home", INSIDE)
-    assert "within=mars: no region is in this jurisdiction" in refusal(scene, "table", "create", "a", "--within", "mars")
+    assert "within=mars: no region is in this jurisdiction" in refusal(
+        scene, "table", "create", "a", "--within", "mars"
+    )
     assert "needs its parent table" in refusal(scene, "table", "create", "a:eu", "--within", "eu")
     for arguments in (
         ("table", "create", "a", "--within", "eu", "--placement", OUTSIDE),
@@ -65,7 +67,6 @@ def test_no_change_breaks_a_jurisdiction(scene: Scene) -> None:
     ):
         assert OUTSIDE in refusal(scene, *arguments), arguments
 
-    cluster.cli("table", "alter", "papers", "--writers", "any")
     cluster.fault("kill", INSIDE)
     remove = ("region", "remove", INSIDE, "--anew-in")
     wait_until(lambda: "within=eu" in cluster.run(*remove, OUTSIDE, node=OUTSIDE).stderr, "us-east is refused")
@@ -75,7 +76,9 @@ def test_no_change_breaks_a_jurisdiction(scene: Scene) -> None:
     wait_until(lambda: cluster.redis(ALSO_INSIDE).set("papers:1", "x"), "the table starts over in the jurisdiction")
 
 
-def test_a_backup_is_restored_only_in_its_jurisdiction(scene: Scene, new_node: Callable[..., Node], tmp_path: Path) -> None:
+def test_a_backup_is_restored_only_in_its_jurisdiction(
+    scene: Scene, new_node: Callable[..., Node], tmp_path: Path
+) -> None:
     cluster, backups = scene.cluster, str(tmp_path / "backups")
     cluster.create_table("users", "--partitioned")
     cluster.create_table("users:eu", "--within", "eu", "--placement", INSIDE, "--global-fields", "plan")

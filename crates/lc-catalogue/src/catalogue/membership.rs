@@ -273,7 +273,8 @@ impl Catalogue {
                 (after, _) if after.lies_somewhere() => (after, format!("region {region} left the cluster")),
                 (after, Some(anew_in)) => {
                     let note = format!("region {region} was lost with all records; the table starts over in {anew_in}");
-                    (after.anew_in(anew_in, &leaving.regions), note)
+                    // Only now is there a region that can take over the table's home.
+                    (after.anew_in(anew_in, &leaving.regions).without(region, &leaving.regions), note)
                 }
                 (_, None) => return Err(refuse_last(table.name(), &placed, region, &self.regions)),
             };

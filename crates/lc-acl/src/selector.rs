@@ -19,8 +19,9 @@ pub struct Selector {
     pub channels: Vec<String>,
     /// Rules such as `region:eu-west` and `within:eu`. The client's node must meet one of them; empty: any node.
     pub places: BTreeSet<String>,
-    /// Whether records that stay in another jurisdiction may be fetched, where their table allows that.
-    pub transit: bool,
+    /// Whether records that stay in another jurisdiction may be fetched, where their table allows that. `None`:
+    /// only if the selector allows everything else.
+    pub transit: Option<bool>,
     /// Rights in the admin API.
     pub rights: BTreeSet<Right>,
 }
@@ -119,7 +120,7 @@ impl Selector {
             ("allcommands" | "+@all", _) => self.commands = vec![(true, "@all".to_owned())],
             ("nocommands" | "-@all", _) => self.commands.clear(),
             ("anywhere", _) => self.places.clear(),
-            ("transit" | "notransit", _) => self.transit = lower == "transit",
+            ("transit" | "notransit", _) => self.transit = Some(lower == "transit"),
             (_, Some(("region" | "within", name))) if !name.is_empty() => _ = self.places.insert(lower.clone()),
             (_, Some(("right", name))) => _ = self.rights.insert(Right::parse(name)?),
             (_, Some(("-right", name))) => _ = self.rights.remove(&Right::parse(name)?),
@@ -184,7 +185,7 @@ impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rules = [self.key_rules(), self.channel_rules(), self.command_rules()].concat();
         rules.extend(self.places.iter().cloned());
-        rules.extend(self.transit.then(|| "transit".to_owned()));
+        rules.extend(self.transit.map(|allows| if allows { "transit" } else { "notransit" }.to_owned()));
         rules.extend(self.rights.iter().map(|right| format!("right:{}", right.name())));
         f.write_str(&rules.join(" "))
     }

@@ -117,13 +117,12 @@ impl Principal {
     }
 
     pub(crate) fn check_transit(&self) -> Result<(), Error> {
-        if self.is_unrestricted || self.grants.iter().any(|grant| grant.selector.transit) {
-            return Ok(());
-        }
-        let name = &self.name;
-        Err(Error::NoPerm(format!(
-            "User {name} has no permissions to fetch data from another region: it lacks the rule transit"
-        )))
+        let why = match self.grants.iter().find(|grant| grant.selector.transit == Some(false)) {
+            Some(grant) => format!("{} has the rule notransit", grant.owner),
+            None if self.is_unrestricted || self.grants.iter().any(|it| it.selector.transit.is_some()) => return Ok(()),
+            None => "it lacks the rule transit".to_owned(),
+        };
+        Err(Error::NoPerm(format!("User {} has no permissions to fetch data from another region: {why}", self.name)))
     }
 
     /// Checks a command whose arity is right. The error names the rule, and never a key, a channel or a value.

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 import redis
-from harness import Cluster, Node, wait_until
+from harness import Cluster, Node, wait_converged, wait_until
 
 US, EU, ASIA = "us-east", "eu-west", "ap-northeast"
 SECRET = "Zq7-never-in-the-log"
@@ -155,8 +155,41 @@ def test_fetching_across_a_border_needs_transit_and_is_recorded(start_cluster: C
     wait_until(lambda: ann.get("people:1") == SECRET, "ann fetches the record")
     with pytest.raises(redis.ResponseError, match="ELSEWHERE.*never forwarded"):
         ann.eval("return redis.call('get', 'other')", 1, "people:1")
+    cluster.cli("user", "set", "root", "on >pw +@all ~* &* notransit")
+    with pytest.raises(redis.exceptions.NoPermissionError, match="user root has the rule notransit"):
+        cluster.redis(US, username="root", password="pw").get("people:1")
     report = cluster.json("audit", "report")
     crossing = {(it["to"], it["reason"]) for it in report["flows"] if it["crosses_border"] and it["table"] == "people"}
     assert {reason for to, reason in crossing if to == US} == {"fetch"}
     assert any(it["to"] == "eu-central" and not it["crosses_border"] for it in report["flows"])
-    assert {it["user"] for it in report["access"]} == {"ann", "eva", "(forwarded)"}
+    assert {it["user"] for it in report["access"]} == {"ann", "eva", "root", "(forwarded)"}
+
+
+def test_a_fetch_is_recorded_before_data_leaves_and_global_fields_are_named(
+    start_cluster: Callable[..., Cluster],
+) -> None:
+    cluster = start_cluster(regions=(US, EU, "eu-central"), options=("--rtt-scale", "0.1"))
+    for region in cluster.regions:
+        cluster.cli("region", "set", region, "--jurisdictions", region[:2])
+    cluster.cli("audit", "enable", "--keys", "on")
+    cluster.create_table("people", "--placement", EU, "--outside", "forward", "--global-fields", "plan")
+    for number in (1, 2):
+        cluster.redis(EU).hset(f"people:{number}", mapping={"plan": "pro", "name": SECRET})
+    wait_converged(cluster)
+    assert "global fields were copied across a border: people." in cluster.cli("audit", "report")
+    [record] = map(json.loads, cluster.cli("audit", "log", "--key", "people:1", node=EU).splitlines())
+    assert len(record["keys"]) == 1 and "writes" not in record
+
+    directory = cluster.directory(EU) / "data" / "audit"
+    (directory / "state.json").rename(directory / "aside")
+    (directory / "state.json").mkdir()
+    with pytest.raises(redis.ResponseError, match="UNAVAILABLE.*audit log"):
+        cluster.redis(US).hget("people:1", "name")
+    (directory / "state.json").rmdir()
+    (directory / "aside").rename(directory / "state.json")
+    assert cluster.redis(US).hget("people:1", "name") == SECRET
+    cluster.fault("kill", EU)
+    cluster.fault("start", EU)
+    wait_until(lambda: cluster.run("audit", "verify").returncode == 0, "every log is reachable and intact")
+    events = cluster.json("audit", "report")["changes"]
+    assert [it["detail"] for it in events if it["kind"] == "fetch"] == ["people: us-east fetches records"]

@@ -52,6 +52,10 @@ pub fn search(disk: &dyn Disk, search: &Search, fingerprint: Option<&str>) -> Re
                 continue;
             }
             if let Some(fingerprint) = fingerprint {
+                // The counts are those of all keys that the user accessed in that minute.
+                if let Some(fields) = record.as_object_mut() {
+                    fields.retain(|name, _| !["reads", "writes", "refused"].contains(&name.as_str()));
+                }
                 record["keys"] = vec![fingerprint].into();
             }
             records.push(record);

@@ -1,6 +1,7 @@
 //! The node's audit log: collects events and counts in memory, and writes them from a background task.
 
 mod changes;
+mod fetches;
 mod flows;
 mod reporting;
 mod witness;
@@ -36,6 +37,8 @@ pub(crate) struct Audit {
     log: Mutex<Option<Log>>,
     /// Why the last write failed.
     failure: Mutex<Option<String>>,
+    /// When the log last got a `fetch` event, by region and table. The lock is held while one is written.
+    fetch_events: tokio::sync::Mutex<BTreeMap<(String, String), std::time::Duration>>,
     /// Serializes the rounds in which this node fetches its peers' heads.
     witnessing: tokio::sync::Mutex<()>,
     /// Heads that this process has reported, so that it need not look them up in the files.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_core::{NodeId, VersionVector};
-use lc_db::{Error, Fetch, Reply, Session, held_here, primary_of};
+use lc_db::{Crossing, Error, Fetch, Reply, Session, held_here, primary_of};
 use lc_member::{Delivered, Label, MAX_FRAME_BYTES, Outgoing, Settled};
 use lc_policy::{Primary, Tables, Topology};
 use parking_lot::Mutex;
@@ -152,6 +152,12 @@ impl Node {
         let refused = |error: Error| (Reply::Error(error), VersionVector::new(), Label::Metadata);
         if let Err(error) = check(&self.tables()) {
             return refused(Error::Raised(error.line()));
+        }
+        if purpose == Purpose::Client
+            && fetch.check(&self.tables(), &region) != Ok(Crossing::Global)
+            && let Err(error) = self.audit_fetch(&region, &fetch.keys()).await
+        {
+            return refused(error);
         }
         let (reply, seen) = self.execute_fetch(fetch).await;
         self.fetches.served.fetch_add(1, Ordering::Relaxed);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use lc_catalogue::Catalogue;
 use lc_crdt::Entry;
 use lc_member::{Frame, Label, Outgoing, wire};
-use lc_policy::{Placement, Tables};
+use lc_policy::{Placement, Table, Tables, is_global_copy, owner_key};
 
 use crate::Node;
 
@@ -39,9 +39,8 @@ impl Node {
         }
         let Some((to, crosses_border)) = self.audit.destinations.read().get(&outgoing.to.0).cloned() else { return };
         let (tables, length) = (self.tables(), outgoing.frame.len());
-        let mut parts: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut by_keys =
-            |keys: &[Bytes]| parts.extend(keys.iter().map(|key| (restricted_table(&tables, key), length)));
+        let mut parts: BTreeMap<Part<'_>, usize> = BTreeMap::new();
+        let mut by_keys = |keys: &[Bytes]| parts.extend(keys.iter().map(|key| (part_of(&tables, key), length)));
         let reason = match &outgoing.label {
             Label::Keys(keys) => {
                 by_keys(keys);
@@ -55,15 +54,18 @@ impl Node {
             Label::Filtered { .. } => "transfer",
             Label::Entries => {
                 // Decoding is not free, so only entries that can take a restricted table across a border are split.
-                if crosses_border && tables.restricted().iter().any(|table| table.receives(&to)) {
+                let may_cross =
+                    |table: &Arc<Table>| table.receives(&to) || !table.policy.residency.global_fields.is_empty();
+                if crosses_border && tables.restricted().iter().any(may_cross) {
                     parts = split_entries(&outgoing.frame, &tables);
                 }
                 "replication"
             }
         };
         let mut totals = self.audit.totals.lock();
-        let whole = parts.is_empty().then_some(("", length));
-        for (table, bytes) in parts.into_iter().chain(whole) {
+        let whole = parts.is_empty().then_some((("", false), length));
+        for ((table, is_global), bytes) in parts.into_iter().chain(whole) {
+            let reason = if is_global { "global_fields" } else { reason };
             let route = Route { to: to.clone(), crosses_border, table: table.to_owned(), reason };
             let sums = totals.flows.entry(route).or_default();
             *sums = (sums.0 + 1, sums.1 + bytes as u64);
@@ -71,21 +73,22 @@ impl Node {
     }
 }
 
-/// The name of a key's table if that is restricted, otherwise empty.
-fn restricted_table<'a>(tables: &'a Tables, key: &[u8]) -> &'a str {
-    let table = tables.of_key(key);
-    if table.policy.placement == Placement::Everywhere { "" } else { &table.name }
+/// The name of a restricted table, or else empty, and whether the data is a copy of its global fields.
+type Part<'a> = (&'a str, bool);
+
+fn part_of<'a>(tables: &'a Tables, key: &[u8]) -> Part<'a> {
+    let table = tables.of_key(owner_key(key));
+    if table.policy.placement == Placement::Everywhere { ("", false) } else { (&table.name, is_global_copy(key)) }
 }
 
 /// The bytes of a frame's entries by table. An entry with several tables counts for each.
-fn split_entries<'a>(frame: &Bytes, tables: &'a Tables) -> BTreeMap<&'a str, usize> {
+fn split_entries<'a>(frame: &Bytes, tables: &'a Tables) -> BTreeMap<Part<'a>, usize> {
     let mut parts = BTreeMap::new();
     let Ok(Frame::Entries { entries, .. }) = wire::decode(frame.clone()) else { return parts };
     for bytes in entries {
         let length = bytes.len();
         let Ok(entry) = Entry::decode_outline(bytes) else { continue };
-        let mut names: Vec<&str> =
-            entry.ops.iter().filter_map(|op| Some(restricted_table(tables, op.key()?))).collect();
+        let mut names: Vec<Part<'_>> = entry.ops.iter().filter_map(|op| Some(part_of(tables, op.key()?))).collect();
         names.sort_unstable();
         names.dedup();
         names.into_iter().for_each(|name| *parts.entry(name).or_default() += length);

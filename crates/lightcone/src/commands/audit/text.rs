@@ -1,5 +1,7 @@
 //! The audit report as text for a reader who does not know the database.
 
+use std::collections::BTreeSet;
+
 use lc_api::audit::{Flow, Report};
 
 use super::options::NO_END_MS;
@@ -86,13 +88,13 @@ fn findings(report: &Report) -> String {
         true => format!("- Logs verified: all {logs}.\n"),
         false => format!("- Logs verified: only {verified} of {logs}. THIS REPORT MAY BE INCOMPLETE OR WRONG.\n"),
     };
-    let mut crossed: Vec<&str> =
-        report.flows.iter().filter(|it| it.crosses_border).map(|it| it.table.as_str()).collect();
-    crossed.retain(|table| *table != "*");
-    crossed.sort_unstable();
-    crossed.dedup();
-    let crossed = if crossed.is_empty() { "none".to_owned() } else { printable(&crossed.join(", ")) };
-    text += &format!("- Restricted tables recorded in replication or requests across a border: {crossed}.\n");
+    let crossed = |are_global: bool| {
+        let flows = report.flows.iter().filter(|it| it.crosses_border && (it.reason == "global_fields") == are_global);
+        let names: BTreeSet<&str> = flows.map(|it| it.table.as_str()).filter(|table| *table != "*").collect();
+        if names.is_empty() { "none".to_owned() } else { printable(&Vec::from_iter(names).join(", ")) }
+    };
+    text += &format!("- Restricted tables recorded in replication or requests across a border: {}.\n", crossed(false));
+    text += &format!("- Restricted tables whose global fields were copied across a border: {}.\n", crossed(true));
     let count = |kind: &str| report.changes.iter().filter(|change| change.kind == kind).count();
     let refused = report.refusals.iter().fold(0_u64, |sum, it| sum.saturating_add(it.count));
     text + &format!(

@@ -2,6 +2,7 @@
 
 pub(crate) mod options;
 
+use lc_api::erasures::{Erasure, Key, NewErasure};
 use lc_api::residency::{NewRecordMove, RecordMove};
 
 use self::options::{RecordAction, RecordOptions};
@@ -13,16 +14,27 @@ use crate::output::terminal;
 /// Moves the records one by one, and prints a line for each. If the future is dropped, the current move continues.
 pub async fn run(options: RecordOptions) -> Result<(), Error> {
     let node = NodeDoor::open(&options.door)?;
-    let RecordAction::Move { keys, to, replace } = options.action;
-    for key in keys {
+    let RecordAction::Move { keys, to, replace, erase } = options.action;
+    for key in &keys {
         let request = lc_api::to_json(&NewRecordMove { key: key.clone(), to: to.clone(), replace });
         let body = node.ask("POST", "/v1/record-moves", Some(&request), &[]).await;
-        let body = body.inspect_err(|_| eprintln!("cannot move {}", printable(&key)))?;
+        let body = body.inspect_err(|_| eprintln!("cannot move {}", printable(key)))?;
         let moved: RecordMove = body.parse()?;
         terminal::print(&match options.door.json {
             true => format!("{}\n", body.text),
             false => body.in_cluster(format!("moved {} to {}\n", printable(&moved.from), printable(&moved.to))),
         })?;
     }
-    Ok(())
+    if erase { start_erasure(&node, keys, options.door.json).await } else { Ok(()) }
+}
+
+async fn start_erasure(node: &NodeDoor, keys: Vec<String>, is_json: bool) -> Result<(), Error> {
+    let request = lc_api::to_json(&NewErasure { keys: keys.into_iter().map(Key::Text).collect(), purge_now: false });
+    let body = node.ask("POST", "/v1/erasures", Some(&request), &[]).await;
+    let body = body.inspect_err(|_| eprintln!("the records were moved; run `lightcone erase` on the old keys"))?;
+    let id = printable(&body.parse::<Erasure>()?.id);
+    terminal::print(&match is_json {
+        true => format!("{}\n", body.text),
+        false => format!("started to erase the old keys; follow it with `lightcone erase status {id}`\n"),
+    })
 }

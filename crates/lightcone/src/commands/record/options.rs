@@ -30,5 +30,8 @@ pub enum RecordAction {
         /// Overwrite a different record under the new key.
         #[arg(long)]
         replace: bool,
+        /// Then start an erasure of the old keys, which removes their values from journals, store files and restores.
+        #[arg(long)]
+        erase: bool,
     },
 }

@@ -11,15 +11,9 @@ from pathlib import Path
 import pytest
 import redis
 from canaries import INSIDE, MARKER, REGIONS, Scene, files_with_canaries
-from encryption import (
-    KeyFile,
-    encrypted_bytes_of,
-    key_status,
-    section,
-    set_section,
-    wait_encrypted,
-)
+from encryption import KeyFile, encrypted_bytes_of, key_status, section, set_section, wait_encrypted
 from harness import Cluster, Node, wait_converged, wait_until
+from primaries import Counting, create
 from restoring import lightcone
 
 
@@ -213,3 +207,28 @@ def test_an_edge_encrypts_its_queue(node: Node, key: KeyFile, tmp_path: Path) ->
     run_until(
         lambda: client.ping() and node.redis().get("queued") == MARKER, "the edge restarts, and the write arrives"
     )
+
+
+def test_churn_with_crashes_and_failovers_loses_nothing(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
+    """Backups force flushes, so the stores have many runs and are merging them when their nodes are killed."""
+    cluster = start_cluster(nodes_per_region=2, options=("--rtt-scale", "0.1", "--encrypt"))
+    create(cluster, "orders", "eu-west")
+    expected: dict[str, str] = {}
+    with Counting(cluster, "us-east/1", "orders:count") as counting:
+        for step, victim in enumerate(["eu-west/1", "ap-northeast/2", "eu-west/2", "us-east/2"] * 3):
+            values = {f"key:{number}": secrets.token_hex(50) for number in range(step * 5000, step * 5000 + 20_000)}
+            removed = set(list(expected)[step::7])
+            cluster.redis("us-east/1").mset(values)
+            cluster.redis("us-east/1").delete("absent", *removed)
+            expected = {key: value for key, value in (expected | values).items() if key not in removed}
+            backup = ("backup", "--region", victim.split("/")[0], "--to", str(tmp_path / str(step)))
+            wait_until(lambda backup=backup, node=victim: cluster.run(*backup, node=node).returncode == 0, "a backup")
+            cluster.fault("kill", victim)
+            counting.wait_for_more()
+            cluster.fault("start", victim)
+    counting.assert_nothing_lost()
+    cluster.wait_converged()
+    for node in cluster.nodes:
+        assert cluster.redis(node).mget(*expected) == list(expected.values())
+        assert len(cluster.redis(node).keys("key:*")) == len(expected)
+        assert cluster.metric("lightcone_divergences_total", node) == 0

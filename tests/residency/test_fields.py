@@ -1,6 +1,8 @@
 """Global fields replicate to every region, and all other fields stay."""
 
+import json
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 import redis
@@ -13,7 +15,9 @@ def wait_local(scene: Scene, key: str, field: str, value: str | None) -> None:
     client = scene.cluster.redis(OUTSIDE, single_connection_client=True)
 
     def is_local() -> bool:
-        return client.hget(key, field) == value and "does not store" not in str(client.execute_command("RECEIPT", "LAST"))
+        return client.hget(key, field) == value and "does not store" not in str(
+            client.execute_command("RECEIPT", "LAST")
+        )
 
     wait_until(is_local, f"us-east has {field} of {key}", 120)
 
@@ -63,7 +67,7 @@ def test_the_list_of_global_fields_changes_online(start_cluster: Callable[..., C
     scene = Scene(start_cluster(regions=REGIONS, nodes_per_region=2, options=("--rtt-scale", "0.1")))
     cluster, count = scene.cluster, 2100
     cluster.create_table("customers", "--within", "eu")
-    pipeline, outside = cluster.redis(INSIDE).pipeline(transaction=False), cluster.redis(OUTSIDE)
+    pipeline, outside = (cluster.redis(INSIDE).pipeline(transaction=False), cluster.redis(OUTSIDE))
     for number in range(count):
         pipeline.hset(f"customers:{number}", mapping={"plan": number, "city": "Rome", "address": scene.canary()})
     pipeline.execute()
@@ -92,7 +96,9 @@ def test_the_list_of_global_fields_changes_online(start_cluster: Callable[..., C
 
 def test_a_failover_discards_a_write_in_the_copy_too(scene: Scene) -> None:
     cluster = scene.cluster
-    cluster.create_table("customers", "--within", "eu", "--global-fields", "plan", "--home", INSIDE, "--failover", "manual")
+    cluster.create_table(
+        "customers", "--within", "eu", "--global-fields", "plan", "--home", INSIDE, "--failover", "manual"
+    )
     inside = cluster.redis(INSIDE)
     wait_until(lambda: inside.hset("customers:1", "plan", "free"), "the table has a primary")
     scene.settle()
@@ -109,3 +115,21 @@ def test_a_failover_discards_a_write_in_the_copy_too(scene: Scene) -> None:
     assert "global" not in cluster.cli("stranded", "list")
     cluster.cli("stranded", "replay", node=ALSO_INSIDE)
     wait_local(scene, "customers:1", "plan", "stranded")
+
+
+def test_a_moved_record_can_be_erased_and_backups_name_global_fields(scene: Scene, tmp_path: Path) -> None:
+    cluster = scene.cluster
+    cluster.create_table("users", "--partitioned")
+    cluster.create_table("users:eu", "--within", "eu", "--global-fields", "plan")
+    cluster.create_table("users:us", "--placement", OUTSIDE)
+    for number in (1, 2):
+        cluster.redis(INSIDE).hset(f"users:eu:{number}", mapping={"plan": "pro", "name": "Ann"})
+    moved, erasure = map(
+        json.loads, cluster.cli("record", "move", "users:eu:1", "--to", "us", "--erase", "--json").splitlines()
+    )
+    assert (moved["to"], erasure["tables"]) == ("users:us:1", ["users:eu"])
+    assert "purged" in cluster.cli("erase", "purge")
+    for region, keys in ((INSIDE, ["users:eu:2"]), (OUTSIDE, ["users:us:1"])):
+        assert (cluster.redis(region).keys(), cluster.redis(region).dbsize()) == (keys, 1)
+    text = cluster.cli("backup", "--region", OUTSIDE, "--to", str(tmp_path / "backups"), node=OUTSIDE)
+    assert "included only with their global fields, because us-east does not store them: users:eu" in text

@@ -1,5 +1,7 @@
 //! All users and roles of a cluster, and their changes.
 
+mod restore;
+
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 

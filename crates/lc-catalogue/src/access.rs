@@ -17,7 +17,8 @@ pub struct Access {
 }
 
 impl Access {
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether the cluster has never had an audit log, and has no users.
+    pub fn is_empty(&self) -> bool {
         self.directory.is_empty() && self.audit.is_none()
     }
 

@@ -33,7 +33,7 @@ impl Node {
     pub(crate) fn refresh_access(&self) {
         let mut inputs = self.access.inputs.lock();
         let (catalogue, earlier) = (self.control_plane.catalogue(), self.access.policy());
-        let access = catalogue.access();
+        let access = self.control_plane.restored.access_or_that_of(&catalogue);
         self.audit.follow(&catalogue, &self.config.region);
         if earlier.epoch == 0 && access.directory.is_empty() && access.active_audit().is_none() {
             return;

@@ -68,6 +68,9 @@ pub struct Definitions {
     pub discards: Discards,
     /// The format level of the records.
     pub level: u32,
+    /// The users and the audit log's settings; null if there are none.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub access: Value,
 }
 
 /// A node at one moment, as its archive sees it.
@@ -88,6 +91,8 @@ pub struct State {
     /// False during a state transfer, a repair or a rollback.
     pub is_fit_for_snapshot: bool,
     tables: Arc<Tables>,
+    /// At least as new as `tables`.
+    catalogue: Arc<lc_catalogue::Catalogue>,
     level: u32,
 }
 
@@ -172,7 +177,7 @@ impl Node {
     }
 
     fn state_of(&self, member: &Member, location: &str, level: u32) -> Result<State, Refusal> {
-        let (catalogue, tables, region) = (self.control_plane.catalogue(), self.tables(), &self.config.region);
+        let (tables, catalogue, region) = (self.tables(), self.control_plane.catalogue(), &self.config.region);
         let has_joined = self.control_plane.has_place(&catalogue) && !self.control_plane.restored.is_pending();
         let cluster = catalogue.cluster().filter(|_| has_joined && tables.version > 0);
         let cluster = cluster.ok_or_else(|| Refusal::unavailable("this node has not joined its cluster yet"))?;
@@ -204,6 +209,7 @@ impl Node {
             continuity,
             is_fit_for_snapshot,
             tables,
+            catalogue: catalogue.clone(),
             level,
         })
     }
@@ -221,7 +227,8 @@ impl State {
         let stored = |range: &DiscardedRange| (range.replica.0, range.after, range.upto);
         let ranges = homes.discards.iter().map(|(table, ranges)| (table.clone(), ranges.iter().map(stored).collect()));
         let discards = Discards { ranges: ranges.collect(), untagged: homes.untagged_discards.clone() };
-        Definitions { tables: crate::restored::tables::to_json(&self.tables), discards, level: self.level }
+        let access = crate::restored::access_to_json(self.catalogue.access());
+        Definitions { tables: crate::restored::tables::to_json(&self.tables), discards, level: self.level, access }
     }
 
     /// Whether a node in `region` has rows that the archive must not have.

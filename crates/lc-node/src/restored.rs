@@ -10,13 +10,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_api::erasures::ErasureList;
-use lc_catalogue::{Restore, RestoredTable};
+use lc_catalogue::{Access, Restore, RestoredTable};
 use lc_core::{Hlc, Level, NodeId, ReplicaId, VersionVector};
 use lc_env::RealDisk;
 use lc_env::encryption::Keys;
 use lc_member::{BackupMoment, Restoring};
 use lc_policy::{Table, Tables};
 use lc_store::Store;
+use serde::Deserialize;
 use serde_json::Value;
 
 use self::tables::{declarations_of, tables_of};
@@ -68,6 +69,8 @@ pub struct Target<'a> {
     pub only: &'a [String],
     /// The erasures that are known beside the backup.
     pub erasures: &'a ErasureList,
+    /// The backup's users and audit settings; null if it has none.
+    pub access: &'a Value,
 }
 
 /// The result of a restore.
@@ -116,10 +119,12 @@ pub fn lacking(tables: &Value, source: &Source, target: &Target<'_>) -> Result<V
     Ok(lacking.collect())
 }
 
-/// The tables without records in a backup made in `region`, because they are placed elsewhere.
-pub fn placed_elsewhere(tables: &Value, region: &str) -> Result<Vec<String>, Error> {
+/// The tables without records in a backup made in `region`, because they are placed elsewhere. Each comes with whether
+/// the backup has its global fields.
+pub fn placed_elsewhere(tables: &Value, region: &str) -> Result<Vec<(String, bool)>, Error> {
     let tables = tables_of(tables)?;
-    Ok(tables.iter().filter(|table| !table.is_held_in(region)).map(|table| table.name.clone()).collect())
+    let elsewhere = tables.iter().filter(|table| !table.is_held_in(region));
+    Ok(elsewhere.map(|table| (table.name.clone(), !table.policy.residency.global_fields.is_empty())).collect())
 }
 
 impl Draft {
@@ -223,7 +228,7 @@ impl Draft {
             let kept = create_store(&draft.join("kept"), keys.as_ref())?;
             restoring.finish(disk.as_ref(), cluster, node, Some((kept, &keep)))?
         };
-        let restore = serde_json::to_vec(&declaration(declarations, &moment.vector, target));
+        let restore = serde_json::to_vec(&declaration(declarations, &moment.vector, target)?);
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
         if !erased.unfinished.is_empty() {
             let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect() };
@@ -250,15 +255,24 @@ impl Draft {
 }
 
 /// What the restored node tells the catalogue at its first start.
-fn declaration(tables: Vec<RestoredTable>, vector: &VersionVector, target: &Target<'_>) -> Restore {
+fn declaration(tables: Vec<RestoredTable>, vector: &VersionVector, target: &Target<'_>) -> Result<Restore, Error> {
     // Replicas ascend by incarnation, so the last one of each node stays.
     let unused = vector.iter().map(|(replica, _)| (replica.node().0, replica.0 / 64 + 1));
     let Target { region, in_place_of, .. } = *target;
-    Restore {
+    let invalid = |error| Error::Restore(format!("invalid users in the backup: {error}"));
+    let mut access = Option::<Access>::deserialize(target.access).map_err(invalid)?.unwrap_or_default();
+    access.directory.rename_region(in_place_of, region);
+    Ok(Restore {
+        access,
         incarnations: unused.collect::<BTreeMap<_, _>>().into_iter().collect(),
         tables: tables.into_iter().map(|table| table.renamed(in_place_of, region)).collect(),
         replaces: (in_place_of != region).then(|| (in_place_of.to_owned(), region.to_owned())),
-    }
+    })
+}
+
+/// The users and audit settings for a backup; null if there are none.
+pub(crate) fn access_to_json(access: &Access) -> Value {
+    if access.is_empty() { Value::Null } else { serde_json::json!(access) }
 }
 
 /// Removes the remains of an interrupted restore to `place`.

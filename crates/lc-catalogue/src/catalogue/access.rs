@@ -37,6 +37,7 @@ impl Catalogue {
         }
         let changed = after != self.access;
         self.access = after;
+        self.restored.iter_mut().for_each(|restored| restored.has_own_access |= changed);
         Ok(Done { changed, outcome: Outcome::Noted })
     }
 

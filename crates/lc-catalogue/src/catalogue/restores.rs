@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Catalogue, Done};
 use crate::placements::Placed;
-use crate::{Command, NodeClaim, Outcome, Refused, TableHistory, dials, limits, names};
+use crate::{Access, Command, NodeClaim, Outcome, Refused, TableHistory, dials, limits, names};
 
 /// A restored node's report about its backup. Reports add up, so every restored node sends its own, in any order and
 /// in as many parts as it needs.
@@ -27,6 +27,10 @@ pub struct Restore {
     /// A region of the old cluster, and the region that replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<(String, String)>,
+    /// Users, roles and the audit log's settings. They are ignored once the cluster has changed its own, so that a
+    /// late node cannot bring a deleted user back.
+    #[serde(default, skip_serializing_if = "Access::is_empty")]
+    pub access: Access,
 }
 
 /// A table of a backup.
@@ -58,6 +62,9 @@ pub(super) struct Restored {
     incarnations: BTreeMap<u16, u16>,
     /// Restored tables whose dials the present regions cannot keep.
     waiting: BTreeSet<String>,
+    /// Whether users or audit settings were changed other than by a restore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_access: bool,
 }
 
 impl Catalogue {
@@ -79,7 +86,12 @@ impl Catalogue {
         let mut after = self.clone();
         // A restored data directory has this level, and a node links only with releases that can read its records.
         after.level = after.level.max(Level::CONSENSUS.0);
-        let restored = after.restored.get_or_insert_default();
+        let first = || Restored { has_own_access: !self.access.is_empty(), ..Restored::default() };
+        let restored = after.restored.get_or_insert_with(first);
+        if !restored.has_own_access {
+            after.access.directory.add_missing(&restore.access.directory);
+            after.access.audit = after.access.audit.take().or_else(|| restore.access.audit.clone());
+        }
         for &(node, incarnation) in &restore.incarnations {
             Refused::check_node_id(NodeId(node))?;
             let first = restored.incarnations.entry(node).or_default();

@@ -224,6 +224,10 @@ impl Node {
         if !self.erasure_lists(&self.config.region).is_ok_and(|lists| lists.is_empty()) {
             told["has_erasures"] = true.into();
         }
+        let access = crate::restored::access_to_json(self.control_plane.catalogue().access());
+        if !access.is_null() {
+            told["access"] = access;
+        }
         told
     }
 }

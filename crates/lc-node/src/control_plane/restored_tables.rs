@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use lc_catalogue::{Catalogue, Change, Restore, RestoredTable, limits};
+use lc_catalogue::{Access, Catalogue, Change, Restore, RestoredTable, limits};
 use lc_core::Level;
 use lc_env::Disk;
 use lc_policy::{Table, Tables};
@@ -56,6 +56,12 @@ impl RestoredTables {
         }
     }
 
+    /// The users that are in force on this node. Restored records must never be open to an unrestricted default user.
+    pub(crate) fn access_or_that_of<'a>(&'a self, catalogue: &'a Catalogue) -> &'a Access {
+        let is_declared = catalogue.version() >= self.declared_at.load(Ordering::SeqCst);
+        if is_declared || !catalogue.access().is_empty() { catalogue.access() } else { &self.restore.access }
+    }
+
     /// Whether the node has yet to declare the tables.
     pub(crate) fn is_pending(&self) -> bool {
         self.declared_at.load(Ordering::SeqCst) > 0
@@ -101,13 +107,27 @@ pub(super) async fn declare(node: &Node) -> bool {
 async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
     let mut version = node.control_plane.restored.declared_at.load(Ordering::SeqCst);
     if version == u64::MAX {
-        for tables in batches(&restore.tables) {
-            let (incarnations, replaces) = (restore.incarnations.clone(), restore.replaces.clone());
-            let change = Change::Restore(Restore { incarnations, tables, replaces });
+        for part in parts(restore) {
+            let change = Change::Restore(part);
             version = node.control_plane.propose(node.wall_ms(), node.actor(), change).await?.version;
         }
     }
     Ok(version)
+}
+
+/// Splits a restore into parts that each fit into a command.
+fn parts(restore: &Restore) -> Vec<Restore> {
+    let Restore { incarnations, tables, replaces, access } = restore;
+    let common = Restore { incarnations: incarnations.clone(), replaces: replaces.clone(), ..Restore::default() };
+    let users = access.directory.parts(limits::COMMAND_BYTES_MAX / 2).into_iter();
+    let users = users.map(|directory| Restore {
+        incarnations: incarnations.clone(),
+        access: Access { directory, audit: None },
+        ..Restore::default()
+    });
+    let audit = Access { audit: access.audit.clone(), ..Access::default() };
+    let tables = batches(tables).into_iter().map(|tables| Restore { tables, access: audit.clone(), ..common.clone() });
+    users.chain(tables).collect()
 }
 
 /// Splits the tables into at least one batch, each of which fits into a command.

@@ -8,6 +8,7 @@ pub mod manifest;
 pub(crate) mod options;
 mod progress;
 mod retire;
+pub mod users;
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -175,6 +176,7 @@ async fn take(
         rows,
         entries,
         files: writer.finish()?,
+        users: users::write(&draft.dir, &told["access"], key.map(NewKey::keyring).as_ref())?,
         key: None,
     };
     let seconds = progress.elapsed().as_secs_f64();
@@ -279,25 +281,34 @@ fn next_name(to: &Path) -> Result<String, Error> {
     Ok(format!("{:04}", last + 1))
 }
 
-fn told_json(dir: &Path, manifest: &Manifest, why_full: Option<&str>, elsewhere: &[String]) -> String {
+fn told_json(dir: &Path, manifest: &Manifest, why_full: Option<&str>, elsewhere: &[(String, bool)]) -> String {
     let mut told = serde_json::to_value(manifest).unwrap_or_default();
     told["why_full"] = json!(why_full);
     told["dir"] = json!(dir.display().to_string());
-    told["placed_elsewhere"] = json!(elsewhere);
+    told["placed_elsewhere"] = elsewhere.iter().map(|(name, _)| name.as_str()).collect();
     format!("{told}\n")
 }
 
-fn told_text(dir: &Path, manifest: &Manifest, why_full: Option<&str>, measured: &str, elsewhere: &[String]) -> String {
+fn told_text(
+    dir: &Path,
+    manifest: &Manifest,
+    why_full: Option<&str>,
+    measured: &str,
+    elsewhere: &[(String, bool)],
+) -> String {
     let why = why_full.map(|why| format!("a full backup, because {why}\n")).unwrap_or_default();
     let Manifest { kind, region, rows, entries, end, .. } = manifest;
     let chain = manifest.key.as_ref().map(|key| format!(", encrypted in chain {}", key.chain)).unwrap_or_default();
-    let without = match elsewhere {
-        [] => String::new(),
-        names => format!(
-            "not included, because {region} does not store them: {}; back up a region that does\n",
-            names.join(", ")
-        ),
+    let line = |has_global_fields: bool, what: &str| {
+        let names: Vec<&str> =
+            elsewhere.iter().filter(|it| it.1 == has_global_fields).map(|it| it.0.as_str()).collect();
+        let names = Some(names.join(", ")).filter(|names| !names.is_empty())?;
+        Some(format!("{what}, because {region} does not store them: {names}; back up a region that does\n"))
     };
+    let without: String = [line(false, "not included"), line(true, "included only with their global fields")]
+        .into_iter()
+        .flatten()
+        .collect();
     format!(
         "{why}{} is a complete backup ({kind}) of {region}: {} keys at version vector {}\n\
          {rows} rows, {entries} entries, {measured}{chain}\n\

@@ -21,7 +21,7 @@ use super::erase::list;
 use crate::Error;
 use crate::archive::listing::MARKER;
 use crate::cli::RestoreOptions;
-use crate::commands::backup::chain_keys;
+use crate::commands::backup::{chain_keys, users};
 use crate::commands::keys::providers;
 use crate::output::terminal;
 use crate::output::utc::utc;
@@ -53,12 +53,12 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     }
     let last = &chain[chain.len() - 1];
     let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
-    let erasures = list::read(&last.dir.join(".."))?;
+    let (erasures, access) = (list::read(&last.dir.join(".."))?, users::read(last, keys[keys.len() - 1].as_ref())?);
     let fill = async |draft: &mut Draft| {
         chain.iter().zip(&keys).try_for_each(|(backup, keys)| from_backups::take(draft, backup, keys.as_ref()))
     };
     let (restored, ()) =
-        restore(&node, encryption.as_ref(), options, (source, &last.manifest.tables, erasures), fill).await?;
+        restore(&node, encryption.as_ref(), options, (source, &last.manifest.tables, &access, erasures), fill).await?;
     print(&node, &restored, options, json!({ "backup": last.dir.display().to_string() }), "")
 }
 
@@ -73,8 +73,9 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
     let source = Source { region: region.clone(), location: plan.location.clone() };
     let fill = async |draft: &mut Draft| plan.fill(draft).await;
+    let (tables, access) = (&plan.definitions.tables, &plan.definitions.access);
     let (restored, complete_ms) =
-        restore(&node, encryption.as_ref(), options, (source, &plan.definitions.tables, erasures), fill).await?;
+        restore(&node, encryption.as_ref(), options, (source, tables, access, erasures), fill).await?;
     let timeline = format!("{url}/{}", plan.timeline.key(""));
     let mut notes = format!("this is the state at {} UTC, from {timeline}\n", utc(plan.time_ms));
     if complete_ms < Some(plan.time_ms) {
@@ -96,7 +97,7 @@ async fn restore<T>(
     node: &lc_node::Config,
     provider: Option<&Provider>,
     options: &RestoreOptions,
-    (source, tables, mut erasures): (Source, &Value, ErasureList),
+    (source, tables, access, mut erasures): (Source, &Value, &Value, ErasureList),
     fill: impl AsyncFnOnce(&mut Draft) -> Result<T, Error>,
 ) -> Result<(Restored, T), Error> {
     for file in &options.erasures {
@@ -107,7 +108,7 @@ async fn restore<T>(
     let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
     check_jurisdictions(tables, node, in_place_of)?;
     let (cluster, region, only) = (&node.cluster, &node.region, &options.table);
-    let target = Target { cluster, node_id: node.node_id, region, in_place_of, only, erasures: &erasures };
+    let target = Target { cluster, node_id: node.node_id, region, in_place_of, only, erasures: &erasures, access };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
     let keys = match provider {
         Some(provider) => {

@@ -44,6 +44,9 @@ pub struct Manifest {
     pub entries: u64,
     /// The data files, in order.
     pub files: Vec<DataFile>,
+    /// The file of users, if the cluster has any or has an audit log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users: Option<DataFile>,
     /// The key of an encrypted backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<KeyName>,

@@ -33,7 +33,7 @@ pub struct Plan {
     before_ms: Option<u64>,
     /// The time to which the plan restores, Unix ms.
     pub time_ms: u64,
-    /// The tables at that time, with the latest discards that any node of the cluster has archived.
+    /// The tables at that time, with the latest discards and users that any node of the cluster has archived.
     pub definitions: Definitions,
     /// The region in which the archive is stored.
     pub location: String,
@@ -45,7 +45,8 @@ impl Plan {
         let of_region = candidates(store.url(), timelines, wanted)?;
         let found = choose(store.url(), listing::restorable(&store, &of_region).await?, wanted)?;
         let time_ms = wanted.before_ms.unwrap_or(found.last.until_ms);
-        let discards = latest_discards(&store, timelines, &found.timeline.cluster).await?;
+        let latest = latest_definitions(&store, timelines, &found.timeline.cluster).await?;
+        let (discards, access) = latest.map(|latest| (latest.discards, latest.access)).unwrap_or_default();
         let snapshot = snapshot_for(&store, &found, time_ms, &discards).await?;
         let segments = found.timeline.segments(&store, snapshot.0.first_segment).await?;
         let at_time = match wanted.before_ms {
@@ -63,7 +64,7 @@ impl Plan {
             segments: segments[..needed].to_vec(),
             before_ms: wanted.before_ms,
             time_ms,
-            definitions: Definitions { discards, ..definitions },
+            definitions: Definitions { discards, access, ..definitions },
             location: header.continuity.location,
         })
     }
@@ -186,14 +187,19 @@ fn choose(url: &str, all: Vec<Restorable>, wanted: &Wanted<'_>) -> Result<Restor
     Ok(best.clone())
 }
 
-/// A primary that was cut off may never have learned of its failover, so every node's archive is consulted.
-async fn latest_discards(store: &Store, timelines: &[Timeline], cluster: &str) -> Result<Discards, Error> {
+/// A primary that was cut off may never have learned of its failover, so every node's archive is consulted. Users are
+/// the latest too: going back in time must not undo a revocation.
+async fn latest_definitions(
+    store: &Store,
+    timelines: &[Timeline],
+    cluster: &str,
+) -> Result<Option<Definitions>, Error> {
     let mut keys = Vec::new();
     for timeline in timelines.iter().filter(|timeline| timeline.cluster == cluster) {
         keys.extend(timeline.catalogue_version(store).await?.map(|version| (version, timeline.tables_key(version))));
     }
-    let Some((_, key)) = keys.into_iter().max() else { return Ok(Discards::default()) };
-    Ok(store.read::<Definitions>(&key).await?.0.discards)
+    let Some((_, key)) = keys.into_iter().max() else { return Ok(None) };
+    Ok(Some(store.read(&key).await?.0))
 }
 
 /// The newest snapshot from before the time that contains no discarded write.

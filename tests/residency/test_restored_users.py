@@ -1,0 +1,80 @@
+"""Backups and archives bring back the users, the roles and the audit log's settings."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import redis
+from encryption import KeyFile
+from harness import wait_until
+from restoring import Node, Nodes, moment, running_nodes, utc
+
+
+@pytest.fixture
+def nodes(tmp_path: Path) -> Iterator[Nodes]:
+    with running_nodes(tmp_path) as nodes:
+        yield nodes
+
+
+def signed_in(node: Node, name: str) -> redis.Redis:
+    return redis.Redis(port=node.port, username=name, password=name, decode_responses=True, retry=None)
+
+
+def names(node: Node) -> set[str]:
+    return {user["name"] for user in node.get("/v1/users")["users"]}
+
+
+def test_restored_records_are_never_open_to_the_default_user(nodes: Nodes, tmp_path: Path) -> None:
+    key, backups, old = (KeyFile(tmp_path / "region.key"), tmp_path / "backups", nodes.init("us-east"))
+    old.config.write_text(old.config.read_text() + key.section)
+    old.start().redis.set("people:1", "Ann")
+    old.cli("audit", "enable", "--retain-days", "77")
+    old.cli("role", "set", "support", "+@read ~people:* region:us-east")
+    old.cli("user", "set", "ann", "on >ann role:support")
+    # These rules do not fit into one command of the catalogue.
+    for number in range(25):
+        old.cli("user", "set", f"app{number}", f"on ~{'x' * 7000}")
+    old.cli("user", "set", "default", "off")
+    old.cli("backup", "--region", "us-east", "--to", backups)
+    assert all(b"role:support" not in path.read_bytes() for path in (backups / "0001").iterdir())
+
+    new = nodes.init("us-west")
+    new.config.write_text(new.config.read_text() + key.section)
+    file = backups / "0001" / "users"
+    file.write_bytes((content := file.read_bytes())[:-1])
+    assert "users is corrupt" in new.refuses_restore("--from", backups, "--in-place-of", "us-east")
+    file.write_bytes(content)
+    new.restore("--from", backups, "--in-place-of", "us-east")
+    new.spawn()
+
+    def is_refused() -> bool:
+        with pytest.raises((redis.AuthenticationError, redis.ConnectionError)) as error:
+            new.redis.get("people:1")
+        return error.type is redis.AuthenticationError
+
+    wait_until(is_refused, "the node listens")
+    assert wait_until(lambda: signed_in(new, "ann").get("people:1"), "ann reads") == "Ann"
+    wait_until(lambda: new.get("/status")["takes_writes"], "the catalogue has the backup's users")
+    assert names(new) == names(old) and new.get("/v1/audit") == old.get("/v1/audit")
+
+
+def test_no_restore_undoes_a_revocation(nodes: Nodes, tmp_path: Path) -> None:
+    archive = tmp_path / "archive"
+    archive.mkdir()
+    old = nodes.init("us-east").archive_to(url=archive, location="us-east").start()
+    for name in ("ann", "bob", "eva"):
+        old.cli("user", "set", name, f"on >{name} +@all ~*")
+    old.wait_archived()
+    old.redis.set("a", 1)
+    before = moment()
+    old.cli("user", "delete", "bob")
+    old.wait_archived()
+    old.stop()
+    first = nodes.init("us-east")
+    first.restore("--from", archive, "--to-time", utc(before))
+    assert names(first.start()) == {"default", "ann", "eva"}
+    first.cli("user", "delete", "eva")
+    second = nodes.join(first, "eu-west")
+    second.restore("--from", archive, "--to-time", utc(before), "--source-region", "us-east")
+    assert names(second.start()) == names(first) == {"default", "ann"}
+    assert signed_in(second, "ann").get("a") == "1"

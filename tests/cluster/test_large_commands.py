@@ -256,15 +256,15 @@ def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Ca
 @pytest.mark.long
 def test_a_forwarded_blocking_pop_of_many_elements_delays_no_other_client(cluster: Cluster) -> None:
     create(cluster, "t", "us-east")
-    fill(cluster, "list", 300_000, "t:source")
+    fill(cluster, "sorted set", 250_000, "t:source")
     with ThreadPoolExecutor() as pool, Pipeline(cluster.resp_port("eu-west")) as client:
         client.socket.settimeout(120)
-        pop = pool.submit(client.run, [["BLMPOP", 0, 1, "t:queue", "LEFT", "COUNT", 250_000]])
+        pop = pool.submit(client.run, [["BZMPOP", 0, 1, "t:queue", "MIN", "COUNT", 200_000]])
         wait_until(lambda: cluster.metric("lightcone_commands_blocked", "us-east") >= 1, "the client waits")
         primary = cluster.redis("us-east", socket_timeout=120)
         assert longest_wait(cluster, lambda: (primary.rename("t:source", "t:queue"), pop.result())) < 0.4
-        assert pop.result()[0][1] == [str(number).encode() for number in range(250_000)]
-    assert primary.llen("t:queue") == 50_000
+        assert [int(member) for member, _ in pop.result()[0][1]] == list(range(200_000))
+    assert primary.zcard("t:queue") == 50_000
 
 
 @pytest.mark.long

@@ -392,13 +392,24 @@ impl Member {
         frame: Bytes,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), FrameError> {
+        let bytes = frame.len();
+        self.decoded_frame((now, wall_ms), peer, (wire::decode(frame)?, bytes), out)
+    }
+
+    /// Like [`Member::frame`], for a frame of so many bytes that was decoded without holding the member.
+    pub fn decoded_frame(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        peer: NodeId,
+        (frame, bytes): (wire::Frame, usize),
+        out: &mut Vec<Outgoing>,
+    ) -> Result<(), FrameError> {
         // A broken member must not answer peers either: its rows lack entries that count as applied. A node that left is ignored, because its writes
         // were settled without it.
         if self.broken || self.settings.left.contains(&peer) {
             return Ok(());
         }
-        let bytes = frame.len();
-        match wire::decode(frame)? {
+        match frame {
             wire::Frame::Control(message) => {
                 self.replicate(now, Input::Message { peer, message }, out);
                 self.release_holds(now);

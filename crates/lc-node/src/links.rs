@@ -226,21 +226,27 @@ fn on_event(node: &Node, event: LinkEvent) {
         return;
     }
     let mut frames = Vec::new();
-    let mut member = node.member.write();
+    let mut member;
     match event {
         LinkEvent::Up { peer, rtt } => {
+            member = node.member.write();
             tracing::info!(peer, rtt_ms = rtt.as_millis() as u64, "link up");
             member.link_up(node.now(), NodeId(peer), rtt, &mut frames);
         }
         LinkEvent::Down { peer, reason } => {
+            member = node.member.write();
             tracing::info!(peer, %reason, "link down");
             member.link_down(node.now(), NodeId(peer));
         }
         // `Double::notice` has handled these already; the link stays down meanwhile.
-        LinkEvent::TurnedAway { .. } | LinkEvent::Removed { .. } => {}
+        LinkEvent::TurnedAway { .. } | LinkEvent::Removed { .. } => member = node.member.write(),
         // The member bounds what it keeps of a frame by itself, so the frame's room in the link's buffer is free after this.
         LinkEvent::Frame { peer, frame, unread: _unread } => {
-            if let Err(error) = member.frame(node.now(), node.wall_ms(), NodeId(peer), frame, &mut frames) {
+            // A forwarded request or a reply can have a million elements, so it is decoded before the lock is taken.
+            let decoded = lc_member::wire::decode(frame.clone()).map(|decoded| (decoded, frame.len()));
+            member = node.member.write();
+            let moment = (node.now(), node.wall_ms());
+            if let Err(error) = decoded.and_then(|it| member.decoded_frame(moment, NodeId(peer), it, &mut frames)) {
                 tracing::warn!(peer, %error, "ignored a malformed frame from a peer");
             }
         }

@@ -124,9 +124,9 @@ def test_a_moved_record_can_be_erased_and_backups_name_global_fields(scene: Scen
     cluster.create_table("users:us", "--placement", OUTSIDE)
     for number in (1, 2):
         cluster.redis(INSIDE).hset(f"users:eu:{number}", mapping={"plan": "pro", "name": "Ann"})
-    moved, erasure = map(
-        json.loads, cluster.cli("record", "move", "users:eu:1", "--to", "us", "--erase", "--json").splitlines()
-    )
+    done = cluster.run("record", "move", "users:eu:1", "users:eu:9", "--to", "us", "--erase", "--json")
+    assert done.returncode == 1 and "cannot move users:eu:9" in done.stderr
+    moved, erasure = map(json.loads, done.stdout.splitlines())
     assert (moved["to"], erasure["tables"]) == ("users:us:1", ["users:eu"])
     assert "purged" in cluster.cli("erase", "purge")
     for region, keys in ((INSIDE, ["users:eu:2"]), (OUTSIDE, ["users:us:1"])):

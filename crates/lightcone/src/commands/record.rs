@@ -15,23 +15,32 @@ use crate::output::terminal;
 pub async fn run(options: RecordOptions) -> Result<(), Error> {
     let node = NodeDoor::open(&options.door)?;
     let RecordAction::Move { keys, to, replace, erase } = options.action;
-    for key in &keys {
+    for (count, key) in keys.iter().enumerate() {
         let request = lc_api::to_json(&NewRecordMove { key: key.clone(), to: to.clone(), replace });
-        let body = node.ask("POST", "/v1/record-moves", Some(&request), &[]).await;
-        let body = body.inspect_err(|_| eprintln!("cannot move {}", printable(key)))?;
+        let body = match node.ask("POST", "/v1/record-moves", Some(&request), &[]).await {
+            Ok(body) => body,
+            Err(error) => {
+                eprintln!("cannot move {}", printable(key));
+                if erase && count > 0 {
+                    start_erasure(&node, &keys[..count], options.door.json).await?;
+                }
+                return Err(error);
+            }
+        };
         let moved: RecordMove = body.parse()?;
         terminal::print(&match options.door.json {
             true => format!("{}\n", body.text),
             false => body.in_cluster(format!("moved {} to {}\n", printable(&moved.from), printable(&moved.to))),
         })?;
     }
-    if erase { start_erasure(&node, keys, options.door.json).await } else { Ok(()) }
+    if erase { start_erasure(&node, &keys, options.door.json).await } else { Ok(()) }
 }
 
-async fn start_erasure(node: &NodeDoor, keys: Vec<String>, is_json: bool) -> Result<(), Error> {
-    let request = lc_api::to_json(&NewErasure { keys: keys.into_iter().map(Key::Text).collect(), purge_now: false });
+async fn start_erasure(node: &NodeDoor, keys: &[String], is_json: bool) -> Result<(), Error> {
+    let request =
+        lc_api::to_json(&NewErasure { keys: keys.iter().cloned().map(Key::Text).collect(), purge_now: false });
     let body = node.ask("POST", "/v1/erasures", Some(&request), &[]).await;
-    let body = body.inspect_err(|_| eprintln!("the records were moved; run `lightcone erase` on the old keys"))?;
+    let body = body.inspect_err(|_| eprintln!("run `lightcone erase` on the old keys of the moved records"))?;
     let id = printable(&body.parse::<Erasure>()?.id);
     terminal::print(&match is_json {
         true => format!("{}\n", body.text),

@@ -123,16 +123,16 @@ class Nodes:
         self.directory, self.base_port = directory, base_port
         self.all: list[Node] = []
 
-    def init(self, region: str) -> Node:
+    def init(self, region: str, *options: str) -> Node:
         node = self.new(region)
-        must("cluster", "init", "--cluster", "shop", "--region", region, *node.options)
+        must("cluster", "init", "--cluster", "shop", "--region", region, *node.options, *options)
         return node
 
-    def join(self, signer: Node, region: str) -> Node:
+    def join(self, signer: Node, region: str, *options: str) -> Node:
         node = self.new(region)
         invited = wait_until(lambda: lightcone("region", "invite", region, "--at", signer.url).stdout, "an invitation")
         token = re.search(r"--token ([0-9a-f]+)", invited)[1]
-        node.join_output = must("join", "--to", signer.url, "--token", token, *node.options)
+        node.join_output = must("join", "--to", signer.url, "--token", token, *node.options, *options)
         return node
 
     def new(self, region: str) -> Node:

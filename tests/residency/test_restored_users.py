@@ -78,3 +78,30 @@ def test_no_restore_undoes_a_revocation(nodes: Nodes, tmp_path: Path) -> None:
     second.restore("--from", archive, "--to-time", utc(before), "--source-region", "us-east")
     assert names(second.start()) == names(first) == {"default", "ann"}
     assert signed_in(second, "ann").get("a") == "1"
+
+
+def test_two_jurisdictions_are_restored_from_one_archive_with_their_own_keys(nodes: Nodes, tmp_path: Path) -> None:
+    archive, keys = tmp_path / "archive", {name: KeyFile(tmp_path / f"{name}.key") for name in ("eu", "us")}
+    archive.mkdir()
+
+    def create(name: str, inviter: Node | None = None) -> Node:
+        options = ("--jurisdictions", name)
+        node = nodes.join(inviter, f"{name}-1", *options) if inviter else nodes.init(f"{name}-1", *options)
+        node.config.write_text(node.config.read_text() + keys[name].section)
+        return node
+
+    old = {"eu": create("eu").archive_to(url=archive, location="eu-1").start()}
+    old["us"] = create("us", old["eu"]).archive_to(url=archive, location="us-1").start()
+    for name, node in old.items():
+        node.cli("table", "create", name, "--within", name)
+        wait_until(lambda node=node, name=name: node.redis.set(f"{name}:1", name), "the table takes writes")
+        node.wait_archived()
+    old["eu"].stop()
+    old["us"].stop()
+    first = create("eu")
+    first.restore("--from", archive)
+    second = create("us", first.start())
+    second.restore("--from", archive)
+    second.start()
+    for name, node in (("eu", first), ("us", second)):
+        assert wait_until(lambda node=node, name=name: node.redis.get(f"{name}:1"), "the record") == name

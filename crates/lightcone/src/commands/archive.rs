@@ -36,13 +36,21 @@ pub struct ArchiveOptions {
 /// Prints one line for each timeline.
 pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
     let config = options.config.as_deref().map(config::load).transpose()?;
+    let own_region = config.as_ref().map(|config| config.node.region.clone());
     let (archive, own) = config.map(|config| (config.archive, config.encryption)).unwrap_or_default();
     let providers = super::keys::providers(own.as_ref(), &options.key_config)?;
     let (store, timelines) = open(options.from.as_deref(), &archive, providers).await?;
     let mut table = TextTable::new(["cluster", "region", "node", "from (UTC)", "until", "complete until", "left out"]);
     let mut listed = Vec::new();
     for mut found in listing::restorable(&store, &timelines).await? {
-        let header = end_before_damage(&store, &mut found).await?;
+        let is_foreign = own_region.as_ref().is_some_and(|region| *region != found.timeline.region);
+        let header = match end_before_damage(&store, &mut found).await {
+            Err(error @ Error::Key(_)) if is_foreign => {
+                eprintln!("warning: a timeline of {} is left out: {error}", found.timeline.region);
+                continue;
+            }
+            header => header?,
+        };
         let Timeline { cluster, region, node, .. } = &found.timeline;
         let (from_ms, until_ms, left_out) = (found.start_ms(), found.last.until_ms, header.continuity.left_out);
         let complete = header.complete_ms.map_or("unknown".to_owned(), utc);

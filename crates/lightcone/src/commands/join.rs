@@ -90,6 +90,10 @@ fn asked(options: &JoinOptions, invitation: &Invitation, request: &SigningReques
         body["latitude"] = json!(latitude);
         body["longitude"] = json!(longitude);
     }
+    // A restored table with `within` can name this region already, and admits it only with that jurisdiction.
+    if let Some(names) = &options.node.jurisdictions {
+        body["jurisdictions"] = names.split(',').map(str::trim).collect();
+    }
     body
 }
 

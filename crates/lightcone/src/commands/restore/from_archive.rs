@@ -45,7 +45,7 @@ impl Plan {
         let of_region = candidates(store.url(), timelines, wanted)?;
         let found = choose(store.url(), listing::restorable(&store, &of_region).await?, wanted)?;
         let time_ms = wanted.before_ms.unwrap_or(found.last.until_ms);
-        let latest = latest_definitions(&store, timelines, &found.timeline.cluster).await?;
+        let latest = latest_definitions(&store, timelines, &found.timeline).await?;
         let (discards, access) = latest.map(|latest| (latest.discards, latest.access)).unwrap_or_default();
         let snapshot = snapshot_for(&store, &found, time_ms, &discards).await?;
         let segments = found.timeline.segments(&store, snapshot.0.first_segment).await?;
@@ -188,18 +188,29 @@ fn choose(url: &str, all: Vec<Restorable>, wanted: &Wanted<'_>) -> Result<Restor
 }
 
 /// A primary that was cut off may never have learned of its failover, so every node's archive is consulted. Users are
-/// the latest too: going back in time must not undo a revocation.
+/// the latest too: going back in time must not undo a revocation. Another region's archive may be encrypted with a key
+/// that this region lacks, and is then left out with a warning.
 async fn latest_definitions(
     store: &Store,
     timelines: &[Timeline],
-    cluster: &str,
+    own: &Timeline,
 ) -> Result<Option<Definitions>, Error> {
-    let mut keys = Vec::new();
-    for timeline in timelines.iter().filter(|timeline| timeline.cluster == cluster) {
-        keys.extend(timeline.catalogue_version(store).await?.map(|version| (version, timeline.tables_key(version))));
+    let mut latest = Vec::new();
+    for timeline in timelines.iter().filter(|timeline| timeline.cluster == own.cluster) {
+        latest.extend(timeline.catalogue_version(store).await?.map(|version| (version, timeline)));
     }
-    let Some((_, key)) = keys.into_iter().max() else { return Ok(None) };
-    Ok(Some(store.read(&key).await?.0))
+    latest.sort_by_key(|(version, timeline)| (*version, timeline.region == own.region));
+    for (version, timeline) in latest.into_iter().rev() {
+        match store.read(&timeline.tables_key(version)).await {
+            Err(error @ Error::Key(_)) if timeline.region != own.region => eprintln!(
+                "warning: the archive of {} has a later catalogue, whose failovers and users are ignored: {error}; \
+                 pass its key with --key-config if you have it",
+                timeline.region
+            ),
+            read => return Ok(Some(read?.0)),
+        }
+    }
+    Ok(None)
 }
 
 /// The newest snapshot from before the time that contains no discarded write.

@@ -279,6 +279,25 @@ def test_a_write_of_many_keys_delays_no_other_client(cluster: Cluster, prefix: s
 
 
 @pytest.mark.long
+def test_a_forwarded_write_of_many_keys_delays_no_other_client(cluster: Cluster) -> None:
+    create(cluster, "t", "eu-west")
+    cluster.create_table("restricted", "--placement", "eu-west")
+    with Pipeline(cluster.resp_port("us-east")) as client:
+        client.socket.settimeout(30)
+        command: Command = ["MSET", *(word for number in range(200_000) for word in (f"t:{number}", 1))]
+        encoded = b"*%d\r\n" % len(command) + "".join(f"${len(str(word))}\r\n{word}\r\n" for word in command).encode()
+        replies = []
+
+        def send() -> None:
+            client.socket.sendall(encoded)
+            replies.append(client.socket.recv(100))
+            cluster.cli("table", "alter", "restricted", "--placement", "everywhere")
+
+        assert longest_wait(cluster, send) < 0.4
+    assert replies == [b"+OK\r\n"] and cluster.redis("us-east").exists("t:0", "t:199999") == 2
+
+
+@pytest.mark.long
 def test_flushall_after_a_partition_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
     fill(cluster, "keys", 500_000)

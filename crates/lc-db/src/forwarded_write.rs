@@ -36,6 +36,8 @@ pub struct ForwardedWrite {
     pub anchor: Option<Bytes>,
     /// Set if this is a coordinator's request for locks, which has no commands.
     pub lock: Option<Box<LockRequest>>,
+    /// Set by [`ForwardedWrite::sample`], with the version of the tables. It is not transmitted.
+    pub samples: Option<(u64, Vec<Bytes>)>,
 }
 
 impl ForwardedWrite {
@@ -46,9 +48,28 @@ impl ForwardedWrite {
         self.commands.iter().flat_map(|words| keys_of(words)).chain(watched).chain(locked).collect()
     }
 
-    /// The keys whose primary executes the write.
-    pub fn routing_keys(&self) -> Vec<&[u8]> {
-        self.anchor.as_deref().map_or_else(|| self.keys(), |anchor| vec![anchor])
+    /// Prepares [`ForwardedWrite::sample_keys`] if the write is large. Its keys are checked many times on its way.
+    pub fn sample(&mut self, tables: &Tables) {
+        let is_current = self.samples.as_ref().is_some_and(|(version, _)| *version == tables.version);
+        if !is_current && self.commands.iter().map(Vec::len).sum::<usize>() > UNSAMPLED_WORDS_MAX {
+            let mut is_sample = tables.sample_filter();
+            let samples = self.keys().into_iter().filter(|key| is_sample(key)).map(Bytes::copy_from_slice).collect();
+            drop(is_sample);
+            self.samples = Some((tables.version, samples));
+        }
+    }
+
+    /// Some or all of the keys, with at least the first one of each table, home and primary.
+    pub fn sample_keys(&self, tables: &Tables) -> Vec<&[u8]> {
+        match &self.samples {
+            Some((version, samples)) if *version == tables.version => samples.iter().map(AsRef::as_ref).collect(),
+            _ => self.keys(),
+        }
+    }
+
+    /// Keys of each primary that executes the write.
+    pub fn routing_keys(&self, tables: &Tables) -> Vec<&[u8]> {
+        self.anchor.as_deref().map_or_else(|| self.sample_keys(tables), |anchor| vec![anchor])
     }
 
     /// Each key once, with the lock that the write needs on it.
@@ -68,7 +89,7 @@ impl ForwardedWrite {
 
     /// Whether a coordinator has to run it, unless it is a blocking command.
     pub fn needs_coordinator(&self, tables: &Tables) -> bool {
-        let keys = self.keys();
+        let keys = self.sample_keys(tables);
         self.lock.is_none()
             && (needs_coordinator(tables, &keys) || fail_over_separately(tables, &keys) && !self.is_read())
     }
@@ -162,7 +183,7 @@ impl ForwardedWrite {
         zones: usize,
     ) -> Result<Option<AckRequirement>, Error> {
         let with = |ack| {
-            Dials::of(tables, &self.keys(), ConsistencyOverride { ack, read: None }, regions)
+            Dials::of(tables, &self.sample_keys(tables), ConsistencyOverride { ack, read: None }, regions)
                 .ack_requirement(here, zones)
         };
         let mut ack_requirement = with(self.ack)?;
@@ -281,6 +302,7 @@ fn stored_reply(txn: &mut Txn<'_>, id: &[u8], keys: &[&[u8]]) -> Result<Option<R
 const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID must be stored, but the placements of these keys \
     do not allow that; the write was not applied: put a key first whose regions also store all the other keys, or \
     write one table at a time";
+const UNSAMPLED_WORDS_MAX: usize = 256;
 /// How long a request with an id is remembered.
 const REMEMBERED_MS: u64 = 3_600_000;
 /// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.

@@ -48,6 +48,7 @@ pub use member::{
     Unheld, UnheldTable, frozen_rows,
 };
 pub use outgoing::{Label, Outgoing, Withheld};
+pub use placement::outline_by_table;
 pub use request::Request;
 pub use settings::{BULK_REMOVAL_ROWS_MIN, DiskBounds, Peer, Settings};
 pub use wire::{Frame, FrameError, MAX_FRAME_BYTES};

@@ -2,10 +2,9 @@
 
 use bytes::Bytes;
 use lc_core::NodeId;
-use lc_crdt::Entry;
 use lc_policy::{Table, Tables, table_prefix};
 
-use crate::placement::first_withheld;
+use crate::placement::{first_withheld, outline_by_table};
 use crate::wire::{self, Frame};
 
 /// A frame for a peer.
@@ -113,7 +112,7 @@ impl Outgoing {
                     return Err(Withheld::Unreadable);
                 };
                 entries.into_iter().try_for_each(|bytes| {
-                    let entry = Entry::decode_outline(bytes).map_err(|_| Withheld::Unreadable)?;
+                    let entry = outline_by_table(bytes, tables).map_err(|_| Withheld::Unreadable)?;
                     first_withheld(&entry, tables, region).map_or(Ok(()), |key| Err(withheld(tables.of_key(key))))
                 })
             }

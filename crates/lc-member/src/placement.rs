@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::wire::Malformed;
 use lc_crdt::{Entry, Op};
-use lc_policy::{Table, Tables};
+use lc_policy::{Table, Tables, is_global_copy, owner_key};
 
 use crate::settings::Settings;
 
@@ -109,10 +109,22 @@ pub(crate) fn stripped(entry: &Entry, tables: &Tables, region: &str) -> Option<(
 /// Decodes as much of an entry as is needed to send it to a region. Its outline is enough, unless it must be encoded
 /// again with some of its ops.
 pub(crate) fn decode_for(bytes: &Bytes, tables: &Tables, region: &str) -> Result<Entry, Malformed> {
-    let outline = Entry::decode_outline(bytes.clone())?;
+    let outline = outline_by_table(bytes.clone(), tables)?;
     let is_rewritten = first_withheld(&outline, tables, region).is_some() || lacks_for(&outline, tables, region);
     let keeps_ops = || outline.ops.iter().filter_map(Op::key).any(|key| tables.may_receive(region, key));
     if is_rewritten && keeps_ops() { Entry::decode(bytes.clone()) } else { Ok(outline) }
+}
+
+/// Decodes an entry's first op on each table, and on the global copies of each table. That is enough to tell where the
+/// entry may go, and takes little memory whatever its size.
+pub fn outline_by_table(bytes: Bytes, tables: &Tables) -> Result<Entry, Malformed> {
+    let mut seen = Vec::new();
+    Entry::decode_where(bytes, |key| {
+        let class = (Arc::as_ptr(tables.of_key(owner_key(key))), is_global_copy(key));
+        let is_new = !seen.contains(&class);
+        seen.extend(is_new.then_some(class));
+        is_new
+    })
 }
 
 /// An entry with its bytes.

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::NodeId;
-use lc_member::{EntryBatch, Member, Outgoing};
+use lc_member::{EntryBatch, Member, Outgoing, wire};
 use lc_net::{Address, Identity, LinkEvent, LinkShape, Links, WanEmulation};
 use parking_lot::RwLockWriteGuard;
 use tokio::sync::mpsc;
@@ -243,7 +243,10 @@ fn on_event(node: &Node, event: LinkEvent) {
         // The member bounds what it keeps of a frame by itself, so the frame's room in the link's buffer is free after this.
         LinkEvent::Frame { peer, frame, unread: _unread } => {
             // A forwarded request or a reply can have a million elements, so it is decoded before the lock is taken.
-            let decoded = lc_member::wire::decode(frame.clone()).map(|decoded| (decoded, frame.len()));
+            let mut decoded = wire::decode(frame.clone()).map(|decoded| (decoded, frame.len()));
+            if let Ok((wire::Frame::Ask { ask: wire::Ask::Write(request), .. }, _)) = &mut decoded {
+                request.write.sample(&node.tables());
+            }
             member = node.member.write();
             let moment = (node.now(), node.wall_ms());
             if let Err(error) = decoded.and_then(|it| member.decoded_frame(moment, NodeId(peer), it, &mut frames)) {

@@ -32,6 +32,7 @@ mod read;
 mod refusal;
 mod rehome;
 mod residency;
+mod samples;
 mod suggestion;
 mod tables;
 mod text;

@@ -55,6 +55,7 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
         seen: vector(&message.seen)?,
         anchor: message.anchor,
         lock: message.lock.map(LockRequest::decode).transpose()?.map(Box::new),
+        samples: None,
     };
     let WriteRequestMessage { asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = message;
     let intents = [Intent::Execute, Intent::Confirm, Intent::Cancel];
@@ -201,7 +202,7 @@ mod tests {
             id: Some(Bytes::from_static(b"order-7")),
             has_waited: true,
             anchor: Some(Bytes::from_static(b"orders:2")),
-            lock: None,
+            ..ForwardedWrite::default()
         };
         let decide = WriteRequest {
             write,

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_catalogue::Catalogue;
-use lc_crdt::Entry;
-use lc_member::{Frame, Label, Outgoing, wire};
+use lc_member::{Frame, Label, Outgoing, outline_by_table, wire};
 use lc_policy::{Placement, Table, Tables, is_global_copy, owner_key};
 
 use crate::Node;
@@ -87,7 +86,7 @@ fn split_entries<'a>(frame: &Bytes, tables: &'a Tables) -> BTreeMap<Part<'a>, us
     let Ok(Frame::Entries { entries, .. }) = wire::decode(frame.clone()) else { return parts };
     for bytes in entries {
         let length = bytes.len();
-        let Ok(entry) = Entry::decode_outline(bytes) else { continue };
+        let Ok(entry) = outline_by_table(bytes, tables) else { continue };
         let mut names: Vec<Part<'_>> = entry.ops.iter().filter_map(|op| Some(part_of(tables, op.key()?))).collect();
         names.sort_unstable();
         names.dedup();

@@ -78,7 +78,7 @@ impl Member {
         if !is_behind && self.tables.homes().moving.is_empty() {
             return false;
         }
-        let keys = request.write.routing_keys();
+        let keys = request.write.routing_keys(&self.tables);
         match primary_of(&self.tables, &keys) {
             Ok(Primary::Node(node, _)) if node == self.settings.node => {
                 !keys.iter().all(|key| self.has_previous_writes(key))

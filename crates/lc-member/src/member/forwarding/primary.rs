@@ -277,7 +277,7 @@ impl Member {
             && let Some(State::Answered(_, Some(version))) = sender.requests.get(&id)
             && request.write.is_blocking()
             && let Some(target) = request.target.filter(|target| target.version > *version)
-            && let keys = request.write.routing_keys()
+            && let keys = request.write.routing_keys(&self.tables)
             && !forwarding.terms.is_current(&self.tables, &keys, *version)
             && forwarding.terms.is_current(&self.tables, &keys, target.version)
         {
@@ -319,7 +319,7 @@ impl Member {
 
     /// Refuses a request that was sent in an earlier term, and returns false then.
     fn check_term(&mut self, origin: &Origin, request: &WriteRequest, out: &mut Vec<Outgoing>) -> bool {
-        let (terms, keys) = (&self.exchange.forwarding.terms, request.write.routing_keys());
+        let (terms, keys) = (&self.exchange.forwarding.terms, request.write.routing_keys(&self.tables));
         let is_current = request.target.is_none_or(|target| terms.is_current(&self.tables, &keys, target.version));
         if !is_current {
             self.send_identity(origin.route, None, out);
@@ -340,7 +340,9 @@ impl Member {
             return;
         }
         let mark = self.mark_of(&request.write.keys(), request.asker, origin.id);
-        if !matches!(self.executor_of(&request.write.routing_keys()), Ok(Executor::Here)) || self.awaits_record(&mark) {
+        if !matches!(self.executor_of(&request.write.routing_keys(&self.tables)), Ok(Executor::Here))
+            || self.awaits_record(&mark)
+        {
             return self.refuse(&origin, request, "this node is not ready to be the primary", out);
         }
         let Ok(again) = self.earlier_outcome((now, wall_ms), request, mark) else {
@@ -381,7 +383,7 @@ impl Member {
     /// Tells the sender that its write was not executed, so that it may send it again, here or elsewhere.
     pub(super) fn refuse(&mut self, origin: &Origin, request: &WriteRequest, why: &str, out: &mut Vec<Outgoing>) {
         // The reason may name a key.
-        let may_explain = self.check_receiver(origin.route.node, &request.write.keys()).is_ok();
+        let may_explain = self.check_receiver(origin.route.node, &request.write.sample_keys(&self.tables)).is_ok();
         let (why, label) = if may_explain { (why, origin.label.clone()) } else { ("", Label::Metadata) };
         let (primary, attempt) = (&mut self.exchange.forwarding.primary, request.attempt);
         primary.set_state(origin, State::Refused(attempt));
@@ -425,7 +427,9 @@ impl Member {
         request: &WriteRequest,
         again: Option<&Again>,
     ) -> Result<Executed, Error> {
-        let (write, keys) = (&request.write, request.write.keys());
+        let write = &request.write;
+        // Any key may have a lock of a transaction.
+        let keys = if self.records.may_have_locks { write.keys() } else { write.sample_keys(&self.tables) };
         self.note_time(now);
         if write.is_read() {
             self.check_latest(&keys)?;
@@ -446,7 +450,7 @@ impl Member {
         let (outcome, touched) = self.observe(|member| {
             if needs_watch_check(again) && member.has_written_watched(request) {
                 write.watched.iter().for_each(|(key, _)| member.records.note_touched(|it, tables| it.key(tables, key)));
-                return Ok((Reply::NilArray, member.write_path.unsynced.wait_for(&keys)));
+                return Ok((Reply::NilArray, member.write_path.unsynced.wait_for(&write.keys())));
             }
             member.run_forwarded((now, wall_ms), origin, request, again)
         });
@@ -463,7 +467,7 @@ impl Member {
         // A request may ask for more copies of the data that it reads, or of the write that it repeats, than the table does.
         let shows_earlier = write.is_repeatable() || again.is_some();
         let ack_requirement =
-            ack_requirement.filter(|ack| dot != before || shows_earlier && self.lacks_copies(&keys, ack));
+            ack_requirement.filter(|ack| dot != before || shows_earlier && self.lacks_copies(&write.keys(), ack));
         let ticket = self.hold_reply(now, (dependency, before), ack_requirement);
         if dot == before {
             // The connection's next read must not be older than the rows behind this reply.

@@ -231,6 +231,9 @@ impl Member {
     }
 
     fn advance_write(&mut self, now: Time, ticket: Ticket, out: &mut Vec<Outgoing>) {
+        if let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket) {
+            write.write.sample(&self.tables);
+        }
         self.update_anchor(ticket);
         let Some(write) = self.exchange.forwarding.sender.writes.get(&ticket) else { return };
         match self.next_step_of(now, ticket, write) {
@@ -261,13 +264,13 @@ impl Member {
     }
 
     fn next_step_of(&self, now: Time, ticket: Ticket, write: &Write) -> Step {
-        let keys = write.write.keys();
+        let keys = write.write.sample_keys(&self.tables);
         if !write.is_in_doubt()
             && let Err(error) = self.check_receiver(self.settings.node, &keys)
         {
             return Step::Settle(Settled::Failed(error));
         }
-        let place = match self.executor_of(&write.write.routing_keys()) {
+        let place = match self.executor_of(&write.write.routing_keys(&self.tables)) {
             Ok(_) if !write.is_in_doubt() && self.blocks_on_separate_tables(&write.write, &keys) => {
                 return Step::Settle(Settled::Failed(Error::CrossHome(NO_BLOCKING.to_owned())));
             }
@@ -340,7 +343,7 @@ impl Member {
         let waited_ms = waited.as_millis();
         Some(match write.sent.map(|sent| self.region_of(sent.to)) {
             None if write.is_after_failover => primary_failed(),
-            None => self.no_home(&write.write.routing_keys()),
+            None => self.no_home(&write.write.routing_keys(&self.tables)),
             Some(region) if write.write.is_read() => {
                 Error::NoHome(format!("the primary in {region} did not answer this read within {waited_ms} ms; retry"))
             }

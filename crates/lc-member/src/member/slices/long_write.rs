@@ -119,21 +119,13 @@ impl LongWrite {
     fn executed(&self, reply: Reply, ops: Vec<Op>, next: Option<Part>) -> Executed {
         // The keys of a part stay locked one by one.
         let has_many_keys = next.is_none() && self.slices.has_many_keys(&ops);
-        let mut seen = Vec::new();
-        let is_sample = |op: &&Op| {
-            let Some(key) = op.key().filter(|_| has_many_keys) else { return true };
-            let class = (Arc::as_ptr(self.tables.of_key(key)), self.tables.primary(key).ok(), lc_policy::is_mark(key));
-            let is_new = !seen.contains(&class);
-            seen.extend(is_new.then_some(class));
-            is_new
+        let samples = {
+            let mut is_sample = self.tables.sample_filter();
+            let samples =
+                first_of_each_key(&ops).filter(|op| !has_many_keys || op.key().is_none_or(|key| is_sample(key)));
+            samples.cloned().collect()
         };
-        Executed {
-            reply,
-            samples: first_of_each_key(&ops).filter(is_sample).cloned().collect(),
-            has_many_keys,
-            ops,
-            next,
-        }
+        Executed { reply, ops, samples, has_many_keys, next }
     }
 
     /// Whether the part that has run is not the last one. It goes to [`Member::commit_part`] then.

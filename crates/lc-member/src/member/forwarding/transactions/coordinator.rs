@@ -207,7 +207,7 @@ impl Member {
 
     fn may_commit(&self, now: Time, waiter: &Waiter, attempt: &Attempt) -> Next {
         // A participant unlocks without this node once the anchor's table has had another primary.
-        let anchor = waiter.request.write.routing_keys();
+        let anchor = waiter.request.write.routing_keys(&self.tables);
         if attempt.is_aborted || !self.exchange.forwarding.terms.is_current(&self.tables, &anchor, attempt.started_at) {
             return Next::Abort;
         }

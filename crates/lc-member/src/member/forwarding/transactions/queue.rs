@@ -213,7 +213,7 @@ impl Member {
         };
         waiter.request.attempt = attempt;
         let write = &waiter.request.write;
-        if !matches!(self.executor_of(&write.routing_keys()), Ok(Executor::Here)) {
+        if !matches!(self.executor_of(&write.routing_keys(&self.tables)), Ok(Executor::Here)) {
             return Next::Refuse;
         }
         if write.anchor.is_some() {

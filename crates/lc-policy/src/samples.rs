@@ -1,0 +1,38 @@
+//! Picks a few of many keys, for checks that depend only on a key's table and primary.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::{Primary, Tables, Writers, is_mark};
+
+impl Tables {
+    /// A filter that passes the first key of each table, home and primary.
+    pub fn sample_filter<'k>(&'k self) -> impl FnMut(&'k [u8]) -> bool {
+        let (mut seen, mut last) = (BTreeSet::new(), None);
+        move |key| {
+            let table = self.of_key(key);
+            let home = if let Writers::Home(home) = &table.policy.writers { home.of_key(key) } else { None };
+            let primary = match self.primary(key) {
+                Ok(Primary::Node(node, _)) => Ok(node),
+                other => Err(other.ok().map(|primary| primary == Primary::Changing)),
+            };
+            let class = (Arc::as_ptr(table), home, primary, is_mark(key));
+            last.replace(class) != Some(class) && seen.insert(class)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Policy, Table, Tables};
+
+    #[test]
+    fn each_table_and_home_has_one_sample() {
+        let policy = Policy::from_words([("writers", "home(segment(2))")]).unwrap();
+        let table = Table { name: "t".to_owned(), version: 1, policy, placement_version: 0, target: None };
+        let (tables, keys) = (Tables::new(1, vec![table]), ["a", "t:eu:1", "b", "t:us:1", "t:eu:2", "u:1"]);
+        let mut is_sample = tables.sample_filter();
+        let samples: Vec<&str> = keys.into_iter().filter(|key| is_sample(key.as_bytes())).collect();
+        assert_eq!(samples, ["a", "t:eu:1", "t:us:1"]);
+    }
+}

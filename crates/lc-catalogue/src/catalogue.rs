@@ -18,6 +18,7 @@ mod preparations;
 mod reports;
 mod residency;
 pub(crate) mod restores;
+mod sharding;
 #[cfg(test)]
 mod testing;
 mod traffic;
@@ -75,6 +76,9 @@ pub struct Catalogue {
     /// Users, roles and the audit log's settings.
     #[serde(default, skip_serializing_if = "crate::Access::is_empty")]
     access: crate::Access,
+    /// Present once shards are enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sharding: Option<crate::Sharding>,
     /// Size of all tables' versions when encoded, bytes.
     #[serde(skip)]
     versions_bytes: usize,
@@ -264,6 +268,7 @@ impl Catalogue {
             .while_preparing(preparing)
             .at_level(self.level())
             .decided_by(homes)
+            .in_shard(self.shard())
     }
 
     /// Whether any kept version of any table has a target placement.
@@ -330,6 +335,7 @@ impl Catalogue {
             Change::Report(change) => self.change_reports(command, change),
             Change::Restore(restore) => self.add_restore(command, restore),
             Change::Access(change) => self.change_access(change),
+            Change::Shard(change) => self.change_sharding(change),
             Change::Traffic(change) => self.change_traffic(command, change),
             Change::SetJurisdictions { region, jurisdictions } => self.set_jurisdictions(region, jurisdictions),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),

@@ -25,6 +25,7 @@ mod region;
 mod reports;
 mod secret;
 mod session_keys;
+mod sharding;
 mod table_history;
 mod traffic;
 
@@ -42,5 +43,6 @@ pub use region::{Coordinates, Region};
 pub use reports::{Report, ReportChange, ReportDefinition, ReportGroup, ReportResult};
 pub use secret::{ClusterId, Secret, TokenHash};
 pub use session_keys::{SessionKey, SessionKeys};
+pub use sharding::{Copied, OtherShard, ShardChange, ShardNode, Sharding};
 pub use table_history::{TableHistory, Version};
 pub use traffic::{Canary, CanaryPlan, CanaryState, Drain, Traffic, TrafficChange};

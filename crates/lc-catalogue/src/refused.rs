@@ -298,6 +298,12 @@ pub enum Refused {
         /// The problem, and the next step.
         why: String,
     },
+    /// A change that the cluster's shards do not allow.
+    #[error("{why}")]
+    Shards {
+        /// The problem, and the next step.
+        why: String,
+    },
     /// A change of routing that is invalid, or that the present state prevents.
     #[error("{why}")]
     Routing {
@@ -330,6 +336,7 @@ impl Refused {
             | Refused::KeyChanged { .. } => Fault::Conflict,
             Refused::Malformed { .. }
             | Refused::Access { .. }
+            | Refused::Shards { .. }
             | Refused::Name { .. }
             | Refused::Bounds { .. }
             | Refused::TwoDirectories { .. }

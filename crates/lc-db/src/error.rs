@@ -147,6 +147,9 @@ pub enum Error {
     /// One write to keys that different regions decide.
     #[error("{0}")]
     CrossHome(String),
+    /// A key in this slot belongs to another shard. Nothing was done.
+    #[error("slot {0} belongs to another shard; the command was not executed, retry")]
+    Moved(u16),
     /// A setting that needs a feature which does not exist yet.
     #[error("{0}")]
     NotYet(String),
@@ -215,6 +218,7 @@ impl Error {
             Error::NoHome(_) => "NOHOME",
             Error::Unknown(_) => "UNKNOWN",
             Error::CrossHome(_) => "CROSSHOME",
+            Error::Moved(_) => "TRYAGAIN",
             Error::Elsewhere { .. } => "ELSEWHERE",
             Error::Rows(error) if error.is_temporary() => "UNAVAILABLE",
             Error::Rows(_) => "CORRUPT",
@@ -252,7 +256,7 @@ impl Error {
             | Error::NoAck { .. }
             | Error::Unknown(_)
             | Error::NoQuorum { .. } => Fault::Unavailable,
-            Error::Later | Error::NoHome(_) | Error::Stale(_) | Error::Behind(_) => Fault::Retry,
+            Error::Later | Error::Moved(_) | Error::NoHome(_) | Error::Stale(_) | Error::Behind(_) => Fault::Retry,
             Error::Conflict(_) => Fault::Conflict,
             Error::Rows(error) if error.is_temporary() => Fault::Unavailable,
             Error::Rows(_) => Fault::Stop,

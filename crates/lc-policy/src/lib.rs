@@ -33,6 +33,7 @@ mod refusal;
 mod rehome;
 mod residency;
 mod samples;
+mod shards;
 mod suggestion;
 mod tables;
 mod text;
@@ -65,6 +66,7 @@ pub use refusal::{Refusal, Why};
 pub use rehome::Rehome;
 pub use rehome::trend::{Trend, Verdict, WriteCounts};
 pub use residency::{Outside, Residency, ResidencyChange};
+pub use shards::{FUNCTIONS_KEY, Shard, SlotRange, slot_of};
 pub use suggestion::suggestion;
 pub use tables::{
     DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, is_locks, is_mark, is_stranded, mark_of,

@@ -10,7 +10,7 @@ use lc_crdt::Merge;
 use crate::global_copies::{GLOBAL_COPIES_TABLE, is_global_copy, owner_key};
 use crate::hash_tags::tagged_name;
 use crate::partitions::{names_table, parent_of, second_segment};
-use crate::{Ack, Home, Homes, Placement, Policy, Read, Writers};
+use crate::{Ack, Home, Homes, Placement, Policy, Read, Shard, Writers};
 
 /// The name of the table for keys that belong to no declared table.
 pub const DEFAULT_TABLE: &str = "default";
@@ -102,6 +102,7 @@ pub struct Tables {
     preparing: Option<Preparing>,
     level: Level,
     homes: Homes,
+    shard: Option<Shard>,
 }
 
 type ByName = HashMap<Vec<u8>, Arc<Table>, RandomState>;
@@ -189,6 +190,7 @@ impl Tables {
             preparing,
             level,
             homes,
+            shard: None,
         }
     }
 
@@ -196,6 +198,16 @@ impl Tables {
     pub fn while_preparing(self, preparing: Option<Preparing>) -> Tables {
         let plain = self.plain && !preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
         Tables { preparing, plain, ..self }
+    }
+
+    /// The same tables, in this shard.
+    pub fn in_shard(self, shard: Option<Shard>) -> Tables {
+        Tables { shard, ..self }
+    }
+
+    /// This node's shard; `None` while shards are not enabled.
+    pub fn shard(&self) -> Option<Shard> {
+        self.shard
     }
 
     /// The same tables, decided by these nodes.
@@ -369,7 +381,7 @@ impl Tables {
             Table { policy, target: None, ..Table::clone(table) }
         };
         let tables = Tables::new(self.version, self.iter().map(everywhere).collect());
-        tables.at_level(self.level).decided_by(self.homes.clone())
+        tables.at_level(self.level).decided_by(self.homes.clone()).in_shard(self.shard)
     }
 
     /// The table of keys that begin with this text and a `:`, apart from those in its partitions.

@@ -32,6 +32,10 @@ impl Error {
             Error::NoHome(text) => tagged_bytes(TAG_NO_HOME, text.as_bytes(), out),
             Error::Unknown(text) => tagged_bytes(TAG_UNKNOWN, text.as_bytes(), out),
             Error::CrossHome(text) => tagged_bytes(TAG_CROSS_HOME, text.as_bytes(), out),
+            Error::Moved(slot) => {
+                out.push(TAG_MOVED);
+                put_varint(out, u64::from(*slot));
+            }
             Error::NoPerm(_) => tagged_bytes(TAG_RAISED, self.line().as_bytes(), out),
             Error::Raised(text) => tagged_bytes(TAG_RAISED, text.as_bytes(), out),
             Error::Later
@@ -88,6 +92,7 @@ impl Error {
             TAG_NO_HOME => text(reader, "error text").map(Error::NoHome),
             TAG_UNKNOWN => text(reader, "error text").map(Error::Unknown),
             TAG_CROSS_HOME => text(reader, "error text").map(Error::CrossHome),
+            TAG_MOVED => small(reader).map(Error::Moved),
             TAG_RAISED => text(reader, "error text").map(Error::Raised),
             TAG_TOO_LARGE => decode_too_large(reader),
             TAG_REPLY_TOO_LARGE => decode_reply_too_large(reader),
@@ -160,3 +165,4 @@ const TAG_NO_HOME: u8 = 22;
 const TAG_UNKNOWN: u8 = 23;
 const TAG_CROSS_HOME: u8 = 24;
 const TAG_RAISED: u8 = 25;
+const TAG_MOVED: u8 = 26;

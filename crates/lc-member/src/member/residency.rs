@@ -23,8 +23,16 @@ impl Member {
         held_here(&self.tables, region, &keys)
     }
 
+    /// Refuses keys that belong to another shard.
+    pub(super) fn check_slots<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) -> Result<(), lc_db::Error> {
+        let Some(shard) = self.tables.shard() else { return Ok(()) };
+        let foreign = keys.filter_map(lc_policy::slot_of).find(|slot| !shard.slots.contains(*slot));
+        foreign.map_or(Ok(()), |slot| Err(lc_db::Error::Moved(slot)))
+    }
+
     /// Refuses reads of keys that must not be here.
     pub(super) fn check_read(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
+        self.check_slots(keys.iter().copied())?;
         if self.tables.restricted().is_empty() {
             return Ok(());
         }

@@ -201,6 +201,7 @@ impl Member {
     /// is checked again, because the write may have taken seconds.
     pub(super) fn check_ops(&self, ops: &[lc_crdt::Op]) -> Result<(), lc_db::Error> {
         self.check_not_erasing(ops)?;
+        self.check_slots(ops.iter().filter_map(|op| op.key().map(AsRef::as_ref)))?;
         self.check_residency(ops).and_then(|()| self.check_primary(ops))
     }
 

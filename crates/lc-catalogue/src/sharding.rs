@@ -1,0 +1,66 @@
+//! The catalogue's state about shards: this shard's slots, and what it knows of the other shards.
+
+use std::collections::BTreeMap;
+
+use lc_policy::{Shard, SlotRange};
+use serde::{Deserialize, Serialize};
+
+/// Present once shards are enabled.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Sharding {
+    /// This shard. Only this catalogue determines which slots it owns.
+    pub shard: Shard,
+    /// The other shards by number. This is a hint for finding them after a restart, and may be outdated.
+    pub others: BTreeMap<u16, OtherShard>,
+    /// What this shard has copied from shard 0.
+    #[serde(default)]
+    pub copied: Copied,
+}
+
+/// Another shard, as it was last seen.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OtherShard {
+    /// The version of its catalogue at that time. A higher version replaces a lower one.
+    pub version: u64,
+    /// Its slots.
+    pub slots: SlotRange,
+    /// Its active nodes.
+    pub nodes: Vec<ShardNode>,
+}
+
+/// A node of a shard.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShardNode {
+    /// Its id, which is unique only within its shard.
+    pub id: u16,
+    /// Its region.
+    pub region: String,
+    /// Its link address, `host:port`. Other shards connect to the same port number over TCP.
+    pub address: String,
+}
+
+/// The last complete copy of shard 0's definitions.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Copied {
+    /// The version of shard 0's catalogue.
+    pub version: u64,
+    /// A checksum of each table's home in shard 0. A home is copied only when it changes there, so that the copy does
+    /// not undo a failover of this shard.
+    pub homes: BTreeMap<String, u32>,
+}
+
+/// A change of [`Sharding`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub enum ShardChange {
+    /// Makes the cluster this shard. Refused if it is another one already.
+    Enable(Shard),
+    /// Stores the hint about another shard, unless a newer one is stored.
+    Learn(u16, OtherShard),
+    /// Records a complete copy of shard 0's definitions.
+    Copied(Copied),
+}

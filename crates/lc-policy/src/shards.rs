@@ -1,0 +1,161 @@
+//! Shards: the range of slots that a shard owns, and the slot of a stored key.
+
+use std::fmt;
+use std::str::FromStr;
+
+use lc_core::Slot;
+use serde::{Deserialize, Serialize};
+
+use crate::{is_copy_status, is_locks, is_stranded, record_key};
+
+/// The hidden key of the function libraries. Every shard has its own copy.
+pub const FUNCTIONS_KEY: &[u8] = b"lightcone:functions";
+
+/// A shard's number and its slots.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Shard {
+    /// The shard's number. Shard 0 holds the definitions that the others copy.
+    pub number: u16,
+    /// The slots whose keys the shard stores.
+    pub slots: SlotRange,
+}
+
+/// Consecutive slots, both ends included. Its text is `0-8191`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct SlotRange {
+    first: u16,
+    last: u16,
+}
+
+impl Shard {
+    /// The most shards that a cluster can have; numbers are below it.
+    pub const COUNT_MAX: u16 = 256;
+    /// The only shard of a cluster that has just enabled shards.
+    pub const WHOLE: Shard = Shard { number: 0, slots: SlotRange::ALL };
+
+    /// Whether a stored key belongs to this shard.
+    pub fn owns(&self, key: &[u8]) -> bool {
+        slot_of(key).is_none_or(|slot| self.slots.contains(slot))
+    }
+}
+
+/// The slot of a stored key. A stored reply and a global copy have the slot of their record. `None` for the hidden keys
+/// that exist in every shard: locks, stranded writes, lists of erased keys, the copy status and the functions.
+#[inline]
+pub fn slot_of(key: &[u8]) -> Option<u16> {
+    let record = if key.contains(&0) { record_key(key) } else { key };
+    let is_hidden = key.last() == Some(&0) && (is_stranded(record) || is_locks(record) || is_copy_status(key));
+    (!is_hidden && record != FUNCTIONS_KEY).then(|| Slot::of(record).number())
+}
+
+impl SlotRange {
+    /// All slots.
+    pub const ALL: SlotRange = SlotRange { first: 0, last: Slot::COUNT - 1 };
+
+    /// `None` if the range is empty or exceeds the last slot.
+    pub fn new(first: u16, last: u16) -> Option<SlotRange> {
+        (first <= last && last < Slot::COUNT).then_some(SlotRange { first, last })
+    }
+
+    /// Part `index` of all slots divided into `count` equal parts.
+    pub fn part(index: u16, count: u16) -> Option<SlotRange> {
+        let start = |index: u16| (u32::from(index) * u32::from(Slot::COUNT) / u32::from(count)) as u16;
+        if index < count { SlotRange::new(start(index), start(index + 1).checked_sub(1)?) } else { None }
+    }
+
+    /// The first slot.
+    pub fn first(self) -> u16 {
+        self.first
+    }
+
+    /// The last slot.
+    pub fn last(self) -> u16 {
+        self.last
+    }
+
+    /// The number of slots.
+    pub fn count(self) -> u16 {
+        self.last - self.first + 1
+    }
+
+    /// Whether the range includes this slot.
+    pub fn contains(self, slot: u16) -> bool {
+        (self.first..=self.last).contains(&slot)
+    }
+
+    /// Whether both ranges include a common slot.
+    pub fn overlaps(self, other: SlotRange) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+
+    /// The slots below `at`, and the rest. `None` if either part would be empty.
+    pub fn split_at(self, at: u16) -> Option<(SlotRange, SlotRange)> {
+        SlotRange::new(self.first, at.checked_sub(1)?).zip(SlotRange::new(at, self.last))
+    }
+}
+
+impl fmt::Display for SlotRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.first, self.last)
+    }
+}
+
+impl FromStr for SlotRange {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<SlotRange, String> {
+        let range =
+            text.split_once('-').and_then(|(first, last)| SlotRange::new(first.parse().ok()?, last.parse().ok()?));
+        range.ok_or_else(|| "expected a range of slots within 0-16383, such as 8192-16383".to_owned())
+    }
+}
+
+impl TryFrom<String> for SlotRange {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<SlotRange, String> {
+        text.parse()
+    }
+}
+
+impl From<SlotRange> for String {
+    fn from(range: SlotRange) -> String {
+        range.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{FUNCTIONS_KEY, SlotRange, slot_of};
+    use crate::{GLOBAL_ERASURE_LIST, erasure_list_key, global_copy_key, mark_of, stranded_key};
+
+    #[test]
+    fn hidden_keys_follow_their_record_or_exist_in_every_shard() {
+        for key in [b"foo".to_vec(), mark_of(b"foo", b"{id}"), global_copy_key(b"foo")] {
+            assert_eq!(slot_of(&key), Some(12_182), "{key:?}");
+        }
+        let lists = ["users", GLOBAL_ERASURE_LIST].map(erasure_list_key);
+        for key in lists.into_iter().chain([stranded_key("users"), FUNCTIONS_KEY.to_vec()]) {
+            assert_eq!(slot_of(&key), None, "{key:?}");
+        }
+    }
+
+    #[test]
+    fn equal_parts_cover_every_slot_once() {
+        for count in [1, 2, 3, 7, 256] {
+            let parts: Vec<SlotRange> = (0..=count).filter_map(|index| SlotRange::part(index, count)).collect();
+            assert!(parts.windows(2).all(|pair| pair[0].last() + 1 == pair[1].first()));
+            assert_eq!(parts.iter().map(|part| part.count()).sum::<u16>(), 16_384);
+        }
+    }
+
+    #[test]
+    fn an_empty_or_excessive_range_is_refused() {
+        for text in ["", "5", "9-8", "0-16384", "-1-4", "a-b"] {
+            assert!(text.parse::<SlotRange>().is_err(), "{text}");
+        }
+        assert_eq!([0, 16_384].map(|at| SlotRange::ALL.split_at(at)), [None, None]);
+    }
+}

@@ -52,6 +52,7 @@ const ROOMS: &[Room] = &[
     // It belongs to the world, because openraft runs its timers and tasks on tokio; lc-catalogue applies the commands that were agreed on.
     Room { name: "lc-raft", ring: Ring::World, below: &["lc-core", "lc-env", "lc-journal"] },
     Room { name: "lc-keys", ring: Ring::World, below: &["lc-env"] },
+    Room { name: "lc-bucket", ring: Ring::World, below: &["lc-env", "lc-store"] },
     Room { name: "lc-net", ring: Ring::World, below: &["lc-core", "lc-env"] },
     Room {
         name: "lc-node",
@@ -60,6 +61,7 @@ const ROOMS: &[Room] = &[
             "lc-acl",
             "lc-audit",
             "lc-api",
+            "lc-bucket",
             "lc-core",
             "lc-crdt",
             "lc-policy",
@@ -114,6 +116,7 @@ const ROOMS: &[Room] = &[
         below: &[
             "lc-audit",
             "lc-api",
+            "lc-bucket",
             "lc-core",
             "lc-policy",
             "lc-catalogue",
@@ -169,6 +172,7 @@ const OWNERS: &[(&str, &str)] = &[
     ("rustls-webpki", "lc-net"),
     ("rcgen", "lc-net"),
     ("fjall", "lc-store"),
+    ("slatedb", "lc-bucket"),
     ("axum", "lc-http"),
     ("openraft", "lc-raft"),
     ("hickory-proto", "lc-dns"),

@@ -1,5 +1,5 @@
-//! Checks the rules for failover, locks and read leases in every order of events in small clusters. README.md has the
-//! rules.
+//! Checks the rules for failover, locks, read leases and splits in every order of events in small clusters. README.md has
+//! the rules.
 //!
 //! In:    `check` the rules, or `break` some of them, with the size of the world: `regions=3 ack=2 writes=1 restarts=1 ...`
 //! Out:   how many worlds were seen, and the shortest way to the first that breaks a promise.
@@ -17,6 +17,7 @@ mod promises;
 mod protocol;
 mod read_leases;
 mod rules;
+mod split;
 mod world;
 
 use std::process::ExitCode;
@@ -27,7 +28,7 @@ use protocol::Weakening;
 
 /// Looks at every order of events in small worlds of home tables.
 #[derive(Parser)]
-#[command(name = "lc-model", after_help = [dials::HELP, locks::HELP, read_leases::HELP].join("\n\n"))]
+#[command(name = "lc-model", after_help = [dials::HELP, locks::HELP, read_leases::HELP, split::HELP].join("\n\n"))]
 struct Options {
     /// The protocol to check.
     #[arg(long, global = true, value_enum, default_value = "failover")]
@@ -41,6 +42,7 @@ enum Protocol {
     Failover,
     Locks,
     ReadLeases,
+    Split,
 }
 
 #[derive(Subcommand)]
@@ -64,6 +66,7 @@ fn main() -> ExitCode {
         Protocol::Failover => run::<mistake::Mistake>(&task),
         Protocol::Locks => run::<locks::Mistake>(&task),
         Protocol::ReadLeases => run::<read_leases::Mistake>(&task),
+        Protocol::Split => run::<split::Mistake>(&task),
     };
     match done {
         Ok(true) => ExitCode::SUCCESS,

@@ -33,6 +33,8 @@ const SHORT: &[&[&str]] = &[
     &["--model=read-leases", "check"],
     &["--model=read-leases", "check", "failovers=0", "moves=1"],
     &["--model=read-leases", "break", "all"],
+    &["--model=split", "check", "writes=1"],
+    &["--model=split", "break", "all"],
 ];
 
 /// The time is a bound for a machine that hangs: a harmless mistake is only known to be so once all worlds were seen.
@@ -51,6 +53,9 @@ const LONG: &[&[&str]] = &[
     &["--model=read-leases", "check", "moves=1", "seconds=1200"],
     &["--model=read-leases", "check", "alters=1", "seconds=1200"],
     &["--model=read-leases", "break", "all"],
+    &["--model=split", "check", "seconds=1200"],
+    &["--model=split", "check", "writes=1", "attempts=2", "seconds=1200"],
+    &["--model=split", "break", "all"],
 ];
 
 /// Builds the model and runs it; each search counts.

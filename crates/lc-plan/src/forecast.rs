@@ -12,6 +12,7 @@ use crate::latency::{Budget, Fit, Setting, budget, fits, settings};
 use crate::outage::{Outage, outage};
 use crate::pattern::{Pattern, patterns};
 use crate::quorum::{Quorum, choices};
+use crate::scale::{Scale, scale};
 
 /// The forecast for a plan, the most important part first.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -34,6 +35,9 @@ pub struct Forecast {
     pub lags: Vec<Lag>,
     /// The load of each region while another one is lost.
     pub capacities: Vec<Capacity>,
+    /// Estimates for a cluster that needs shards or has more than ten regions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scale: Option<Scale>,
     /// The cost of the load under each pattern.
     pub patterns: Vec<Pattern>,
     /// Whether the patterns' prices include machines: false if the plan has no `machine_per_month`.
@@ -73,6 +77,7 @@ pub fn forecast(plan: &Plan) -> Forecast {
         prices_include_machines: plan.prices.machine_per_month.is_some(),
         outage: outage(plan, &patterns),
         figures: crate::reckoned::figures(plan),
+        scale: scale(plan, &capacities),
         round_trips: distances.round_trips,
         tables,
         capacities,

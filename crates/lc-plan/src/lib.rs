@@ -30,6 +30,7 @@ mod plan;
 mod quorum;
 mod reckoned;
 mod running;
+mod scale;
 mod sizing;
 mod wishes;
 
@@ -50,6 +51,7 @@ pub use pattern::Pattern;
 pub use places::{Place, region_names};
 pub use plan::{Figures, Plan, Prices, Region, Table, Wishes, WrittenFrom};
 pub use quorum::Quorum;
+pub use scale::Scale;
 pub use sizing::Storage;
 
 /// A plan to begin with, explained line by line.

@@ -43,6 +43,7 @@ impl Forecast {
         page.extend([
             load::capacity(self),
             load::storage(self),
+            load::scale(self),
             load::failover(self),
             load::patterns(self),
             load::figures(self),

@@ -1,5 +1,5 @@
-//! The machines of one region. A region's data is not sharded: every node applies every write and stores every record.
-//! More nodes therefore serve more clients, but only a larger machine applies more writes or stores more records.
+//! The machines of one region. In a single shard, every node applies every write and stores every record. More nodes
+//! therefore serve more clients, but more writes or records need a larger machine, or shards (scale.rs).
 
 use serde::Serialize;
 
@@ -72,7 +72,7 @@ pub(crate) fn storage(plan: &Plan, tables: &[&Table]) -> Option<Storage> {
 }
 
 /// Beyond this share of a machine, a node has too little time left for clients and for catching up.
-const REPLICATION_SHARE_MAX: f64 = 0.5;
+pub(crate) const REPLICATION_SHARE_MAX: f64 = 0.5;
 /// A row's metadata: see docs/formats/rows.md.
 const ROW_OVERHEAD_BYTES: f64 = 20.0;
 /// A key and value of 176 bytes take 290 bytes of the cache: see docs/reference/limits.md.

@@ -2,7 +2,7 @@
 
 use super::Section;
 use crate::Forecast;
-use crate::figures::{bytes, count, dollars, ms, span};
+use crate::figures::{bytes, count, dollars, ms, plain, span, tenths};
 
 /// The need of each region while another one is lost.
 pub(super) fn capacity(forecast: &Forecast) -> Section {
@@ -30,9 +30,7 @@ pub(super) fn capacity(forecast: &Forecast) -> Section {
         section.notes.push(LARGE_MACHINES.to_owned());
     }
     if forecast.capacities.iter().map(|each| each.machines).sum::<f64>() > NODES_MAX {
-        section
-            .notes
-            .push(format!("a cluster has at most {NODES_MAX} nodes: use faster machines, or several clusters"));
+        section.notes.push(format!("a shard has at most {NODES_MAX} nodes: use faster machines, or more shards"));
     }
     section
 }
@@ -55,9 +53,35 @@ pub(super) fn storage(forecast: &Forecast) -> Section {
     section
 }
 
+/// The shards and the overhead of a large cluster.
+pub(super) fn scale(forecast: &Forecast) -> Section {
+    let mut section = Section::new("Large cluster (estimates)", ["figure", "estimate", "basis"]);
+    let Some(scale) = forecast.scale else { return section };
+    let shards =
+        |for_data: Option<f64>| for_data.map_or("unknown".to_owned(), |it| count(it.max(scale.shards_for_writes)));
+    for (figure, estimate, basis) in [
+        ("shards for the writes", count(scale.shards_for_writes), "a reference machine applies its shard's writes"),
+        ("shards with local disks", shards(scale.shards_for_disks), "and stores at most 2 TB of data"),
+        ("shards with buckets", shards(scale.shards_for_buckets), "and indexes at most a billion records"),
+        (
+            "dependencies in each write",
+            format!("{} bytes", count(scale.dependency_bytes)),
+            "5 bytes for each other region",
+        ),
+        ("heartbeats of each node", format!("{} kB/s", count(scale.idle_bytes_per_s / 1000.0)), "with a home table"),
+        ("an idle node", format!("{} % of a core", plain(tenths(scale.idle_core_percent))), "with a home table"),
+    ] {
+        section.row([figure.to_owned(), estimate, basis.to_owned()]);
+    }
+    section.notes.push(EXTRAPOLATED.to_owned());
+    section
+}
+
+const EXTRAPOLATED: &str = "extrapolated from runs of up to 10 regions with little data; no cluster of this size was run. \
+    Each shard needs a node in every region, and there are at most 256 shards. The other sections assume one shard";
 const LARGE_MACHINES: &str = "every node applies every write, so more nodes do not help here. Size N is a machine N times \
-    as fast as the reference; measure yours, because a node applies writes on one core. A placement also reduces the writes";
-const NODES_MAX: f64 = 63.0;
+    as fast as the reference; measure yours, because a node applies writes on one core. Shards or a placement also reduce the writes";
+const NODES_MAX: f64 = 127.0;
 
 /// The phases of each table's way back, and its loss.
 pub(super) fn failover(forecast: &Forecast) -> Section {

@@ -21,8 +21,8 @@ pub const VERSIONS_MAX: usize = 100;
 /// All versions of all tables, encoded. A snapshot must stay below the 8 MiB that one message carries, services and latencies take at most
 /// 1.4 MiB, and the rest of the catalogue less than 256 KiB.
 pub const VERSIONS_BYTES_MAX: usize = 6 * 1024 * 1024;
-/// A replica's id has room for 1024 incarnations of a node.
-pub const INCARNATION_MAX: u16 = 1023;
+/// Nodes of one shard at a time. Every node exchanges heartbeats with every other one.
+pub const ACTIVE_NODES_MAX: usize = 127;
 /// Expired invitations are kept for a while, so that a late newcomer is told of the expiry. The number of unused and used invitations is bounded by the
 /// number of node ids.
 pub const EXPIRED_INVITATIONS_MAX: usize = 64;

@@ -14,11 +14,11 @@ pub const ENTRY_BYTES_MAX: usize = 12 * 1024 * 1024;
 pub const COPY_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// How much of a copy goes into one entry.
 pub const COPY_ENTRY_BYTES: usize = 11 * 1024 * 1024;
-/// Most replicas in one vector; a longer vector from a peer is refused.
-pub const REPLICAS_MAX: usize = 1024;
+/// Most replicas in one vector; a longer vector from a peer is refused. Twice the number of node ids.
+pub const REPLICAS_MAX: usize = 2048;
 /// Most concurrent values of one cell that are read from a peer or a disk. A node adds no value beyond
-/// [`SIBLINGS_WRITTEN_MAX`], and there are at most 63 nodes.
-pub const SIBLINGS_MAX: usize = 64 * SIBLINGS_WRITTEN_MAX;
+/// [`SIBLINGS_WRITTEN_MAX`], and a shard has at most 127 nodes at a time.
+pub const SIBLINGS_MAX: usize = 128 * SIBLINGS_WRITTEN_MAX;
 /// From this many concurrent values of one key on, a node accepts only writes that replace some of them.
 pub const SIBLINGS_WRITTEN_MAX: usize = 64;
 /// Most keys, members or pairs in one reply, unless configured otherwise. With their overhead they take some 100 MiB.

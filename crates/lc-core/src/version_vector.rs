@@ -93,6 +93,9 @@ impl VersionVector {
     }
 
     fn find(&self, replica: ReplicaId) -> Result<usize, usize> {
+        if self.entries.spilled() {
+            return self.entries.binary_search_by_key(&replica, |entry| entry.0);
+        }
         // A handful of entries: a linear walk beats a binary search.
         for (at, entry) in self.entries.iter().enumerate() {
             if entry.0 >= replica {

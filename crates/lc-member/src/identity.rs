@@ -155,7 +155,7 @@ impl Identity {
         let has_level = next("lightcone")? != "1";
         let cluster = next("cluster")?;
         let node = NodeId(next("node")?.parse().ok()?);
-        let incarnation = next("incarnation")?.parse().ok()?;
+        let incarnation = next("incarnation")?.parse().ok().filter(|it| *it <= node.incarnation_max())?;
         let first_seq = next("first-seq")?.parse().ok()?;
         let level = if has_level { Level(next("level")?.parse().ok()?) } else { Level::FIRST };
         // Later lines only help to count, and later releases may add others.

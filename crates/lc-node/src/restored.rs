@@ -257,7 +257,7 @@ impl Draft {
 /// What the restored node tells the catalogue at its first start.
 fn declaration(tables: Vec<RestoredTable>, vector: &VersionVector, target: &Target<'_>) -> Result<Restore, Error> {
     // Replicas ascend by incarnation, so the last one of each node stays.
-    let unused = vector.iter().map(|(replica, _)| (replica.node().0, replica.0 / 64 + 1));
+    let unused = vector.iter().map(|(replica, _)| (replica.node().0, replica.incarnation() + 1));
     let Target { region, in_place_of, .. } = *target;
     let invalid = |error| Error::Restore(format!("invalid users in the backup: {error}"));
     let mut access = Option::<Access>::deserialize(target.access).map_err(invalid)?.unwrap_or_default();

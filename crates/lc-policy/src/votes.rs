@@ -25,7 +25,7 @@ impl Votes {
         for (node, region) in nodes {
             regions.entry(region).or_default().push(node);
         }
-        // Every region's size divides this product. Different sizes of 63 nodes in all give less than 2^32.
+        // Every region's size divides this product. Different sizes of 127 nodes in all give less than 2^48.
         let sizes: BTreeSet<u64> = regions.values().map(|nodes| nodes.len() as u64).collect();
         let per_region: u64 = sizes.iter().product();
         let mut votes = Vec::new();

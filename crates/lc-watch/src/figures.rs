@@ -3,8 +3,9 @@
 //! ```text
 //! minute  4 bytes   since 1970
 //! check   4 bytes   FNV-1a over the rest of the row and the minute
-//! values  63 x 4    bytes; f32, NaN: unknown. Those of FIGURES come first
-//! lag     63 x 4    bytes; f32, seconds, of nodes 1 to 63
+//! values  31 x 4    bytes; f32, NaN: unknown. Those of FIGURES come first
+//! nodes   32 x 4    bytes; f32, 1024 x id + id: the nodes of two lag columns. NaN or id 0: column N is of node N
+//! lag     63 x 4    bytes; f32, seconds
 //! ```
 //!
 //! All numbers are little-endian. A minute has its place by its number modulo 1,440, so that a new row replaces the one of the day before. A row that was
@@ -102,8 +103,16 @@ impl Figures {
         for (value, figure) in values.iter_mut().zip(FIGURES) {
             *value = (figure.of)(before, now, seconds).map_or(f32::NAN, |value| value as f32);
         }
-        for peer in now.peers.iter().filter(|peer| (1..=NODES).contains(&usize::from(peer.node))) {
-            values[NODES + usize::from(peer.node) - 1] = peer.lag_ms.map_or(f32::NAN, |ms| ms as f32 / 1000.0);
+        // A node with a higher id borrows the column of an id that is not in use.
+        let mut free = (0..NODES).filter(|column| now.peers.iter().all(|peer| usize::from(peer.node) != column + 1));
+        for peer in &now.peers {
+            let own = usize::from(peer.node).checked_sub(1).filter(|column| *column < NODES);
+            let Some(column) = own.or_else(|| free.next()) else { continue };
+            values[NODES + column] = peer.lag_ms.map_or(f32::NAN, |ms| ms as f32 / 1000.0);
+            if own.is_none() {
+                let pair = &mut values[FIRST_PAIR + column / 2];
+                *pair = (*pair as u32 | u32::from(peer.node) << (column % 2 * ID_BITS)) as f32;
+            }
         }
         let row = Row { minute: (now.now_ms / MINUTE_MS) as u32, values };
         let place = row.minute as usize % MINUTES;
@@ -114,20 +123,20 @@ impl Figures {
 
     /// The values of a figure in the last 24 hours up to `now_ms`, the oldest first.
     pub fn values(&self, figure: usize, now_ms: u64) -> Vec<Option<f64>> {
-        self.column(figure, now_ms)
+        self.column(|_| Some(figure), now_ms)
     }
 
     /// By how many seconds the writes of a node were late.
     pub fn lag_s(&self, node: u16, now_ms: u64) -> Vec<Option<f64>> {
-        self.column(NODES + usize::from(node).saturating_sub(1), now_ms)
+        self.column(|row| (0..NODES).find(|column| row.node_of(*column) == node).map(|at| NODES + at), now_ms)
     }
 
-    fn column(&self, column: usize, now_ms: u64) -> Vec<Option<f64>> {
+    fn column(&self, column: impl Fn(&Row) -> Option<usize>, now_ms: u64) -> Vec<Option<f64>> {
         let last = (now_ms / MINUTE_MS) as u32;
         let minutes = (last.saturating_sub(MINUTES as u32 - 1))..=last;
         let value = |minute: u32| {
             let row = &self.rows[minute as usize % MINUTES];
-            let value = *row.values.get(column).filter(|_| row.minute == minute)?;
+            let value = *row.values.get(column(row)?).filter(|_| row.minute == minute)?;
             (!value.is_nan()).then_some(f64::from(value))
         };
         minutes.map(value).collect()
@@ -135,6 +144,15 @@ impl Figures {
 }
 
 impl Row {
+    /// The node of a lag column.
+    fn node_of(&self, column: usize) -> u16 {
+        // NaN becomes 0.
+        match (self.values[FIRST_PAIR + column / 2] as u32 >> (column % 2 * ID_BITS)) % (1 << ID_BITS) {
+            0 => column as u16 + 1,
+            node => node as u16,
+        }
+    }
+
     fn encode(&self) -> [u8; ROW_BYTES] {
         let mut bytes = [0; ROW_BYTES];
         bytes[..4].copy_from_slice(&self.minute.to_le_bytes());
@@ -171,8 +189,11 @@ pub const ROW_BYTES: usize = 8 + 4 * VALUES;
 pub const FILE_BYTES: usize = MINUTES * ROW_BYTES;
 const MINUTES: usize = 24 * 60;
 const MINUTE_MS: u64 = 60_000;
-/// Node ids are 1 to 63.
+/// The most peers whose lag is kept.
 const NODES: usize = 63;
+const FIRST_PAIR: usize = NODES - NODES.div_ceil(2);
+const ID_BITS: usize = 10;
+const _: () = assert!(FIGURES.len() <= FIRST_PAIR);
 const VALUES: usize = 2 * NODES;
 
 #[cfg(test)]
@@ -183,6 +204,16 @@ mod tests {
     fn reading(minute: u64, commands: u64) -> Reading {
         let peer = Peer { node: 63, region: "oslo".to_owned(), is_up: true, lag_ms: Some(1500), ..Peer::default() };
         Reading { now_ms: minute * 60_000, commands, keys: 7, peers: vec![peer], ..Reading::default() }
+    }
+
+    #[test]
+    fn nodes_with_high_ids_have_their_own_lag() {
+        let peer = |node: u16| Peer { node, lag_ms: Some(1000 * u64::from(node)), ..Peer::default() };
+        let now = Reading { peers: [1, 65, 129, 1023].map(peer).into(), ..reading(2000, 0) };
+        let mut figures = Figures::read(&[]);
+        figures.put(&reading(1999, 0), &now);
+        let lags = [1, 2, 65, 129, 1023].map(|node| figures.lag_s(node, now.now_ms)[1439]);
+        assert_eq!(lags, [Some(1.0), None, Some(65.0), Some(129.0), Some(1023.0)]);
     }
 
     #[test]

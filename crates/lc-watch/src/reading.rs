@@ -142,7 +142,7 @@ pub struct TemporaryPrimary {
 /// Another node, as seen from here.
 #[derive(Clone, Debug, Default)]
 pub struct Peer {
-    /// Its id, 1 to 63.
+    /// Its id.
     pub node: u16,
     /// Its region.
     pub region: String,

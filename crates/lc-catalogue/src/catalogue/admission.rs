@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lc_core::NodeId;
+use lc_core::{Level, NodeId};
 
 use super::membership::check_claim;
 use super::{Catalogue, Done};
@@ -43,6 +43,7 @@ impl Catalogue {
             return Err(Refused::bounds("invitation", "already expired", "it must expire in the future"));
         }
         let node = self.free_node_id(node, command.at_ms)?;
+        self.check_room_for(node)?;
         let invitation = Invitation {
             token_hash,
             region: region.to_owned(),
@@ -92,6 +93,7 @@ impl Catalogue {
             return Err(Refused::NodeTaken { node: node.0 });
         }
         self.check_new_node(&claim)?;
+        self.check_room_for(node)?;
         self.admit(command.at_ms, &claim);
         let invitation = self.invitations.get_mut(token_hash).expect("found above");
         invitation.used = Some(Used { instance: newcomer.instance, at_ms: command.at_ms });
@@ -111,6 +113,23 @@ impl Catalogue {
         invitation.revoked_ms = Some(command.at_ms);
         self.forget_closed(command.at_ms);
         Ok(Done::changed(outcome))
+    }
+
+    /// Checks that every node can read this id, and that the cluster may have one more node.
+    pub(super) fn check_room_for(&self, node: NodeId) -> Result<(), Refused> {
+        if node.0 > self.node_id_max() {
+            let right = format!("ids above {} need every node to run a release that supports them", NodeId::SHORT_MAX);
+            return Err(Refused::bounds("node id", node.0, right));
+        }
+        if self.active_nodes().count() >= limits::ACTIVE_NODES_MAX {
+            let right = format!("it has at most {} nodes at a time; remove a node first", limits::ACTIVE_NODES_MAX);
+            return Err(Refused::Full { what: "the cluster".to_owned(), right });
+        }
+        Ok(())
+    }
+
+    fn node_id_max(&self) -> u16 {
+        if self.level() >= Level::CONSENSUS { NodeId::MAX } else { NodeId::SHORT_MAX }
     }
 
     /// Checks that no invitation reserves this id.
@@ -135,9 +154,9 @@ impl Catalogue {
             }
             return Ok(node);
         }
-        let mut ids = (1..=NodeId::MAX).map(NodeId);
+        let mut ids = (1..=self.node_id_max()).map(NodeId);
         ids.find(|node| self.node(*node).is_none() && self.reserved(*node, at_ms).is_none())
-            .ok_or(Refused::NoNodeIdLeft { max: NodeId::MAX })
+            .ok_or(Refused::NoNodeIdLeft { max: self.node_id_max() })
     }
 
     /// Drops all but the last few of the expired and revoked invitations.

@@ -44,11 +44,16 @@ impl Catalogue {
             return Err(Refused::bounds("first nodes", 0, "a cluster needs at least one"));
         }
         let mut begun = Catalogue::default();
+        if claims.iter().any(|claim| claim.node.0 > NodeId::SHORT_MAX) {
+            // Releases below this level refuse a configuration with such an id, so none of them is among the founders.
+            begun.level = Level::CONSENSUS.0;
+        }
         for claim in claims {
             check_claim(claim)?;
             if begun.nodes.contains_key(&claim.node.0) {
                 return Err(Refused::NodeTaken { node: claim.node.0 });
             }
+            begun.check_room_for(claim.node)?;
             begun.admit(command.at_ms, claim);
         }
         let session_keys = SessionKeys::first(session_key.clone(), command.at_ms);
@@ -63,6 +68,7 @@ impl Catalogue {
         let outcome = Outcome::Registered { node: claim.node };
         let Some(known) = self.nodes.get(&claim.node.0) else {
             self.check_not_reserved(claim.node, command.at_ms)?;
+            self.check_room_for(claim.node)?;
             self.check_address_free(claim)?;
             self.check_new_node(claim)?;
             self.admit(command.at_ms, claim);
@@ -173,10 +179,10 @@ impl Catalogue {
         if node.incarnation > replaces {
             return Ok(Done::unchanged(Outcome::Renewed { node: id, incarnation: node.incarnation }));
         }
-        if node.incarnation >= limits::INCARNATION_MAX {
+        if node.incarnation >= id.incarnation_max() {
             let right = format!(
-                "a node can be reinitialized at most {} times; remove it and add a new node",
-                limits::INCARNATION_MAX
+                "this node can be reinitialized at most {} times; remove it and add a new node",
+                id.incarnation_max()
             );
             return Err(Refused::Full { what: format!("node {}", id.0), right });
         }
@@ -288,7 +294,7 @@ impl Catalogue {
         Ok(narrowed)
     }
 
-    fn retire(&mut self, id: NodeId, at_ms: u64) {
+    pub(super) fn retire(&mut self, id: NodeId, at_ms: u64) {
         let node = self.nodes.get_mut(&id.0).expect("only known nodes are retired");
         node.state = NodeState::Left(at_ms);
         self.primaries.forget(id.0);
@@ -350,8 +356,8 @@ pub(super) fn check_claim(claim: &NodeClaim) -> Result<(), Refused> {
     Refused::check_node_id(claim.node)?;
     names::check_place("region", &claim.region)?;
     names::check_address(&claim.address)?;
-    if claim.incarnation > limits::INCARNATION_MAX {
-        let right = format!("at most {}", limits::INCARNATION_MAX);
+    if claim.incarnation > claim.node.incarnation_max() {
+        let right = format!("at most {}", claim.node.incarnation_max());
         return Err(Refused::bounds("incarnation", claim.incarnation, right));
     }
     if claim.coordinates.is_some_and(|coordinates: Coordinates| !coordinates.is_on_earth()) {

@@ -95,7 +95,7 @@ impl Catalogue {
         for &(node, incarnation) in &restore.incarnations {
             Refused::check_node_id(NodeId(node))?;
             let first = restored.incarnations.entry(node).or_default();
-            *first = incarnation.min(limits::INCARNATION_MAX).max(*first);
+            *first = incarnation.min(NodeId(node).incarnation_max()).max(*first);
         }
         // Each table gets at most one version per command, so the tables that are declared below come renamed.
         if let Some((old, new)) = &restore.replaces {

@@ -44,7 +44,7 @@ fn a_beginning_that_makes_no_sense_leaves_no_trace() {
     for nodes in [
         vec![],
         vec![claim(0, "paris")],
-        vec![claim(64, "paris")],
+        vec![claim(1024, "paris")],
         vec![claim(1, "paris"), claim(1, "oslo")],
         vec![claim(1, "Paris")],
         vec![bad_coordinates],
@@ -163,7 +163,7 @@ fn a_snapshot_that_no_catalogue_gave_is_refused() {
         (r#""version":1,"cluster""#, r#""version":0,"cluster""#),
         (r#""forgotten_version":0"#, r#""forgotten_version":2"#),
         (r#""1":{"id":1"#, r#""1":{"id":2"#),
-        (r#""1":{"id":1"#, r#""99":{"id":99"#),
+        (r#""1":{"id":1"#, r#""9999":{"id":9999"#),
         (r#""name":"default""#, r#""name":"carts""#),
         (r#""forgotten":0"#, r#""forgotten":18446744073709551615"#),
         (r#""forgotten":0"#, r#""forgotten":1"#),

@@ -118,7 +118,10 @@ impl Member {
         let anyway_ms = now_ms.saturating_sub(self.settings.disk.journal_retain_ms);
         let own_ms = self.records.ended.settled.ended_ms.max(anyway_ms);
         // Ranked by node id, so that two replicas that stand in do not both write the same removal.
-        let patience = STAND_IN_AFTER * u32::from(self.settings.node.0);
+        // High ids count by their position, or the wait would grow with every replaced machine.
+        let me = self.settings.node;
+        let position = || self.settings.peers.iter().filter(|peer| peer.node < me).count() as u32 + 1;
+        let patience = STAND_IN_AFTER * if me.0 <= lc_core::NodeId::SHORT_MAX { u32::from(me.0) } else { position() };
         Bounds { own_ms, others_ms: self.upkeep.expiring.bound_before(now, own_ms, patience), anyway_ms }
     }
 

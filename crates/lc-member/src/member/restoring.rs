@@ -190,9 +190,9 @@ fn drop_locks(records: &mut Records) -> Result<(), Error> {
 /// The incarnation above every one of the node that wrote anything, because a dot is never used twice. It is never 0,
 /// like that of every node in a restored cluster.
 fn unused_incarnation(vector: &VersionVector, node: NodeId) -> Result<u16, Error> {
-    let used = vector.iter().filter(|(replica, _)| replica.node() == node).map(|(replica, _)| replica.0 / 64);
+    let used = vector.iter().filter(|(replica, _)| replica.node() == node).map(|(replica, _)| replica.incarnation());
     let incarnation = used.max().unwrap_or(0) + 1;
-    if incarnation > INCARNATION_MAX {
+    if incarnation > node.incarnation_max() {
         return Err(wrong(&format!("node id {} has been used {incarnation} times; choose another node id", node.0)));
     }
     Ok(incarnation)
@@ -257,4 +257,3 @@ fn table_options() -> TableOptions {
 
 const FIRST_ROW: u8 = 0;
 const DIRTY_BYTES_MAX: usize = 64 << 20;
-const INCARNATION_MAX: u16 = 1023;

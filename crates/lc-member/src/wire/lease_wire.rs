@@ -1,15 +1,19 @@
 //! The bytes of the heartbeats by which nodes grant each other leases.
 
+use lc_core::{NodeId, NodeSet};
+
 use crate::{LeaseHeartbeat, Readiness};
 
 pub(super) fn of(pulse: &LeaseHeartbeat) -> LeaseMessage {
+    let (stands_by, others) = pulse.stands_by.to_parts();
     LeaseMessage {
         process: pulse.sent.0,
         sent_ns: pulse.sent.1,
         taken_of: pulse.taken.map(|(process, _)| process),
         taken_ns: pulse.taken.map_or(0, |(_, sent_ns)| sent_ns),
         round: pulse.round,
-        stands_by: pulse.stands_by,
+        stands_by,
+        also_stands_by: others.map(|node| u32::from(node.0)).collect(),
         hears_most: pulse.hears_most,
         readiness: pulse.readiness.code(),
         is_blocked: pulse.is_blocked,
@@ -17,11 +21,12 @@ pub(super) fn of(pulse: &LeaseHeartbeat) -> LeaseMessage {
 }
 
 pub(super) fn decoded(message: &LeaseMessage) -> LeaseHeartbeat {
+    let others = message.also_stands_by.iter().filter_map(|id| u16::try_from(*id).ok()).map(NodeId);
     LeaseHeartbeat {
         sent: (message.process, message.sent_ns),
         taken: message.taken_of.map(|process| (process, message.taken_ns)),
         round: message.round,
-        stands_by: message.stands_by,
+        stands_by: NodeSet::from_parts(message.stands_by, others),
         hears_most: message.hears_most,
         readiness: Readiness::of_code(message.readiness),
         is_blocked: message.is_blocked,
@@ -41,7 +46,7 @@ pub(super) struct LeaseMessage {
     taken_ns: u64,
     #[prost(uint64, tag = "5")]
     round: u64,
-    /// One bit for each node.
+    /// One bit for each node id up to 63.
     #[prost(fixed64, tag = "6")]
     stands_by: u64,
     #[prost(bool, tag = "7")]
@@ -52,6 +57,9 @@ pub(super) struct LeaseMessage {
     /// False, and so left out, below level 12.
     #[prost(bool, tag = "9")]
     is_blocked: bool,
+    /// The ids above 63.
+    #[prost(uint32, repeated, tag = "10")]
+    also_stands_by: Vec<u32>,
 }
 
 #[cfg(test)]
@@ -65,7 +73,7 @@ mod tests {
             sent: (7, 9),
             taken: Some((1 << 60, 3)),
             round: 2,
-            stands_by: 1 << 63,
+            stands_by: super::NodeSet::from_parts(1 << 63, [64, 1023].map(super::NodeId)),
             hears_most: true,
             readiness: Readiness::DiskLow,
             is_blocked: true,

@@ -16,7 +16,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_core::NodeId;
+use lc_core::{NodeId, NodeSet};
 use lc_policy::Votes;
 use lc_repl::Time;
 
@@ -31,8 +31,8 @@ pub struct LeaseHeartbeat {
     pub taken: Option<(u64, u64)>,
     /// The receiver's failover round, as the sender knows it.
     pub round: u64,
-    /// The nodes that the sender does not suspect, one bit for each node id.
-    pub stands_by: u64,
+    /// The nodes that the sender does not suspect.
+    pub stands_by: NodeSet,
     /// True if the sender requests a lease. It does not if it has given the lease up, or if it reaches too few nodes to
     /// learn that it was replaced.
     pub hears_most: bool,
@@ -51,7 +51,7 @@ pub(crate) struct Leases {
     began: Time,
     last_sent: Option<Time>,
     /// `stands_by` of the last heartbeats.
-    announced: u64,
+    announced: NodeSet,
     /// When this process continued after a pause of its own.
     resumed: Option<Time>,
     me: u16,
@@ -73,7 +73,7 @@ struct Peer {
     granted: Option<Time>,
     /// When this node began to accept the peer's heartbeats again.
     taken_again: Time,
-    stands_by: u64,
+    stands_by: NodeSet,
     asks: bool,
     readiness: Readiness,
     /// The peer's process, and the time since which it has been ready without a break.
@@ -137,10 +137,9 @@ impl Leases {
         if pause.is_some_and(|pause| pause > OWN_PAUSE) {
             self.resumed = Some(now);
         }
-        let bit = |node: &NodeId| 1 << (node.0 & 63);
-        let stands_by: u64 = self.peers.keys().filter(|node| !self.suspects(now, **node)).map(bit).sum();
+        let stands_by = NodeSet::from_parts(0, self.peers.keys().copied().filter(|node| !self.suspects(now, *node)));
         // A new suspicion is announced at once.
-        if pause.is_some_and(|pause| pause < EVERY) && self.announced & !stands_by == 0 {
+        if pause.is_some_and(|pause| pause < EVERY) && self.announced.is_subset(&stands_by) {
             return Vec::new();
         }
         (self.last_sent, self.announced) = (Some(now), stands_by);
@@ -261,7 +260,7 @@ impl Leases {
     /// Whether `peer` suspects `node`; `None` without a recent heartbeat from `peer`.
     fn opinion(&self, now: Time, peer: NodeId, node: NodeId) -> Option<bool> {
         let peer = self.peers.get(&peer).filter(|peer| peer.is_heard(now))?;
-        Some(peer.stands_by & (1 << (node.0 & 63)) == 0)
+        Some(!peer.stands_by.contains(node))
     }
 }
 

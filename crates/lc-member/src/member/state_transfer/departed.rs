@@ -169,7 +169,7 @@ impl Member {
             return;
         }
         let mut applied = applied.clone();
-        let own = |seq: u64| (seq / NODES_MAX + 1) * NODES_MAX + u64::from(self.settings.node.0);
+        let own = |seq: u64| own_seq_after(self.settings.node, seq);
         begun.into_iter().for_each(|(replica, seq)| applied.raise(replica, own(seq)));
         if !owed.is_empty() {
             // No region can restore the records that the crash lost.
@@ -196,8 +196,15 @@ impl Member {
     }
 }
 
-/// Nodes have ids below this.
-const NODES_MAX: u64 = 64;
+/// A sequence number above `seq` that no other node chooses. Nodes up to 63 take their id as the remainder modulo 64,
+/// and the others share the remainder 0.
+fn own_seq_after(node: NodeId, seq: u64) -> u64 {
+    let (id, short_ids) = (u64::from(node.0), u64::from(NodeId::SHORT_MAX) + 1);
+    let (step, remainder) =
+        if id < short_ids { (short_ids, id) } else { (short_ids * (u64::from(NodeId::MAX) + 1), short_ids * id) };
+    (seq / step + 1) * step + remainder
+}
+
 /// Within this time every reachable node has learned of a change and reported its entries. Without restricted
 /// placements, nothing else shows which nodes know of a removal.
 const KNOWN_WITHIN: Time = Time::from_secs(5);

@@ -89,7 +89,7 @@ pub enum RegionAction {
     /// Remove a node from the cluster. Removing a region's last node also removes the region.
     RemoveNode {
         /// The node's id, as shown by `region list`.
-        #[arg(value_name = "ID", value_parser = clap::value_parser!(u16).range(1..=63))]
+        #[arg(value_name = "ID", value_parser = clap::value_parser!(u16).range(1..=1023))]
         node: u16,
         /// Use if more than half of the voting nodes, including this node, have failed permanently. Reinitializes the
         /// control plane from the state of the node at --at. Prompts for the cluster's name.
@@ -103,7 +103,7 @@ pub enum RegionAction {
     /// copy.
     RenewNode {
         /// The node's id, as shown by `region list`.
-        #[arg(value_name = "ID", value_parser = clap::value_parser!(u16).range(1..=63))]
+        #[arg(value_name = "ID", value_parser = clap::value_parser!(u16).range(1..=1023))]
         node: u16,
     },
 }

@@ -19,6 +19,7 @@ mod reports;
 mod residency;
 pub(crate) mod restores;
 mod sharding;
+mod splits;
 #[cfg(test)]
 mod testing;
 mod traffic;
@@ -79,6 +80,9 @@ pub struct Catalogue {
     /// Present once shards are enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sharding: Option<crate::Sharding>,
+    /// The running split of this shard, and the completed ones.
+    #[serde(default, skip_serializing_if = "crate::split::Splits::is_empty")]
+    splits: crate::split::Splits,
     /// Size of all tables' versions when encoded, bytes.
     #[serde(skip)]
     versions_bytes: usize,
@@ -111,6 +115,7 @@ impl Catalogue {
     /// The reason for a refusal. It may come as a surprise to the proposer, because the catalogue may have changed since the proposer looked at it.
     pub fn apply(&mut self, command: &Command) -> Result<Answer, Refused> {
         names::check_actor(command)?;
+        self.check_not_divided(command)?;
         if self.changes_primary(&command.change) && self.clone().carry_out(command)?.changed {
             return Err(preparations::not_prepared_for(&command.change));
         }
@@ -118,6 +123,7 @@ impl Catalogue {
         if changed {
             self.version += 1;
             self.end_waits();
+            self.end_split_after(&command.change);
         }
         Ok(Answer { version: self.version, changed, outcome })
     }
@@ -269,6 +275,7 @@ impl Catalogue {
             .at_level(self.level())
             .decided_by(homes)
             .in_shard(self.shard())
+            .with_splits(self.shown_splits())
     }
 
     /// Whether any kept version of any table has a target placement.
@@ -336,6 +343,7 @@ impl Catalogue {
             Change::Restore(restore) => self.add_restore(command, restore),
             Change::Access(change) => self.change_access(change),
             Change::Shard(change) => self.change_sharding(change),
+            Change::Split(change) => self.change_split(command, change),
             Change::Traffic(change) => self.change_traffic(command, change),
             Change::SetJurisdictions { region, jurisdictions } => self.set_jurisdictions(region, jurisdictions),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),

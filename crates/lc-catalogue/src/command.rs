@@ -245,6 +245,8 @@ pub enum Change {
     Access(crate::AccessChange),
     /// Enables shards, or records what this shard has learned from the others.
     Shard(crate::ShardChange),
+    /// Begins, advances or ends a split of this shard.
+    Split(crate::SplitChange),
     /// Raises the format level, because every node can read a newer one. Has no effect if the level is reached already, or if there is an active node that is
     /// not in `nodes`.
     Level {
@@ -298,7 +300,7 @@ impl Change {
             }
             Change::Traffic(_) => Level::CONSENSUS,
             Change::Erasure(_) | Change::Report(_) => Level::CONSENSUS,
-            Change::Access(_) | Change::Shard(_) => Level::CONSENSUS,
+            Change::Access(_) | Change::Shard(_) | Change::Split(_) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }

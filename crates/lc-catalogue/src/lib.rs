@@ -26,6 +26,7 @@ mod reports;
 mod secret;
 mod session_keys;
 mod sharding;
+mod split;
 mod table_history;
 mod traffic;
 
@@ -44,5 +45,6 @@ pub use reports::{Report, ReportChange, ReportDefinition, ReportGroup, ReportRes
 pub use secret::{ClusterId, Secret, TokenHash};
 pub use session_keys::{SessionKey, SessionKeys};
 pub use sharding::{Copied, OtherShard, ShardChange, ShardNode, Sharding};
+pub use split::{Split, SplitChange};
 pub use table_history::{TableHistory, Version};
 pub use traffic::{Canary, CanaryPlan, CanaryState, Drain, Traffic, TrafficChange};

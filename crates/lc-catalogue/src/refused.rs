@@ -304,6 +304,9 @@ pub enum Refused {
         /// The problem, and the next step.
         why: String,
     },
+    /// A change that has to wait for the end of a split.
+    #[error("the shard is being split; nothing was changed, retry in a few seconds")]
+    Splitting,
     /// A change of routing that is invalid, or that the present state prevents.
     #[error("{why}")]
     Routing {
@@ -333,6 +336,7 @@ impl Refused {
             | Refused::AddressTaken { .. }
             | Refused::InvitationExists { .. }
             | Refused::Routing { is_conflict: true, .. }
+            | Refused::Splitting
             | Refused::KeyChanged { .. } => Fault::Conflict,
             Refused::Malformed { .. }
             | Refused::Access { .. }

@@ -106,7 +106,7 @@ impl<'a> Txn<'a> {
         self.catalogue = Some(tables);
         self.has_placements = tables.placement_version() > 0;
         self.has_write_rules = tables.has_write_rules();
-        self.tables = if tables.all_plain() { None } else { Some(tables) };
+        self.tables = tables.affect_views().then_some(tables);
         self
     }
 

@@ -106,7 +106,7 @@ impl<'a> View<'a> {
 
     /// Applies the merge rules of these tables.
     pub fn under(self, tables: &'a Tables) -> View<'a> {
-        View { tables: if tables.all_plain() { None } else { Some(tables) }, ..self }
+        View { tables: tables.affect_views().then_some(tables), ..self }
     }
 
     /// The same view, with this room for gathered data.
@@ -520,6 +520,9 @@ impl<'a> View<'a> {
         visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool,
     ) -> Result<(), Error> {
         let (from, to) = head_span(cursor);
+        // After a split, the other half's keys are stored here until they have been removed.
+        let shard = self.tables.filter(|tables| tables.splits().last_version > 0).and_then(Tables::shard);
+        let is_hidden = |key: &[u8]| is_hidden(key) || shard.is_some_and(|shard| !shard.owns(key));
         let mut bad = None;
         self.rows.scan(&from, &to, &mut |row, bytes| match Head::decode(bytes.clone()) {
             Ok(head) if head.exists() && !head.expired(self.now_ms) && !is_hidden(head_of(row)) => {

@@ -46,6 +46,7 @@ pub(crate) mod reads;
 mod residency;
 pub(crate) mod restoring;
 pub(crate) mod slices;
+mod split;
 mod stamps;
 mod state_transfer;
 mod status;
@@ -117,6 +118,7 @@ pub struct Member {
     upkeep: Upkeep,
     /// The keys to which writes are refused, because they are being erased.
     erasing: lc_db::erasure::KeyHashes,
+    foreign_rows: split::ForeignRows,
 }
 
 /// Commands and writes that wait for other regions, and what other regions ask this one.
@@ -192,7 +194,8 @@ impl Member {
         merged: &JoinedKeys,
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>,
     ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        if let Err(error) = self.readable() {
+        let is_own = self.check_slots(keys.iter().copied()).and_then(|()| self.check_quorum_read(keys, true));
+        if let Err(error) = is_own.and_then(|()| self.readable()) {
             return (Err(error), None);
         }
         let view = View::new(merged, self.clocks.right(wall_ms), seed).under(&self.tables);
@@ -235,6 +238,7 @@ impl Member {
         self.tell_regions();
         self.update_lease_peers();
         self.placements_changed(&before);
+        self.follow_split(&before);
         self.update_guards(&before);
         self.fail_discarded();
         self.skip_discarded_seqs();
@@ -420,6 +424,8 @@ impl Member {
             }
             wire::Frame::Lease(pulse) => self.on_lease(now, peer, &pulse),
             wire::Frame::Commit(report) => self.on_commit_report(now, peer, report, out),
+            // The sender may have completed a split, and have removed or written records since.
+            wire::Frame::Ranges(_) if self.is_at_cut() => {}
             wire::Frame::Ranges(message) => {
                 let latest_ms = self.clocks.latest(wall_ms);
                 self.on_ranges(now, latest_ms, peer, (message, bytes), out);
@@ -451,6 +457,7 @@ impl Member {
             }
             if self.state_transfer.takes_no_entries()
                 || self.is_fenced(origin)
+                || self.is_beyond_cut(entry.dot)
                 || self.health.writable().is_err()
                 || self.upkeep.room.is_used_up()
                 || taken > room
@@ -601,6 +608,7 @@ impl Member {
             return;
         }
         let held = self.as_held_here(&arrived.0).unwrap_or(arrived);
+        let held = self.without_foreign_ops(&held.0).unwrap_or(held);
         let counts = self.as_it_counts(&held.0).unwrap_or(held);
         let (entry, bytes) = (&counts.0, &counts.1);
         // A long write of this node may have locked a key. The entry is concurrent with that write, and does not wait.

@@ -35,10 +35,15 @@ impl Shares {
     /// Forgets the digests, and walks over all rows again.
     pub(crate) fn restart(&mut self) {
         if !self.sums.is_empty() {
-            self.sums.iter_mut().for_each(|(_, sum)| *sum = Digest::default());
-            self.pending.clear();
-            self.walk = Walk::At(FIRST_ROW.to_vec());
+            self.walk_all();
         }
+    }
+
+    /// Like [`Shares::restart`], even if no table is restricted.
+    pub(crate) fn walk_all(&mut self) {
+        self.sums.iter_mut().for_each(|(_, sum)| *sum = Digest::default());
+        self.pending.clear();
+        self.walk = Walk::At(FIRST_ROW.to_vec());
     }
 
     /// Whether the digests are those of `tables`.
@@ -84,7 +89,8 @@ impl Shares {
     /// The index of the digest that includes a row.
     fn index_of(&self, tables: &Tables, row: &[u8]) -> Option<usize> {
         // Rows that must not be here are about to be removed, and are in no digest.
-        let table = Some(tables.of_key(key_of_row(row)?)).filter(|table| table.receives(&self.region))?;
+        let key = key_of_row(row).filter(|key| is_of_shard(tables, key))?;
+        let table = Some(tables.of_key(key)).filter(|table| table.receives(&self.region))?;
         self.sums.iter().position(|(other, _)| other.name == table.name)
     }
 
@@ -105,7 +111,7 @@ impl Shares {
         };
         let (held, astray): (Vec<_>, Vec<_>) = rows
             .into_iter()
-            .partition(|(row, _)| key_of_row(row).is_none_or(|key| tables.may_receive(&self.region, key)));
+            .partition(|(row, _)| key_of_row(row).is_none_or(|key| belongs_in(tables, &self.region, key)));
         for (row, value) in held {
             self.add(tables, &row, None, Some(&value));
         }
@@ -134,6 +140,16 @@ impl Shares {
             *sum = *before;
         }
     }
+}
+
+/// Whether this shard's nodes in a region may store a key.
+pub(crate) fn belongs_in(tables: &Tables, region: &str, key: &[u8]) -> bool {
+    tables.may_receive(region, key) && is_of_shard(tables, key)
+}
+
+/// False for the keys that a split has given away.
+pub(crate) fn is_of_shard(tables: &Tables, key: &[u8]) -> bool {
+    tables.splits().last_version == 0 || tables.shard().is_none_or(|shard| shard.owns(key))
 }
 
 /// The first element. Elements stand before heads, and no other rows count.

@@ -34,6 +34,7 @@ mod rehome;
 mod residency;
 mod samples;
 mod shards;
+mod splits;
 mod suggestion;
 mod tables;
 mod text;
@@ -67,6 +68,7 @@ pub use rehome::Rehome;
 pub use rehome::trend::{Trend, Verdict, WriteCounts};
 pub use residency::{Outside, Residency, ResidencyChange};
 pub use shards::{FUNCTIONS_KEY, Shard, SlotRange, slot_of};
+pub use splits::{SplitPause, Splits};
 pub use suggestion::suggestion;
 pub use tables::{
     DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, is_locks, is_mark, is_stranded, mark_of,

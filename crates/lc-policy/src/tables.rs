@@ -10,7 +10,7 @@ use lc_crdt::Merge;
 use crate::global_copies::{GLOBAL_COPIES_TABLE, is_global_copy, owner_key};
 use crate::hash_tags::tagged_name;
 use crate::partitions::{names_table, parent_of, second_segment};
-use crate::{Ack, Home, Homes, Placement, Policy, Read, Shard, Writers};
+use crate::{Ack, Home, Homes, Placement, Policy, Read, Shard, Splits, Writers};
 
 /// The name of the table for keys that belong to no declared table.
 pub const DEFAULT_TABLE: &str = "default";
@@ -103,6 +103,7 @@ pub struct Tables {
     level: Level,
     homes: Homes,
     shard: Option<Shard>,
+    splits: Splits,
 }
 
 type ByName = HashMap<Vec<u8>, Arc<Table>, RandomState>;
@@ -191,6 +192,7 @@ impl Tables {
             level,
             homes,
             shard: None,
+            splits: Splits::default(),
         }
     }
 
@@ -210,6 +212,23 @@ impl Tables {
         self.shard
     }
 
+    /// The same tables, in a shard with these splits. A split changes which rows a node stores, as a placement does.
+    pub fn with_splits(self, splits: Splits) -> Tables {
+        let (plain, placed) = (self.plain && splits.pause.is_none(), self.placed.max(splits.last_version));
+        Tables { splits, plain, placed, ..self }
+    }
+
+    /// The running split of this node's shard, and its last one.
+    pub fn splits(&self) -> &Splits {
+        &self.splits
+    }
+
+    /// Whether a command's view of the rows depends on these tables: by a dial, or because it must hide the rows that a
+    /// split gave away.
+    pub fn affect_views(&self) -> bool {
+        !self.plain || self.splits.last_version > 0
+    }
+
     /// The same tables, decided by these nodes.
     pub fn decided_by(self, homes: Homes) -> Tables {
         Tables { homes, ..self }
@@ -221,7 +240,7 @@ impl Tables {
     /// The key has no home.
     pub fn primary(&self, key: &[u8]) -> Result<Primary<'_>, NoHome> {
         let (table, key) = (self.of_key(key), without_mark(key));
-        if !is_global_copy(key) && self.is_changing(key, &table.name) {
+        if self.splits.pause.is_some() || !is_global_copy(key) && self.is_changing(key, &table.name) {
             return Ok(Primary::Changing);
         }
         let Writers::Home(home) = &table.policy.writers else { return Ok(Primary::Anybody) };
@@ -269,6 +288,7 @@ impl Tables {
     pub fn has_primaries(&self) -> bool {
         let homed = |table: &&Arc<Table>| table.policy.writers != Writers::Any;
         let changing = self.preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
+        let changing = changing || self.splits.pause.is_some();
         !self.plain && (changing || self.declared.values().chain([&self.default]).any(|table| homed(&table)))
     }
 

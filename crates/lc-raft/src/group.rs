@@ -209,6 +209,22 @@ impl Group {
         Box::pin(async move { beginning::begin_anew(&settings, files(disk), machine, id).await })
     }
 
+    /// Moves the member whose files are on `disk` to a new group of these voters, whose machines begin with `state`.
+    /// Every voter must pass the same `voters`, `state` and `id`, which is not 0. The member must not be running; start
+    /// it afterwards.
+    ///
+    /// # Errors
+    /// [`Error::Disk`], [`Error::Corrupt`]. After an error nothing has changed.
+    pub fn begin_with(
+        settings: Settings,
+        disk: Arc<dyn Disk>,
+        voters: BTreeSet<u16>,
+        state: Vec<u8>,
+        id: u64,
+    ) -> Pin<Box<dyn Future<Output = Result<(), Error>> + Send>> {
+        Box::pin(async move { beginning::begin_with(&settings, files(disk), voters, (1, state), id).await })
+    }
+
     /// Moves the member whose files are on `disk` to the group that a peer began anew; `beginning` comes from that peer's [`Group::beginning`].
     /// Decisions that only the old group knows are lost. The member must not be running; start it afterwards.
     ///

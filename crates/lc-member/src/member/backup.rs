@@ -93,7 +93,7 @@ impl Member {
 
     /// The catalogue's version that decides which rows are here; `None` while rows that must not be here are still looked for.
     pub fn placement_settled(&self) -> Option<u64> {
-        self.records.shares.walk_from().is_none().then(|| self.tables.placement_version())
+        (self.records.shares.walk_from().is_none() && !self.has_foreign_rows()).then(|| self.tables.placement_version())
     }
 
     /// Whether a state transfer is unfinished or keys are missing, so that the vector does not describe the rows.

@@ -86,6 +86,11 @@ impl Forwarding {
         self.sender.len()
     }
 
+    /// Whether a primary may have executed a write whose outcome this node does not know yet.
+    pub(super) fn has_writes_in_doubt(&self) -> bool {
+        self.sender.has_writes_in_doubt()
+    }
+
     /// Wakes a forwarded command that is blocked here. False if the ticket belongs to a local client.
     pub(super) fn wake(&mut self, ticket: Ticket) -> bool {
         self.primary.blocked.wake(ticket)

@@ -61,6 +61,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
     let rollback = Rollback::decode(records.table.get(ROLLBACK_ROW)?).map_err(malformed)?;
     let recently = RecentWrites::after(replicator.applied().clone());
     let failover = super::FailoverState::new(settings.table.hash_seed, fences, records.progress.clone());
+    let foreign_rows = super::split::ForeignRows::open(&records)?;
     let mut member = Member {
         identity,
         me,
@@ -75,6 +76,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         disk,
         broken: false,
         erasing: Default::default(),
+        foreign_rows,
         slices: Default::default(),
         write_path: write_path(journal, standing.hlc, (last_seq, next_seq)),
         exchange: exchange(recently, settings.table.hash_seed),
@@ -122,6 +124,7 @@ fn exchange(recently: RecentWrites, random: u64) -> super::Exchange {
 fn begin(member: &mut Member, damage: &[lc_journal::Damage], held: &Held) {
     member.records.count_ends(ENDS_COUNTED);
     member.begin_with_damage(damage, held);
+    member.look_for_foreign_rows();
     member.report_placement();
     member.tell_regions();
     member.update_lease_peers();

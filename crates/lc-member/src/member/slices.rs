@@ -87,9 +87,14 @@ impl Member {
         std::mem::replace(&mut self.slices.unlocks_taken, self.slices.unlocks) != self.slices.unlocks
     }
 
+    /// Makes the commands that wait for a locked key run again.
+    pub(super) fn note_unlock(&mut self) {
+        self.slices.unlocks += 1;
+    }
+
     /// Whether any key is locked, or may become locked.
     pub fn has_locked_keys(&self) -> bool {
-        self.slices.running > 0 || !self.records.locked.is_empty()
+        self.slices.running > 0 || !self.records.locked.is_empty() || self.is_at_cut()
     }
 
     /// Whether [`Member::tick_slices`] has work.

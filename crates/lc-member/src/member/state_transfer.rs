@@ -470,6 +470,9 @@ impl Member {
 
     /// Rewrites one merged cell whose rows do not show which increments were reset. Handles one cell per tick.
     fn settle_doubtful(&mut self) {
+        if self.is_paused() {
+            return;
+        }
         let standing = self.state_transfer.standing(self.replicator.applied());
         match self.state_transfer.ranges.settling(&mut self.records, &standing) {
             Ok(Some((deps, op))) => {
@@ -671,7 +674,9 @@ impl Member {
         let standing = state_transfer.adopting().map(|_| state_transfer.standing(replicator.applied()));
         let applied = standing.as_ref().unwrap_or(replicator.applied());
         let strands = |theirs: &VersionVector| !theirs.covers_all(&begins_after(&write_path.journal, adopted));
-        let shares = |peer: NodeId, table: &[u8], key: &[u8]| may_share(tables, settings, peer, table, key);
+        let shares = |peer: NodeId, table: &[u8], key: &[u8]| {
+            crate::shares::is_of_shard(tables, key) && may_share(tables, settings, peer, table, key)
+        };
         let missing = records.missing.clone();
         let has_all = |peer: &Peer| tables.can_refill(&peer.region, &settings.region);
         let counts = |covered: VersionVector| {

@@ -192,6 +192,7 @@ impl Member {
     /// The conditions for any write.
     pub(super) fn check_may_write(&mut self) -> Result<(), lc_db::Error> {
         self.health.may_execute().map_err(lc_db::Error::Unavailable)?;
+        self.check_not_paused()?;
         self.check_merges_durable()?;
         self.check_space()?;
         self.upkeep.rollback.check_skipped()
@@ -231,7 +232,10 @@ impl Member {
         let changed = self.records.keep();
         self.write_path.unsynced.changed(end, changed);
         for key in changed {
-            self.exchange.waiters.changed_any(*key);
+            match key {
+                Some(key) => self.exchange.waiters.changed(*key),
+                None => self.exchange.waiters.call_all(),
+            }
             if self.tables.has_primaries() {
                 match key {
                     Some(key) => self.exchange.recently.changed(*key, entry.dot),

@@ -74,7 +74,7 @@ impl Refusal {
 
     pub(crate) fn of_catalogue(refused: Refused) -> Refusal {
         let kind = match &refused {
-            Refused::NotFounded | Refused::Newer { .. } => RefusalKind::Unavailable,
+            Refused::NotFounded | Refused::Newer { .. } | Refused::Splitting => RefusalKind::Unavailable,
             Refused::NoSuchTable { .. } => RefusalKind::NoSuchTable,
             Refused::TableExists { .. }
             | Refused::NodeTaken { .. }

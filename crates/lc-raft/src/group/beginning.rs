@@ -123,19 +123,36 @@ pub(super) async fn begin_anew(
     id: u64,
 ) -> Result<(), Error> {
     let whole = Arc::clone(&disk);
-    let Home { disk: old, lineage } = in_turn(settings, move || Home::find(whole)).await?;
+    let Home { disk: old, .. } = in_turn(settings, move || Home::find(whole)).await?;
+    let last = replay(settings, old, machine.as_mut()).await?;
+    begin_with(settings, disk, BTreeSet::from([settings.me]), (last, machine.snapshot()), id).await
+}
+
+/// Replaces the group of these files with one of these voters, whose log begins after `last` with this state. Members
+/// that pass the same arguments are in the same group afterwards.
+pub(super) async fn begin_with(
+    settings: &Settings,
+    disk: Arc<dyn Disk>,
+    voters: BTreeSet<u16>,
+    (last, state): (u64, Vec<u8>),
+    id: u64,
+) -> Result<(), Error> {
+    let whole = Arc::clone(&disk);
+    let Home { lineage, .. } = in_turn(settings, move || Home::find(whole)).await?;
+    if lineage.last() == Some(&id) {
+        return Ok(());
+    }
     if lineage.len() as u64 >= BEGINNINGS_MAX {
         return Err(Error::Refused { why: format!("it was already reinitialized {BEGINNINGS_MAX} times") });
     }
-    let last = replay(settings, old, machine.as_mut()).await?;
     let lineage: Lineage = lineage.into_iter().chain([id]).collect();
-    // Indexes continue, terms start again at 0.
+    // Terms start again at 0.
     let at = LogId::new_term_index(0, last);
-    let members = Members::new_with_defaults(vec![BTreeSet::from([settings.me])], []);
+    let members = Members::new_with_defaults(vec![voters], []);
     let meta = SnapshotMeta { last_log_id: Some(at), last_membership: StoredMembers::new(Some(at), members) };
     let own: Arc<dyn Disk> = Arc::new(PrefixedDisk::new(Arc::clone(&disk), prefix(&lineage)));
     let snapshots = Snapshots::open(Arc::clone(&own), settings.disk_work).await?;
-    let kept = snapshots.keep(Snapshot { meta, snapshot: Bytes::from(machine.snapshot()) }).await;
+    let kept = snapshots.keep(Snapshot { meta, snapshot: Bytes::from(state) }).await;
     kept.map_err(|error| Error::Stopped { why: error.to_string() })?;
     in_turn(settings, move || {
         let beginning = Beginning { lineage, snapshot: Bytes::from(own.read(FILE)?) };

@@ -139,14 +139,11 @@ impl Waiters {
         self.call_first(key);
     }
 
-    /// Like [`Waiters::changed`]; `None`: any key may have changed.
-    pub(crate) fn changed_any(&mut self, key: Option<u64>) {
-        let Some(key) = key else {
-            // In a fixed order, so that the simulator is repeatable.
-            let keys: std::collections::BTreeSet<u64> = self.lines.keys().chain(self.readers.keys()).copied().collect();
-            return keys.into_iter().for_each(|key| self.changed(key));
-        };
-        self.changed(key);
+    /// Wakes every client, in order of arrival.
+    pub(crate) fn call_all(&mut self) {
+        let mut tickets: Vec<Ticket> = self.waiting.keys().copied().collect();
+        tickets.sort_unstable();
+        tickets.into_iter().for_each(|ticket| self.call(ticket));
     }
 
     fn call_first(&mut self, key: u64) {

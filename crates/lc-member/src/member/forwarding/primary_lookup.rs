@@ -31,6 +31,7 @@ impl Member {
     /// Fails unless this node may use these keys now: it is their primary and they are not locked, or the transaction
     /// that it is executing holds their locks.
     fn check_keys(&self, keys: &[&[u8]], mode: LockMode) -> Result<(), lc_db::Error> {
+        self.check_slots(keys.iter().copied())?;
         let check_own = |keys: &[&[u8]]| match self.executor_of(keys) {
             Ok(Executor::Here) => self.check_unlocked(keys, mode),
             Err(error) if !needs_coordinator(&self.tables, keys) => Err(error),
@@ -52,6 +53,7 @@ impl Member {
 
     pub(crate) fn executor_of(&self, keys: &[&[u8]]) -> Result<Executor, lc_db::Error> {
         Ok(match primary_of(&self.tables, keys)? {
+            _ if self.is_paused() => Executor::Nobody,
             Primary::Anybody => Executor::Here,
             Primary::Node(node, region) if node != self.settings.node => Executor::There(node, region.to_owned()),
             Primary::Node(..) if keys.iter().all(|key| self.is_ready(key) && self.may_execute(key)) => Executor::Here,
@@ -70,8 +72,9 @@ impl Member {
     }
 
     /// Refuses keys whose replies the placement check would block on the way to a node. A placement can come to exclude
-    /// the node's region while its write waits.
+    /// the node's region while its write waits, and a split can give the keys to another shard.
     pub(super) fn check_receiver(&self, node: NodeId, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
+        self.check_slots(keys.iter().copied())?;
         if self.tables.restricted().is_empty() {
             return Ok(());
         }
@@ -122,6 +125,9 @@ impl Member {
     }
 
     pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {
+        if let Err(paused) = self.check_not_paused() {
+            return paused;
+        }
         if let Some(error) = lc_db::split_home(&self.tables, keys) {
             return error;
         }

@@ -96,6 +96,10 @@ impl Sender {
         self.writes.len() + self.early.count()
     }
 
+    pub(super) fn has_writes_in_doubt(&self) -> bool {
+        self.writes.values().any(Write::is_in_doubt)
+    }
+
     pub(super) fn forget(&mut self, ticket: Ticket) {
         self.writes.remove(&ticket);
     }
@@ -235,6 +239,12 @@ impl Member {
             write.write.sample(&self.tables);
         }
         self.update_anchor(ticket);
+        if self.is_paused()
+            && let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket)
+        {
+            // The pause of a split does not count towards the timeout.
+            write.delayed = write.delayed.max(now.saturating_sub(write.since).min(SPLIT_PAUSE_MAX));
+        }
         let Some(write) = self.exchange.forwarding.sender.writes.get(&ticket) else { return };
         match self.next_step_of(now, ticket, write) {
             Step::Wait => {}
@@ -486,6 +496,8 @@ const FRAMING_BYTES: usize = 5;
 const RETRY_MARGIN: Time = Time::from_millis(200);
 /// How long an automatic failover takes. Writes wait that much longer.
 pub(super) const FAILOVER_TIME: Time = Time::from_secs(3);
+/// Longer than an attempt to split the shard.
+const SPLIT_PAUSE_MAX: Time = Time::from_secs(5);
 const PAUSE_AFTER_REFUSAL: Time = Time::from_millis(20);
 /// A node that refuses with a newer catalogue may have moved the table, and another attempt there would waste a round trip.
 const CATALOGUE_ARRIVES_WITHIN: Time = Time::from_millis(100);

@@ -223,10 +223,9 @@ impl Tables {
         &self.splits
     }
 
-    /// Whether a command's view of the rows depends on these tables: by a dial, or because it must hide the rows that a
-    /// split gave away.
+    /// Whether a command's view of the rows depends on these tables: by a dial, or by the shard's slots.
     pub fn affect_views(&self) -> bool {
-        !self.plain || self.splits.last_version > 0
+        !self.plain || self.shard.is_some()
     }
 
     /// The same tables, decided by these nodes.

@@ -57,6 +57,9 @@ pub struct Erasure {
 /// One node's part in an erasure.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct NodeProgress {
+    /// The node's shard, if the cluster has several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u16>,
     /// The node's id.
     pub node: u16,
     /// Its region.

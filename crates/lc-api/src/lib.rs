@@ -26,6 +26,7 @@ pub mod reports;
 pub mod residency;
 pub mod routing;
 pub mod sessions;
+pub mod shards;
 pub mod stranded;
 pub mod table_sizes;
 pub mod transactions;

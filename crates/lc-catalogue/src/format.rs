@@ -34,7 +34,9 @@ pub fn encode_command(command: &Command) -> Vec<u8> {
 /// # Errors
 /// [`Refused::Newer`] for a command of a later release, [`Refused::Malformed`] for other bytes that are no command.
 pub fn decode_command(bytes: &[u8]) -> Result<Command, Refused> {
-    decode("command", bytes, COMMAND_VERSION, limits::COMMAND_BYTES_MAX)
+    let is_recent = bytes.first().is_some_and(|version| u32::from(*version) >= Level::CONSENSUS.0);
+    let bytes_max = if is_recent { RECENT_COMMAND_BYTES_MAX } else { limits::COMMAND_BYTES_MAX };
+    decode("command", bytes, COMMAND_VERSION, bytes_max)
 }
 
 /// Encodes the result of a command for its proposer.
@@ -101,6 +103,8 @@ fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8], known: u8, bytes_max: u
     }
 }
 
+/// The limit from format 13 on. The largest command is a shard's copy of all users, which take up to 256 KiB.
+const RECENT_COMMAND_BYTES_MAX: usize = 320 * 1024;
 /// 2: revoked invitations. 3: arriving regions. 4: preparations, and lost regions. 5: format levels. 6: zones, and the
 /// node of an arrival. 7: homes. 8: failover. 12: handovers, reports of primaries, and the `failback` dial.
 /// 13: consensus tables.

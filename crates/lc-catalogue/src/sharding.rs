@@ -46,6 +46,8 @@ pub struct ShardNode {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Copied {
+    /// When shard 0 was founded, Unix ms. A restore founds it again, and its versions begin again.
+    pub founded_ms: u64,
     /// The version of shard 0's catalogue.
     pub version: u64,
     /// A checksum of each table's home in shard 0. A home is copied only when it changes there, so that the copy does
@@ -59,8 +61,12 @@ pub struct Copied {
 pub enum ShardChange {
     /// Makes the cluster this shard. Refused if it is another one already.
     Enable(Shard),
-    /// Stores the hint about another shard, unless a newer one is stored.
+    /// Stores the hint about another shard.
     Learn(u16, OtherShard),
     /// Records a complete copy of shard 0's definitions.
     Copied(Copied),
+    /// Replaces the users, the roles and the audit log's settings with those of shard 0.
+    Access(crate::Access),
+    /// Replaces the keys of session tokens with those of shard 0.
+    SessionKeys(crate::SessionKeys),
 }

@@ -39,7 +39,7 @@ impl Default for Bounds {
 impl Bounds {
     /// Refuses a reply that is too large.
     #[inline]
-    pub(crate) fn check(&self, reply: &Reply) -> Result<(), Error> {
+    pub fn check(&self, reply: &Reply) -> Result<(), Error> {
         match reply {
             Reply::Bulk(bytes) if bytes.len() <= self.reply_bytes_max => Ok(()),
             Reply::Word(_) | Reply::Int(_) | Reply::Nil => Ok(()),

@@ -127,7 +127,8 @@ const CLUSTER_MODE: &str = "
 ## Clients in cluster mode
 
 Before it sends commands, a client in cluster mode asks which node owns each of the 16,384 Redis Cluster slots. With
-`cluster-enabled` set, a node replies that it owns all slots, so these clients connect unchanged. `cargo xtask clients`
+`cluster-enabled` set, a node replies that it owns all slots, so these clients connect unchanged. With
+[shards](../operate/shards.md), it names the owner of each slot. `cargo xtask clients`
 tests ioredis (`Cluster`), node-redis (`createCluster`) and redis-py (`RedisCluster`, also in `redis.asyncio`).
 
 ```sh
@@ -136,7 +137,7 @@ redis-cli -p 7001 CONFIG SET cluster-enabled yes     # until the node stops; per
 
 - The setting is off by default, because StackExchange.Redis, rueidis, valkey-go and RedisInsight switch to cluster mode
   automatically when `CLUSTER` succeeds. The first three then refuse commands whose keys span several slots, as most
-  clients in cluster mode do. The node itself accepts such commands.
+  clients in cluster mode do. The node itself accepts such commands until shards are enabled.
 - The reply contains the address at which the client's connection reached the node. Behind address translation, such as
   a container's published port, the client cannot connect to that address. Map it to the right address with `natMap`
   (ioredis), `nodeAddressMap` (node-redis) or `address_remap` (redis-py).

@@ -37,6 +37,8 @@ mod reply_scope;
 mod reply_wire;
 mod routing;
 mod session;
+mod shard_route;
+mod slots;
 mod streams;
 pub mod testing;
 mod token;
@@ -71,9 +73,11 @@ pub use reply::Reply;
 pub use reply_scope::{possible_reply_keys, reply_key};
 pub use reply_wire::REPLY_DEPTH_MAX;
 pub use session::access::{AccessNotes, TableAccess, UNKNOWN_USER};
+pub use session::sharding::{ClientKind, Ownership, SlotOwner};
 pub use session::{
     Engine, Host, Outcome, Queued, Session, Tally, Turn, WatchStamp, may_answer, put_back, read_command,
 };
+pub use shard_route::{Combine, Divided, Scan, ShardRoute, ToOwner, Watch, Words};
 pub use streams::{readable as readable_stream_op, unpacked as texts_of_entry};
 pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use tracking::{Invalidations, Tracker, TrackingMode, TrackingOptions};

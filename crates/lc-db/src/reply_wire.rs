@@ -8,6 +8,7 @@ use lc_core::wire::{Malformed, Reader, put_bytes, put_signed, put_varint};
 use crate::{Error, Reply};
 
 mod error;
+mod shards;
 
 impl Reply {
     /// Appends its bytes. A reply nested deeper than [`REPLY_DEPTH_MAX`] can be encoded, but not decoded.

@@ -6,6 +6,7 @@ mod flushing;
 mod forwarding;
 mod outside;
 mod sampler;
+pub(crate) mod sharding;
 mod tally;
 mod trace_parent;
 mod tracking;
@@ -71,6 +72,9 @@ pub struct Session {
     pub lookups: Lookups,
     /// How the last commands ended; the reader resets it.
     pub tally: Tally,
+    /// How the connection is served if the cluster has shards.
+    pub client_kind: sharding::ClientKind,
+    sharding: sharding::Sharding,
     /// Entries that the session has written or seen in other regions, and that this node may lack.
     required: VersionVector,
     /// Further entries that quorum reads showed; later reads must include them.
@@ -206,6 +210,7 @@ impl Session {
             let Named { command, args } = databases::refused(&error);
             return self.enqueue(command, &refs(&args));
         }
+        self.sharding.ownership = engine.host().ownership();
         let epoch = engine.host().access_epoch();
         if epoch > 0 {
             return self.dispatch_guarded(command, args, engine, epoch);
@@ -223,6 +228,9 @@ impl Session {
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
+        if self.sharding.ownership != sharding::Ownership::Unsharded {
+            self.check_scope(command, args, engine)?;
+        }
         if matches!(command.name, "flushall" | "flushdb") && self.flushes_in_steps(engine) {
             return self.flush(command, args, engine);
         }
@@ -246,6 +254,9 @@ impl Session {
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
+        if self.sharding.ownership != sharding::Ownership::Unsharded {
+            self.check_slots(command, args, engine)?;
+        }
         self.tally.begins(command, args, self.queue.is_some());
         if self.tracking.is_some() {
             self.track(command, args, engine);
@@ -571,6 +582,7 @@ impl Session {
     pub(crate) fn forget_session(&mut self) {
         self.required = VersionVector::new();
         self.glimpsed = VersionVector::new();
+        self.sharding.resets += 1;
     }
 
     /// `WITH`: runs one command with other consistency levels, or once for each id.

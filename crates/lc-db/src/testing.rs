@@ -538,6 +538,9 @@ impl Host for Replica {
         .expect("map rows do not fail");
         count
     }
+    fn ownership(&self) -> crate::Ownership {
+        self.tables.shard().map_or(crate::Ownership::Unsharded, crate::Ownership::Shard)
+    }
     fn cluster_node_id(&self) -> Option<String> {
         self.in_cluster_mode.then(|| format!("{:040x}", self.id.0))
     }

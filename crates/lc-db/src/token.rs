@@ -4,11 +4,12 @@
 //! The signature prevents clients from making regions wait for writes that never existed. docs/formats/session-token.md
 //! draws the bytes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
-use lc_core::wire::{Malformed, Reader, put_varint};
+use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{ReplicaId, VersionVector, limits};
 use sha2::Sha256;
 
@@ -53,15 +54,26 @@ impl Token {
     /// A token for everything in `vector`.
     pub fn seal(vector: &VersionVector, key: &SessionKey) -> String {
         let mut bytes = vec![VERSION, key.id];
-        let mut before = 0;
-        for (replica, seq) in vector.iter() {
-            put_varint(&mut bytes, u64::from(replica.0 - before));
-            put_varint(&mut bytes, seq);
-            before = replica.0;
+        bytes.extend(encode_vector(vector));
+        signed(bytes, key)
+    }
+
+    /// A token with a vector for each shard. That of shard 0 alone is the token of a cluster without shards.
+    pub fn seal_shards(vectors: &BTreeMap<u16, VersionVector>, key: &SessionKey) -> String {
+        if let Some(vector) = vectors.get(&0).filter(|_| vectors.len() == 1) {
+            return Token::seal(vector, key);
         }
-        let mac = key.mac(&bytes).finalize().into_bytes();
-        bytes.extend_from_slice(&mac[..MAC_BYTES]);
-        base64url::encode(&bytes)
+        let mut bytes = vec![SHARDS_VERSION, key.id];
+        for (shard, vector) in vectors {
+            put_varint(&mut bytes, u64::from(*shard));
+            put_bytes(&mut bytes, &encode_vector(vector));
+        }
+        signed(bytes, key)
+    }
+
+    /// Like [`Token::open`], with the vector of each shard.
+    pub fn open_shards(text: &[u8], keys: &[SessionKey]) -> Result<BTreeMap<u16, VersionVector>, Error> {
+        open(text, keys).map_err(|refusal| Error::Token(refusal.to_string()))
     }
 
     /// Verifies a token and returns its version vector. `keys` are the keys that may have signed it: the current one,
@@ -71,7 +83,7 @@ impl Token {
     /// [`Error::Token`], which says whether the text is no token at all, has a newer version, belongs to another
     /// cluster (or to a key that is no longer valid), or was damaged or forged.
     pub fn open(text: &[u8], keys: &[SessionKey]) -> Result<VersionVector, Error> {
-        open(text, keys).map_err(|refusal| Error::Token(refusal.to_string()))
+        Ok(Token::open_shards(text, keys)?.remove(&0).unwrap_or_default())
     }
 }
 
@@ -83,7 +95,9 @@ pub const SECRET_BYTES: usize = 32;
 enum Refusal {
     #[error("this is not a session token")]
     NotAToken,
-    #[error("it has version {0}, and this node reads version {VERSION}: upgrade the node, or start a new session")]
+    #[error(
+        "it has version {0}, and this node reads version {SHARDS_VERSION}: upgrade the node, or start a new session"
+    )]
     Newer(u8),
     #[error("it belongs to another cluster, or its key has expired: start a new session")]
     Foreign,
@@ -91,7 +105,23 @@ enum Refusal {
     Forged,
 }
 
-fn open(text: &[u8], keys: &[SessionKey]) -> Result<VersionVector, Refusal> {
+fn encode_vector(vector: &VersionVector) -> Vec<u8> {
+    let (mut bytes, mut before) = (Vec::new(), 0);
+    for (replica, seq) in vector.iter() {
+        put_varint(&mut bytes, u64::from(replica.0 - before));
+        put_varint(&mut bytes, seq);
+        before = replica.0;
+    }
+    bytes
+}
+
+fn signed(mut bytes: Vec<u8>, key: &SessionKey) -> String {
+    let mac = key.mac(&bytes).finalize().into_bytes();
+    bytes.extend_from_slice(&mac[..MAC_BYTES]);
+    base64url::encode(&bytes)
+}
+
+fn open(text: &[u8], keys: &[SessionKey]) -> Result<BTreeMap<u16, VersionVector>, Refusal> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(Refusal::NotAToken);
     }
@@ -101,7 +131,7 @@ fn open(text: &[u8], keys: &[SessionKey]) -> Result<VersionVector, Refusal> {
     let [version, id, vector @ ..] = signed else { return Err(Refusal::NotAToken) };
     match *version {
         0 => return Err(Refusal::NotAToken),
-        VERSION => {}
+        VERSION | SHARDS_VERSION => {}
         newer => return Err(Refusal::Newer(newer)),
     }
     let mut candidates = keys.iter().filter(|key| key.id == *id).peekable();
@@ -114,7 +144,20 @@ fn open(text: &[u8], keys: &[SessionKey]) -> Result<VersionVector, Refusal> {
     }
     // The signature is valid, so a node of this cluster wrote the token. Bytes that do not decode are refused all the
     // same.
-    decode_vector(vector).map_err(|_| Refusal::NotAToken)
+    let vectors = match *version {
+        VERSION => decode_vector(vector).map(|vector| BTreeMap::from([(0, vector)])),
+        _ => decode_shards(vector),
+    };
+    vectors.map_err(|_| Refusal::NotAToken)
+}
+
+fn decode_shards(bytes: &[u8]) -> Result<BTreeMap<u16, VersionVector>, Malformed> {
+    let (mut reader, mut vectors) = (Reader::new(Bytes::copy_from_slice(bytes)), BTreeMap::new());
+    while reader.remaining() > 0 {
+        let shard = reader.bounded(u64::from(u16::MAX), "shard")? as u16;
+        vectors.insert(shard, decode_vector(&reader.bytes(bytes.len(), "vector")?)?);
+    }
+    Ok(vectors)
 }
 
 fn decode_vector(bytes: &[u8]) -> Result<VersionVector, Malformed> {
@@ -141,6 +184,8 @@ fn mac_of(secret: &[u8; SECRET_BYTES], signed: &[u8]) -> Hmac<Sha256> {
 }
 
 const VERSION: u8 = 1;
+/// One vector for each shard.
+const SHARDS_VERSION: u8 = 2;
 /// Half of SHA-256: an even chance of forging one token would take 2^64 guesses.
 const MAC_BYTES: usize = 16;
 /// No token begins with these bytes, so a fingerprint never equals the signature of a token.

@@ -43,6 +43,10 @@ pub(crate) struct Asked {
     pub caller: Option<Caller>,
     /// The path as it was sent.
     pub path: String,
+    /// The path and the query as they were sent.
+    pub uri: axum::http::Uri,
+    /// Present if a node of another shard has relayed the request.
+    pub relayed: Option<crate::shard_scope::Relayed>,
     places: Vec<(&'static str, Vec<u8>)>,
     query: Vec<(String, String)>,
     body: Option<Body>,
@@ -68,6 +72,8 @@ impl Asked {
             access: parts.extensions.get().copied().unwrap_or_default(),
             caller: parts.extensions.get::<Option<Caller>>().copied().flatten(),
             path: parts.uri.path().to_owned(),
+            uri: parts.uri.clone(),
+            relayed: parts.extensions.get().copied(),
             places: places.ok_or_else(undecodable)?,
             query: query(known, parts.uri.query().unwrap_or_default())?,
             body: Some(body),
@@ -163,6 +169,16 @@ impl Asked {
         self.read_body(VALUE_BYTES_MAX).await
     }
 
+    /// The body, which stays available to the route's handler. It must be JSON or empty.
+    pub(crate) async fn copy_of_body(&mut self) -> Result<Bytes, Problem> {
+        let body = self.read_body(RECORD_JSON_BYTES_MAX).await?;
+        if !body.is_empty() && !self.content_is("application/json") {
+            return Err(Problem::new(Kind::NOT_JSON, "send the body with 'Content-Type: application/json'"));
+        }
+        self.body = Some(body.clone().into());
+        Ok(body)
+    }
+
     async fn json<T: DeserializeOwned>(&mut self, bytes_max: usize) -> Result<T, Problem> {
         if !self.content_is("application/json") {
             return Err(Problem::new(Kind::NOT_JSON, "send the body with 'Content-Type: application/json'"));
@@ -215,7 +231,12 @@ impl Asked {
         self.answer_bytes(StatusCode::OK, HeaderValue::from_static(OCTETS), bytes)
     }
 
-    fn answer_bytes(&self, status: StatusCode, kind: HeaderValue, bytes: Bytes) -> Result<Response, Problem> {
+    pub(crate) fn answer_bytes(
+        &self,
+        status: StatusCode,
+        kind: HeaderValue,
+        bytes: Bytes,
+    ) -> Result<Response, Problem> {
         let mut share = self.behind.room.share();
         share.grow(bytes.len())?;
         // Clients choose the stored content, so a browser must not interpret it as a page of this door.

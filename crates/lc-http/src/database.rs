@@ -37,7 +37,7 @@ impl Database for Arc<Node> {
         Box::pin(async move {
             let (words, asked) = call.parse()?;
             let mut connection = self.connect(ClientInfo { address: "http".to_owned(), ..ClientInfo::default() });
-            let Answered { reply, session, receipt } = connection.call(&words, asked).await?;
+            let Answered { reply, session, receipt } = connection.call_in_any_shard(&words, asked).await?;
             Ok(Done { reply, session, receipt: receipt.into() })
         })
     }

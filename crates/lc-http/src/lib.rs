@@ -33,6 +33,7 @@ mod room;
 mod route;
 mod routes;
 mod schemas;
+mod shard_scope;
 mod siblings;
 mod watching;
 

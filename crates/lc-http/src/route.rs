@@ -248,7 +248,7 @@ pub(crate) fn router(routes: impl Iterator<Item = &'static Route>, behind: &Arc<
     router.with_state(behind.clone())
 }
 
-async fn handle(route: &'static Route, behind: Arc<Behind>, request: Request) -> Response {
+pub(crate) async fn handle(route: &'static Route, behind: Arc<Behind>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let mut asked = match Asked::new((route.path, route.query), behind, parts, body) {
         Ok(asked) => asked,
@@ -257,7 +257,7 @@ async fn handle(route: &'static Route, behind: Arc<Behind>, request: Request) ->
     if let Err(problem) = crate::rights::check(route, &mut asked) {
         return problem.into_response();
     }
-    let outcome = match tokio::time::timeout(route.patience(), (route.answer)(&mut asked)).await {
+    let outcome = match tokio::time::timeout(route.patience(), crate::shard_scope::answer(route, &mut asked)).await {
         Ok(outcome) => outcome,
         Err(_) => Err(Problem::slow()),
     };

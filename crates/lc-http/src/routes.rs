@@ -35,6 +35,7 @@ mod residency;
 mod routing;
 mod scores;
 mod sessions;
+mod shards;
 mod stamps;
 mod tables;
 mod traffic;
@@ -56,6 +57,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         conflicts::ROUTES,
         stamps::ROUTES,
         regions::ROUTES,
+        shards::ROUTES,
         homes::ROUTES,
         users::ROUTES,
         routing::ROUTES,
@@ -75,6 +77,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
 /// The router for all routes, with authorization. Routes that need a database are left out if there is none.
 pub(crate) fn router(behind: Behind, tokens: &Tokens) -> Router {
     let (behind, token) = (Arc::new(behind), tokens.full.as_ref());
+    crate::shard_scope::accept_relayed(&behind);
     let offered = |route: &&Route| behind.database.is_some() || !route.needs_database();
     let behind_guard = |guard: Guard| {
         let routes = all().filter(offered).filter(move |route| route.guard() == guard);

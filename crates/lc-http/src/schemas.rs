@@ -5,6 +5,7 @@ mod keys;
 mod reports;
 mod residency;
 mod routing;
+mod shards;
 mod users;
 
 use serde_json::{Map, Value, json};
@@ -30,6 +31,7 @@ pub(crate) fn all() -> Map<String, Value> {
         erasures::all(),
         reports::all(),
         keys::keys(),
+        shards::shards(),
         repairs(),
         watching(),
         monitoring(),

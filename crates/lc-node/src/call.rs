@@ -31,16 +31,22 @@ pub struct Answered {
 
 impl Connection {
     /// Executes a command until it has a reply.
-    async fn run(&mut self, session: &mut Session, words: &[Bytes]) -> Reply {
+    pub(crate) async fn run(&mut self, session: &mut Session, words: &[Bytes]) -> Reply {
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
         loop {
-            let reply = session.execute(&words, self);
+            let reply = self.execute(session, &words, false).unwrap_or(Reply::Nil);
             self.node.audit.collect(session);
             match reply {
                 Reply::Error(Error::Later) => self.settle().await,
                 reply => return reply,
             }
         }
+    }
+
+    /// Like [`Connection::call`], for a client of the HTTP API: the command goes to the shards of its keys.
+    pub async fn call_in_any_shard(&mut self, words: &[Bytes], asked: Asked) -> Result<Answered, Error> {
+        self.http = Some(asked.user.is_none());
+        self.call(words, asked).await
     }
 
     /// Runs several commands as one transaction, and returns the reply of `EXEC` once everything is durable.
@@ -71,6 +77,9 @@ impl Connection {
         match &asked.user {
             Some(user) => session.sign_in_as(user),
             None => session.act_for(crate::OPERATOR),
+        }
+        if self.http.is_some() {
+            session.client_kind = lc_db::ClientKind::Plain;
         }
         session.overrides = asked.overrides;
         if let Some(token) = &asked.session {

@@ -22,6 +22,8 @@ pub struct Config {
     pub link: LinkConfig,
     /// The other nodes.
     pub peers: Vec<Peer>,
+    /// The shard that a new cluster becomes, and where other shards are.
+    pub shard: crate::ShardConfig,
     /// Memory available to this process and its neighbours, bytes; `None`: unknown. Only reported.
     pub memory_there_is_bytes: Option<u64>,
     /// The part of that memory from which this node derives its bounds, bytes.

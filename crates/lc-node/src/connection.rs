@@ -45,6 +45,10 @@ pub struct Connection {
     began: Duration,
     /// The last sampled write among those requests.
     sampled_write: Option<Dot>,
+    /// Present once the client has used other shards.
+    pub(crate) forwarder: Option<Box<crate::shards::Forwarder>>,
+    /// For a request of the HTTP API, whether its caller has shown the node's token.
+    pub(crate) http: Option<bool>,
 }
 
 impl Connection {
@@ -54,6 +58,8 @@ impl Connection {
         Connection {
             began: node.now(),
             sampled_write: None,
+            forwarder: None,
+            http: None,
             node,
             client,
             request,
@@ -91,6 +97,9 @@ impl Connection {
     /// is dropped, the next call goes on waiting for another node's answer.
     pub async fn settle(&mut self) {
         self.client.is_in_request.store(true, Ordering::Relaxed);
+        if let Some(forwarder) = self.forwarder.as_mut().filter(|forwarder| forwarder.is_waiting()) {
+            return Box::pin(forwarder.settle()).await;
+        }
         if self.pending.is_none() && self.long.is_waiting() {
             return self.long.wait().await;
         }
@@ -558,6 +567,9 @@ impl Engine for Connection {
     }
 
     fn receipt(&mut self) -> Receipt {
+        if let Some(receipt) = self.forwarder.as_mut().and_then(|forwarder| forwarder.receipt.take()) {
+            return receipt;
+        }
         let node = &self.node;
         let staleness = |keys: &[&[u8]]| node.member.read().staleness_of_keys(node.now(), keys);
         self.request.receipt(&node.config.region, |other| node.region_of(other.0), staleness)
@@ -572,12 +584,18 @@ impl Engine for Connection {
         let (vector, wait) = self.node.member.read().session_vector(seen);
         // The token must not name a write that a crash could still take away.
         self.request.must_wait(wait);
-        self.node.seal(&vector)
+        let mut parts = self.forwarder.as_ref().map(|forwarder| forwarder.seen().clone()).unwrap_or_default();
+        parts.entry(self.node.shard_number()).or_default().merge(&vector);
+        self.node.seal_parts(&parts)
     }
 
     fn open_token(&mut self, token: &[u8]) -> Result<VersionVector, Error> {
-        let vector = self.node.open(token)?;
+        let parts = self.node.open_parts(token)?;
+        let vector = parts.get(&self.node.shard_number()).cloned().unwrap_or_default();
         self.node.member.read().check_session(&vector)?;
+        if self.node.has_other_shards() {
+            self.forwarder().resume(parts);
+        }
         Ok(vector)
     }
 }

@@ -379,6 +379,7 @@ fn apply(node: &Node, catalogue: &Catalogue) {
         node.plain.store(plain, Ordering::Relaxed);
     }
     node.refresh_access();
+    node.refresh_shard(catalogue);
     if peers_changed
         && let Some(wired) = node.links.get()
         && let Err(error) = wired.links.set_peers(known.peers.iter().map(Peer::link_address).collect())

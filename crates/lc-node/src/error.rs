@@ -41,6 +41,15 @@ pub enum Error {
     /// A backup cannot be restored to a data directory.
     #[error("restore: {0}")]
     Restore(String),
+    /// The configuration founds a shard that does not own the node's records.
+    #[error(
+        "shard.slots = \"{slots}\": the data directory has keys in other slots. Split an existing cluster with \
+         `lightcone shard split`; after a restore, use the slots in the backup's manifest"
+    )]
+    ForeignKeys {
+        /// The configured slots.
+        slots: crate::SlotRange,
+    },
     /// Link shaping was requested on a node that does not allow it.
     #[error("network emulation is available only in a dev cluster (emulation_allowed = true)")]
     NoEmulation,

@@ -155,8 +155,20 @@ impl Host for Node {
     }
 
     fn cluster_node_id(&self) -> Option<String> {
-        // A node keeps its number for good, and no other node of its cluster ever gets it.
-        self.cluster_enabled().then(|| format!("{:040x}", self.config.node_id))
+        self.cluster_enabled().then(|| self.id_in_cluster())
+    }
+
+    fn id_in_cluster(&self) -> String {
+        // A node keeps its number for good, and no other node of its shard ever gets it.
+        Node::cluster_id_of(self.shard_number(), self.config.node_id)
+    }
+
+    fn ownership(&self) -> lc_db::Ownership {
+        self.shards.ownership()
+    }
+
+    fn other_shards(&self) -> Vec<lc_db::SlotOwner> {
+        self.other_slot_owners()
     }
 
     fn subscribe(&self, client: u64, topic: Topic, name: &Bytes, database: u8) -> Result<(), Error> {

@@ -88,7 +88,7 @@ fn link_config(node: &Node, wan: Option<WanEmulation>) -> Result<lc_net::Config,
     })
 }
 
-fn identity(link: &LinkConfig) -> Result<Identity, lc_net::Error> {
+pub(crate) fn identity(link: &LinkConfig) -> Result<Identity, lc_net::Error> {
     Identity::load(&link.certificate_file, &link.key_file, &link.authority_file)
 }
 
@@ -99,6 +99,7 @@ impl Node {
     /// Why the new files cannot be used; the previous ones then stay in use.
     pub fn renew_certificate(&self) -> Result<(), lc_net::Error> {
         let newer = identity(&self.config.link)?;
+        self.renew_shard_tls(&newer);
         self.links.get().map_or(Ok(()), |wired| wired.links.renew(newer))
     }
 

@@ -72,9 +72,15 @@ struct Held {
 }
 
 impl Node {
-    /// Sends a message to the subscribers of this node and to the other nodes; returns how many subscribers there are.
+    /// Sends a message to the subscribers of all nodes; returns how many subscribers this shard has.
     pub(crate) fn publish_message(&self, message: &Message) -> usize {
         self.messages.published.fetch_add(1, Ordering::Relaxed);
+        self.publish_to_shards(message);
+        self.publish_in_shard(message)
+    }
+
+    /// Sends a message to the subscribers of this node and to the other nodes of its shard.
+    pub(crate) fn publish_in_shard(&self, message: &Message) -> usize {
         let (tables, known) = (self.tables(), self.known());
         let allowed = known.peers.iter().filter(|peer| message.may_reach(&tables, &peer.region));
         let peers: Vec<u16> = allowed.map(|peer| peer.node_id).collect();

@@ -3,6 +3,7 @@
 mod of_others;
 mod own;
 mod routing;
+mod shards;
 mod transactions;
 
 use lc_db::Outcome;
@@ -113,7 +114,7 @@ pub enum SampleKind {
 
 /// Every metric of a node.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
-    let of_node = own::METRICS.iter().chain(transactions::METRICS).chain(routing::METRICS);
+    let of_node = own::METRICS.iter().chain(transactions::METRICS).chain(routing::METRICS).chain(shards::METRICS);
     of_node.chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
 }
 

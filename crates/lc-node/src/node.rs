@@ -63,6 +63,7 @@ pub struct Node {
     pub(crate) traces: crate::traces::Traces,
     pub(crate) reports: crate::reports::Reports,
     pub(crate) routing: crate::routing::Routing,
+    pub(crate) shards: crate::shards::Shards,
     pub(crate) peer_queries: crate::peer_queries::PeerQueries,
     pub(crate) glances: crate::overview::Glances,
     pub(crate) size_count: crate::admin::table_sizes::SizeCount,
@@ -106,6 +107,7 @@ impl Node {
             member.trace_writes(traces.one_in);
         }
         member.raise_level(known.tables.level())?;
+        crate::shards::check_records(&config, &control_plane.catalogue(), &member)?;
         await_cluster(&mut member, &control_plane, &config);
         crate::disk_repair_log::tell_put_aside(&member, &config.data_dir);
         let durable = Durable { position: member.durable(), ..Durable::default() };
@@ -140,6 +142,7 @@ impl Node {
             traces: crate::traces::Traces::default(),
             reports: crate::reports::Reports::default(),
             routing: crate::routing::Routing::default(),
+            shards: crate::shards::Shards::default(),
             peer_queries: crate::peer_queries::PeerQueries::default(),
             glances: crate::overview::Glances::default(),
             size_count: crate::admin::table_sizes::SizeCount::default(),
@@ -156,6 +159,7 @@ impl Node {
     /// Starts the threads, links and tasks of a node that is fully built.
     fn start_tasks(node: Arc<Node>) -> Result<Arc<Node>, Error> {
         node.refresh_access();
+        crate::shards::start(&node);
         node.open_audit();
         let wait = control_plane::why_wait(&node);
         node.member.write().wait_with_writes(wait);
@@ -317,18 +321,12 @@ impl Node {
 
     /// A signed token for a session's version vector.
     pub(crate) fn seal(&self, vector: &VersionVector) -> Result<String, lc_db::Error> {
-        let known = self.known.read();
-        let key = known.session_keys.first().ok_or_else(no_session_key)?;
-        Ok(lc_db::Token::seal(vector, key))
+        self.seal_parts(&[(self.shard_number(), vector.clone())].into())
     }
 
     /// The version vector in a token, if this cluster signed it.
     pub(crate) fn open(&self, token: &[u8]) -> Result<VersionVector, lc_db::Error> {
-        let known = self.known.read();
-        if known.session_keys.is_empty() {
-            return Err(no_session_key());
-        }
-        lc_db::Token::open(token, &known.session_keys)
+        Ok(self.open_parts(token)?.remove(&self.shard_number()).unwrap_or_default())
     }
 
     pub(crate) fn seed(&self) -> u64 {
@@ -383,7 +381,7 @@ fn store_options(config: &Config) -> FjallOptions {
     FjallOptions { cache_bytes: config.cache_bytes as u64 / 8, open_files_max: config.table_files_max }
 }
 
-fn no_session_key() -> lc_db::Error {
+pub(crate) fn no_session_key() -> lc_db::Error {
     lc_db::Error::Unavailable(
         "the key that signs session tokens does not exist yet; retry after a majority of the cluster's nodes \
          has connected"

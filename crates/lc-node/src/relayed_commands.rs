@@ -51,7 +51,7 @@ impl Node {
     /// Runs a command here, for at most [`PATIENCE`].
     async fn carry_out(self: &Arc<Node>, words: Vec<Bytes>, asked: Asked) -> Value {
         let mut connection = self.connect(ClientInfo { address: "http".to_owned(), ..ClientInfo::default() });
-        match tokio::time::timeout(PATIENCE, connection.call(&words, asked)).await {
+        match tokio::time::timeout(PATIENCE, connection.call_in_any_shard(&words, asked)).await {
             Ok(Ok(answered)) => shown(answered),
             Ok(Err(error)) => refused(&error),
             Err(_) => {

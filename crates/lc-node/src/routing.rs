@@ -79,12 +79,16 @@ impl Node {
 
     /// Announces the client listeners. One that listens on all addresses gets the host that the links advertise.
     pub fn set_listeners(&self, resp: SocketAddr, http: SocketAddr) {
-        let advertised = |listen: SocketAddr| match self.config.link.advertised() {
+        let _ = self.routing.listeners.set([resp, http].map(|listen| self.advertised(listen)));
+    }
+
+    /// The address at which clients reach a listener.
+    pub(crate) fn advertised(&self, listen: SocketAddr) -> String {
+        match self.config.link.advertised() {
             _ if !listen.ip().is_unspecified() => listen.to_string(),
             Address::Ip(link) => SocketAddr::new(link.ip(), listen.port()).to_string(),
             Address::Name { host, .. } => format!("{host}:{}", listen.port()),
-        };
-        let _ = self.routing.listeners.set([resp, http].map(advertised));
+        }
     }
 
     /// The route map, with every change of the catalogue that this node knows.
@@ -128,6 +132,7 @@ impl Node {
     /// Gives the observer this node's state and its measurements of the peers.
     fn observe(&self) {
         let (known, probes) = (self.known(), self.routing.probes.results(self.now()));
+        let missing_shard = self.missing_shard();
         let member = self.member.read();
         let now = self.now();
         let peer = |peer: &crate::Peer| {
@@ -147,7 +152,7 @@ impl Node {
             _ if readiness == Readiness::Stopping => (Health::Draining, "stopping".to_owned()),
             (_, Some(fault), _) => (Health::Degraded, fault.to_owned()),
             (_, _, Err(why)) => (Health::Degraded, why),
-            _ => (Health::Healthy, String::new()),
+            _ => missing_shard.map_or((Health::Healthy, String::new()), |why| (Health::Degraded, why)),
         };
         drop(member);
         let [resp, http] = self.routing.listeners.get().map_or([None, None], |both| both.clone().map(Some));

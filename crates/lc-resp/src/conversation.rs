@@ -27,6 +27,24 @@ pub trait Client: Send + 'static {
     /// The engine that executes commands.
     fn engine(&mut self) -> &mut dyn Engine;
 
+    /// Executes a command. `None`: it was forwarded to another shard, which only happens if `may_defer` is set, and
+    /// [`Client::deferred_reply`] gives its reply.
+    fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Option<Reply> {
+        let _ = may_defer;
+        Some(session.execute(words, self.engine()))
+    }
+
+    /// The reply to the oldest deferred command. If the future is dropped, the connection must end.
+    fn deferred_reply(&mut self, session: &mut Session) -> impl Future<Output = Reply> + Send {
+        let _ = session;
+        std::future::ready(Reply::Nil)
+    }
+
+    /// How the connection is served if the cluster has shards.
+    fn kind(&self) -> lc_db::ClientKind {
+        lc_db::ClientKind::Configured
+    }
+
     /// The write that must be durable before the replies since the last call may leave; `None` if nothing was written.
     fn take_wait(&mut self) -> Option<Self::Wait>;
 
@@ -190,7 +208,8 @@ struct Told {
 struct Held<H> {
     at: usize,
     reply: Reply,
-    hold: H,
+    /// `None`: the reply comes from another shard.
+    hold: Option<H>,
     hears_unknown: bool,
     receipts: bool,
     protocol: Protocol,
@@ -212,9 +231,11 @@ enum Next {
 impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     pub(crate) fn new(stream: S, mut client: C, settings: Arc<Settings>, buffers: &Buffers) -> Self {
         let id = client.id();
+        let mut session = Session::new(id);
+        session.client_kind = client.kind();
         Conversation {
             stream,
-            session: Session::new(id),
+            session,
             invalidations: client.engine().host().invalidations(id).unwrap_or_default(),
             client,
             parser: Parser::default(),
@@ -602,7 +623,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             self.session.closing = true;
             return;
         }
-        let reply = self.session.execute(&words, self.client.engine());
+        let Some(reply) = self.client.execute(&mut self.session, &words, !self.skip) else {
+            let hears_unknown = name.eq_ignore_ascii_case(b"with");
+            drop(words);
+            return self.defer(request.len(), hears_unknown);
+        };
         if matches!(reply, Reply::Error(lc_db::Error::Later)) {
             self.later = true;
             return;
@@ -621,6 +646,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             return C::run_blocking(|| self.push(reply, hears_unknown));
         }
         self.push(reply, hears_unknown);
+    }
+
+    /// Keeps the place of a reply that another shard will send. The copy of the request counts towards the batch's size.
+    #[cold]
+    fn defer(&mut self, request_bytes: usize, hears_unknown: bool) {
+        let (protocol, receipts) = (Protocol::of(self.session.protocol), self.session.receipts);
+        let (at, reply) = (self.output.len(), Reply::Nil);
+        self.held.push(Held { at, reply, hold: None, hears_unknown, receipts, protocol, place: None });
+        (self.replies, self.held_bytes) = (self.replies + 1, self.held_bytes + request_bytes);
     }
 
     /// The reply for lack of room: a small reply unchanged, otherwise an error.
@@ -660,7 +694,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         }
         let (protocol, receipts) = (Protocol::of(self.session.protocol), self.session.receipts);
         self.replies += if let Reply::Several(replies) = &reply { replies.len() } else { 1 };
-        if let Some(hold) = hold {
+        if hold.is_some() {
             self.held_bytes += reply.bytes();
             let place = self.session.tally.current();
             self.held.push(Held { at: self.output.len(), reply, hold, hears_unknown, receipts, protocol, place });
@@ -696,7 +730,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         {
             self.retract(&error);
         }
-        self.answer_held().await;
+        self.answer_held().await?;
         // In the same packet as the replies, so that a client does not read its cache between a write and its invalidation.
         push_invalidations(&self.invalidations, &self.session, &mut self.output);
         self.tell_shares();
@@ -716,30 +750,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     }
 
     /// Inserts the replies that waited for other regions at their places, or errors instead of them.
-    async fn answer_held(&mut self) {
+    async fn answer_held(&mut self) -> Result<(), Error> {
         if self.held.is_empty() {
-            return;
+            return Ok(());
         }
         let (before, mut taken) = (std::mem::take(&mut self.output), 0);
         for Held { at, reply, hold, hears_unknown, receipts, protocol, place } in std::mem::take(&mut self.held) {
-            let outcome = self.client.held(hold).await;
+            let is_deferred = hold.is_none();
+            let reply = match hold {
+                None => self.client.deferred_reply(&mut self.session).await,
+                Some(hold) => match self.client.held(hold).await {
+                    Ok(()) => reply,
+                    Err(error) => {
+                        self.session.tally.fails(place, &error);
+                        Reply::Error(error)
+                    }
+                },
+            };
             self.output.extend_from_slice(&before[taken..at]);
             taken = at;
-            let reply = match outcome {
-                Ok(()) => reply,
-                Err(error) => {
-                    self.session.tally.fails(place, &error);
-                    if matches!(error, lc_db::Error::Unknown(_)) && !hears_unknown {
-                        self.end_unknown(&error);
-                        return;
-                    }
-                    Reply::Error(error)
-                }
-            };
+            if let Reply::Error(error @ lc_db::Error::Unknown(_)) = &reply
+                && !hears_unknown
+            {
+                self.end_unknown(error);
+                return Ok(());
+            }
             let reply = self.with_receipt(reply, receipts);
             encode(&reply, protocol, &mut self.output);
+            // The sizes of these replies were unknown when the batch was cut.
+            if is_deferred && self.output.len() >= self.settings.pipeline_bytes_max {
+                self.send_output().await?;
+            }
         }
         self.output.extend_from_slice(&before[taken..]);
+        Ok(())
     }
 
     /// Replaces unsent replies by errors: the writes that they acknowledge did not become durable.

@@ -114,6 +114,11 @@ impl<S: Secure> Door<S> {
         Ok(Door { listener, secure: Arc::new(secure), settings: Arc::new(settings), buffers })
     }
 
+    /// Makes this listener use the memory of `other` for large requests and replies, so that one limit holds for both.
+    pub fn share_buffers_of(&mut self, other: &Door<S>) {
+        self.buffers = other.buffers.clone();
+    }
+
     /// The address on which the door listens.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()

@@ -71,6 +71,8 @@ pub enum Kind {
     Canary,
     /// Endpoints of a service in this region fail their probe.
     Probe,
+    /// Another shard is unreachable or lacks the definitions of shard 0, or the shards do not cover every slot once.
+    Shard,
     /// The node refuses connections at its limit.
     Clients,
     /// Many writes of a table lose conflicts.
@@ -140,6 +142,7 @@ impl Kind {
             Kind::ArchiveLag => "archive-lag",
             Kind::Canary => "canary",
             Kind::Probe => "probe",
+            Kind::Shard => "shard",
             Kind::Clients => "clients",
             Kind::Conflicts => "conflicts",
             Kind::PacketLoss => "packet-loss",

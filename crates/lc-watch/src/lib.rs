@@ -25,4 +25,5 @@ pub use reading::{
 };
 pub use rules::archive::Archive;
 pub use rules::routing::Routing;
+pub use rules::shards::Shards;
 pub use watch::Watch;

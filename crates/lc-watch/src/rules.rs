@@ -4,6 +4,7 @@ pub(crate) mod archive;
 mod failover;
 mod monitoring;
 pub(crate) mod routing;
+pub(crate) mod shards;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -37,6 +37,7 @@ impl Watch {
         let lately = self.lately.share(reading.writes, reading.writes_failed);
         let mut found = rules::findings(reading, lately);
         found.extend(self.rates.findings(reading));
+        rules::shards::complete(&reading.routing.shards, &mut found);
         for (id, finding) in rules::by_id(found) {
             self.note(now_ms, id, finding);
         }

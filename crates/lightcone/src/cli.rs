@@ -104,6 +104,8 @@ pub enum Command {
     Repair(RepairOptions),
     /// List, invite, drain and remove regions and nodes.
     Region(RegionOptions),
+    /// Divide the keys among shards, each with its own nodes in every region.
+    Shard(crate::commands::shard::ShardOptions),
     /// Declare services, and show where clients are routed and why.
     Route(RouteOptions),
     /// Return traffic to a region in steps, with an automatic rollback.
@@ -174,6 +176,10 @@ pub struct DevOptions {
     /// (n - 1). `lightcone fault` calls that node REGION/n.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes_per_region: u16,
+    /// Shards, each with its own nodes in every region. Each further shard's ports follow those of the last node before
+    /// it, 100 higher. Cluster clients use a node's Redis port + 25. `lightcone fault` calls the nodes of shard 1 REGION/s1.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
+    pub shards: u16,
     /// Directory for data, certificates and logs, kept between runs. Default: a temporary directory that is removed on
     /// exit.
     #[arg(long, value_name = "DIR")]

@@ -29,6 +29,7 @@ pub(crate) mod restore;
 pub(crate) mod route;
 pub(crate) mod rpo;
 pub(crate) mod session;
+pub(crate) mod shard;
 pub(crate) mod shell_help;
 pub(crate) mod stamps;
 pub(crate) mod status;

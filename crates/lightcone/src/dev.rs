@@ -37,6 +37,7 @@ pub async fn run(mut options: DevOptions) -> Result<(), Error> {
     options.routing.prepare(options.regions.len(), &directory.path)?;
     let (plan, claimed) = Plan::make(&options, &directory.path)?;
     let faults = plan.faults(&options)?;
+    directory.remember_shards(options.shards)?;
     directory.remember(&plan.regions(), options.nodes_per_region)?;
     let world = Arc::new(Mutex::new(World::prepare(plan, faults)?));
     // The doors' ports are released only now, for the nodes to take.
@@ -112,6 +113,20 @@ impl Directory {
         let made = fs::create_dir_all(path).and_then(|()| path.canonicalize());
         let path = made.map_err(Error::system(format!("--data {}", path.display())))?;
         Ok(Directory { path, _temporary: None })
+    }
+
+    /// Checks that the number of shards is the same as at the last start.
+    fn remember_shards(&self, shards: u16) -> Result<(), Error> {
+        let file = self.path.join("shards");
+        let written = fs::read_to_string(&file).map_or("1".to_owned(), |text| text.trim().to_owned());
+        if self.path.join("regions").exists() && written != shards.to_string() {
+            let path = self.path.display();
+            return Err(Error::Usage(format!(
+                "{path} contains another dev cluster; pass --shards {written} or another --data"
+            )));
+        }
+        let written = if shards > 1 { fs::write(&file, format!("{shards}\n")) } else { Ok(()) };
+        written.map_err(Error::system(format!("write {}", file.display())))
     }
 
     /// Checks that the regions and the number of their nodes are the same as at the last start. Data belongs to the node id under which it was

@@ -19,7 +19,7 @@ use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
 
-use lc_db::Credential;
+use lc_db::{ClientKind, Credential};
 use lc_net::DoorTls;
 use lc_node::Node;
 use lc_resp::Plain;
@@ -64,6 +64,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
         secret("http metrics token", http.metrics_token_file.as_deref(), http_door.door.metrics_token());
     let node = Node::start(node).await?;
     node.set_listeners(resp.listen, http.listen);
+    node.set_cluster_listener(resp.cluster_listen.unwrap_or(resp.listen));
     dns.as_ref().zip(dns_listener).map(|(dns, listener)| dns.start(listener, &node)).transpose()?;
     let of_links: Box<dyn Source> = Box::new(LinkCertificate(node.clone()));
     let read = certificates.into_iter().chain([password, token, read_token, metrics_token, Some(of_links)]);
@@ -124,8 +125,32 @@ async fn serve(node: &Arc<Node>, resp: RespDoor, (http, inside): (HttpDoor, Oper
 }
 
 enum RespDoor {
-    Plain(lc_resp::Door<Plain>),
-    Tls(lc_resp::Door<OverTls>),
+    Plain(RespListeners<Plain>),
+    Tls(RespListeners<OverTls>),
+}
+
+/// The main listener, and the one for cluster clients.
+struct RespListeners<S>(lc_resp::Door<S>, Option<lc_resp::Door<S>>);
+
+impl<S: lc_resp::Secure> RespListeners<S> {
+    async fn open(config: &RespConfig, secure: impl Fn() -> S, settings: lc_resp::Settings) -> Result<Self, Error> {
+        let main = lc_resp::Door::open(config.listen, secure(), settings.clone()).await?;
+        let Some(address) = config.cluster_listen else { return Ok(RespListeners(main, None)) };
+        let mut cluster = lc_resp::Door::open(address, secure(), settings).await?;
+        cluster.share_buffers_of(&main);
+        Ok(RespListeners(main, Some(cluster)))
+    }
+
+    async fn serve(self, node: Arc<Node>, stop: impl Future<Output = ()> + Send) {
+        let main = self.0.serve(Clients(node.clone(), ClientKind::Configured), stop);
+        let Some(cluster) = self.1 else { return main.await };
+        // Dropping the second listener ends its connections.
+        tokio::select! {
+            biased;
+            () = main => {}
+            () = cluster.serve(Clients(node, ClientKind::Cluster), std::future::pending()) => {}
+        }
+    }
 }
 
 impl RespDoor {
@@ -146,15 +171,15 @@ impl RespDoor {
             pipeline_bytes_max: config.pipeline_bytes_max,
         };
         Ok(match tls {
-            None => RespDoor::Plain(lc_resp::Door::open(config.listen, Plain, settings).await?),
-            Some(tls) => RespDoor::Tls(lc_resp::Door::open(config.listen, OverTls(tls), settings).await?),
+            None => RespDoor::Plain(RespListeners::open(config, || Plain, settings).await?),
+            Some(tls) => RespDoor::Tls(RespListeners::open(config, || OverTls(tls.clone()), settings).await?),
         })
     }
 
     async fn serve(self, node: Arc<Node>, stop: impl Future<Output = ()> + Send) {
         match self {
-            RespDoor::Plain(door) => door.serve(Clients(node), stop).await,
-            RespDoor::Tls(door) => door.serve(Clients(node), stop).await,
+            RespDoor::Plain(door) => door.serve(node, stop).await,
+            RespDoor::Tls(door) => door.serve(node, stop).await,
         }
     }
 }

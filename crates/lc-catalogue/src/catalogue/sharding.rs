@@ -30,7 +30,7 @@ impl Catalogue {
         if self.level() < Level::CONSENSUS {
             return Err(refused("shards need every node to run a release that supports them"));
         }
-        let before = self.sharding.clone();
+        let before = (self.sharding.clone(), self.access.clone(), self.cluster.clone());
         match (change, &mut self.sharding) {
             (ShardChange::Enable(Shard { number, .. }) | ShardChange::Learn(number, _), _)
                 if *number >= Shard::COUNT_MAX =>
@@ -46,14 +46,18 @@ impl Catalogue {
             (ShardChange::Enable(_), Some(_)) => {}
             (_, None) => return Err(refused("shards are not enabled; run `lightcone shard enable`")),
             (ShardChange::Learn(number, other), Some(sharding)) => {
-                let is_newer = sharding.others.get(number).is_none_or(|known| known.version < other.version);
-                if is_newer && *number != sharding.shard.number {
+                if *number != sharding.shard.number {
                     sharding.others.insert(*number, other.clone());
                 }
             }
             (ShardChange::Copied(copied), Some(sharding)) => sharding.copied = copied.clone(),
+            (ShardChange::Access(access), Some(_)) => self.access = access.clone(),
+            (ShardChange::SessionKeys(keys), Some(_)) => {
+                self.cluster.as_mut().ok_or(Refused::NotFounded)?.session_keys = keys.clone();
+            }
         }
-        Ok(Done { changed: self.sharding != before, outcome: Outcome::Noted })
+        let changed = (&self.sharding, &self.access, &self.cluster) != (&before.0, &before.1, &before.2);
+        Ok(Done { changed, outcome: Outcome::Noted })
     }
 }
 

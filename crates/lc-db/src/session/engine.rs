@@ -114,6 +114,18 @@ pub trait Host {
     fn cluster_node_id(&self) -> Option<String> {
         None
     }
+    /// The node's place among the shards. Called for every command.
+    fn ownership(&self) -> crate::Ownership {
+        crate::Ownership::Unsharded
+    }
+    /// The node's id for the clients of a listener that is always in cluster mode.
+    fn id_in_cluster(&self) -> String {
+        self.cluster_node_id().unwrap_or_default()
+    }
+    /// One node of each other shard in this region.
+    fn other_shards(&self) -> Vec<crate::SlotOwner> {
+        Vec::new()
+    }
     /// The node's own address on the connection of a client; `None` if that connection has none.
     fn reached_at(&self, client: u64) -> Option<SocketAddr> {
         let _ = client;

@@ -110,6 +110,9 @@ impl Session {
     }
 
     fn pass_write_ahead(&mut self, command: &Command, args: Args<'_>, engine: &mut dyn Engine) -> bool {
+        if !self.is_in_shard(command, args) {
+            return false;
+        }
         let (tables, keys) = (engine.tables(), keys_of(command, args));
         if keys.is_empty() || !matches!(primary_of(&tables, &keys), Ok(Primary::Node(node, _)) if node != engine.node())
         {

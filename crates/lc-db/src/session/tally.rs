@@ -86,6 +86,11 @@ impl Tally {
         self.current = key.map(|key| self.place_of(table_of(key)));
     }
 
+    /// The command is not executed in this shard, so it counts for no table here.
+    pub(super) fn leaves_shard(&mut self) {
+        (self.current, self.writes, self.reads) = (None, false, false);
+    }
+
     /// A transaction counts as one command, for the table of its first key.
     fn begins_in_transaction(&mut self, command: &Command, args: &[&[u8]]) {
         let first_key = || keys_of(command, args).first().map(|key| table_of(key).into());

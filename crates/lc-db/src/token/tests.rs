@@ -59,7 +59,7 @@ fn each_refusal_says_what_is_wrong() {
     for text in ["", "x", "hello there", "aGVsbG8", &"A".repeat(TEXT_BYTES_MAX + 1), &token[..20]] {
         assert_eq!(refusal(text.as_bytes(), &keys), "this is not a session token", "{text}");
     }
-    assert!(refusal(altered(&token, |bytes| bytes[0] = 2).as_bytes(), &keys).starts_with("it has version 2"));
+    assert!(refusal(altered(&token, |bytes| bytes[0] = 3).as_bytes(), &keys).starts_with("it has version 3"));
     assert!(refusal(altered(&token, |bytes| bytes[1] ^= 1).as_bytes(), &keys).contains("another cluster"));
     for at in 2..6 {
         assert!(refusal(altered(&token, |bytes| bytes[at] ^= 1).as_bytes(), &keys).contains("forged or damaged"));

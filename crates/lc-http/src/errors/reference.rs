@@ -113,6 +113,7 @@ fn request_errors() -> Vec<RespError> {
             "no",
             "Use consensus tables and declare a script's keys, or send one write for each primary.",
         ),
+        row(Error::Moved(0), "The node does not know yet which shard owns the key's slot.", "no", "Retry."),
         row(
             Error::Conflict(String::new()),
             "`RESOLVE` was given a context that covers only some of a counter's increments.",
@@ -144,6 +145,18 @@ fn redis_errors() -> Vec<RespError> {
             "The command is invalid or unsupported, a script failed, or a key names no home region.",
             "no",
             "Correct the command.",
+        ),
+        row(
+            raised("CROSSSLOT"),
+            "Shards are enabled, and the keys of a transaction, a script or an atomic command are in several slots.",
+            "no",
+            "Give the keys the same hash tag, or send one command for each key.",
+        ),
+        row(
+            raised("MOVED"),
+            "A cluster client has used a key of another shard.",
+            "no",
+            "Send the command to the node that the message names.",
         ),
         row(Error::WrongType, "The key holds a value of another type.", "no", "Use a command for that type."),
         row(

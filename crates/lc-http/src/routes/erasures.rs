@@ -74,7 +74,10 @@ pub(super) static ROUTES: &[Route] = &[
 
 async fn erase(asked: &mut Asked) -> Result<Response, Problem> {
     let request = asked.record_json().await?;
-    change(asked, StatusCode::OK, async move |node| node.erase(request).await).await
+    match asked.relayed.and_then(|relayed| relayed.erasure_id) {
+        Some(id) => change(asked, StatusCode::OK, async move |node| node.erase_as(id, request).await).await,
+        None => change(asked, StatusCode::OK, async move |node| node.erase(request).await).await,
+    }
 }
 
 async fn progress(asked: &mut Asked) -> Result<Response, Problem> {

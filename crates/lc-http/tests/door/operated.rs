@@ -94,6 +94,7 @@ fn config(directory: &Path) -> Config {
         shown: Vec::new(),
         client_buffers_bytes_max: 16 << 20,
         clients_max: 100,
+        shard: lc_node::ShardConfig::default(),
         cluster_enabled: false,
         notices: Notices::default(),
         password: None,

@@ -21,7 +21,12 @@ impl Node {
     /// Starts an erasure, and deletes the keys. The nodes finish it in the background. If the future is dropped, the
     /// erasure may still start.
     pub async fn erase(self: &Arc<Node>, request: NewErasure) -> Result<api::Erasure, Refusal> {
-        let (keys, id) = (decoded(request.keys)?, RealRandom.u64());
+        self.erase_as(RealRandom.u64(), request).await
+    }
+
+    /// Like [`Node::erase`], with the id that the erasure has in every shard.
+    pub async fn erase_as(self: &Arc<Node>, id: u64, request: NewErasure) -> Result<api::Erasure, Refusal> {
+        let keys = decoded(request.keys)?;
         if !self.reaches_level(Level::CONSENSUS).await {
             return Err(Refusal::unavailable("keys can be erased once every node runs a release that supports it"));
         }
@@ -146,7 +151,13 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
             Some(delays) if erasure.is_fenced() => (state, delays.deletion.as_str()),
             Some(delays) => (state, if state == "purging" { delays.purge.as_str() } else { "" }),
         };
-        Some(NodeProgress { node: node.id.0, region: node.region.clone(), state: state.into(), why: why.into() })
+        Some(NodeProgress {
+            shard: None,
+            node: node.id.0,
+            region: node.region.clone(),
+            state: state.into(),
+            why: why.into(),
+        })
     };
     api::Erasure {
         id: format!("{:016x}", erasure.id),

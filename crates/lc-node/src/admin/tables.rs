@@ -334,7 +334,7 @@ impl Node {
         Ok(policy)
     }
 
-    pub(super) async fn propose(&self, change: Change) -> Result<Answer, Refusal> {
+    pub(crate) async fn propose(&self, change: Change) -> Result<Answer, Refusal> {
         self.check_releases(&change)?;
         if matches!(change, Change::AlterTable { .. })
             && let Some(answer) = self.move_homes(vec![change.clone()]).await?
@@ -403,7 +403,7 @@ impl Node {
     }
 
     /// Reduces each key of the table to one value, under the merge rule in force.
-    async fn collapse_table(&self, table: &str) -> Result<u64, Refusal> {
+    pub(crate) async fn collapse_table(&self, table: &str) -> Result<u64, Refusal> {
         let (mut collapsed, mut from) = (0, None);
         loop {
             let stretch = self.member.read().collapsible(table, from.as_deref(), STRETCH_KEYS);

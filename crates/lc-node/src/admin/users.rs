@@ -73,8 +73,11 @@ impl Node {
     pub(crate) fn change_users_blocking(&self, by: &str, change: UserChange, is_admin: bool) -> Result<(), Error> {
         let runtime = Handle::try_current().ok().filter(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread);
         let runtime = runtime.ok_or(Error::NotOffered("users cannot be changed on this endpoint".to_owned()))?;
-        let change = self.change_access(by, AccessChange::Users { change, is_admin });
-        crate::run_blocking(|| runtime.block_on(change)).map(drop).map_err(|refusal| match refusal.is_final() {
+        let change = async {
+            self.change_access(by, AccessChange::Users { change, is_admin }).await?;
+            self.push_definitions(&[]).await
+        };
+        crate::run_blocking(|| runtime.block_on(change)).map_err(|refusal| match refusal.is_final() {
             true => Error::caller(refusal.text),
             false => Error::Unavailable(refusal.text),
         })

@@ -32,6 +32,8 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
         }
         Change::Fence { .. } | Change::Reopen { .. } | Change::Primary(_) => return None,
         Change::Traffic(TrafficChange::Latencies(_) | TrafficChange::EndStep { .. }) => return None,
+        Change::Shard(lc_catalogue::ShardChange::Learn(..) | lc_catalogue::ShardChange::Copied(_)) => return None,
+        Change::Shard(lc_catalogue::ShardChange::Access(_)) => "copy the users and roles of shard 0".to_owned(),
         Change::Prepared { change, .. } => return describe(change, after),
         Change::MoveHomes { changes } => {
             changes.iter().filter_map(|it| describe(it, after)).collect::<Vec<_>>().join("; ")

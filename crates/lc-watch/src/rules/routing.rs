@@ -10,6 +10,8 @@ pub struct Routing {
     pub rollbacks: Vec<(String, String)>,
     /// The services with endpoints in this node's region that fail their probe, each with these endpoints.
     pub failing_probes: Vec<(String, Vec<String>)>,
+    /// The shards to which this node routes commands.
+    pub shards: crate::Shards,
 }
 
 pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ {

@@ -37,7 +37,9 @@ impl NodeDoor {
         let is_typed = std::env::args().any(|word| word == "--at" || word.starts_with("--at="));
         let is_set = !is_typed && std::env::var("LIGHTCONE_AT").is_ok_and(|url| url == options.at);
         let option = if is_set { "LIGHTCONE_AT" } else { "--at" };
-        NodeDoor::at(option, &options.at, trust, options.token_file.as_deref())
+        let mut node = NodeDoor::at(option, &options.at, trust, options.token_file.as_deref())?;
+        node.target.shard = options.shard;
+        Ok(node)
     }
 
     /// The door at a URL; messages name `option` as the source of the URL.

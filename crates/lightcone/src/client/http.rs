@@ -22,6 +22,8 @@ pub struct Target {
     port: u16,
     tls: Option<VisitorTls>,
     token: Option<String>,
+    /// The shard that requests are about.
+    pub shard: Option<u16>,
 }
 
 /// The certificates that are accepted from a node's door over https.
@@ -47,7 +49,7 @@ pub struct Answer {
 impl Target {
     /// A port of this machine, without TLS.
     pub fn local(port: u16) -> Target {
-        Target { host: "127.0.0.1".to_owned(), port, tls: None, token: None }
+        Target { host: "127.0.0.1".to_owned(), port, tls: None, token: None, shard: None }
     }
 
     /// Parses `http://HOST:PORT` or `https://HOST:PORT`; the latter needs a trusted authority. `option` names the URL in messages.
@@ -74,7 +76,7 @@ impl Target {
             return Err(wrong("the URL may contain only a host and a port"));
         }
         let (host, port) = split_port(rest, port).ok_or_else(|| wrong("the port must be a number from 1 to 65535"))?;
-        Ok(Target { host: host.to_owned(), port, tls, token })
+        Ok(Target { host: host.to_owned(), port, tls, token, shard: None })
     }
 
     /// Sends a request, with a JSON body if there is one, and reads the answer, all within `limit`.
@@ -139,6 +141,9 @@ impl Target {
         let mut request = Request::builder().method(method).uri(path).header(HOST, host).header(CONNECTION, "close");
         if let Some(token) = &self.token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+        }
+        if let Some(shard) = self.shard {
+            request = request.header("Lightcone-Shard", shard);
         }
         if body.is_some() {
             request = request.header(CONTENT_TYPE, "application/json");

@@ -16,6 +16,9 @@ pub struct DoorOptions {
     /// Print the output as JSON.
     #[arg(long, global = true)]
     pub json: bool,
+    /// In a cluster with shards, the shard that the command is about. Any node relays the request to it.
+    #[arg(long, value_name = "N", global = true)]
+    pub shard: Option<u16>,
     /// For HTTPS: the CA certificate (PEM) that signed the node's certificate.
     #[arg(long, value_name = "FILE", env = "LIGHTCONE_AUTHORITY", global = true)]
     pub authority: Option<PathBuf>,

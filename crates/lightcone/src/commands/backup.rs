@@ -8,6 +8,7 @@ pub mod manifest;
 pub(crate) mod options;
 mod progress;
 mod retire;
+pub(crate) mod shards;
 pub mod users;
 
 use std::fs::{self, File};
@@ -29,25 +30,31 @@ use crate::Error;
 use crate::cli::BackupOptions;
 use crate::client::endpoint::{NextSteps, NodeDoor};
 use crate::client::http::segment;
-use crate::output::terminal;
 
 /// Takes a backup. If the future is dropped half-way, a draft is left, which the next backup removes.
 pub async fn run(options: BackupOptions) -> Result<(), Error> {
     if let Some(BackupAction::Retire(retire)) = &options.action {
         return retire::run(retire, options.door.json);
     }
+    shards::take_all(options).await
+}
+
+/// Takes the backup of a cluster without shards, or of the shard in `options`. Returns the message for the operator.
+async fn take_next(options: &BackupOptions) -> Result<String, Error> {
     let door = NodeDoor::open(&options.door)?;
     let parent = if options.incremental { newest(&options.to)? } else { None };
-    let key = NewKey::create(&door, &options).await?;
+    let key = NewKey::create(&door, options).await?;
     let why_full = parent.as_ref().map(|parent| chain_keys::why_not_after(parent, key.as_ref())).transpose()?.flatten();
+    let was_split = parent.as_ref().is_some_and(|parent| parent.manifest.shard != options.of_shard);
+    let why_full = why_full.or(was_split.then_some("the shard's slots have changed"));
     let parent = parent.filter(|_| why_full.is_none());
-    let done = match one(&door, &options, parent.as_ref(), why_full, key.as_ref()).await? {
-        None if parent.is_some() => one(&door, &options, None, Some(NOT_IN_THE_JOURNAL), key.as_ref()).await?,
+    let done = match one(&door, options, parent.as_ref(), why_full, key.as_ref()).await? {
+        None if parent.is_some() => one(&door, options, None, Some(NOT_IN_THE_JOURNAL), key.as_ref()).await?,
         done => done,
     };
-    terminal::print(&done.ok_or_else(|| {
+    done.ok_or_else(|| {
         Error::Asked("the node's journal has a gap before its current position; retry the backup shortly".to_owned())
-    })?)
+    })
 }
 
 /// Takes a backup: an increment if there is a parent and the node has everything that is needed for it. Returns the message for the operator, or
@@ -178,6 +185,7 @@ async fn take(
         files: writer.finish()?,
         users: users::write(&draft.dir, &told["access"], key.map(NewKey::keyring).as_ref())?,
         key: None,
+        shard: options.of_shard,
     };
     let seconds = progress.elapsed().as_secs_f64();
     let megabytes = progress.bytes() as f64 / 1e6;

@@ -33,7 +33,7 @@ fn init(options: &InitOptions) -> Result<String, Error> {
     settings.can_link()?;
     settings.can_open_doors()?;
     let cluster = options.cluster.clone().unwrap_or_else(any_name);
-    let authority = Authority::generate(&cluster)?;
+    let authority = options.shard_of.as_deref().map_or_else(|| Ok(Authority::generate(&cluster)?), authority_in)?;
     let credentials = sign(&authority, &NodeName::new(&options.region, FIRST_NODE)?, &settings.host())?;
     let member = Member {
         node_id: FIRST_NODE,
@@ -47,6 +47,15 @@ fn init(options: &InitOptions) -> Result<String, Error> {
     let more = [(AUTHORITY_KEY, key.as_str()), (begins.as_str(), BEGINS_TEXT)];
     let path = new_node::fill(directory, &settings, &member, &credentials, &more)?;
     Ok(if options.json { json(&path, &member, &settings) } else { text(&path, &member, &settings, &options.node) })
+}
+
+/// The authority of the node in this directory.
+fn authority_in(directory: &Path) -> Result<Authority, Error> {
+    let read = |name: &str| {
+        let path = directory.join(name);
+        std::fs::read_to_string(&path).map_err(Error::system(format!("--shard-of: read {}", path.display())))
+    };
+    Ok(Authority::load(&read("authority.pem")?, &read(AUTHORITY_KEY)?)?)
 }
 
 fn sign(authority: &Authority, name: &NodeName, host: &str) -> Result<Credentials, Error> {

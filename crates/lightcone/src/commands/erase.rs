@@ -22,7 +22,7 @@ use crate::output::text_table::TextTable;
 use crate::output::utc::utc;
 
 /// Sends the request and prints the response. If the future is dropped, the erasure continues.
-pub async fn run(options: EraseOptions) -> Result<(), Error> {
+pub async fn run(mut options: EraseOptions) -> Result<(), Error> {
     let node = NodeDoor::open(&options.door)?;
     if options.action.is_some() && (!options.keys.is_empty() || options.keys_from.is_some()) {
         return Err(Error::Usage("pass either keys or an action; put `--` before a key with an action's name".into()));
@@ -30,6 +30,7 @@ pub async fn run(options: EraseOptions) -> Result<(), Error> {
     if let Some(missing) = options.backups.iter().find(|at| !at.contains("://") && !Path::new(at).is_dir()) {
         return Err(Error::Usage(format!("--backups {missing}: there is no such directory")));
     }
+    options.backups = options.backups.iter().flat_map(|place| super::backup::shards::directories(place)).collect();
     match &options.action {
         None => erase(&node, &options).await,
         Some(EraseAction::Status { id: Some(id) }) => print_one(&ask(&node, id).await?, &options).await,
@@ -148,8 +149,13 @@ async fn print_one(body: &Body, options: &EraseOptions) -> Result<(), Error> {
     let Erasure { id, state, keys, tables, .. } = &erasure;
     let mut text = printable(&format!("erasure {id} is {state}; keys: {keys}; tables: {}", tables.join(", "))) + "\n";
     let mut table = TextTable::new(["node", "region", "state", ""]);
-    for NodeProgress { node, region, state, why } in &erasure.nodes {
-        table.row([node.to_string(), printable(region), printable(state), printable(why)]);
+    for NodeProgress { shard, node, region, state, why } in &erasure.nodes {
+        table.row([
+            shard.map_or(node.to_string(), |shard| format!("{node} of shard {shard}")),
+            printable(region),
+            printable(state),
+            printable(why),
+        ]);
     }
     text += &table.text(terminal::bold());
     if erasure.state == "deleted" {

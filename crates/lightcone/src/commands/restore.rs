@@ -44,6 +44,7 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
             from.display()
         )));
     }
+    super::backup::shards::check_is_of_one_shard(from)?;
     let chain = from_backups::chain(from)?;
     let config::Config { node, encryption, .. } = config::load(&options.config)?;
     let providers = providers(encryption.as_ref(), &options.key_config)?;
@@ -52,6 +53,7 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
         keys.push(chain_keys::unlock(backup, &key_directory, &providers).await?);
     }
     let last = &chain[chain.len() - 1];
+    super::backup::shards::check_target(&last.manifest, &node)?;
     let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
     let (erasures, access) = (list::read(&last.dir.join(".."))?, users::read(last, keys[keys.len() - 1].as_ref())?);
     let fill = async |draft: &mut Draft| {

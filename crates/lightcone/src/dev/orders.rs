@@ -74,6 +74,9 @@ pub struct RegionView {
     /// The node's number within its region, from 1; left out where each region has one node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<u16>,
+    /// The node's shard; left out in a cluster without shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u16>,
     /// The node's zone; left out likewise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
@@ -106,6 +109,9 @@ pub struct LinkView {
     /// The node's number there; left out likewise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub b_node: Option<u16>,
+    /// The shard of both nodes; left out in a cluster without shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u16>,
     /// The current round trip, ms.
     pub rtt_ms: f64,
     /// The round trip without faults, ms.
@@ -121,18 +127,19 @@ pub struct LinkView {
 impl RegionView {
     /// The name by which orders call the node.
     pub fn name(&self) -> String {
-        node_name(&self.region, self.node)
+        node_name(&self.region, self.shard, self.node)
     }
 }
 
 impl LinkView {
     /// The names of the nodes at both ends.
     pub fn ends(&self) -> [String; 2] {
-        [node_name(&self.a, self.a_node), node_name(&self.b, self.b_node)]
+        [node_name(&self.a, self.shard, self.a_node), node_name(&self.b, self.shard, self.b_node)]
     }
 }
 
-/// A node's name: its region, and its number there if the region has several nodes.
-pub fn node_name(region: &str, number: Option<u16>) -> String {
-    number.map_or_else(|| region.to_owned(), |number| format!("{region}/{number}"))
+/// A node's name: its region, its shard if there are several, and its number if the shard has several nodes there.
+pub fn node_name(region: &str, shard: Option<u16>, number: Option<u16>) -> String {
+    let name = shard.map_or_else(|| region.to_owned(), |shard| format!("{region}/s{shard}"));
+    number.map_or_else(|| name.clone(), |number| format!("{name}/{number}"))
 }

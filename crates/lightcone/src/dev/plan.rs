@@ -5,6 +5,7 @@ use std::fmt::Write;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 
+use lc_node::{Shard, SlotRange};
 use lc_plan::Place;
 
 use super::faults::{Faults, Weather};
@@ -36,6 +37,8 @@ pub struct Member {
     pub place: Place,
     /// The node's number within its region, from 1; `None` where each region has one node.
     pub number: Option<u16>,
+    /// The node's shard; `None` in a cluster without shards.
+    pub shard: Option<Shard>,
     /// The node's id. The first nodes of all regions come first, so a region's first node has the same id however many nodes there are.
     pub node_id: u16,
     /// Port of the RESP door.
@@ -51,7 +54,17 @@ pub struct Member {
 impl Member {
     /// The name by which orders call the node.
     pub fn name(&self) -> String {
-        node_name(&self.place.region, self.number)
+        node_name(&self.place.region, self.shard_number(), self.number)
+    }
+
+    /// The number of the node's shard.
+    pub fn shard_number(&self) -> Option<u16> {
+        self.shard.map(|shard| shard.number)
+    }
+
+    /// The port for cluster clients; `None` in a cluster without shards.
+    fn cluster_port(&self) -> Option<u16> {
+        self.shard.map(|_| self.resp_port.saturating_add(CLUSTER_PORT_OFFSET))
     }
 
     /// The node's zone: `a` for the first node of a region, and so on; `None` where each region has one node.
@@ -77,7 +90,12 @@ impl Claimed {
 impl Plan {
     /// Checks regions and ports, and occupies the ports. Writes no files.
     pub fn make(options: &DevOptions, directory: &Path) -> Result<(Plan, Claimed), Error> {
-        let places = places(&options.regions, options.nodes_per_region)?;
+        let places = places(&options.regions, options.nodes_per_region * options.shards)?;
+        if options.nodes_per_region * options.shards > 9 {
+            return Err(Error::Usage(
+                "--shards: a region of a dev cluster has at most 9 nodes in all shards".to_owned(),
+            ));
+        }
         let members = members(options, &places, directory)?;
         let claimed = claim(options, &members)?;
         let control_port = options.control_port;
@@ -95,13 +113,19 @@ impl Plan {
 
     /// The positions of all nodes of a region, or of the one node with this name; empty if nothing has this name.
     pub fn positions(&self, name: &str) -> Vec<usize> {
-        let is_meant = |member: &Member| member.place.region == name || member.name() == name;
+        let is_meant = |member: &Member| {
+            let of_shard = node_name(&member.place.region, member.shard_number(), None);
+            member.place.region == name || of_shard == name || member.name() == name
+        };
         (0..self.members.len()).filter(|&at| is_meant(&self.members[at])).collect()
     }
 
     /// The first node of each region, with its position.
     fn firsts(&self) -> impl Iterator<Item = (usize, &Member)> {
-        self.members.iter().enumerate().filter(|(_, member)| member.number.is_none_or(|number| number == 1))
+        self.members
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.number.unwrap_or(1) == 1 && it.shard_number().unwrap_or(0) == 0)
     }
 
     /// Names of all regions.
@@ -111,7 +135,11 @@ impl Plan {
 
     /// Names of all nodes where a region has several; empty otherwise.
     pub fn nodes(&self) -> Vec<String> {
-        self.members.iter().filter(|member| member.number.is_some()).map(Member::name).collect()
+        self.members
+            .iter()
+            .filter(|member| member.number.is_some() || member.shard.is_some())
+            .map(Member::name)
+            .collect()
     }
 
     /// The names of links. Two regions are named once if all links between them are meant.
@@ -150,7 +178,7 @@ impl Plan {
         let mut text = format!(
             "# Written by `lightcone dev` at every start of this node.\n\
              node_id = {}\nregion = \"{}\"\n{}latitude = {:?}\nlongitude = {:?}\ncluster = \"dev\"\ndata_dir = \"data\"\nemulation_allowed = true\nworld_port = {}\n\n\
-             [resp]\nlisten = \"127.0.0.1:{}\"\n\n[http]\nlisten = \"127.0.0.1:{}\"\n\n\
+             [resp]\nlisten = \"127.0.0.1:{}\"\n{}\n[http]\nlisten = \"127.0.0.1:{}\"\n\n\
              [link]\nlisten = \"127.0.0.1:{}\"\ncertificate_file = \"node.pem\"\nkey_file = \"node.key\"\nauthority_file = \"../ca.pem\"\n\
              authority_key_file = \"../ca.key\"\n\n\
              [storage]\nmemory_percent = {:?}\n",
@@ -161,12 +189,14 @@ impl Plan {
             own.place.longitude,
             self.control_port,
             own.resp_port,
+            own.cluster_port().map(|port| format!("cluster_listen = \"127.0.0.1:{port}\"\n")).unwrap_or_default(),
             own.http_port,
             own.link_port,
             MEMORY_PERCENT / self.members.len() as f64,
         );
         text += &self.routing.dns_toml(own.resp_port - self.members[0].resp_port);
-        for (to, peer) in self.members.iter().enumerate().filter(|(to, _)| *to != at) {
+        text += &self.shard_toml(own);
+        for (to, peer) in self.members.iter().enumerate().filter(|(to, peer)| *to != at && peer.shard == own.shard) {
             let link = faults.emulation(at, to, peer.node_id);
             // Writing to a String cannot fail.
             let _ = write!(
@@ -189,14 +219,27 @@ impl Plan {
         text
     }
 
+    /// The section `[shard]`. Link ports change at each start, so all nodes of the other shards are seeds.
+    fn shard_toml(&self, own: &Member) -> String {
+        let Some(Shard { number, slots }) = own.shard else { return String::new() };
+        let others = self.members.iter().filter(|other| other.shard != own.shard);
+        let seeds: Vec<String> = others.map(|other| format!("127.0.0.1:{}", other.link_port)).collect();
+        format!("\n[shard]\nnumber = {number}\nslots = \"{slots}\"\nseeds = \"{}\"\n", seeds.join(", "))
+    }
+
     /// The nodes with their doors, then the round trips between regions with their lower bounds, for people.
     pub fn text(&self, faults: &Faults, bold: bool) -> String {
-        let named: &[&str] = if self.nodes().is_empty() { &["region"] } else { &["node", "zone"] };
-        let mut nodes = TextTable::new([named, &["RESP", "HTTP", "measured at"]].concat());
+        let name = if self.nodes().is_empty() { "region" } else { "node" };
+        let zone: &[&str] = if self.members[0].number.is_some() { &["zone"] } else { &[] };
+        let shard: &[&str] = if self.members[0].shard.is_some() { &["slots", "cluster RESP"] } else { &[] };
+        let mut nodes = TextTable::new([&[name], zone, &["RESP", "HTTP"], shard, &["measured at"]].concat());
         for member in &self.members {
             let doors = [member.resp_port, member.http_port].map(|port| port.to_string());
             let place = member.place.measured_at.clone();
-            nodes.row(std::iter::once(member.name()).chain(member.zone()).chain(doors).chain([place]));
+            let shard =
+                member.shard.zip(member.cluster_port()).map(|(it, port)| [it.slots.to_string(), port.to_string()]);
+            let start = std::iter::once(member.name()).chain(member.zone()).chain(doors);
+            nodes.row(start.chain(shard.into_iter().flatten()).chain([place]));
         }
         let mut distances = TextTable::new(std::iter::once("RTT ms (light)").chain(self.regions()));
         for (a, Member { place, .. }) in self.firsts() {
@@ -240,14 +283,18 @@ fn places(regions: &[String], nodes_per_region: u16) -> Result<Vec<Place>, Error
 /// The nodes of all regions. A region's further nodes have ids behind those of all first nodes, and ports behind those of its first node.
 fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<Vec<Member>, Error> {
     let (regions, nodes) = (places.len() as u16, options.nodes_per_region);
-    let links = free_udp_ports(usize::from(regions * nodes))?;
-    let seats = (0u16..).zip(places).flat_map(|(k, place)| (0..nodes).map(move |n| (k, place, n)));
-    let member = |((k, place, n), link_port): ((u16, &Place, u16), u16)| {
+    let per_region = nodes * options.shards;
+    let links = free_link_ports(usize::from(regions * per_region))?;
+    let seats = (0u16..).zip(places).flat_map(|(k, place)| (0..per_region).map(move |seat| (k, place, seat)));
+    let member = |((k, place, seat), link_port): ((u16, &Place, u16), u16)| {
+        let (s, n) = (seat / nodes, seat % nodes);
+        let shard =
+            SlotRange::part(s, options.shards).filter(|_| options.shards > 1).map(|slots| Shard { number: s, slots });
         let number = (nodes > 1).then_some(n + 1);
         let port = |base: u16, door: &str, option: &str| {
-            let beyond = k + n * PORTS_BETWEEN_NODES;
+            let beyond = k + seat * PORTS_BETWEEN_NODES;
             base.checked_add(beyond).ok_or_else(|| {
-                let of = format!("{door} of {}", node_name(&place.region, number));
+                let of = format!("{door} of {}", node_name(&place.region, shard.map(|_| s), number));
                 Error::Usage(format!(
                     "{option} {base}: port {base} + {beyond} for {of} is out of range; pass a smaller base port"
                 ))
@@ -255,8 +302,10 @@ fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<V
         };
         // No region's name has a dot, so this is no other region's directory.
         let own = if n == 0 { place.region.clone() } else { format!("{}.{}", place.region, n + 1) };
+        let own = if s == 0 { own } else { format!("{own}.s{s}") };
         Ok(Member {
             number,
+            shard,
             node_id: n * regions + k + 1,
             resp_port: port(options.resp_base, "RESP", "--resp-base")?,
             http_port: port(options.http_base, "HTTP", "--http-base")?,
@@ -289,6 +338,9 @@ fn claim(options: &DevOptions, members: &[Member]) -> Result<Claimed, Error> {
     for member in members {
         doors.push(take(member.resp_port, &format!("RESP of {}", member.name()), "--resp-base")?);
         doors.push(take(member.http_port, &format!("HTTP of {}", member.name()), "--http-base")?);
+        if let Some(port) = member.cluster_port() {
+            doors.push(take(port, &format!("cluster RESP of {}", member.name()), "--resp-base")?);
+        }
     }
     Ok(Claimed { control, _doors: doors })
 }
@@ -305,15 +357,21 @@ fn take(port: u16, of: &str, option: &str) -> Result<TcpListener, Error> {
     )))
 }
 
-/// UDP ports that are free at the moment. They are not kept occupied: each node takes its port a moment later.
-fn free_udp_ports(count: usize) -> Result<Vec<u16>, Error> {
-    let failed = || Error::system("find free UDP ports for links");
-    let sockets: Result<Vec<UdpSocket>, _> = (0..count).map(|_| UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))).collect();
-    let ports: Result<Vec<u16>, _> =
-        sockets.map_err(failed())?.iter().map(|socket| socket.local_addr().map(|address| address.port())).collect();
-    ports.map_err(failed())
+/// Ports that are free at the moment for UDP, and for the TCP connections between shards. They are not kept occupied:
+/// each node takes its port a moment later.
+fn free_link_ports(count: usize) -> Result<Vec<u16>, Error> {
+    let (mut occupied, mut ports) = (Vec::new(), Vec::new());
+    while ports.len() < count {
+        let bound = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|udp| Ok((udp.local_addr()?, udp)));
+        let (address, udp) = bound.map_err(Error::system("find free ports for links"))?;
+        ports.extend(TcpListener::bind(address).ok().map(|_| address.port()));
+        occupied.push(udp);
+    }
+    Ok(ports)
 }
 
+/// Between a node's two Redis ports.
+const CLUSTER_PORT_OFFSET: u16 = 25;
 /// Share of the machine's memory for all nodes together; the rest is left to the developer's other programs.
 const MEMORY_PERCENT: f64 = 50.0;
 /// Node ids end at 63, so that an id fits into one byte with its flags.

@@ -63,7 +63,7 @@ impl World {
             }
         };
         let founded = async {
-            while !self.all_know_the_catalogue().await {
+            while !self.all_know_the_catalogue().await || !self.all_know_the_shards().await {
                 tokio::time::sleep(POLL).await;
             }
         };
@@ -124,7 +124,14 @@ impl World {
 
     /// The current state of the world.
     pub fn view(&mut self) -> WorldView {
-        let links = self.faults.links().into_iter().map(|link| self.link_view(&link)).collect();
+        let is_in_shard = |(a, b): (usize, usize)| self.plan.members[a].shard == self.plan.members[b].shard;
+        let links = self
+            .faults
+            .links()
+            .into_iter()
+            .filter(|link| is_in_shard(link.ends))
+            .map(|link| self.link_view(&link))
+            .collect();
         let regions = self
             .plan
             .members
@@ -236,17 +243,23 @@ impl World {
         let up = |status: &Value| {
             status["peers"].as_array().is_some_and(|peers| peers.iter().all(|peer| peer["up"] == true))
         };
-        self.all(&up).await
+        self.all("/status", &up).await
     }
 
     /// Whether every node has the catalogue, at the newest format level. All nodes run this program.
     async fn all_know_the_catalogue(&self) -> bool {
-        self.all(&|status| status["control_plane"]["level"] == lc_core::Level::NEWEST.0).await
+        self.all("/status", &|status| status["control_plane"]["level"] == lc_core::Level::NEWEST.0).await
     }
 
-    async fn all(&self, is_so: &(dyn Fn(&Value) -> bool + Sync)) -> bool {
+    /// Whether every node reaches all other shards.
+    async fn all_know_the_shards(&self) -> bool {
+        let is_sound = |shards: &Value| shards["problems"].as_array().is_some_and(Vec::is_empty);
+        self.plan.members[0].shard.is_none() || self.all("/v1/shards", &is_sound).await
+    }
+
+    async fn all(&self, path: &str, is_so: &(dyn Fn(&Value) -> bool + Sync)) -> bool {
         for member in &self.plan.members {
-            let Ok(answer) = Target::local(member.http_port).ask("GET", "/status", None, ANSWER_MAX).await else {
+            let Ok(answer) = Target::local(member.http_port).ask("GET", path, None, ANSWER_MAX).await else {
                 return false;
             };
             if !is_so(&serde_json::from_str(&answer.body).unwrap_or_default()) {
@@ -302,6 +315,7 @@ impl World {
     async fn tell(&mut self, links: &[(usize, usize)], one: &str, many: &str) -> Result<String, Problem> {
         for at in 0..self.plan.members.len() {
             let others = links.iter().filter_map(|&(a, b)| if a == at { Some(b) } else { (b == at).then_some(a) });
+            let others = others.filter(|other| self.plan.members[*other].shard == self.plan.members[at].shard);
             let links: Vec<_> =
                 others.map(|other| self.faults.emulation(at, other, self.plan.members[other].node_id)).collect();
             if !links.is_empty() && matches!(self.processes[at], Process::Running(_)) {
@@ -368,6 +382,7 @@ impl World {
             a_node: a.number,
             b: b.place.region.clone(),
             b_node: b.number,
+            shard: a.shard_number(),
             rtt_ms: link.rtt_ms,
             usual_rtt_ms: link.usual_rtt_ms,
             floor_ms: a.place.floor_ms(&b.place),
@@ -389,6 +404,7 @@ fn region_view(member: &Member, process: &mut Process) -> RegionView {
     RegionView {
         region: member.place.region.clone(),
         node: member.number,
+        shard: member.shard_number(),
         zone: member.zone(),
         place: member.place.measured_at.clone(),
         node_id: member.node_id,

@@ -10,6 +10,7 @@ mod monitoring;
 pub mod page;
 mod reading;
 mod settings;
+mod shard;
 
 use std::fs;
 use std::net::SocketAddr;
@@ -72,6 +73,8 @@ pub struct Budget {
 pub struct RespConfig {
     /// The address to listen on.
     pub listen: SocketAddr,
+    /// A second address, for cluster clients.
+    pub cluster_listen: Option<SocketAddr>,
     /// Bound for concurrent connections.
     pub clients_max: usize,
     /// An idle connection is closed after this time; `None`: never.
@@ -206,6 +209,7 @@ fn node(
         data_dir: top.path("data_dir")?,
         link: link(&file.section("link"))?,
         shapes: shapes(file, emulation, &peers)?,
+        shard: shard::shard(&file.section("shard"))?,
         peers,
         memory_there_is_bytes: memory.there_is_bytes,
         memory_bytes: memory.own_bytes,
@@ -410,6 +414,7 @@ fn resp(resp: &Reading<'_>, memory: Memory, bounds: &lc_db::Bounds) -> Result<Re
     let buffers = memory.client_buffers_bytes_max(buffers_least(request_bytes_max, bounds) as u64);
     Ok(RespConfig {
         listen: resp.address("listen")?,
+        cluster_listen: shard::cluster_listen(resp)?,
         clients_max: resp.whole("clients_max")? as usize,
         idle_timeout: time_out(resp, "idle_timeout_ms")?,
         stall_timeout: time_out(resp, "stall_timeout_ms")?,

@@ -23,7 +23,7 @@ use super::traces::SpanCounts;
 use crate::client::http::Target;
 
 /// Connects each client of the RESP door to the node.
-pub struct Clients(pub Arc<Node>);
+pub struct Clients(pub Arc<Node>, pub lc_db::ClientKind);
 
 impl Connect for Clients {
     type Client = NodeClient;
@@ -34,7 +34,7 @@ impl Connect for Clients {
             local_address: ends.local_address,
             descriptor: Some(ends.descriptor),
         });
-        NodeClient { node: self.0.clone(), connection }
+        NodeClient { node: self.0.clone(), connection, kind: self.1 }
     }
 
     fn refused(&self, _address: SocketAddr) {
@@ -46,6 +46,7 @@ impl Connect for Clients {
 pub struct NodeClient {
     node: Arc<Node>,
     connection: Connection,
+    kind: lc_db::ClientKind,
 }
 
 impl Client for NodeClient {
@@ -57,6 +58,18 @@ impl Client for NodeClient {
 
     fn engine(&mut self) -> &mut dyn Engine {
         &mut self.connection
+    }
+
+    fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Option<Reply> {
+        self.connection.execute(session, words, may_defer)
+    }
+
+    async fn deferred_reply(&mut self, session: &mut Session) -> Reply {
+        self.connection.deferred_reply(session).await
+    }
+
+    fn kind(&self) -> lc_db::ClientKind {
+        self.kind
     }
 
     fn take_wait(&mut self) -> Option<Wait> {

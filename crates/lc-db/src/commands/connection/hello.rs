@@ -38,7 +38,7 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
     if let Some(protocol) = protocol {
         session.protocol = protocol;
     }
-    Ok(greeting(session.protocol, session.id, host.cluster_node_id().is_some()))
+    Ok(greeting(session.protocol, session.id, session.is_cluster_client(host)))
 }
 
 fn protocol(version: &[u8]) -> Result<u8, Error> {

@@ -18,7 +18,7 @@ const fn command(name: &'static str, summary: &'static str) -> Command {
         syntax: "",
         summary,
         concurrent: "",
-        run: Run::Session(|_, host, _| node_id(host).map(|_| Reply::OK)),
+        run: Run::Session(|session, host, _| node_id(session, host).map(|_| Reply::OK)),
     }
 }
 

@@ -15,6 +15,7 @@ use crate::databases::{self, Named};
 use crate::permissions::ScriptScope;
 use crate::reply_wire;
 use crate::session::run_one;
+use crate::slots::check_in_script;
 use crate::{
     Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, float, read_command,
 };
@@ -143,6 +144,7 @@ pub(crate) fn write_in(
         let before = txn.extent();
         let reply = call_in(words, scope, &mut selected, &mut |command, args| {
             let used = commands::keys_of(command, args);
+            check_in_script(&txn.view(), command, args, &named)?;
             check_unnamed(&txn.view(), &used, &named)?;
             check_undeclared(&txn.view(), &used, &named, command.run.writes())
                 .inspect_err(|error| fatal = Some(error.clone()))?;
@@ -183,6 +185,7 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
     let outcome = run(&text, (&shown_keys(keys, database), arguments), view.has_budget(), &mut |words| {
         let reply = call_in(words, scope, &mut selected, &mut |command, args| {
             let used = commands::keys_of(command, args);
+            check_in_script(view, command, args, &named)?;
             check_unnamed(view, &used, &named)?;
             check_undeclared(view, &used, &named, false)?;
             check_strong_unlocked(view, &used)?;

@@ -326,7 +326,7 @@ fn field(kind: &[u8], name: &[u8]) -> Vec<u8> {
 }
 
 /// The hash with all libraries. It belongs to the table `lightcone`, if one is declared.
-const KEY: &[u8] = b"lightcone:functions";
+const KEY: &[u8] = lc_policy::FUNCTIONS_KEY;
 /// The beginning of a dump. Those of Redis begin otherwise, and are refused.
 const DUMP: &[u8] = b"lightcone functions 1\n";
 const LIBRARY: &[u8] = b"l:";

@@ -1,15 +1,14 @@
-//! `CLUSTER`: the node as a Redis Cluster of one, for clients in cluster mode.
+//! `CLUSTER`: this region as a Redis Cluster with one node for each shard, for clients in cluster mode.
 //!
 //! Such a client sends nothing before it has a map of slots and nodes, and then connects to the addresses in the map.
 //! The node may have many names and ports, so the map has the address at which the asking client has reached it.
 
-use std::net::SocketAddr;
-
 use lc_core::Slot;
+use lc_policy::SlotRange;
 
 use crate::arguments::Args;
 use crate::commands::subcommand::{Subcommands, help};
-use crate::{Arity, Command, Error, Group, Host, KeySpec, Reply, Run, Session};
+use crate::{Arity, Command, Error, Group, Host, KeySpec, Ownership, Reply, Run, Session, SlotOwner};
 
 pub(crate) static COMMAND: Command = Command {
     name: "cluster",
@@ -17,8 +16,8 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Server,
     keys: KeySpec::NONE,
     syntax: "SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | HELP",
-    summary: "Reports to clients in cluster mode that this node owns all 16,384 slots, at the address that they \
-        connected to. Requires the setting cluster-enabled.",
+    summary: "Reports to clients in cluster mode which node of this region serves each slot. Without shards, this \
+        node owns all 16,384. Requires the setting cluster-enabled, or the listener resp.cluster_listen.",
     concurrent: "",
     run: Run::Session(run),
 };
@@ -36,7 +35,7 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
     ],
     left_out: &[
         (&["countkeysinslot", "getkeysinslot"], "keys are not stored by slot; use SCAN to list them"),
-        (&["replicas", "slaves", "links", "count-failure-reports"], "a node reports only itself"),
+        (&["replicas", "slaves", "links", "count-failure-reports"], "a node reports one node for each shard"),
         (
             &[
                 "addslots",
@@ -54,98 +53,118 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
                 "set-config-epoch",
                 "setslot",
             ],
-            "every node owns all slots; use `lightcone region` to add and remove nodes",
+            "use `lightcone shard` to divide the slots, and `lightcone region` to add and remove nodes",
         ),
     ],
 };
 
 /// The node's id. An error in Redis' words if cluster support is disabled: some clients then go on without cluster mode.
-pub(crate) fn node_id(host: &dyn Host) -> Result<String, Error> {
-    host.cluster_node_id().ok_or(Error::caller("This instance has cluster support disabled"))
+pub(crate) fn node_id(session: &Session, host: &dyn Host) -> Result<String, Error> {
+    let id = session.is_cluster_client(host).then(|| host.id_in_cluster());
+    id.ok_or(Error::caller("This instance has cluster support disabled"))
 }
 
 fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
     let sub = SUBCOMMANDS.find(args)?;
-    let id = node_id(host)?;
-    let address = || {
-        let address = host.reached_at(session.id);
-        address.ok_or(Error::caller("this connection has no address that other clients could use"))
-    };
+    let id = node_id(session, host)?;
+    let owners = || owners(session, host, &id);
     match sub.lower().as_str() {
-        "slots" => Ok(slots(&id, address()?)),
-        "shards" => Ok(shards(&id, address()?)),
-        "nodes" => Ok(nodes(&id, address()?)),
-        "info" => Ok(info()),
-        "myid" => Ok(Reply::bulk(id)),
+        "slots" => Ok(Reply::Array(owners()?.iter().map(slots).collect())),
+        "shards" => Ok(Reply::Array(owners()?.iter().map(shard).collect())),
+        "nodes" => Ok(Reply::Text(owners()?.iter().map(|owner| line(owner, &id)).collect())),
+        "info" => Ok(info(own_slots(host), &host.other_shards())),
+        "myid" => Ok(Reply::bulk(&id)),
         "keyslot" => sub.exactly().map(|[key]| Reply::Int(i64::from(Slot::of(key).number()))),
         "help" => Ok(help(HELP)),
         _ => Err(sub.unknown()),
     }
 }
 
-/// One range of slots, and the node that has it.
-fn slots(id: &str, address: SocketAddr) -> Reply {
-    // The map is for further names of the node.
-    let node = vec![ip(address), port(address), Reply::bulk(id), Reply::Map(Vec::new())];
-    Reply::Array(vec![Reply::Array(vec![Reply::Int(0), LAST_SLOT, Reply::Array(node)])])
+fn own_slots(host: &dyn Host) -> Option<SlotRange> {
+    match host.ownership() {
+        Ownership::Unsharded => Some(SlotRange::ALL),
+        Ownership::Starting => None,
+        Ownership::Shard(shard) => Some(shard.slots),
+    }
 }
 
-fn shards(id: &str, address: SocketAddr) -> Reply {
+/// This node and one node of each other shard, by slot.
+fn owners(session: &Session, host: &dyn Host, id: &str) -> Result<Vec<SlotOwner>, Error> {
+    let address = host.reached_at(session.id);
+    let address = address.ok_or(Error::caller("this connection has no address that other clients could use"))?;
+    let slots = own_slots(host).ok_or_else(|| Error::Raised("CLUSTERDOWN this shard is starting".to_owned()))?;
+    // A listener on all IPv6 addresses reports IPv4 clients in a form that not every client can connect to.
+    let (ip, port) = (address.ip().to_canonical().to_string(), address.port());
+    let mut owners = host.other_shards();
+    owners.push(SlotOwner { slots, id: id.to_owned(), host: ip, port, is_up: true });
+    owners.sort_by_key(|owner| owner.slots);
+    Ok(owners)
+}
+
+/// One range of slots, and the node that has it.
+fn slots(owner: &SlotOwner) -> Reply {
+    // The map is for further names of the node.
+    let node = vec![Reply::bulk(&owner.host), int(owner.port), Reply::bulk(&owner.id), Reply::Map(Vec::new())];
+    Reply::Array(vec![int(owner.slots.first()), int(owner.slots.last()), Reply::Array(node)])
+}
+
+fn shard(owner: &SlotOwner) -> Reply {
     let node = map([
-        ("id", Reply::bulk(id)),
-        ("port", port(address)),
-        ("ip", ip(address)),
-        ("endpoint", ip(address)),
+        ("id", Reply::bulk(&owner.id)),
+        ("port", int(owner.port)),
+        ("ip", Reply::bulk(&owner.host)),
+        ("endpoint", Reply::bulk(&owner.host)),
         ("role", Reply::bulk("master")),
         ("replication-offset", Reply::Int(0)),
-        ("health", Reply::bulk("online")),
+        ("health", Reply::bulk(if owner.is_up { "online" } else { "failed" })),
     ]);
-    let shard = map([("slots", Reply::Array(vec![Reply::Int(0), LAST_SLOT])), ("nodes", Reply::Array(vec![node]))]);
-    Reply::Array(vec![shard])
+    let slots = Reply::Array(vec![int(owner.slots.first()), int(owner.slots.last())]);
+    map([("slots", slots), ("nodes", Reply::Array(vec![node]))])
 }
 
-/// The node's line in the format of Redis. The port after `@` is that of Redis' own links between nodes, which do not
+/// A node's line in the format of Redis. The port after `@` is that of Redis' own links between nodes, which do not
 /// exist here.
-fn nodes(id: &str, address: SocketAddr) -> Reply {
-    let (ip, port, last) = (address.ip().to_canonical(), address.port(), Slot::COUNT - 1);
-    Reply::Text(format!("{id} {ip}:{port}@0 myself,master - 0 0 1 connected 0-{last}\n"))
+fn line(owner: &SlotOwner, own_id: &str) -> String {
+    let SlotOwner { slots, id, host, port, is_up } = owner;
+    let (flags, link) = match is_up {
+        true if id == own_id => ("myself,master", "connected"),
+        true => ("master", "connected"),
+        false => ("master,fail", "disconnected"),
+    };
+    format!("{id} {host}:{port}@0 {flags} - 0 0 1 {link} {slots}\n")
 }
 
-fn info() -> Reply {
-    let count = Slot::COUNT;
+fn info(own: Option<SlotRange>, others: &[SlotOwner]) -> Reply {
+    let count = |is_up| others.iter().filter(|it| it.is_up == is_up).map(|it| u32::from(it.slots.count())).sum::<u32>();
+    let (ok, failed) = (count(true) + own.map_or(0, |slots| u32::from(slots.count())), count(false));
+    // Clients refuse to start while the state is `fail`, although the other shards would serve them.
+    let state = if ok + failed >= u32::from(Slot::COUNT) { "ok" } else { "fail" };
     let fields = [
-        "cluster_state:ok".to_owned(),
-        format!("cluster_slots_assigned:{count}"),
-        format!("cluster_slots_ok:{count}"),
+        format!("cluster_state:{state}"),
+        format!("cluster_slots_assigned:{}", ok + failed),
+        format!("cluster_slots_ok:{ok}"),
         "cluster_slots_pfail:0".to_owned(),
-        "cluster_slots_fail:0".to_owned(),
-        "cluster_known_nodes:1".to_owned(),
-        "cluster_size:1".to_owned(),
+        format!("cluster_slots_fail:{failed}"),
+        format!("cluster_known_nodes:{}", others.len() + 1),
+        format!("cluster_size:{}", others.len() + 1),
         "cluster_current_epoch:1".to_owned(),
         "cluster_my_epoch:1".to_owned(),
     ];
     Reply::Text(fields.map(|field| field + "\r\n").concat())
 }
 
-fn ip(address: SocketAddr) -> Reply {
-    // A door that listens on all IPv6 addresses reports IPv4 clients in a form that not every client can connect to.
-    Reply::bulk(address.ip().to_canonical().to_string())
-}
-
-fn port(address: SocketAddr) -> Reply {
-    Reply::Int(i64::from(address.port()))
+fn int(number: u16) -> Reply {
+    Reply::Int(i64::from(number))
 }
 
 fn map<const COUNT: usize>(fields: [(&str, Reply); COUNT]) -> Reply {
     Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
-const LAST_SLOT: Reply = Reply::Int(Slot::COUNT as i64 - 1);
-
 const HELP: &[&str] = &[
     "CLUSTER subcommand ...:",
-    "SLOTS, SHARDS, NODES -- this node, which has all slots, in three formats",
-    "INFO -- the state of a cluster of one node",
+    "SLOTS, SHARDS, NODES -- the slots and one node of each shard, in three formats",
+    "INFO -- the number of shards and of their slots",
     "MYID -- this node's id",
     "KEYSLOT key -- the slot of a key",
     "HELP -- this text",
@@ -199,7 +218,7 @@ mod tests {
         let mut paris = Replica::new(1).in_cluster_mode();
         assert_eq!(
             paris.run("CLUSTER ADDSLOTS 1"),
-            "ERR command 'CLUSTER ADDSLOTS' is not supported: every node owns all slots; use `lightcone region` to add and remove nodes"
+            "ERR command 'CLUSTER ADDSLOTS' is not supported: use `lightcone shard` to divide the slots, and `lightcone region` to add and remove nodes"
         );
         assert_eq!(paris.run("MULTI"), "OK");
         assert!(paris.run("CLUSTER SETSLOT 1 STABLE").contains("is not supported"));

@@ -14,21 +14,29 @@ pub(crate) static COMMAND: Command = Command {
     run: Run::Session(run),
 };
 
-fn run(_session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
+fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
+    let mut text = sections(host, args);
+    if session.client_kind == crate::ClientKind::Cluster {
+        text = text.replace("cluster_enabled:0", "cluster_enabled:1").replace("mode:standalone", "mode:cluster");
+    }
+    Ok(Reply::Text(text))
+}
+
+fn sections(host: &dyn Host, args: Args<'_>) -> String {
     if args.is_empty() {
-        return Ok(Reply::Text(host.info(None)));
+        return host.info(None);
     }
     let mut names: Vec<String> = Vec::new();
     for name in args.iter().map(|arg| shown(arg).to_ascii_lowercase()) {
         if ["all", "everything", "default"].contains(&name.as_str()) {
-            return Ok(Reply::Text(host.info(None)));
+            return host.info(None);
         }
         if !names.contains(&name) {
             names.push(name);
         }
     }
     let sections = names.iter().map(|name| host.info(Some(name))).filter(|text| !text.is_empty());
-    Ok(Reply::Text(sections.collect::<Vec<_>>().join("\r\n")))
+    sections.collect::<Vec<_>>().join("\r\n")
 }
 
 #[cfg(test)]

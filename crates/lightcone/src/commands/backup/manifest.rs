@@ -50,6 +50,9 @@ pub struct Manifest {
     /// The key of an encrypted backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<KeyName>,
+    /// The node's shard, if the cluster has several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<lc_node::Shard>,
 }
 
 /// The backup that an increment follows, in the same directory.

@@ -35,6 +35,9 @@ pub struct BackupOptions {
     /// Rate limit, in megabytes per second. Default: unlimited.
     #[arg(long, value_name = "MB", value_parser = rate)]
     pub limit_mb_per_s: Option<f64>,
+    /// The shard that is being backed up, if the cluster has several.
+    #[arg(skip)]
+    pub of_shard: Option<lc_node::Shard>,
 }
 
 /// The subcommands of `lightcone backup`.

@@ -31,6 +31,10 @@ pub struct InitOptions {
     /// be unique.
     #[arg(long, value_name = "NAME", value_parser = label)]
     pub cluster: Option<String>,
+    /// Create the first node of a further shard, such as for a restore. The directory has the cluster's authority.pem and
+    /// authority.key. Add a section `[shard]` to the new node.toml before the node starts.
+    #[arg(long, value_name = "DIR", requires = "cluster")]
+    pub shard_of: Option<std::path::PathBuf>,
     /// The new node.
     #[command(flatten)]
     pub node: NewNodeOptions,

@@ -53,12 +53,19 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
         broken_disks: broken_disks(&status),
         temporary_primaries: temporary_primaries(&status, &routes),
-        routing: Routing { rollbacks: node.rollbacks(), failing_probes: failing_probes(&routes) },
+        routing: Routing { rollbacks: node.rollbacks(), failing_probes: failing_probes(&routes), shards: shards(node) },
         oldest_lock_ms: status.homes.as_ref().map_or(0, |homes| homes.transactions.oldest_lock_ms),
         stranded_writes: node.stranded_counts(),
         clients_refused: status.pressure.clients_refused,
         conflicts_by_table: node.conflict_counts(),
         ..Reading::default()
+    }
+}
+
+fn shards(node: &Node) -> lc_watch::Shards {
+    lc_watch::Shards {
+        own: node.shard().filter(|_| node.has_other_shards()).map(|shard| shard.number),
+        problems: node.shard_problems().into_iter().map(|it| (it.subject, it.text, it.is_outage)).collect(),
     }
 }
 

@@ -1,0 +1,285 @@
+//! A connection in a cluster with shards: the slot check that every command passes, and the route of a command whose
+//! keys are in other shards.
+
+use bytes::Bytes;
+use lc_policy::{Shard, SlotRange};
+
+use super::{Engine, Session};
+use crate::arguments::{Args, is};
+use crate::command_spec::{Command, Run};
+use crate::shard_route::{ShardRoute, ToOwner, Watch, Words, combine_of, is_divisible, owned};
+use crate::slots::{common_slot, covers_all_keys, cross_slot, different_slots, slots_of};
+use crate::{Error, Reply, find};
+
+/// How a connection is served if the cluster has shards.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum ClientKind {
+    /// This node itself, or a node of another shard. It gets [`Error::Moved`], and its keys may be in several slots.
+    #[default]
+    Node,
+    /// A client that knows nothing of shards. Its commands are forwarded.
+    Plain,
+    /// A client of the main Redis listener. It is a cluster client while the node has `cluster-enabled` set.
+    Configured,
+    /// A cluster client. It is redirected.
+    Cluster,
+}
+
+/// A node's place among the shards.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Ownership {
+    /// Shards are not enabled.
+    #[default]
+    Unsharded,
+    /// The node belongs to a new shard, which does not have the cluster's tables and users yet.
+    Starting,
+    /// The node's shard.
+    Shard(Shard),
+}
+
+/// A shard's node, as cluster clients are told of it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SlotOwner {
+    /// The shard's slots.
+    pub slots: SlotRange,
+    /// The node's id: 40 hexadecimal digits.
+    pub id: String,
+    /// Its host.
+    pub host: String,
+    /// Its port for cluster clients.
+    pub port: u16,
+    /// Whether it is reachable.
+    pub is_up: bool,
+}
+
+/// The state of one connection.
+#[derive(Default)]
+pub(super) struct Sharding {
+    /// As of the current command.
+    pub ownership: Ownership,
+    /// The slot of the watched and queued keys.
+    slot: Option<u16>,
+    is_watching: bool,
+    /// Counts the connection's transactions.
+    transaction: u64,
+    /// A plain client's queued commands as it sent them.
+    queued: Vec<Words>,
+    /// Whether a command waits for an element in another shard.
+    pub is_blocked: bool,
+    /// Counts `SESSION RESET`.
+    pub resets: u64,
+}
+
+impl Session {
+    /// Like [`Session::execute`], but returns the route of a command that needs other shards.
+    #[inline]
+    pub fn execute_or_route(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> Result<Reply, Box<ShardRoute>> {
+        let queued = self.queued();
+        let reply = self.execute(words, engine);
+        let is_simple = queued.is_none() && self.sharding.slot.is_none();
+        match reply {
+            Reply::Error(Error::Moved(_)) => self.route(words, reply, queued, engine),
+            _ if is_simple || self.sharding.ownership == Ownership::Unsharded => Ok(reply),
+            Reply::Error(Error::Later) => Ok(reply),
+            _ => self.route(words, reply, queued, engine),
+        }
+    }
+
+    /// Whether the client expects `MOVED`.
+    pub fn is_cluster_client(&self, host: &dyn super::Host) -> bool {
+        match self.client_kind {
+            ClientKind::Plain => false,
+            ClientKind::Cluster => true,
+            ClientKind::Node | ClientKind::Configured => host.cluster_node_id().is_some(),
+        }
+    }
+
+    /// Records whether the last command waits for an element in another shard.
+    pub fn set_blocked_in_shard(&mut self, is_blocked: bool) {
+        self.sharding.is_blocked = is_blocked;
+    }
+
+    /// How often the session was reset.
+    pub fn resets(&self) -> u64 {
+        self.sharding.resets
+    }
+
+    /// Continues the session of another shard's client, which has seen these entries of this shard.
+    pub fn continue_session(&mut self, seen: lc_core::VersionVector) {
+        self.forget_session();
+        (self.required, self.usual) = (seen, false);
+    }
+
+    /// Adopts the database and the consistency levels of another shard's client.
+    pub fn adopt(&mut self, database: u8, overrides: crate::ConsistencyOverride) {
+        self.usual &= overrides == self.overrides;
+        self.overrides = overrides;
+        self.select(database);
+    }
+
+    /// The entries that the session has seen in other regions.
+    pub fn seen_elsewhere(&self) -> lc_core::VersionVector {
+        self.seen(false)
+    }
+
+    /// Follows the client's transaction, and routes a command that was refused with [`Error::Moved`].
+    #[cold]
+    fn route(
+        &mut self,
+        words: Args<'_>,
+        reply: Reply,
+        queued: Option<usize>,
+        engine: &dyn Engine,
+    ) -> Result<Reply, Box<ShardRoute>> {
+        let is_named = |name: &str| words.first().is_some_and(|first| is(first, name));
+        let state = &mut self.sharding;
+        let (number, mut commands) = (state.transaction, Vec::new());
+        let watch = if state.is_watching { Watch::Continue(number) } else { Watch::Begin(number) };
+        if self.queue.is_none() && (queued.is_some() || is_named("unwatch") || is_named("reset")) {
+            commands = std::mem::take(&mut state.queued);
+            (state.slot, state.is_watching, state.transaction) = (None, false, number + 1);
+        } else if self.queue.as_ref().map(Vec::len) > queued && queued.is_some() {
+            state.queued.push(owned(words));
+        } else if is_named("watch") && matches!(reply, Reply::Word(_) | Reply::Error(Error::Moved(_))) {
+            state.is_watching = true;
+        }
+        let Reply::Error(Error::Moved(slot)) = reply else { return Ok(reply) };
+        let route = match () {
+            () if self.client_kind == ClientKind::Node => return Ok(reply),
+            () if is_named("acl") => Ok(ShardRoute::First(owned(words))),
+            () if self.is_cluster_client(engine.host()) => Ok(ShardRoute::Redirect(slot)),
+            () if is_named("watch") => Ok(ShardRoute::Owner(ToOwner {
+                slot,
+                commands: vec![owned(words)],
+                watch,
+                writes: false,
+                blocks: false,
+            })),
+            // Shards were enabled after the first commands were queued.
+            () if is_named("exec") && Some(commands.len()) != queued => Err(Error::Moved(slot)),
+            () if is_named("exec") => transaction(slot, commands, watch),
+            () => ShardRoute::of(words, slot, self.database),
+        };
+        route.map_or_else(|error| Ok(Reply::Error(error)), |route| Err(Box::new(route)))
+    }
+
+    /// Refuses a client's command that concerns other shards whatever its keys are. Runs before keys get the prefix of
+    /// their database.
+    pub(super) fn check_scope(&mut self, command: &Command, args: Args<'_>, engine: &dyn Engine) -> Result<(), Error> {
+        let Ownership::Shard(shard) = self.sharding.ownership else {
+            let is_refused = matches!(command.run, Run::Read(_) | Run::Write(_)) || command.name == "acl";
+            return if is_refused { Err(Error::Unavailable(STARTING.to_owned())) } else { Ok(()) };
+        };
+        let is_keyed = command.keys.first > 0 && self.tracking.is_none();
+        if is_keyed || self.client_kind == ClientKind::Node || self.guard.is_repeated {
+            return Ok(());
+        }
+        let is_sub = |name: &str| args.first().is_some_and(|first| is(first, name));
+        let changes_users = command.name == "acl" && (is_sub("setuser") || is_sub("deluser"));
+        let is_plain = || !self.is_cluster_client(engine.host());
+        let is_spread = combine_of(command, args).is_some() && is_plain();
+        if self.queue.is_some() && (changes_users || is_spread || covers_all_keys(command) && is_plain()) {
+            return Err(cross_slot("A transaction cannot contain a command that concerns all shards"));
+        }
+        let starts_tracking =
+            command.name == "client" && is_sub("tracking") && args.get(1).is_some_and(|it| is(it, "on"));
+        if shard.slots != SlotRange::ALL && (starts_tracking || self.tracking.is_some()) && is_plain() {
+            // The shard was split, so the client's cache may be stale.
+            self.closing |= self.tracking.is_some();
+            return Err(Error::NotOffered(NO_TRACKING.to_owned()));
+        }
+        if changes_users && shard.number != 0 || is_spread && shard.slots != SlotRange::ALL {
+            self.tally.leaves_shard();
+            return Err(Error::Moved(0));
+        }
+        Ok(())
+    }
+
+    /// Refuses a command whose keys are in several slots or in another shard.
+    pub(super) fn check_slots(
+        &mut self,
+        command: &Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<(), Error> {
+        let Ownership::Shard(shard) = self.sharding.ownership else { return self.check_scope(command, args, engine) };
+        // The client must get the outcome of a write that its primary may have executed.
+        if self.routing.may_have_run() || self.fetching.is_pending {
+            return Ok(());
+        }
+        let error = match self.foreign_slot(command, args, shard.slots, engine) {
+            Ok(None) => return Ok(()),
+            Ok(Some(slot)) => Error::Moved(slot),
+            Err(error) => error,
+        };
+        self.tally.leaves_shard();
+        if command.name == "exec" {
+            self.discard(engine);
+        }
+        if self.waiting.take().is_some() {
+            engine.leave_wait_queue();
+        }
+        Err(error)
+    }
+
+    /// Whether a command can be executed in this shard as it is.
+    pub(super) fn is_in_shard(&self, command: &Command, args: Args<'_>) -> bool {
+        let Ownership::Shard(shard) = self.sharding.ownership else { return true };
+        matches!(common_slot(command, args), Ok(Some(slot)) if shard.slots.contains(slot))
+    }
+
+    fn foreign_slot(
+        &mut self,
+        command: &Command,
+        args: Args<'_>,
+        own: SlotRange,
+        engine: &dyn Engine,
+    ) -> Result<Option<u16>, Error> {
+        let any_foreign = || slots_of(command, args).into_iter().find(|slot| !own.contains(*slot));
+        let is_queued = self.queue.is_some();
+        let slot = match common_slot(command, args) {
+            Err(_) if self.client_kind == ClientKind::Node => return Ok(any_foreign()),
+            Err(_) if is_divisible(command) && !is_queued && !self.is_cluster_client(engine.host()) => {
+                return Ok(any_foreign());
+            }
+            slot => slot?,
+        };
+        let foreign = |slot: Option<u16>| slot.filter(|slot| !own.contains(*slot));
+        if self.client_kind == ClientKind::Node || !is_queued && command.name != "watch" {
+            return Ok(foreign(slot));
+        }
+        if command.name == "exec" {
+            return Ok(foreign(self.sharding.slot).filter(|_| !self.queue_broken));
+        }
+        if foreign(slot).is_some() && self.is_cluster_client(engine.host()) {
+            return Ok(slot);
+        }
+        if slot.is_some_and(|slot| *self.sharding.slot.get_or_insert(slot) != slot) {
+            return Err(different_slots());
+        }
+        // A plain client's commands are queued here, and go to their shard with EXEC.
+        Ok(foreign(slot).filter(|_| !is_queued))
+    }
+}
+
+fn transaction(slot: u16, queued: Vec<Words>, watch: Watch) -> Result<ShardRoute, Error> {
+    let is_of_connection = |command: &&Command| {
+        matches!(command.run, Run::Session(_))
+            && !matches!(command.name, "ping" | "echo" | "time" | "publish" | "spublish")
+    };
+    if let Some(command) = queued.iter().filter_map(|words| find(&words[0])).find(is_of_connection) {
+        let name = command.name.to_uppercase();
+        return Err(cross_slot(&format!("{name} cannot be part of a transaction on the keys of another shard")));
+    }
+    let word = |word: &'static str| vec![Bytes::from_static(word.as_bytes())];
+    let commands = [word("MULTI")].into_iter().chain(queued).chain([word("EXEC")]).collect();
+    Ok(ShardRoute::Owner(ToOwner { slot, commands, watch, writes: true, blocks: false }))
+}
+
+const STARTING: &str =
+    "this shard has not yet copied the tables and users of shard 0; `lightcone shard list` shows why";
+const NO_TRACKING: &str = "CLIENT TRACKING is not supported for plain clients of a cluster with several shards, because \
+    a node sees only the changes of its own shard; use a cluster client";
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,209 @@
+//! What a node must send to other shards for a client's command, and how their replies become one.
+
+use bytes::Bytes;
+use lc_core::Slot;
+use lc_policy::{SlotRange, slot_of};
+
+use crate::arguments::{Args, is};
+use crate::commands::consistency::with::command_of;
+use crate::{Command, Error, Reply, databases, find};
+
+/// A command's name and arguments.
+pub type Words = Vec<Bytes>;
+
+/// The way of a command that this shard cannot execute alone.
+#[derive(Clone, PartialEq, Debug)]
+pub enum ShardRoute {
+    /// The client is told the owner of this slot.
+    Redirect(u16),
+    /// The owner of one slot executes the commands.
+    Owner(ToOwner),
+    /// Each shard executes the command for its own keys.
+    Divided(Divided),
+    /// Every shard executes the command.
+    Every {
+        /// The command.
+        words: Words,
+        /// How the replies are combined.
+        combine: Combine,
+    },
+    /// One page of `SCAN`.
+    Scan(Scan),
+    /// Shard 0 executes the command, because it changes users.
+    First(Words),
+}
+
+/// Commands for the owner of a slot. The client gets the reply of the last one.
+#[derive(Clone, PartialEq, Debug)]
+pub struct ToOwner {
+    /// The slot.
+    pub slot: u16,
+    /// One command, or a transaction from `MULTI` to `EXEC`.
+    pub commands: Vec<Words>,
+    /// The relation to the keys that the client watches.
+    pub watch: Watch,
+    /// Whether the commands may change records.
+    pub writes: bool,
+    /// Whether the command may wait for an element.
+    pub blocks: bool,
+}
+
+/// The owner keeps a client's watches in its connection, under the number of the client's transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Watch {
+    /// The command is no part of a transaction.
+    #[default]
+    Unrelated,
+    /// Earlier watches end.
+    Begin(u64),
+    /// The client watches keys. If the owner does not have those watches, it executes nothing and answers with nil.
+    Continue(u64),
+}
+
+/// `MGET`, `DEL`, `UNLINK`, `EXISTS` or `TOUCH` with keys in several shards.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Divided {
+    /// The words before the keys.
+    pub head: Words,
+    /// Each key with its slot.
+    pub keys: Vec<(u16, Bytes)>,
+    /// Whether the command deletes.
+    pub writes: bool,
+}
+
+/// How the replies of all shards become one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Combine {
+    /// The numbers are added.
+    Sum,
+    /// The lists are joined.
+    Join,
+    /// One of the replies that are not nil.
+    Any,
+    /// The command is a change, and all shards give the same reply.
+    Same,
+}
+
+/// A `SCAN` over all shards. Its cursor has a slot in the bits above the 32 of a shard's own cursor.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Scan {
+    /// The page comes from the owner of this slot.
+    pub slot: u16,
+    /// The command for that shard.
+    pub words: Words,
+}
+
+/// Whether a plain client's keys may be in several shards.
+pub(crate) fn is_divisible(command: &Command) -> bool {
+    matches!(command.name, "mget" | "del" | "unlink" | "exists" | "touch")
+}
+
+/// How the replies are combined if a plain client's command goes to every shard.
+pub(crate) fn combine_of(command: &Command, args: Args<'_>) -> Option<Combine> {
+    let is_one_of = |names: &[&str]| args.first().is_some_and(|first| names.iter().any(|name| is(first, name)));
+    match command.name {
+        "dbsize" => Some(Combine::Sum),
+        "keys" | "scan" => Some(Combine::Join),
+        "randomkey" => Some(Combine::Any),
+        "flushall" | "flushdb" => Some(Combine::Same),
+        "script" if is_one_of(&["load", "flush"]) => Some(Combine::Same),
+        "function" if is_one_of(&["load", "delete", "flush", "restore"]) => Some(Combine::Same),
+        _ => None,
+    }
+}
+
+pub(crate) fn owned(words: Args<'_>) -> Words {
+    words.iter().map(|word| Bytes::copy_from_slice(word)).collect()
+}
+
+impl ShardRoute {
+    /// The route of a valid command outside a transaction. `slot` is that of a key in another shard.
+    pub(crate) fn of(words: Args<'_>, slot: u16, database: u8) -> Result<ShardRoute, Error> {
+        let mut inner = words;
+        while inner.first().is_some_and(|name| is(name, "with")) {
+            inner = command_of(&inner[1..])?;
+        }
+        let (name, args) = inner.split_first().ok_or(Error::Syntax)?;
+        let (command, head) = (find(name).ok_or(Error::Syntax)?, words.len() - args.len());
+        let writes = command.run.writes();
+        if command.name == "scan" {
+            return Scan::of(owned(words), head).map(ShardRoute::Scan);
+        }
+        if let Some(combine) = combine_of(command, args) {
+            return Ok(ShardRoute::Every { words: owned(words), combine });
+        }
+        if is_divisible(command) && args.len() > 1 {
+            let stored = |key: &[u8]| slot_of(&[databases::prefix(database), key].concat()).unwrap_or(slot);
+            let keys = args.iter().map(|key| (stored(key), Bytes::copy_from_slice(key))).collect();
+            return Ok(ShardRoute::Divided(Divided { head: owned(&words[..head]), keys, writes }));
+        }
+        let blocks = command.group == crate::Group::Blocking || command.reads_streams();
+        Ok(ShardRoute::Owner(ToOwner { slot, commands: vec![owned(words)], watch: Watch::Unrelated, writes, blocks }))
+    }
+}
+
+impl Divided {
+    /// The command for the keys at these positions.
+    pub fn part(&self, positions: &[usize]) -> Words {
+        self.head.iter().cloned().chain(positions.iter().map(|at| self.keys[*at].1.clone())).collect()
+    }
+
+    /// The client's reply, from each part's positions and reply.
+    pub fn join(&self, parts: Vec<(Vec<usize>, Reply)>) -> Reply {
+        let (mut values, mut count) = (Vec::new(), 0);
+        for (positions, reply) in parts {
+            match reply {
+                Reply::Int(number) => count += number,
+                Reply::Array(found) => {
+                    values.resize(self.keys.len(), Reply::Nil);
+                    positions.into_iter().zip(found).for_each(|(at, value)| values[at] = value);
+                }
+                other => return other,
+            }
+        }
+        if values.is_empty() { Reply::Int(count) } else { Reply::Array(values) }
+    }
+}
+
+impl Combine {
+    /// The client's reply. An error of any shard wins.
+    pub fn join(self, mut replies: Vec<Reply>, random: u64) -> Reply {
+        if let Some(failed) = replies.iter().position(|reply| matches!(reply, Reply::Error(_))) {
+            return replies.swap_remove(failed);
+        }
+        let number = |reply: &Reply| if let Reply::Int(number) = reply { *number } else { 0 };
+        let items = |reply: Reply| if let Reply::Array(items) = reply { items } else { Vec::new() };
+        match self {
+            Combine::Sum => Reply::Int(replies.iter().map(number).sum()),
+            Combine::Join => Reply::Array(replies.into_iter().flat_map(items).collect()),
+            Combine::Any | Combine::Same => {
+                replies.retain(|reply| *reply != Reply::Nil);
+                let chosen = random as usize % replies.len().max(1);
+                replies.into_iter().nth(chosen).unwrap_or(Reply::Nil)
+            }
+        }
+    }
+}
+
+impl Scan {
+    fn of(mut words: Words, cursor_at: usize) -> Result<Scan, Error> {
+        let cursor = std::str::from_utf8(&words[cursor_at]).ok().and_then(|text| text.parse::<u64>().ok());
+        let cursor = cursor.filter(|it| it >> 32 < u64::from(Slot::COUNT)).ok_or(Error::caller("invalid cursor"))?;
+        words[cursor_at] = (cursor as u32).to_string().into();
+        Ok(Scan { slot: (cursor >> 32) as u16, words })
+    }
+
+    /// The client's page, from that of the shard with these slots. After a shard's last page the scan continues at the
+    /// next slot, so a split during a scan may repeat keys but skips none.
+    pub fn page(&self, reply: Reply, slots: SlotRange) -> Reply {
+        let Reply::Array(mut page) = reply else { return reply };
+        if let Some(Reply::Bulk(cursor)) = page.first_mut() {
+            let next = match std::str::from_utf8(cursor).ok().and_then(|text| text.parse::<u64>().ok()) {
+                Some(0) | None => u64::from((slots.last() + 1) % Slot::COUNT) << 32,
+                Some(within) => u64::from(self.slot) << 32 | within,
+            };
+            *cursor = next.to_string().into();
+        }
+        Reply::Array(page)
+    }
+}

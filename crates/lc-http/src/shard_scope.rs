@@ -1,0 +1,230 @@
+//! Which shards an admin request concerns, and how it gets there. Every route passes [`answer`].
+
+mod merge;
+mod scope;
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{HeaderValue, Request, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use lc_env::{Random, RealRandom};
+use lc_node::{AdminRequest, AdminResponse, Node};
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use self::merge::Merge;
+use self::scope::Scope;
+use crate::access::{Access, SignedIn};
+use crate::asked::{Asked, Behind};
+use crate::errors::Kind;
+use crate::route::{Route, Verb, handle};
+use crate::{BoxFuture, Problem, routes};
+
+/// Marks a request that a node of another shard has relayed, so that it is not relayed again.
+#[derive(Clone, Copy)]
+pub(crate) struct Relayed {
+    pub erasure_id: Option<u64>,
+}
+
+/// Answers a request here, or in the shards that it concerns.
+pub(crate) fn answer<'a>(route: &'static Route, asked: &'a mut Asked) -> BoxFuture<'a, Result<Response, Problem>> {
+    if route.group.of_records() {
+        return (route.answer)(asked);
+    }
+    match asked.behind.database.as_ref().and_then(|database| database.node()) {
+        Some(node) if node.has_other_shards() || asked.headers.contains_key(SHARD) => {
+            Box::pin(among_shards(route, asked, node))
+        }
+        _ => (route.answer)(asked),
+    }
+}
+
+async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>) -> Result<Response, Problem> {
+    let (own, named) = (node.shard().map_or(0, |shard| shard.number), named_shard(asked)?);
+    let scope = Scope::of(route);
+    if !node.has_other_shards() {
+        let unknown = || Problem::not_found("there is no such shard; this cluster has only shard 0");
+        return if named == Some(0) { (route.answer)(asked).await } else { Err(unknown()) };
+    }
+    let (shard, any_region) = match (scope, named) {
+        (Scope::Refused(why), _) => return Err(Problem::new(Kind::NOT_OFFERED, why)),
+        (Scope::Definition, _) if own == 0 => return change_definition(route, asked, &node).await,
+        (Scope::Definition, _) if asked.relayed.is_some() && !asked.flag("dry_run")? => {
+            return Err(Problem::unavailable("the node that was asked has left shard 0; retry"));
+        }
+        _ if asked.relayed.is_some() => (own, false),
+        (Scope::Definition | Scope::First, _) => (0, true),
+        (Scope::Direct, Some(shard)) if shard != own => {
+            return Err(Problem::invalid(format!("send this request directly to a node of shard {shard}")));
+        }
+        (Scope::Cluster, _) | (Scope::Node | Scope::Direct, None) => (own, false),
+        (Scope::Every(merge), _) if named.is_none() || merge.is_indivisible() => {
+            return to_every_shard(route, asked, &node, merge).await;
+        }
+        (_, Some(shard)) => (shard, false),
+        (_, None) => {
+            return Err(Problem::invalid(format!(
+                "each shard has its own answer to this request; name one of the shards {:?} with --shard N, the header \
+                 Lightcone-Shard, or the console's shard menu",
+                node.shard_numbers()
+            )));
+        }
+    };
+    if shard == own {
+        return (route.answer)(asked).await;
+    }
+    let request = request_of(route, asked).await?;
+    let response = node.relay_admin(shard, &request, any_region).await?;
+    respond(asked, response)
+}
+
+/// Changes a definition in shard 0, and waits until the other shards have copied it.
+async fn change_definition(route: &'static Route, asked: &mut Asked, node: &Arc<Node>) -> Result<Response, Problem> {
+    let mut homes = Vec::new();
+    if route.path.starts_with("/v1/tables") && route.verb != Verb::Delete {
+        let request = request_of(route, asked).await?;
+        let body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
+        let previews = preview_elsewhere(node, request, &body).await?;
+        let refused = previews.iter().find(|(_, preview)| !merge::is_success(preview));
+        if asked.flag("dry_run")? {
+            let mut previews = previews;
+            let own = (route.answer)(asked).await?;
+            previews.insert(0, (0, collected(own).await));
+            return respond(asked, Merge::Previews.apply(node, previews));
+        }
+        if let Some((shard, refusal)) = refused {
+            return respond(asked, merge::in_shard(*shard, refusal, "; nothing was changed"));
+        }
+        merge::check_collapse(&previews, &body)?;
+        if route.verb == Verb::Patch && (body["writers"].is_string() || body["preset"].is_string()) {
+            homes = serde_json::from_value(body["with"].clone()).unwrap_or_default();
+            homes.push(asked.place_text("table")?);
+        }
+    }
+    let response = (route.answer)(asked).await?;
+    node.push_definitions(&homes).await?;
+    Ok(response)
+}
+
+/// Asks the other shards for a dry run of a table's change: their nodes and records may not allow it.
+async fn preview_elsewhere(
+    node: &Arc<Node>,
+    mut request: AdminRequest,
+    body: &Value,
+) -> Result<Vec<(u16, AdminResponse)>, Problem> {
+    let mut body = body.clone();
+    // Each shard counts a table's versions by itself.
+    if let Some(fields) = body.as_object_mut() {
+        fields.remove("expect_version");
+    }
+    request.uri = format!("{}?dry_run", request.uri.split('?').next().unwrap_or_default());
+    request.body = body.to_string().into();
+    let others = node.shard_numbers().into_iter().filter(|shard| *shard != 0).collect();
+    relay_to(node, others, request, true).await
+}
+
+async fn to_every_shard(
+    route: &'static Route,
+    asked: &mut Asked,
+    node: &Arc<Node>,
+    merge: Merge,
+) -> Result<Response, Problem> {
+    let mut request = request_of(route, asked).await?;
+    request.erasure_id = Some(RealRandom.u64());
+    // A session is about the nodes of this region.
+    let any_region = !route.path.starts_with("/v1/sessions") && route.path != "/v1/table-sizes";
+    // The keys of an erasure must not leave the region.
+    let any_region = any_region && !(route.verb == Verb::Post && route.path == "/v1/erasures");
+    let responses = relay_to(node, node.shard_numbers(), request, any_region).await?;
+    respond(asked, merge.apply(node, responses))
+}
+
+/// Sends a request to several shards at once. Refuses if some shard is not even known.
+async fn relay_to(
+    node: &Arc<Node>,
+    shards: Vec<u16>,
+    request: AdminRequest,
+    any_region: bool,
+) -> Result<Vec<(u16, AdminResponse)>, Problem> {
+    if let Some(flaw) = node.shard_map_flaw().filter(|_| request.route != "/v1/alarms") {
+        return Err(Problem::unavailable(format!("{flaw}; nothing was changed")));
+    }
+    let mut relays = JoinSet::new();
+    for shard in shards {
+        let (node, request) = (node.clone(), request.clone());
+        relays.spawn(async move {
+            match node.relay_admin(shard, &request, any_region).await {
+                Ok(response) => (shard, response),
+                Err(refusal) => (shard, collected(Problem::from(refusal).into_response()).await),
+            }
+        });
+    }
+    let mut responses = relays.join_all().await;
+    responses.sort_by_key(|(shard, _)| *shard);
+    Ok(responses)
+}
+
+fn named_shard(asked: &Asked) -> Result<Option<u16>, Problem> {
+    let number = |value: &HeaderValue| value.to_str().ok()?.trim().parse().ok();
+    let invalid = || Problem::invalid("header Lightcone-Shard: must be the number of a shard");
+    asked.headers.get(SHARD).map(|value| number(value).ok_or_else(invalid)).transpose()
+}
+
+async fn request_of(route: &Route, asked: &mut Asked) -> Result<AdminRequest, Problem> {
+    Ok(AdminRequest {
+        method: route.verb.name().to_owned(),
+        route: route.path.to_owned(),
+        uri: asked.uri.path_and_query().map_or(&*asked.path, |it| it.as_str()).to_owned(),
+        user: asked.exchange.user.clone(),
+        is_read_only: asked.access == Access::Read,
+        erasure_id: None,
+        body: asked.copy_of_body().await?,
+    })
+}
+
+fn respond(asked: &Asked, response: AdminResponse) -> Result<Response, Problem> {
+    let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let kind = HeaderValue::from_str(&response.content_type).unwrap_or(HeaderValue::from_static("application/json"));
+    asked.answer_bytes(status, kind, response.body)
+}
+
+async fn collected(response: Response) -> AdminResponse {
+    let (head, body) = response.into_parts();
+    let kind = head.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let content_type = kind.unwrap_or("application/json").to_owned();
+    let body = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
+    AdminResponse { status: head.status.as_u16(), content_type, body }
+}
+
+/// Lets the node execute the requests that other shards relay. The rights of a user are checked here again.
+pub(crate) fn accept_relayed(behind: &Arc<Behind>) {
+    let Some(node) = behind.database.as_ref().and_then(|database| database.node()) else { return };
+    let behind = Arc::downgrade(behind);
+    node.set_admin_handler(Box::new(move |request| {
+        let behind = behind.upgrade();
+        Box::pin(async move {
+            let route = routes::all().find(|route| route.path == request.route && route.verb.name() == request.method);
+            let response = match (route, behind, relayed(request)) {
+                (Some(route), Some(behind), Some(request)) => handle(route, behind, request).await,
+                _ => {
+                    Problem::unavailable("this shard is stopping, or runs a release without that route").into_response()
+                }
+            };
+            collected(response).await
+        })
+    }));
+}
+
+fn relayed(request: AdminRequest) -> Option<Request<Body>> {
+    let access = if request.is_read_only { Access::Read } else { Access::Full };
+    let mut builder = Request::builder().method(request.method.as_str()).uri(request.uri);
+    builder = builder.header(header::CONTENT_TYPE, "application/json").extension(access);
+    if let Some(user) = request.user {
+        builder = builder.extension(SignedIn(user));
+    }
+    builder.extension(Relayed { erasure_id: request.erasure_id }).body(request.body.into()).ok()
+}
+
+/// Names the shard that an admin request is for.
+const SHARD: &str = "lightcone-shard";

@@ -1,0 +1,179 @@
+//! Makes one response of those of all shards.
+
+use lc_node::{AdminResponse, Node};
+use serde_json::{Value, json};
+
+use crate::Problem;
+use crate::errors::Kind;
+
+/// How the bodies are merged. Fields that a rule does not name come from the first shard.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Merge {
+    /// Every shard must make the change.
+    Changes,
+    /// Like `Changes`, but a shard may lack the object, so that the request can be repeated.
+    WhereFound,
+    Previews,
+    Tokens,
+    Waits,
+    /// A shard that does not respond is left out: this node has an alarm about it.
+    Alarms,
+    Availability,
+    Sizes,
+    Erasures,
+    Drains,
+}
+
+impl Merge {
+    /// Whether a request for a single shard would break a promise.
+    pub(super) fn is_indivisible(self) -> bool {
+        matches!(self, Merge::Erasures | Merge::Tokens | Merge::Waits | Merge::Drains)
+    }
+
+    /// The merged response, or the first failure. `responses` is not empty.
+    pub(super) fn apply(self, node: &Node, responses: Vec<(u16, AdminResponse)>) -> AdminResponse {
+        let (done, failed): (Vec<_>, Vec<_>) = responses.into_iter().partition(|(_, response)| is_success(response));
+        let may_lack = matches!(self, Merge::WhereFound | Merge::Erasures);
+        let counts = |it: &AdminResponse| done.is_empty() || !(self == Merge::Alarms || may_lack && it.status == 404);
+        if let Some((shard, failure)) = failed.iter().find(|(_, response)| counts(response)) {
+            let numbers: Vec<u16> = done.iter().map(|(shard, _)| *shard).collect();
+            let is_change = matches!(self, Merge::Changes | Merge::WhereFound | Merge::Erasures) && !done.is_empty();
+            let rest = format!("; the request has succeeded in the shards {numbers:?}, and can be repeated");
+            return in_shard(*shard, failure, if is_change { &rest } else { "" });
+        }
+        let bodies = done.iter().map(|(shard, response)| self.labelled(*shard, json_of(response)));
+        let merged = bodies.reduce(|mut sum, body| {
+            self.add(node, &mut sum, &body);
+            sum
+        });
+        let first = done.into_iter().next().map(|(_, response)| response).unwrap_or_default();
+        match merged.filter(|merged| !merged.is_null()) {
+            Some(merged) => AdminResponse { body: merged.to_string().into(), ..first },
+            None => first,
+        }
+    }
+
+    /// Adds the shard to each node, because a node's id is unique only within its shard.
+    fn labelled(self, shard: u16, mut body: Value) -> Value {
+        let label = |holder: &mut Value| items(holder, "nodes").for_each(|node| node["shard"] = json!(shard));
+        if matches!(self, Merge::Erasures | Merge::Availability) {
+            label(&mut body);
+            items(&mut body, "erasures").for_each(label);
+        }
+        body
+    }
+
+    fn add(self, node: &Node, sum: &mut Value, body: &Value) {
+        match self {
+            Merge::Changes | Merge::WhereFound => {}
+            Merge::Previews if body["would_collapse"].is_object() => {
+                add_numbers(&mut sum["would_collapse"], &body["would_collapse"], &COLLAPSED);
+            }
+            Merge::Previews => {}
+            Merge::Tokens => {
+                let tokens = [&*sum, body].map(|it| it["session"].as_str().unwrap_or_default().to_owned());
+                sum["session"] = json!(node.join_tokens(&tokens).ok());
+            }
+            Merge::Waits => all(sum, body, "covered"),
+            Merge::Alarms => {
+                append(sum, body, "alarms");
+                if let Some(alarms) = sum["alarms"].as_array_mut() {
+                    alarms.sort_by_key(|alarm| alarm["severity"] != "critical");
+                }
+            }
+            Merge::Availability => {
+                append(sum, body, "nodes");
+                join(sum, body, ("tables", "table"), |sum, it| add_numbers(sum, it, &["succeeded", "failed"]));
+            }
+            Merge::Sizes => {
+                sum["counting"] = json!(sum["counting"] == true || body["counting"] == true);
+                sum["counted_ms"] = json!(sum["counted_ms"].as_u64().min(body["counted_ms"].as_u64()));
+                join(sum, body, ("tables", "table"), |sum, it| add_numbers(sum, it, &["records", "bytes"]));
+            }
+            Merge::Erasures if body["erasures"].is_array() => join(sum, body, ("erasures", "id"), add_erasure),
+            Merge::Erasures => add_erasure(sum, body),
+            Merge::Drains => {
+                ["drained", "complete", "safe_to_stop"].into_iter().for_each(|name| all(sum, body, name));
+                ["primaries", "warnings"].into_iter().for_each(|name| append(sum, body, name));
+                add_numbers(sum, body, &["connections", "unreplicated_writes"]);
+                sum["in_use"] = json!(sum["in_use"].as_bool().zip(body["in_use"].as_bool()).map(|(a, b)| a || b));
+                sum["dns_wait_ms"] = json!(sum["dns_wait_ms"].as_u64().max(body["dns_wait_ms"].as_u64()));
+            }
+        }
+    }
+}
+
+/// An erasure is only as far as its slowest shard.
+fn add_erasure(sum: &mut Value, other: &Value) {
+    let progress =
+        |it: &Value| ["failed", "deleting", "deleted", "purging", "purged"].iter().position(|s| it["state"] == *s);
+    if progress(other) < progress(sum) {
+        sum["state"] = other["state"].clone();
+    }
+    sum["ended_ms"] = json!(sum["ended_ms"].as_u64().zip(other["ended_ms"].as_u64()).map(|(a, b)| a.max(b)));
+    append(sum, other, "nodes");
+}
+
+/// Refuses a table's change that would collapse values in another shard without the operator's consent.
+pub(super) fn check_collapse(previews: &[(u16, AdminResponse)], request: &Value) -> Result<(), Problem> {
+    for (shard, preview) in previews.iter().filter(|_| request["collapse"] != true) {
+        let counts = &json_of(preview)["would_collapse"];
+        if COLLAPSED.iter().any(|name| counts[name].as_u64().is_some_and(|count| count > 0)) {
+            let text = format!("this change would collapse values in shard {shard}; confirm with \"collapse\": true");
+            return Err(Problem::new(Kind::CONFLICT, text));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn is_success(response: &AdminResponse) -> bool {
+    (200..300).contains(&response.status)
+}
+
+/// A shard's problem document, with the shard's number before its text and `rest` after it.
+pub(super) fn in_shard(shard: u16, failure: &AdminResponse, rest: &str) -> AdminResponse {
+    let mut problem = json_of(failure);
+    let Some(detail) = problem["detail"].as_str() else { return failure.clone() };
+    let prefix = if detail.starts_with("shard ") { String::new() } else { format!("shard {shard}: ") };
+    problem["detail"] = json!(format!("{prefix}{detail}{rest}"));
+    AdminResponse { body: problem.to_string().into(), ..failure.clone() }
+}
+
+fn json_of(response: &AdminResponse) -> Value {
+    serde_json::from_slice(&response.body).unwrap_or_default()
+}
+
+fn items<'a>(holder: &'a mut Value, name: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    holder.get_mut(name).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+fn all(sum: &mut Value, body: &Value, name: &str) {
+    sum[name] = json!(sum[name] == true && body[name] == true);
+}
+
+/// If one number is unknown, so is the sum.
+fn add_numbers(sum: &mut Value, body: &Value, names: &[&str]) {
+    for name in names {
+        sum[name] = json!(sum[name].as_u64().zip(body[name].as_u64()).map(|(a, b)| a.saturating_add(b)));
+    }
+}
+
+/// Adds the items of a list that the sum lacks.
+fn append(sum: &mut Value, body: &Value, name: &str) {
+    let Some((list, more)) = sum[name].as_array_mut().zip(body[name].as_array()) else { return };
+    let new: Vec<Value> = more.iter().filter(|item| !list.contains(item)).cloned().collect();
+    list.extend(new);
+}
+
+/// Merges two lists whose items are identified by the field `key`.
+fn join(sum: &mut Value, body: &Value, (name, key): (&str, &str), add: impl Fn(&mut Value, &Value)) {
+    let Some((list, more)) = sum[name].as_array_mut().zip(body[name].as_array()) else { return };
+    for item in more {
+        match list.iter_mut().find(|known| known[key] == item[key]) {
+            Some(known) => add(known, item),
+            None => list.push(item.clone()),
+        }
+    }
+}
+
+const COLLAPSED: [&str; 4] = ["keys", "values", "increments", "collections"];

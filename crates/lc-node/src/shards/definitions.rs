@@ -1,0 +1,182 @@
+//! Tables, users, routing and the keys of session tokens are changed in shard 0, and every other shard copies them.
+//!
+//! Shard 0 pushes a change and waits for the copies. Each shard's leader also compares in the background, so a shard
+//! that was unreachable catches up. Only a leader copies, one version at a time, so an older version never wins.
+
+mod difference;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_catalogue::{Change, Copied, ShardChange};
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+
+pub(super) use self::difference::Definitions;
+use super::requests::Request;
+use crate::Node;
+use crate::admin::{Refusal, RefusalKind};
+
+/// The state of a shard that copies.
+#[derive(Default)]
+pub(super) struct Copier {
+    /// The founding time and the version of shard 0's catalogue that were copied last. Locked while copying.
+    latest: tokio::sync::Mutex<(u64, u64)>,
+    trouble: Mutex<Option<String>>,
+}
+
+impl Copier {
+    /// Why the last attempt to copy has failed.
+    pub(super) fn trouble(&self) -> Option<String> {
+        self.trouble.lock().clone()
+    }
+}
+
+/// Compares with shard 0 whenever either catalogue has changed.
+pub(super) async fn follow(node: Arc<Node>) {
+    let mut compared = None;
+    while !node.is_stopping() {
+        tokio::time::sleep(INTERVAL).await;
+        let catalogue = node.control_plane.catalogue();
+        if catalogue.shard().is_none_or(|shard| shard.number == 0) || !node.leads_catalogue() {
+            *node.shards.copier.trouble.lock() = None;
+            compared = None;
+            continue;
+        }
+        let (source, addresses) = {
+            let map = node.shards.map.read();
+            (map.shards.get(&0).map(|first| first.version), map.addresses(0, true))
+        };
+        let versions = Some((source, catalogue.version()));
+        let Some(address) = addresses.first().filter(|_| versions != compared) else { continue };
+        let Ok(definitions) = node.request_shard(address, &Request::Definitions, FETCH_MAX).await else { continue };
+        match node.copy_definitions(&definitions, &[]).await {
+            Ok(_) => compared = versions,
+            Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
+        }
+    }
+}
+
+impl Node {
+    /// This shard's definitions, if it is shard 0.
+    pub(super) fn definitions(&self) -> Result<Definitions, Refusal> {
+        self.check_is_restored()?;
+        let catalogue = self.control_plane.catalogue();
+        let definitions = Definitions::of(&catalogue).filter(|_| catalogue.shard().is_some_and(|it| it.number == 0));
+        definitions.ok_or_else(|| Refusal::unavailable("this node is not in shard 0"))
+    }
+
+    /// Makes this shard's definitions equal to `source`, and returns the version of its catalogue. The tables in `homes`
+    /// get shard 0's home even if that has not changed. If the future is dropped, the next call completes the copy.
+    pub(super) async fn copy_definitions(&self, source: &Definitions, homes: &[String]) -> Result<u64, Refusal> {
+        self.check_is_restored()?;
+        let mut latest = self.shards.copier.latest.lock().await;
+        let catalogue = self.control_plane.catalogue();
+        let sharding = catalogue.sharding().filter(|it| it.shard.number != 0 && self.leads_catalogue());
+        let copied = &sharding.ok_or_else(|| Refusal::unavailable(NOT_THE_LEADER))?.copied;
+        let version = (source.founded_ms, source.version);
+        if version < (*latest).max((copied.founded_ms, copied.version)) {
+            return self.shards.copier.trouble().map_or(Ok(catalogue.version()), |why| Err(Refusal::unavailable(why)));
+        }
+        *latest = version;
+        let changes = source.changes_for(&catalogue, homes);
+        let (has_changes, mut failure) = (!changes.is_empty(), None);
+        // One change that this shard refuses must not hold back the others, least of all that of a user.
+        for (what, change) in changes {
+            if let Err(refusal) = self.copy_change(change).await {
+                failure.get_or_insert(format!("cannot copy {what}: {refusal}"));
+            }
+        }
+        let now = Copied { founded_ms: source.founded_ms, version: source.version, homes: source.homes() };
+        if failure.is_none() && (has_changes || copied.version == 0 || copied.homes != now.homes) {
+            failure = self.copy_change(Change::Shard(ShardChange::Copied(now))).await.err().map(|it| it.text);
+        }
+        self.shards.copier.trouble.lock().clone_from(&failure);
+        failure.map_or(Ok(self.control_plane.catalogue().version()), |why| Err(Refusal::unavailable(why)))
+    }
+
+    /// Until a restored shard has declared the tables of its backup, a comparison would take them for dropped.
+    fn check_is_restored(&self) -> Result<(), Refusal> {
+        let is_pending = self.control_plane.restored.is_pending();
+        if is_pending { Err(Refusal::unavailable("the shard is still being restored")) } else { Ok(()) }
+    }
+
+    async fn copy_change(&self, change: Change) -> Result<(), Refusal> {
+        let command = lc_catalogue::Command { at_ms: self.right_ms(), actor: self.actor(), change };
+        let drains = self.control_plane.catalogue().drain_of(&command).is_some();
+        let table = match &command.change {
+            Change::CreateTable { name, .. } | Change::AlterTable { name, .. } => Some(name.clone()),
+            _ => None,
+        };
+        self.propose(command.change).await?;
+        if let Some(table) =
+            table.filter(|table| drains && self.tables().named_or_enclosing(table).is_held_in(&self.config.region))
+            && let Err(refusal) = self.collapse_table(&table).await
+        {
+            tracing::warn!(table, %refusal, "copied a table's merge rule, but did not collapse its values");
+        }
+        Ok(())
+    }
+
+    /// On shard 0, returns once every other shard has its definitions; elsewhere, at once. `homes` names the tables whose
+    /// home the operator has set. If the future is dropped, the shards copy in the background.
+    pub async fn push_definitions(&self, homes: &[String]) -> Result<(), Refusal> {
+        let node = self.shards.running.get().and_then(|(_, node)| node.upgrade()).filter(|_| self.has_other_shards());
+        let Some((node, definitions)) = node.and_then(|node| Some((node, self.definitions().ok()?))) else {
+            return Ok(());
+        };
+        let request = Arc::new(Request::Copy { definitions: Box::new(definitions), homes: homes.to_vec() });
+        let mut pushes = JoinSet::new();
+        for number in self.shard_numbers().into_iter().filter(|number| *number != 0) {
+            let (node, request) = (node.clone(), request.clone());
+            pushes.spawn(async move { (number, node.push_to(number, &request).await) });
+        }
+        let outcomes: BTreeMap<u16, Result<(), Refusal>> = pushes.join_all().await.into_iter().collect();
+        let Some((number, refusal)) = outcomes.into_iter().find_map(|(number, it)| Some((number, it.err()?))) else {
+            return Ok(());
+        };
+        let text = format!(
+            "shard 0 has the change, but shard {number} does not ({refusal}); it keeps trying, and `lightcone shard \
+             list` shows when it has succeeded"
+        );
+        Err(Refusal::new(RefusalKind::Unknown, text))
+    }
+
+    async fn push_to(&self, number: u16, request: &Request) -> Result<(), Refusal> {
+        let deadline = self.now() + LEADER_MAX;
+        let version: u64 = loop {
+            let leader = {
+                let map = self.shards.map.read();
+                let id = map.nodes(number).find_map(|node| map.live(number, node)?.leader);
+                map.nodes(number).find(|node| Some(node.id) == id).map(|node| node.address.clone())
+            };
+            let outcome = match leader {
+                Some(address) => self.request_shard(&address, request, COPY_MAX).await,
+                None => Err(Refusal::new(RefusalKind::Unreachable, "it is unreachable, or has no leader")),
+            };
+            match outcome {
+                Err(it)
+                    if (it.kind == RefusalKind::Unreachable || it.text == NOT_THE_LEADER) && self.now() < deadline => {}
+                outcome => break outcome?,
+            }
+            self.shards.poll_now.notify_one();
+            tokio::time::sleep(INTERVAL).await;
+        };
+        // The operator's next command in this region should find the change in force.
+        let neighbours = self.shards.map.read().addresses(number, false);
+        for address in neighbours.iter().filter(|address| !self.is_silent(address)) {
+            let _ = self.request_shard::<()>(address, &Request::Await { version }, FETCH_MAX).await;
+        }
+        Ok(())
+    }
+}
+
+const NOT_THE_LEADER: &str = "its leader has changed";
+const INTERVAL: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const FETCH_MAX: Duration = Duration::from_secs(5);
+/// Long enough for an election.
+const LEADER_MAX: Duration = Duration::from_secs(5);
+/// Long enough for the move of a home.
+const COPY_MAX: Duration = Duration::from_secs(15);

@@ -1,0 +1,132 @@
+//! The definitions that shard 0 gives out, and the changes that make another shard's catalogue agree with them.
+
+use std::collections::BTreeMap;
+
+use lc_catalogue::{Access, Alteration, Catalogue, Change, SessionKeys, ShardChange, Traffic, TrafficChange};
+use lc_policy::{Home, Policy, Writers};
+use serde::{Deserialize, Serialize};
+
+/// What all shards have in common. It contains secrets, and goes only to nodes of the cluster.
+#[derive(Clone, Serialize, Deserialize)]
+pub(in crate::shards) struct Definitions {
+    /// When shard 0 was founded, Unix ms. A restore founds it again, and its versions begin again.
+    pub founded_ms: u64,
+    pub version: u64,
+    tables: BTreeMap<String, Policy>,
+    access: Access,
+    /// Without canaries, which run in shard 0, and without latencies, which each shard collects.
+    traffic: Traffic,
+    session_keys: SessionKeys,
+}
+
+impl Definitions {
+    pub(super) fn of(catalogue: &Catalogue) -> Option<Definitions> {
+        let cluster = catalogue.cluster()?;
+        let Traffic { services, weights, drains, .. } = catalogue.traffic().clone();
+        Some(Definitions {
+            founded_ms: cluster.founded_ms,
+            version: catalogue.version(),
+            tables: declared_tables(catalogue),
+            access: catalogue.access().clone(),
+            traffic: Traffic { services, weights, drains, ..Traffic::default() },
+            session_keys: cluster.session_keys.clone(),
+        })
+    }
+
+    /// A checksum of the home of each table that has one.
+    pub(super) fn homes(&self) -> BTreeMap<String, u32> {
+        let homed = self.tables.iter().filter(|(_, policy)| policy.writers != Writers::Any);
+        homed.map(|(name, policy)| (name.clone(), checksum(&policy.writers))).collect()
+    }
+
+    /// The changes for another shard, each with its subject in words.
+    pub(super) fn changes_for(&self, catalogue: &Catalogue, homes: &[String]) -> Vec<(String, Change)> {
+        let Some(own) = Definitions::of(catalogue) else { return Vec::new() };
+        let mut changes = Vec::new();
+        if own.access != self.access {
+            changes.push(("the users".to_owned(), Change::Shard(ShardChange::Access(self.access.clone()))));
+        }
+        if own.session_keys != self.session_keys {
+            let keys = ShardChange::SessionKeys(self.session_keys.clone());
+            changes.push(("the session keys".to_owned(), Change::Shard(keys)));
+        }
+        let copied = catalogue.sharding().map(|sharding| &sharding.copied.homes);
+        let note = || "copied from shard 0".to_owned();
+        // A partition's name sorts after that of its table: it is created later, and dropped earlier.
+        for name in own.tables.keys().rev().filter(|name| !self.tables.contains_key(*name)) {
+            let change = Change::DropTable { name: name.clone(), expect_version: None, note: note() };
+            changes.push((format!("the removal of table {name}"), change));
+        }
+        for (name, policy) in &self.tables {
+            let (name, mut policy, subject) = (name.clone(), policy.clone(), format!("table {name}"));
+            let Some(present) = own.tables.get(&name) else {
+                changes.push((subject, Change::CreateTable { name, policy, note: note() }));
+                continue;
+            };
+            let is_named = homes.contains(&name);
+            let has_moved =
+                copied.and_then(|homes| homes.get(&name)).is_some_and(|it| *it != checksum(&policy.writers));
+            if !is_named && !has_moved && is_same_rule(&present.writers, &policy) {
+                policy.writers = present.writers.clone();
+            }
+            if policy != *present || is_named {
+                let alteration = Alteration::Replace(policy);
+                let change =
+                    Change::AlterTable { name, alteration, expect_version: None, collapse: true, note: note() };
+                changes.push((subject, change));
+            }
+        }
+        let routing = routing_changes(&own.traffic, &self.traffic, catalogue).into_iter();
+        changes.extend(routing.map(|change| ("the routing".to_owned(), Change::Traffic(change))));
+        changes
+    }
+}
+
+/// The tables as the operator wants them: with their target placements, and without temporary primaries.
+fn declared_tables(catalogue: &Catalogue) -> BTreeMap<String, Policy> {
+    let tables = catalogue.tables();
+    let declared = tables.iter().map(|table| {
+        let mut policy = table.policy.clone();
+        policy.placement = table.target.clone().unwrap_or(policy.placement);
+        match (&mut policy.writers, tables.homes().declared.get(&table.name)) {
+            (Writers::Home(Home::Region(region)), Some(names)) if !names.is_empty() => region.clone_from(&names[0]),
+            (Writers::Home(Home::Hash(regions)), Some(names)) => regions.clone_from(names),
+            _ => {}
+        }
+        (table.name.clone(), policy)
+    });
+    declared.collect()
+}
+
+/// Whether a shard's own home differs from shard 0's at most as a failover or `rehome=auto` makes it differ.
+fn is_same_rule(own: &Writers, source: &Policy) -> bool {
+    let (Writers::Home(own), Writers::Home(home)) = (own, &source.writers) else { return false };
+    let is_held = own.named().iter().all(|region| source.placement.holds(region));
+    let is_alike = matches!((own, home), (Home::Region(_), Home::Region(_)) | (Home::Hash(_), Home::Hash(_)));
+    is_held && is_alike && own.named().len() == home.named().len()
+}
+
+/// FNV-1a. It is stored, so it must not change between releases.
+fn checksum(writers: &Writers) -> u32 {
+    writers.to_string().bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
+
+fn routing_changes(own: &Traffic, source: &Traffic, catalogue: &Catalogue) -> Vec<TrafficChange> {
+    let removed = own.services.keys().filter(|name| !source.services.contains_key(*name));
+    let mut changes: Vec<_> = removed.map(|name| TrafficChange::DeleteService { name: name.clone() }).collect();
+    let undrained = own.drains.keys().filter(|region| !source.drains.contains_key(*region));
+    changes.extend(undrained.map(|region| TrafficChange::Undrain { region: region.clone() }));
+    for (name, service) in source.services.iter().filter(|(name, it)| own.services.get(*name) != Some(*it)) {
+        let replaces = own.services.get(name).cloned().map(Box::new);
+        changes.push(TrafficChange::PutService { name: name.clone(), service: Box::new(service.clone()), replaces });
+    }
+    for region in catalogue.regions().map(|region| &region.name) {
+        if own.weight(region) != source.weight(region) {
+            changes.push(TrafficChange::Weight { region: region.clone(), weight: source.weight(region) });
+        }
+        if let Some(drain) = source.drains.get(region).filter(|_| !own.drains.contains_key(region)) {
+            changes.push(TrafficChange::Drain { region: region.clone(), earlier: drain.earlier.clone() });
+        }
+    }
+    changes
+}

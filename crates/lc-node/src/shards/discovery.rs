@@ -1,0 +1,137 @@
+//! Keeps the map of shards current: polls their nodes in this region, and stores the result in the catalogue.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use lc_catalogue::{Change, ShardChange};
+use lc_db::SlotOwner;
+use tokio::task::JoinSet;
+
+use super::map::Description;
+use super::requests::Request;
+use crate::Node;
+
+pub(super) async fn run(node: Arc<Node>) {
+    // Each address has its own task, so that a silent node does not delay the news of the others.
+    let (mut polls, mut running) = (JoinSet::new(), BTreeSet::new());
+    while !node.is_stopping() {
+        while let Some(ended) = polls.try_join_next() {
+            running.remove(&ended.unwrap_or_default());
+        }
+        let (addresses, is_searching) = node.addresses_to_poll();
+        for address in addresses.into_iter().filter(|address| running.insert(address.clone())) {
+            polls.spawn(poll(node.clone(), address, is_searching));
+        }
+        tokio::time::sleep(PAUSE_MIN).await;
+        let _ = tokio::time::timeout(INTERVAL, node.shards.poll_now.notified()).await;
+    }
+}
+
+async fn poll(node: Arc<Node>, address: String, wants_others: bool) -> String {
+    let catalogue = node.control_plane.catalogue();
+    let from = catalogue.shard().map(|shard| shard.number).zip(catalogue.shard_for_others());
+    match node.request_shard::<Description>(&address, &Request::Describe { from, wants_others }, POLL_MAX).await {
+        Ok(description) => node.shards.map.write().heard(node.now(), &address, description),
+        Err(refusal) => {
+            node.shards.pool.forget(&address);
+            node.shards.map.write().contacts.entry(address.clone()).or_default().failure = Some(refusal.text);
+        }
+    }
+    address
+}
+
+/// The leader stores what it knows of the other shards, so that every node finds them after a restart.
+pub(super) async fn store_hints(node: Arc<Node>) {
+    while !node.is_stopping() {
+        tokio::time::sleep(INTERVAL).await;
+        node.shards.keys.store(node.member.read().key_count(), Ordering::Relaxed);
+        let catalogue = node.control_plane.catalogue();
+        let Some(sharding) = catalogue.sharding().filter(|_| node.leads_catalogue()) else { continue };
+        let mut news = node.shards.map.read().shards.clone();
+        news.retain(|number, shard| {
+            let is_stored =
+                sharding.others.get(number).is_some_and(|it| (it.slots, &it.nodes) == (shard.slots, &shard.nodes));
+            !is_stored && *number != sharding.shard.number
+        });
+        for (number, shard) in news {
+            let change = Change::Shard(ShardChange::Learn(number, shard));
+            if let Err(refusal) = node.control_plane.propose(node.right_ms(), node.actor(), change).await {
+                tracing::debug!(shard = number, %refusal, "cannot store the nodes of another shard; retrying");
+            }
+        }
+    }
+}
+
+impl Node {
+    /// The addresses to poll, and whether a shard is missing. Other regions and the seeds are polled only then.
+    fn addresses_to_poll(&self) -> (BTreeSet<String>, bool) {
+        let mut map = self.shards.map.write();
+        let (mut addresses, mut is_searching) = (BTreeSet::new(), map.flaw().is_some());
+        for &number in map.shards.keys().filter(|number| Some(**number) != map.own) {
+            let is_here = map.is_here(number);
+            let nodes = map.nodes(number).filter(|node| !is_here || node.region == self.config.region);
+            addresses.extend(nodes.map(|node| node.address.clone()));
+            is_searching |= !is_here;
+        }
+        addresses.extend(self.config.shard.seeds.iter().filter(|_| is_searching).map(ToString::to_string));
+        map.contacts.retain(|address, _| addresses.contains(address));
+        (addresses, is_searching)
+    }
+
+    /// This node's response to a poll; `None` until its catalogue has a shard.
+    pub(super) fn describe_shard(&self, with_others: bool) -> Option<Description> {
+        let catalogue = self.control_plane.catalogue();
+        Some(Description {
+            number: catalogue.shard()?.number,
+            shard: catalogue.shard_for_others()?,
+            node: self.config.node_id,
+            leader: self.control_plane.status().leader,
+            cluster_address: self.shards.cluster_address.get().cloned(),
+            release: env!("CARGO_PKG_VERSION").to_owned(),
+            level: catalogue.level().0,
+            keys: self.shards.keys.load(Ordering::Relaxed),
+            copy_trouble: self.shards.copier.trouble(),
+            others: if with_others { self.shards.map.read().shards.clone() } else { BTreeMap::new() },
+        })
+    }
+
+    /// Announces the listener for cluster clients to the other shards.
+    pub fn set_cluster_listener(&self, listen: std::net::SocketAddr) {
+        let _ = self.shards.cluster_address.set(self.advertised(listen));
+    }
+
+    /// The id of a node for cluster clients.
+    pub(crate) fn cluster_id_of(shard: u16, node: u16) -> String {
+        format!("{shard:036x}{node:04x}")
+    }
+
+    /// One node of each other shard in this region, for cluster clients.
+    pub(crate) fn other_slot_owners(&self) -> Vec<SlotOwner> {
+        let map = self.shards.map.read();
+        let owner = |&number: &u16| {
+            let described = map.neighbours(number).filter_map(|node| {
+                let description = map.contacts.get(&node.address)?.description.as_ref()?;
+                Some((map.live(number, node).is_some(), description))
+            });
+            let (is_up, description) = described.min_by_key(|(is_up, _)| !is_up)?;
+            let (host, port) = description.cluster_address.as_ref()?.rsplit_once(':')?;
+            let (id, host) = (Node::cluster_id_of(number, description.node), host.trim_matches(['[', ']']).to_owned());
+            Some(SlotOwner { slots: map.shards[&number].slots, id, host, port: port.parse().ok()?, is_up })
+        };
+        map.shards.keys().filter(|number| Some(**number) != map.own).filter_map(owner).collect()
+    }
+
+    /// Whether a node has not responded to polls for so long that a request to it is given up.
+    pub(super) fn is_silent(&self, address: &str) -> bool {
+        let map = self.shards.map.read();
+        map.contacts.get(address).is_some_and(|it| it.failure.is_some() && self.now() > it.heard + SILENCE_MAX)
+    }
+}
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// Bounds the rate of polls when many commands ask for one.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const POLL_MAX: Duration = Duration::from_secs(3);
+const SILENCE_MAX: Duration = Duration::from_secs(5);

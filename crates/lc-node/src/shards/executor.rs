@@ -1,0 +1,207 @@
+//! Executes the commands that a node of another shard forwards for one client.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_core::VersionVector;
+use lc_core::wire::Reader;
+use lc_db::{Engine, Error, Ownership, Receipt, Reply, Session, Watch, Words, put_back};
+
+use super::command_frames::{Call, Caller, Opening, Response};
+use super::link::{COMMANDS, Link};
+use crate::{ClientInfo, Connection, Hold, Node};
+
+/// The session of one link.
+pub(super) struct Executor {
+    connection: Connection,
+    session: Session,
+    caller: Option<Arc<Caller>>,
+    /// The client's transaction whose watches the session has.
+    transaction: Option<u64>,
+    /// Why the client's session token is not valid in this shard.
+    bad_session: Option<Error>,
+    unsent: Vec<Unsent>,
+    unsent_bytes: usize,
+}
+
+/// A reply that waits until its write is durable and acknowledged.
+struct Unsent {
+    reply: Reply,
+    hold: Option<Hold>,
+    place: Option<usize>,
+    wants_receipt: bool,
+}
+
+impl Executor {
+    pub(super) fn new(node: &Arc<Node>) -> Executor {
+        let connection = node.connect(ClientInfo { address: "shard".to_owned(), ..ClientInfo::default() });
+        let session = Session::new(connection.id());
+        let unsent = Vec::new();
+        Executor { connection, session, caller: None, transaction: None, bad_session: None, unsent, unsent_bytes: 0 }
+    }
+
+    /// Executes a frame of calls, and sends a response to each. An error ends the link.
+    pub(super) async fn run(&mut self, link: &mut Link, frame: Bytes, is_member: bool) -> io::Result<()> {
+        let mut reader = Reader::new(frame);
+        self.open(Opening::decode(&mut reader).map_err(io::Error::other)?);
+        self.connection.begins(&mut self.session);
+        // One test for the whole frame: a later command must not overtake one that the sender retries.
+        let is_ready = is_member && matches!(self.connection.node.shards.ownership(), Ownership::Shard(_));
+        while reader.remaining() > 0 {
+            let call = Call::decode(&mut reader).map_err(io::Error::other)?;
+            let reply = if is_ready { self.call(link, &call).await? } else { Reply::Error(Error::Moved(0)) };
+            self.unsent_bytes += reply.bytes();
+            let (hold, place) = (self.connection.take_hold(), self.session.tally.current());
+            self.unsent.push(Unsent { reply, hold, place, wants_receipt: call.caller.wants_receipt });
+            // A receipt describes the last command.
+            if self.unsent_bytes > UNSENT_BYTES_MAX || call.caller.wants_receipt {
+                self.respond(link).await?;
+            }
+        }
+        self.respond(link).await?;
+        let has_ended = self.session.closing || self.connection.killed();
+        if has_ended { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
+    }
+
+    fn open(&mut self, opening: Opening) {
+        if opening.is_new_client {
+            self.session.discard(&mut self.connection);
+            (self.session, self.caller, self.transaction) = (Session::new(self.connection.id()), None, None);
+        }
+        if let Some(seen) = opening.session {
+            let checked = (!seen.is_empty()).then(|| self.connection.node.member.read().check_session(&seen));
+            self.bad_session = checked.and_then(Result::err);
+            self.session.continue_session(seen);
+        }
+    }
+
+    async fn call(&mut self, link: &mut Link, call: &Call) -> io::Result<Reply> {
+        let own = self.connection.node.shards.ownership();
+        if call.slots.is_some_and(|slots| !matches!(own, Ownership::Shard(shard) if shard.slots == slots)) {
+            return Ok(Reply::Error(Error::Moved(0)));
+        }
+        if let Some(error) = &self.bad_session {
+            return Ok(Reply::Error(error.clone()));
+        }
+        self.adopt(&call.caller);
+        match call.watch {
+            Watch::Begin(number) => {
+                self.session.discard(&mut self.connection);
+                self.transaction = Some(number);
+            }
+            Watch::Continue(number) if self.transaction != Some(number) => {
+                let is_exec = call.commands.len() > 1;
+                return Ok(if is_exec { Reply::NilArray } else { Reply::OK });
+            }
+            Watch::Continue(_) | Watch::Unrelated => {}
+        }
+        let mut reply = Reply::Nil;
+        for words in &call.commands {
+            reply = self.execute(link, words).await?;
+            if matches!(reply, Reply::Error(_)) && call.watch != Watch::Unrelated {
+                self.session.discard(&mut self.connection);
+                self.transaction = None;
+                break;
+            }
+        }
+        Ok(reply)
+    }
+
+    fn adopt(&mut self, caller: &Arc<Caller>) {
+        if self.caller.as_ref().is_none_or(|it| (&it.user, it.is_trusted) != (&caller.user, caller.is_trusted)) {
+            match caller.is_trusted {
+                true => self.session.act_for(&caller.user),
+                false => self.session.sign_in_as(&caller.user),
+            }
+            self.connection.host().set_client_user(self.connection.id(), &caller.user);
+            self.caller = Some(caller.clone());
+        }
+        self.session.adopt(caller.database, caller.overrides);
+    }
+
+    async fn execute(&mut self, link: &mut Link, words: &Words) -> io::Result<Reply> {
+        let borrowed: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+        self.connection.count_commands(1);
+        loop {
+            let reply = self.session.execute(&borrowed, &mut self.connection);
+            if !matches!(reply, Reply::Error(Error::Later)) {
+                return Ok(reply);
+            }
+            self.connection.worked(&mut self.session);
+            if !self.session.is_waiting() {
+                self.connection.settle().await;
+                continue;
+            }
+            // The sender sends nothing while a command blocks, and closes the link when its client hangs up.
+            let killed = self.connection.kill_signal();
+            let has_ended = self.session.closing
+                || tokio::select! {
+                    biased;
+                    _ = link.read_more() => true,
+                    () = killed => true,
+                    () = self.connection.settle() => false,
+                };
+            if has_ended {
+                self.put_back(words).await;
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+        }
+    }
+
+    /// The primary of a list may just be taking an element for a client that is gone.
+    async fn put_back(&mut self, words: &Words) {
+        if self.session.waits_elsewhere() {
+            self.connection.cancel();
+            self.connection.settle().await;
+            self.session.give_up();
+            let reply = self.connection.run(&mut self.session, words).await;
+            for words in put_back(words, &reply) {
+                self.connection.run(&mut self.session, &words).await;
+            }
+        }
+    }
+
+    /// Sends the replies so far, once everything that they claim is durable.
+    async fn respond(&mut self, link: &mut Link) -> io::Result<()> {
+        if self.unsent.is_empty() {
+            return Ok(());
+        }
+        let node = self.connection.node.clone();
+        self.connection.worked(&mut self.session);
+        let (mut seen, wait) = node.member.read().session_vector(&self.session.seen_elsewhere());
+        let durable = match self.connection.take_wait().max(wait) {
+            Some(position) => node.durable(position).await,
+            None => Ok(()),
+        };
+        if let Err(error) = &durable {
+            self.session.tally.retract(error);
+            seen = VersionVector::new();
+        }
+        for Unsent { mut reply, hold, place, wants_receipt } in std::mem::take(&mut self.unsent) {
+            if let Err(error) = &durable {
+                reply = Reply::Error(error.clone());
+            } else if let Some(hold) = hold
+                && let Err(error) = self.connection.held(hold).await
+            {
+                self.session.tally.fails(place, &error);
+                reply = Reply::Error(error);
+            }
+            let receipt: Option<Receipt> = wants_receipt.then(|| self.connection.receipt());
+            let response = Response { reply, seen: std::mem::take(&mut seen), receipt };
+            link.put(COMMANDS, |out| response.encode(out));
+        }
+        self.unsent_bytes = 0;
+        link.flush().await?;
+        self.connection.answered(&mut self.session);
+        Ok(())
+    }
+}
+
+impl Drop for Executor {
+    fn drop(&mut self) {
+        self.session.discard(&mut self.connection);
+    }
+}
+
+const UNSENT_BYTES_MAX: usize = 1 << 20;

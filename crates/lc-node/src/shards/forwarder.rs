@@ -1,0 +1,323 @@
+//! Sends one client's commands to the shards that own their keys, within this region.
+//!
+//! Each client has its own link to each shard that it uses, so its commands for one shard stay in order, and `WATCH`
+//! and blocking commands keep their meaning. A shard that refuses a key has executed nothing, so the command is sent
+//! again once the map is newer. A write whose link breaks is never sent again.
+
+mod spread;
+mod upstream;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use lc_core::VersionVector;
+use lc_db::{Error, Receipt, Reply, Session, ShardRoute, ToOwner};
+
+use self::upstream::Upstream;
+use super::command_frames::{Call, Caller};
+use crate::{Connection, Node};
+
+/// The state of a connection that has used other shards.
+pub(crate) struct Forwarder {
+    node: Arc<Node>,
+    upstreams: BTreeMap<u16, Upstream>,
+    /// The commands of a pipeline whose replies have not been taken.
+    queue: VecDeque<Pending>,
+    /// A command that the following ones wait for, and then its reply.
+    exclusive: Option<(Arc<Caller>, ShardRoute)>,
+    reply: Option<Reply>,
+    caller: Arc<Caller>,
+    /// What the session has seen of each shard.
+    seen: BTreeMap<u16, VersionVector>,
+    /// [`Session::resets`] before the last command.
+    resets: Option<u64>,
+    /// The receipt of the last reply that came from another shard.
+    pub(crate) receipt: Option<Receipt>,
+    /// When the commands in the queue stop looking for their shards.
+    deadline: Duration,
+}
+
+struct Pending {
+    target: Target,
+    call: Call,
+    writes: bool,
+    state: State,
+}
+
+#[derive(Clone, Copy)]
+enum Target {
+    /// The owner of a slot, whichever shard that becomes.
+    Slot(u16),
+    /// This shard. Its refusal is the reply.
+    Shard(u16),
+}
+
+enum State {
+    New,
+    Sent(u16),
+    Unsent(Error),
+}
+
+impl Connection {
+    /// Executes a command, here or in the shards of its keys. `None`: the command was forwarded, which happens only if
+    /// `may_defer` is set, and [`Connection::deferred_reply`] gives its reply.
+    #[inline]
+    pub fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Option<Reply> {
+        if let Some(reply) = self.forwarder.as_mut().and_then(|forwarder| forwarder.before(session, words)) {
+            return Some(reply);
+        }
+        match session.execute_or_route(words, self) {
+            Ok(reply) => Some(reply),
+            Err(route) => self.forward(session, *route, may_defer),
+        }
+    }
+
+    /// The reply to the oldest deferred command. If the future is dropped, the connection must end.
+    pub async fn deferred_reply(&mut self, session: &mut Session) -> Reply {
+        let reply = Box::pin(self.forwarder().next_reply()).await;
+        close_if_behind(session, reply)
+    }
+
+    #[cold]
+    fn forward(&mut self, session: &mut Session, route: ShardRoute, may_defer: bool) -> Option<Reply> {
+        if let ShardRoute::Redirect(slot) = route {
+            return Some(Reply::Error(self.node.redirection(slot)));
+        }
+        let (is_trusted, wants_receipt) = (self.http.is_some_and(|is_operator| is_operator), self.http.is_some());
+        let forwarder = self.forwarder();
+        let (database, overrides) = (session.database(), session.overrides);
+        let wants_receipt = wants_receipt || session.receipts;
+        let caller = Caller { user: session.user().to_owned(), is_trusted, database, overrides, wants_receipt };
+        if *forwarder.caller != caller {
+            forwarder.caller = Arc::new(caller);
+        }
+        forwarder.resets = Some(session.resets());
+        let caller = forwarder.caller.clone();
+        match route {
+            ShardRoute::Owner(to) if may_defer && !to.blocks && !session.silent => {
+                forwarder.push_to_owner(caller, to);
+                None
+            }
+            route => {
+                session.set_blocked_in_shard(matches!(route, ShardRoute::Owner(ToOwner { blocks: true, .. })));
+                forwarder.exclusive = Some((caller, route));
+                Some(Reply::Error(Error::Later))
+            }
+        }
+    }
+
+    pub(crate) fn forwarder(&mut self) -> &mut Forwarder {
+        self.forwarder.get_or_insert_with(|| {
+            Box::new(Forwarder {
+                node: self.node.clone(),
+                upstreams: BTreeMap::new(),
+                queue: VecDeque::new(),
+                exclusive: None,
+                reply: None,
+                caller: Arc::default(),
+                seen: BTreeMap::new(),
+                resets: None,
+                receipt: None,
+                deadline: Duration::ZERO,
+            })
+        })
+    }
+}
+
+/// The node that had a session's writes is lost. A client of that node would have lost its connection too.
+fn close_if_behind(session: &mut Session, reply: Reply) -> Reply {
+    session.closing |= matches!(reply, Reply::Error(Error::Behind(_)));
+    reply
+}
+
+impl Forwarder {
+    /// Runs before each command. Returns the reply if the command has waited for other shards, or has to wait now.
+    fn before(&mut self, session: &mut Session, words: &[&[u8]]) -> Option<Reply> {
+        if let Some(reply) = self.reply.take() {
+            session.set_blocked_in_shard(false);
+            return Some(close_if_behind(session, reply));
+        }
+        self.receipt = None;
+        let is_named = |name: &str| words.first().is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()));
+        if !self.queue.is_empty() && ["session", "reset", "publish", "spublish"].into_iter().any(is_named) {
+            // A token must cover the earlier writes, and a message may announce them.
+            return Some(Reply::Error(Error::Later));
+        }
+        if self.resets.replace(session.resets()).is_some_and(|before| before != session.resets()) {
+            self.seen.clear();
+            self.upstreams.values_mut().for_each(|upstream| upstream.has_session = false);
+        }
+        None
+    }
+
+    /// Adds the parts of a session token.
+    pub(crate) fn resume(&mut self, parts: BTreeMap<u16, VersionVector>) {
+        parts.iter().for_each(|(shard, vector)| self.seen.entry(*shard).or_default().merge(vector));
+        self.upstreams.values_mut().for_each(|upstream| upstream.has_session = false);
+    }
+
+    /// What the session has seen of each shard.
+    pub(crate) fn seen(&self) -> &BTreeMap<u16, VersionVector> {
+        &self.seen
+    }
+
+    /// Whether a command waits for [`Forwarder::settle`].
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.exclusive.is_some()
+    }
+
+    /// Runs the waiting command to its reply. If the future is dropped, the connection must end.
+    pub(crate) async fn settle(&mut self) {
+        let Some((caller, route)) = self.exclusive.take() else { return };
+        let reply = match route {
+            ShardRoute::Redirect(slot) => Reply::Error(self.node.redirection(slot)),
+            ShardRoute::Owner(to) => {
+                self.push_to_owner(caller, to);
+                self.next_reply().await
+            }
+            ShardRoute::First(words) => {
+                self.push(Target::Shard(0), Call { caller, commands: vec![words], ..Call::default() }, true);
+                self.next_reply().await
+            }
+            ShardRoute::Divided(divided) => self.divide(&caller, &divided).await.into(),
+            ShardRoute::Every { words, combine } => self.send_to_every(&caller, &words, combine).await.into(),
+            ShardRoute::Scan(scan) => self.scan(&caller, &scan).await.into(),
+        };
+        self.reply = Some(reply);
+    }
+
+    fn push_to_owner(&mut self, caller: Arc<Caller>, ToOwner { slot, commands, watch, writes, .. }: ToOwner) {
+        self.push(Target::Slot(slot), Call { caller, watch, slots: None, commands }, writes);
+    }
+
+    fn push(&mut self, target: Target, call: Call, writes: bool) {
+        self.node.shards.forwarded.fetch_add(1, Ordering::Relaxed);
+        self.queue.push_back(Pending { target, call, writes, state: State::New });
+    }
+
+    async fn next_reply(&mut self) -> Reply {
+        if self.queue.back().is_some_and(|last| matches!(last.state, State::New)) {
+            self.send_queue().await;
+        }
+        let Some(mut pending) = self.queue.pop_front() else { return Reply::Nil };
+        let mut outcome = match std::mem::replace(&mut pending.state, State::New) {
+            State::Sent(shard) => match self.upstreams.get_mut(&shard) {
+                Some(upstream) => upstream.response(&self.node, pending.writes).await.map(|it| (shard, it)),
+                None => Err(Error::Moved(0)),
+            },
+            State::Unsent(error) => Err(error),
+            State::New => Err(Error::Moved(0)),
+        };
+        let mut retries = 0;
+        loop {
+            let reply = outcome.map_or_else(Reply::Error, |(shard, response)| {
+                self.seen.entry(shard).or_default().merge(&response.seen);
+                self.receipt = response.receipt;
+                response.reply
+            });
+            let (Reply::Error(Error::Moved(_)), Target::Slot(slot)) = (&reply, pending.target) else { return reply };
+            // A blocking command may have waited for long before its slot moved.
+            if retries == 0 && self.queue.is_empty() && self.deadline + SEARCH_MAX < self.node.now() {
+                self.deadline = self.node.now() + SEARCH_MAX;
+            }
+            if retries > 0 && !self.wait_for_map().await {
+                return Reply::Error(self.node.no_owner(slot));
+            }
+            retries += 1;
+            outcome = self.retry(slot, &pending).await;
+        }
+    }
+
+    /// Sends the new commands, in one frame for each shard. All of them are routed by the same map, so that two commands
+    /// on one key take the same way.
+    async fn send_queue(&mut self) {
+        self.deadline = self.node.now() + SEARCH_MAX;
+        let mut batches: BTreeMap<u16, Vec<usize>> = BTreeMap::new();
+        {
+            let map = self.node.shards.map.read();
+            for (at, pending) in self.queue.iter_mut().enumerate().filter(|(_, it)| matches!(it.state, State::New)) {
+                let shard = match pending.target {
+                    Target::Slot(slot) => map.owner(slot).map(|(number, _)| number),
+                    Target::Shard(number) => Some(number),
+                };
+                pending.state = State::Unsent(Error::Moved(0));
+                shard.into_iter().for_each(|shard| batches.entry(shard).or_default().push(at));
+            }
+        }
+        for (shard, positions) in batches {
+            let mut upstream = match self.upstreams.remove(&shard).and_then(|it| it.if_usable(&self.node, shard)) {
+                Some(upstream) => upstream,
+                None => match Upstream::open(&self.node, shard).await {
+                    Ok(upstream) => upstream,
+                    Err(error) => {
+                        positions.iter().for_each(|at| self.queue[*at].state = State::Unsent(error.clone()));
+                        continue;
+                    }
+                },
+            };
+            let calls: Vec<&Call> = positions.iter().map(|at| &self.queue[*at].call).collect();
+            upstream.send(self.seen.get(&shard), &calls).await;
+            positions.iter().for_each(|at| self.queue[*at].state = State::Sent(shard));
+            self.upstreams.insert(shard, upstream);
+        }
+    }
+
+    /// Sends a refused command again. It needs another link if later replies are on their way on the client's own.
+    async fn retry(&mut self, slot: u16, pending: &Pending) -> Result<(u16, super::command_frames::Response), Error> {
+        let (shard, _) = self.node.shards.map.read().owner(slot).ok_or(Error::Moved(slot))?;
+        let mut upstream = Upstream::open(&self.node, shard).await?;
+        upstream.send(self.seen.get(&shard), &[&pending.call]).await;
+        let response = upstream.response(&self.node, pending.writes).await;
+        match self.upstreams.get_mut(&shard) {
+            Some(own) => {
+                own.has_session = false;
+                upstream.release(&self.node);
+            }
+            None => drop(self.upstreams.insert(shard, upstream)),
+        }
+        response.map(|response| (shard, response))
+    }
+
+    /// Gives the map time to change; false once the deadline has passed.
+    async fn wait_for_map(&mut self) -> bool {
+        if self.node.now() >= self.deadline {
+            return false;
+        }
+        self.node.shards.poll_now.notify_one();
+        tokio::time::sleep(SEARCH_PAUSE).await;
+        true
+    }
+}
+
+impl Drop for Forwarder {
+    fn drop(&mut self) {
+        std::mem::take(&mut self.upstreams).into_values().for_each(|upstream| upstream.release(&self.node));
+    }
+}
+
+impl Node {
+    /// The error that sends a cluster client to the owner of a slot.
+    fn redirection(&self, slot: u16) -> Error {
+        let owners = self.other_slot_owners();
+        let Some(owner) = owners.iter().filter(|it| it.slots.contains(slot)).min_by_key(|it| it.slots.count()) else {
+            self.shards.poll_now.notify_one();
+            return Error::Raised(format!("TRYAGAIN this node does not know yet where slot {slot} is served"));
+        };
+        self.shards.redirected.fetch_add(1, Ordering::Relaxed);
+        Error::Raised(format!("MOVED {slot} {}:{}", owner.host, owner.port))
+    }
+
+    fn no_owner(&self, slot: u16) -> Error {
+        self.shards.failed.fetch_add(1, Ordering::Relaxed);
+        Error::Unavailable(format!(
+            "no shard in {} serves slot {slot}; the command was not executed; see `lightcone shard list`",
+            self.config.region
+        ))
+    }
+}
+
+/// Longer than the pause of a split.
+const SEARCH_MAX: Duration = Duration::from_secs(5);
+const SEARCH_PAUSE: Duration = Duration::from_millis(25);

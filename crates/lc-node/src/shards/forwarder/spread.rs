@@ -1,0 +1,118 @@
+//! Commands that need several shards. They are not atomic: each shard executes its part by itself.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use lc_core::Slot;
+use lc_db::{Combine, Divided, Error, Reply, Scan, Words};
+use lc_policy::SlotRange;
+
+use super::{Forwarder, SEARCH_MAX, Target};
+use crate::shards::command_frames::{Call, Caller};
+
+impl Forwarder {
+    /// Sends each shard its keys.
+    pub(super) async fn divide(&mut self, caller: &Arc<Caller>, divided: &Divided) -> Result<Reply, Error> {
+        let (deadline, mut parts) = (self.node.now() + SEARCH_MAX, Vec::new());
+        let mut left: Vec<usize> = (0..divided.keys.len()).collect();
+        loop {
+            let mut groups: BTreeMap<u16, Vec<usize>> = BTreeMap::new();
+            {
+                let map = self.node.shards.map.read();
+                let owner = |at: &usize| map.owner(divided.keys[*at].0);
+                left.retain(|at| owner(at).map(|(shard, _)| groups.entry(shard).or_default().push(*at)).is_none());
+            }
+            for (shard, positions) in &groups {
+                self.push_part(*shard, caller, divided.part(positions), None, divided.writes);
+            }
+            for positions in groups.into_values() {
+                match self.next_reply().await {
+                    Reply::Error(Error::Moved(_)) => left.extend(positions),
+                    reply => parts.push((positions, reply)),
+                }
+            }
+            let Some(&first) = left.first() else { break };
+            if let Err(error) = self.wait_until(deadline, divided.keys[first].0).await {
+                parts.push((Vec::new(), Reply::Error(error)));
+                break;
+            }
+        }
+        let is_partial = divided.writes && parts.iter().any(|(_, reply)| matches!(reply, Reply::Int(1..)));
+        self.checked(divided.join(parts), is_partial)
+    }
+
+    /// Sends a command to every shard, until the shards that have executed it cover all slots.
+    pub(super) async fn send_to_every(
+        &mut self,
+        caller: &Arc<Caller>,
+        words: &Words,
+        combine: Combine,
+    ) -> Result<Reply, Error> {
+        let (deadline, writes) = (self.node.now() + SEARCH_MAX, combine == Combine::Same);
+        if let Some(why) = self.node.missing_shard().filter(|_| writes) {
+            return Err(Error::Unavailable(format!("{why}; the command was not executed")));
+        }
+        let (mut done, mut replies) = (Vec::<SlotRange>::new(), Vec::new());
+        loop {
+            let mut round: Vec<(u16, SlotRange)> = Vec::new();
+            for (number, shard) in &self.node.shards.map.read().shards {
+                if !done.iter().chain(round.iter().map(|(_, slots)| slots)).any(|it| it.overlaps(shard.slots)) {
+                    round.push((*number, shard.slots));
+                }
+            }
+            round.iter().for_each(|(shard, slots)| self.push_part(*shard, caller, words.clone(), Some(*slots), writes));
+            for (_, slots) in round {
+                let reply = self.next_reply().await;
+                if !matches!(reply, Reply::Error(Error::Moved(_))) {
+                    done.push(slots);
+                    replies.push(reply);
+                }
+            }
+            let is_open = |slot: &u16| *slot < Slot::COUNT && !done.iter().any(|slots| slots.contains(*slot));
+            let Some(slot) = done.iter().map(|slots| slots.last() + 1).chain([0]).find(is_open) else { break };
+            if let Err(error) = self.wait_until(deadline, slot).await {
+                replies.push(Reply::Error(error));
+                break;
+            }
+        }
+        let is_partial = writes && replies.iter().any(|reply| !matches!(reply, Reply::Error(_)));
+        self.checked(combine.join(replies, self.node.seed() >> 32), is_partial)
+    }
+
+    /// Gets one page of a scan from the shard that its cursor names.
+    pub(super) async fn scan(&mut self, caller: &Arc<Caller>, scan: &Scan) -> Result<Reply, Error> {
+        let deadline = self.node.now() + SEARCH_MAX;
+        loop {
+            let owner = self.node.shards.map.read().owner(scan.slot);
+            if let Some((shard, slots)) = owner {
+                self.push_part(shard, caller, scan.words.clone(), Some(slots), false);
+                match self.next_reply().await {
+                    Reply::Error(Error::Moved(_)) => {}
+                    reply => return Ok(scan.page(reply, slots)),
+                }
+            }
+            self.wait_until(deadline, scan.slot).await?;
+        }
+    }
+
+    fn push_part(&mut self, shard: u16, caller: &Arc<Caller>, words: Words, slots: Option<SlotRange>, writes: bool) {
+        let call = Call { caller: caller.clone(), slots, commands: vec![words], ..Call::default() };
+        self.push(Target::Shard(shard), call, writes);
+    }
+
+    async fn wait_until(&mut self, deadline: std::time::Duration, slot: u16) -> Result<(), Error> {
+        self.deadline = deadline;
+        if self.wait_for_map().await { Ok(()) } else { Err(self.node.no_owner(slot)) }
+    }
+
+    /// Applies the limits for replies, and tells the client if some shards have executed a command that failed.
+    fn checked(&self, reply: Reply, is_partial: bool) -> Result<Reply, Error> {
+        match reply {
+            Reply::Error(error) if is_partial => Err(Error::Unavailable(format!(
+                "only some shards have executed the command; repeat it. Another shard answered: {}",
+                error.line()
+            ))),
+            reply => self.node.config.bounds.check(&reply).map(|()| reply),
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Requests between shards about the cluster. A frame has a JSON head, followed by the body of an admin request.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_catalogue::OtherShard;
+use lc_core::wire::{Reader, put_bytes};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::admin::AdminRequest;
+use super::definitions::Definitions;
+use super::link::{FRAME_BYTES_MAX, Link, REQUEST};
+use crate::Node;
+use crate::admin::{Refusal, RefusalKind};
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    /// A poll, with the sender's shard. The response is a `Description`.
+    Describe { from: Option<(u16, OtherShard)>, wants_others: bool },
+    /// Asks a node of shard 0 for its [`Definitions`].
+    Definitions,
+    /// Asks a shard's leader to copy these, and the homes of the named tables in any case. The response is the version
+    /// of its catalogue.
+    Copy { definitions: Box<Definitions>, homes: Vec<String> },
+    /// Waits until a version of the receiver's catalogue is in force.
+    Await { version: u64 },
+    /// A request of the HTTP API. The response is an `AdminResponse`.
+    Admin(AdminRequest),
+}
+
+impl Node {
+    /// Sends a request to the node at `address`. The refusal's kind is `Unreachable` if it was not sent, and `Unknown`
+    /// if no response came. If the future is dropped, the request may still be executed.
+    pub(super) async fn request_shard<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<T, Refusal> {
+        self.exchange_with_shard(address, request, &[], timeout).await.map(|(head, _)| head)
+    }
+
+    /// Like [`Node::request_shard`], with a body in both directions.
+    pub(super) async fn exchange_with_shard<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        request: &Request,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<(T, Bytes), Refusal> {
+        let failed = |kind, error: io::Error| Refusal::new(kind, format!("{address}: {error}"));
+        let mut link = self.shard_link(address).await.map_err(|error| failed(RefusalKind::Unreachable, error))?;
+        put(&mut link, request, body);
+        let exchange = async {
+            link.flush().await?;
+            parse::<Result<T, String>>(link.read(FRAME_BYTES_MAX).await?.1)
+        };
+        let response = tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        let (head, body) = response.map_err(|error| failed(RefusalKind::Unknown, error))?;
+        let head = head.map_err(Refusal::unavailable)?;
+        self.shards.pool.put(address, link);
+        Ok((head, body))
+    }
+}
+
+/// Responds to a request. A node that no shard lists may only poll.
+pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_member: bool) -> io::Result<()> {
+    let (request, body) = match parse::<Request>(frame) {
+        Ok(parsed) => parsed,
+        Err(error) => return refuse(link, format!("unknown request ({error}); upgrade every shard")).await,
+    };
+    let mut response_body = Bytes::new();
+    let head: Result<Value, String> = match request {
+        Request::Describe { from, wants_others } => {
+            if let Some((number, shard)) = from.filter(|(number, _)| *number < lc_policy::Shard::COUNT_MAX) {
+                node.shards.map.write().introduced(number, shard);
+            }
+            node.describe_shard(wants_others).map(|it| json!(it)).ok_or_else(|| "its shard is starting".to_owned())
+        }
+        _ if !is_member => Err(format!("no shard that this node knows has {}", link.peer)),
+        Request::Definitions => node.definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),
+        Request::Copy { definitions, homes } => {
+            node.copy_definitions(&definitions, &homes).await.map(|it| json!(it)).map_err(|refusal| refusal.text)
+        }
+        Request::Await { version } => {
+            node.control_plane.wait_for(version).await;
+            Ok(Value::Null)
+        }
+        Request::Admin(request) => match node.shards.admin_handler.get() {
+            Some(handler) => {
+                let mut response = handler(AdminRequest { body, ..request }).await;
+                response_body = std::mem::take(&mut response.body);
+                Ok(json!(response))
+            }
+            None => Err("its HTTP API is starting".to_owned()),
+        },
+    };
+    put(link, &head, &response_body);
+    link.flush().await
+}
+
+pub(super) async fn refuse(link: &mut Link, why: String) -> io::Result<()> {
+    put(link, &Err::<(), _>(why), &[]);
+    link.flush().await
+}
+
+fn put(link: &mut Link, head: &impl Serialize, body: &[u8]) {
+    link.put(REQUEST, |out| {
+        put_bytes(out, &serde_json::to_vec(head).unwrap_or_default());
+        out.extend_from_slice(body);
+    });
+}
+
+fn parse<T: DeserializeOwned>(frame: Bytes) -> io::Result<(T, Bytes)> {
+    let mut reader = Reader::new(frame);
+    let head = reader.bytes(FRAME_BYTES_MAX, "head of a request").map_err(io::Error::other)?;
+    Ok((serde_json::from_slice(&head)?, reader.rest()))
+}

@@ -13,6 +13,7 @@ import { LossPage } from "./loss/loss_page.tsx";
 import { isSilenced } from "./map/alarms.tsx";
 import { MapPage } from "./map/map_page.tsx";
 import { NodesPage } from "./nodes/nodes_page.tsx";
+import { ShardMenu } from "./nodes/shards.tsx";
 import { link, usePage } from "./page.ts";
 import { PlanPage } from "./plan/plan_page.tsx";
 import { ReportsPage } from "./reports/reports_page.tsx";
@@ -64,7 +65,12 @@ export function App() {
 }
 
 function Waiting({ live }: { live: Live }) {
-  return <p class="waiting">{live.problem === null ? "" : `${live.problem.message} Retrying…`}</p>;
+  return (
+    <p class="waiting">
+      {live.problem === null ? "" : `${live.problem.message} Retrying… `}
+      {live.problem !== null && <ShardMenu />}
+    </p>
+  );
 }
 
 function Frame({ live, overview }: { live: Live; overview: Overview }) {
@@ -118,6 +124,7 @@ function Frame({ live, overview }: { live: Live; overview: Overview }) {
 function Visitor({ overview }: { overview: Overview }) {
   return (
     <footer>
+      <ShardMenu />
       <span>Connected to {overview.region}</span>
       <span>version {overview.version}</span>
       {overview.access === "read" && <span class="tag">read only</span>}

@@ -1,4 +1,5 @@
 import { Problem } from "./problem.ts";
+import { chosenShard } from "./shard.ts";
 import { token } from "./token.ts";
 
 export type Verb = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -16,6 +17,8 @@ export async function ask<Answer>(verb: Verb, path: string, body?: unknown, term
   if (terms.ifMatch !== undefined) headers.set("If-Match", `"${terms.ifMatch}"`);
   const shown = token();
   if (shown !== null) headers.set("Authorization", `Bearer ${shown}`);
+  const shard = chosenShard();
+  if (shard !== null) headers.set("Lightcone-Shard", shard);
   const signal = AbortSignal.timeout(terms.within_ms ?? PATIENCE_MS);
   const request: RequestInit = { method: verb, headers, cache: "no-store", signal };
   if (body !== undefined) {

@@ -5,6 +5,7 @@ import { about, counted, duration, UNKNOWN } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
 import { Invite } from "./invite.tsx";
+import { ShardList } from "./shards.tsx";
 
 type Row = RegionNode & { region: string };
 
@@ -30,6 +31,7 @@ export function NodesPage() {
       <section class="card">
         <Grid label="Nodes" columns={columns(overview, answer)} rows={rows} id={({ node }) => String(node)} />
       </section>
+      <ShardList />
       {mayChange && !overview.dev_world && <Invite />}
     </>
   );

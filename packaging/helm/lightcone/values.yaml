@@ -15,6 +15,13 @@ ports:
   link: 7379
   http: 8379
 
+# With shards, each release is one node of one shard. See docs/operate/shards.md.
+shards:
+  # Opens the link port for TCP too. Set this in every release before `lightcone shard enable`.
+  enabled: false
+  # A second Redis port, for cluster clients, which connect to `host`. 0: none.
+  clusterPort: 0
+
 # The secret with the first node's authority.pem, tokens and resp.password. A node needs it to join.
 secretName: lightcone-cluster
 

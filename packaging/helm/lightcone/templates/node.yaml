@@ -47,6 +47,9 @@ spec:
             - { name: LIGHTCONE_RESP_PORT, value: {{ .Values.ports.resp | quote }} }
             - { name: LIGHTCONE_HTTP_PORT, value: {{ .Values.ports.http | quote }} }
             - { name: LIGHTCONE_AT, value: "https://{{ .Values.region }}:{{ .Values.ports.http }}" }
+            {{- with .Values.shards.clusterPort }}
+            - { name: LIGHTCONE_CLUSTER_PORT, value: {{ . | quote }} }
+            {{- end }}
           ports:
             - { name: resp, containerPort: {{ .Values.ports.resp }} }
             - { name: link, containerPort: {{ .Values.ports.link }}, protocol: UDP }

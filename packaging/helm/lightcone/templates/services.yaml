@@ -28,3 +28,9 @@ spec:
   ports:
     - { name: link, port: {{ .Values.ports.link }}, targetPort: link, protocol: UDP }
     - { name: https, port: {{ .Values.ports.http }}, targetPort: https }
+    {{- if .Values.shards.enabled }}
+    - { name: shards, port: {{ .Values.ports.link }}, targetPort: {{ .Values.ports.link }}, protocol: TCP }
+    {{- end }}
+    {{- with .Values.shards.clusterPort }}
+    - { name: cluster, port: {{ . }}, targetPort: {{ . }} }
+    {{- end }}

@@ -4,7 +4,7 @@ import json
 import subprocess
 import urllib.error
 import urllib.request
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +16,15 @@ from .waiting import wait_until
 class Node:
     """Uses three ports from `port` on. The node is not started yet, so that a test can change its settings."""
 
-    def __init__(self, program: Path, directory: Path, port: int, region: str, inviter: "Node | None" = None) -> None:
+    def __init__(
+        self,
+        program: Path,
+        directory: Path,
+        port: int,
+        region: str,
+        inviter: "Node | None" = None,
+        options: Sequence[str] = (),
+    ) -> None:
         self.program, self.directory, self.port = program, directory, port
         self.config, self.log = directory / "node.toml", directory.with_suffix(".log")
         self.url = f"http://127.0.0.1:{port + 1}"
@@ -28,7 +36,7 @@ class Node:
             command = ["join", "--to", inviter.url, "--token", token]
         command += ["--data", str(directory), "--link-address", f"127.0.0.1:{port + 2}"]
         command += ["--resp", f"127.0.0.1:{port}", "--http", f"127.0.0.1:{port + 1}"]
-        subprocess.run([program, *command], stdout=subprocess.DEVNULL, timeout=60, check=True)
+        subprocess.run([program, *command, *options], stdout=subprocess.DEVNULL, timeout=60, check=True)
 
     def configure(self, text: str) -> None:
         """Appends to node.toml, whose last section is `[http]`."""

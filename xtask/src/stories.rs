@@ -129,6 +129,12 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "shards",
+        usage: "test forwarding, cluster clients, operations and splits of shards; -k NAME selects tests",
+        is_pytest: true,
+        ..PLAIN
+    },
+    Story {
         name: "catchup",
         usage: "test state transfer to regions that are far behind, new or emptied; --short, --long, --json FILE, \
             SCENARIO…",

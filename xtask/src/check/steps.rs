@@ -163,6 +163,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("residency", form),
     },
     Step {
+        name: "shards",
+        purpose: "a cluster with shards looks like one to clients and operators, and a split loses no write",
+        long: Long::Only,
+        run: |form| stories::check("shards", form),
+    },
+    Step {
         name: "disk",
         purpose: "a node with a full disk rejects writes, loses nothing and recovers automatically; the journal stays \
             small",

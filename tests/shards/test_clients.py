@@ -170,7 +170,7 @@ def test_http_reaches_the_records_of_every_shard(cluster: Sharded) -> None:
     found, cursor = [], "0"
     while cursor:
         page = cluster.http("GET", f"/v1/tables/pages/records?limit=7&cursor={cursor}")[1]
-        found, cursor = found + page["keys"], page["cursor"]
+        found, cursor = found + page["keys"], page["next"]
     assert sorted(found) == sorted(names)
     status, problem = cluster.http("POST", "/v1/transactions", {"then": [["SET", "a", "1"], ["SET", "b", "1"]]})
     assert status == 400 and "CROSSSLOT" in problem["detail"]

@@ -27,6 +27,7 @@ pub mod residency;
 pub mod routing;
 pub mod sessions;
 pub mod shards;
+pub mod splits;
 pub mod stranded;
 pub mod table_sizes;
 pub mod transactions;

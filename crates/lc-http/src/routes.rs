@@ -36,6 +36,7 @@ mod routing;
 mod scores;
 mod sessions;
 mod shards;
+mod splits;
 mod stamps;
 mod tables;
 mod traffic;
@@ -65,6 +66,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         bdbs::ROUTES,
         backups::ROUTES,
         erasures::ROUTES,
+        splits::ROUTES,
         reports::ROUTES,
         keys::ROUTES,
         repairs::ROUTES,

@@ -6,6 +6,7 @@ mod reports;
 mod residency;
 mod routing;
 mod shards;
+mod splits;
 mod users;
 
 use serde_json::{Map, Value, json};
@@ -32,6 +33,7 @@ pub(crate) fn all() -> Map<String, Value> {
         reports::all(),
         keys::keys(),
         shards::shards(),
+        splits::all(),
         repairs(),
         watching(),
         monitoring(),

@@ -20,6 +20,7 @@ mod residency;
 mod rpo;
 pub(crate) mod services;
 pub(crate) mod sessions;
+mod splits;
 mod stamps;
 pub(crate) mod stranded;
 pub(crate) mod table_sizes;

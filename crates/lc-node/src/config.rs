@@ -10,7 +10,7 @@ use lc_net::Address;
 /// A node's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// 1 to 63, unique in the cluster.
+    /// 1 to [`NodeId::MAX`], unique in the shard.
     pub node_id: u16,
     /// The region this node stands in.
     pub region: String,

@@ -18,6 +18,7 @@ mod readiness;
 mod rehoming;
 mod removal;
 mod restored_tables;
+mod split;
 mod stuck_leader;
 mod voters;
 mod whereabouts;
@@ -43,6 +44,7 @@ pub use newcomer::BEGINS_CLUSTER;
 pub(crate) use quorum_recovery::{Kinship, LINK_VERSION};
 pub(crate) use removal::on_farewell;
 pub(crate) use restored_tables::RESTORED_TABLES;
+pub(crate) use split::ATTEMPT_MAX as SPLIT_ATTEMPT_MAX;
 
 use frames::{LinkCarrier, REFUSAL_FRAME, REGISTER_FRAME, STAMP_BYTES, STAMPED_FRAME, UNFOUNDED_FRAME, refusal_frame};
 
@@ -123,6 +125,7 @@ pub(crate) struct ControlPlane {
     group: RwLock<Group>,
     node_id: u16,
     kin: Kin,
+    split_news: split::SplitNews,
     publish: Arc<watch::Sender<Arc<Catalogue>>>,
     published: watch::Receiver<Arc<Catalogue>>,
     /// The version of the catalogue that is in force on this node.
@@ -164,6 +167,7 @@ impl ControlPlane {
             group: RwLock::new(group),
             node_id: config.node_id,
             kin: Kin::default(),
+            split_news: split::SplitNews::default(),
             publish,
             published,
             followed: watch::Sender::new(0),
@@ -311,6 +315,7 @@ pub(crate) fn follow(node: &Arc<Node>) {
     tokio::spawn(bootstrap::take_part(node.clone()));
     tokio::spawn(arrivals::tell(node.clone()));
     tokio::spawn(readiness::tell(node.clone()));
+    tokio::spawn(split::follow(node.clone()));
     tokio::spawn(failover::follow(node.clone()));
     tokio::spawn(handovers::follow(node.clone()));
     tokio::spawn(rehoming::follow(node.clone()));
@@ -335,12 +340,16 @@ async fn has_majority(node: &Node) -> bool {
 
 /// Whether a frame belongs to the control plane.
 pub(crate) fn is_control_frame(frame: &[u8]) -> bool {
-    frames::is_control_frame(frame) || quorum_recovery::is_frame(frame)
+    frames::is_control_frame(frame) || quorum_recovery::is_frame(frame) || split::is_frame(frame)
 }
 
 /// Takes a frame of the control plane from a peer.
 pub(crate) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
-    if quorum_recovery::is_frame(frame) {
+    if split::is_frame(frame) {
+        split::on_frame(node, from, frame);
+    } else if node.control_plane.catalogue().split_away(NodeId(from)).is_some() {
+        // The sender is in another shard now, and its link is about to close.
+    } else if quorum_recovery::is_frame(frame) {
         quorum_recovery::on_frame(node, from, frame);
     } else if frame.first() == Some(&REFUSAL_FRAME) {
         bootstrap::on_refusal(node, from, frame);

@@ -52,10 +52,12 @@ const DISK_DATA_BYTES: f64 = 2e12;
 const BUCKET_RECORDS: f64 = 1e9;
 /// A replica id of one byte, and a sequence number of up to 268 million.
 const DEPENDENCY_BYTES: f64 = 5.0;
-const PEER_BYTES_PER_S: f64 = 2000.0;
-const PEER_BYTES_PER_S_AND_REGION: f64 = 20.0;
-const IDLE_CORE_PERCENT: f64 = 1.0;
-const PEER_CORE_PERCENT: f64 = 0.5;
+const PEER_BYTES_PER_S: f64 = 1400.0;
+/// Ten version vectors a second, before compression.
+const PEER_BYTES_PER_S_AND_REGION: f64 = 10.0 * DEPENDENCY_BYTES;
+const IDLE_CORE_PERCENT: f64 = 3.9;
+/// From the runs with three and five regions.
+const PEER_CORE_PERCENT: f64 = 0.1;
 
 #[cfg(test)]
 mod tests {

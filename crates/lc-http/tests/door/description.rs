@@ -26,6 +26,7 @@ fn body(schema: &str) -> Value {
         "NewBackup" => json!({}),
         "NewErasure" => json!({ "keys": ["users:42"] }),
         "NewAggregateReport" => json!({ "tables": ["users"] }),
+        "NewSplit" => json!({ "dry_run": true }),
         "NewRepair" => json!({ "from": "kyiv" }),
         "RewriteStamps" => json!({ "keys": ["42"] }),
         "Replay" => json!({ "over": true }),
@@ -121,6 +122,7 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "POST /v1/drill" => "conflict",
         "DELETE /v1/drill" => "not_found",
         "GET /v1/services/{service}" | "PATCH /v1/services/{service}" | "DELETE /v1/services/{service}" => "not_found",
+        "POST /v1/shards/split" => "invalid_request",
         "POST /v1/repairs" => "unreachable",
         _ => return None,
     })

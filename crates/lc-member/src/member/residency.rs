@@ -8,7 +8,7 @@ use lc_repl::Digests;
 
 use super::Member;
 use crate::placement;
-use crate::shares::LAST_ROW;
+use crate::shares::{LAST_ROW, belongs_in};
 
 impl Member {
     /// Refuses a write if it touches keys that must not be here.
@@ -36,6 +36,7 @@ impl Member {
     /// Refuses reads of keys that must not be here.
     pub(super) fn check_read(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.check_slots(keys.iter().copied())?;
+        self.check_quorum_read(keys, false)?;
         if self.tables.restricted().is_empty() {
             return Ok(());
         }
@@ -57,6 +58,7 @@ impl Member {
     /// would answer that there are none.
     pub(super) fn may_have(&self, peer: NodeId, keys: &[Bytes]) -> Result<(), lc_db::Error> {
         let keys: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
+        self.check_slots(keys.iter().copied())?;
         held_here(&self.tables, &self.settings.region, &keys)?;
         held_here(&self.tables, self.region_of(peer), &keys)
     }
@@ -76,10 +78,10 @@ impl Member {
         }
     }
 
-    /// Whether the digest does not match the applied vector for the moment, after a bulk removal or during a large
-    /// entry.
+    /// Whether the digest does not match the applied vector for the moment, after a bulk removal or a split, or during
+    /// a large entry.
     pub fn is_digest_pending(&self) -> bool {
-        self.records.is_digest_pending() || self.has_backlog()
+        self.records.is_digest_pending() || self.has_backlog() || self.has_foreign_rows()
     }
 
     /// Digests to compare with peers, each over the rows that the peer may have, too.
@@ -95,7 +97,9 @@ impl Member {
         }
         if self.tables.restricted().is_empty() {
             // A node that does not know of a failover still has writes that are discarded here.
-            let placement = if self.tables.homes().discards.is_empty() { 0 } else { self.tables.placement_version() };
+            // One that does not know of a split still has the other half's rows.
+            let is_uniform = self.tables.homes().discards.is_empty() && self.tables.splits().last_version == 0;
+            let placement = if is_uniform { 0 } else { self.tables.placement_version() };
             return Digests { placement, ..Digests::of_all(all.0) };
         }
         let peers = self.settings.peers.iter();
@@ -108,6 +112,7 @@ impl Member {
 
     /// Goes on with the walk over all rows after a change of placements, and removes those that must not be here any more.
     pub(super) fn walk_placements(&mut self) {
+        self.look_for_foreign_rows();
         let Some(from) = self.records.shares.walk_from().map(<[u8]>::to_vec) else { return };
         let mut rows = Vec::new();
         let scanned = self.records.scan(&from, LAST_ROW, &mut |row, value| {
@@ -127,16 +132,17 @@ impl Member {
         }
         if self.records.shares.walk_from().is_none() {
             self.forget_conflicts_elsewhere();
+            self.foreign_rows_removed();
         }
     }
 
     /// Removes the losses of keys that must not be here from the conflict ledger, whatever their table was called when they lost.
     fn forget_conflicts_elsewhere(&mut self) {
         let (tables, region) = (self.tables.clone(), &self.settings.region);
-        if tables.not_received_in(region).next().is_none() {
+        if tables.not_received_in(region).next().is_none() && !self.has_foreign_rows() {
             return;
         }
-        if let Err(error) = self.ledger.forget_keys(&mut self.records.table, &|key| !tables.may_receive(region, key)) {
+        if let Err(error) = self.ledger.forget_keys(&mut self.records.table, &|key| !belongs_in(&tables, region, key)) {
             self.health.fail(format!("conflict ledger: {error}"));
         }
     }

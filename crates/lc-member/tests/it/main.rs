@@ -27,6 +27,7 @@ mod repair;
 mod rot;
 mod settling;
 mod small_disk;
+mod split;
 mod staleness;
 mod stream_counts;
 mod transactions;

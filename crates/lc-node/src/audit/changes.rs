@@ -34,6 +34,10 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
         Change::Traffic(TrafficChange::Latencies(_) | TrafficChange::EndStep { .. }) => return None,
         Change::Shard(lc_catalogue::ShardChange::Learn(..) | lc_catalogue::ShardChange::Copied(_)) => return None,
         Change::Shard(lc_catalogue::ShardChange::Access(_)) => "copy the users and roles of shard 0".to_owned(),
+        Change::Split(_) => {
+            let split = after.split().filter(|split| split.is_committed)?;
+            format!("split shard {}: slots {} go to shard {}", split.kept.number, split.new.slots, split.new.number)
+        }
         Change::Prepared { change, .. } => return describe(change, after),
         Change::MoveHomes { changes } => {
             changes.iter().filter_map(|it| describe(it, after)).collect::<Vec<_>>().join("; ")

@@ -93,6 +93,11 @@ impl Word {
 }
 
 impl Kin {
+    /// Keeps other tasks from changing this node's group.
+    pub(super) async fn lock(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.turn.lock().await
+    }
+
     /// Limits descriptions to one per second for each peer, however many frames come from it.
     fn is_time_for(&self, peer: u16, now: Duration) -> bool {
         let mut told = self.told.lock();
@@ -185,6 +190,9 @@ fn on_beginning(node: &Node, from: u16, beginning: Bytes) {
         let control_plane = &node.control_plane;
         // One beginning at a time. If this one leads to nothing, the peer sends another one.
         let Ok(_turn) = control_plane.kin.turn.try_lock() else { return };
+        if Group::lineage_of(&beginning).is_some_and(|theirs| super::split::is_from_running_split(&node, &theirs)) {
+            return;
+        }
         let kinship = |theirs: Vec<u64>| Kinship::of(control_plane.group().lineage(), &theirs);
         if Group::lineage_of(&beginning).map(kinship) != Some(Kinship::Later) {
             return;
@@ -231,7 +239,7 @@ impl ControlPlane {
     }
 
     /// Stops this node's member of the group, changes its files, and starts it again in the group that the files then describe.
-    async fn change_group(
+    pub(super) async fn change_group(
         &self,
         change: impl Future<Output = Result<(), lc_raft::Error>>,
     ) -> Result<(), lc_raft::Error> {

@@ -17,7 +17,7 @@ use lc_env::Disk;
 use lc_net::{Farewell, PeerAddress};
 use parking_lot::Mutex;
 
-use super::{ControlPlane, newcomer};
+use super::{ControlPlane, newcomer, split};
 use crate::admin::Witness;
 use crate::{Error, Node};
 
@@ -129,6 +129,9 @@ impl Farewell for Words {
         let node = self.0.upgrade()?;
         let catalogue = node.control_plane.catalogue();
         let left = catalogue.node(NodeId(node_id)).filter(|left| !left.is_active() && left.region == region)?;
+        if let Some(words) = split::farewell(&catalogue, node_id) {
+            return Some(words);
+        }
         // This runs on the links' runtime, which must not wait for a long command. The removed node dials again.
         let durable = node.member.try_read_for(std::time::Duration::from_millis(50))?.snapshot().durable;
         let own = |&(replica, _): &(ReplicaId, u64)| replica.node() == left.id;
@@ -141,6 +144,7 @@ impl Farewell for Words {
 pub(super) fn lost(node: &Node, catalogue: &Catalogue) -> Vec<PeerAddress> {
     let now_ms = node.wall_ms();
     let recently = |left: &&lc_catalogue::Node| match left.state {
+        NodeState::Left(_) if node.control_plane.split_news.is_informed(left.id.0) => false,
         NodeState::Left(at_ms) => now_ms.saturating_sub(at_ms) < LOOKED_FOR_MS,
         NodeState::Active => false,
     };
@@ -190,6 +194,9 @@ pub(super) fn retire(node: &Node, why: String) {
 
 /// A node reports that this one was removed. The report may be wrong: the other node may have been cut off and have begun a control plane of its own.
 pub(crate) fn on_farewell(node: &Arc<Node>, from: u16, words: String) {
+    if split::on_farewell(node, from, &words) {
+        return;
+    }
     let removal = &node.control_plane.removal;
     if removal.is_known() {
         return remove(node, Some((from, &words)));

@@ -1,4 +1,6 @@
-//! `lightcone shard`: enables and lists shards.
+//! `lightcone shard`: enables, lists and splits shards.
+
+mod split;
 
 use clap::{Args, Subcommand};
 use lc_api::shards::{Shard, ShardNode, Shards};
@@ -29,6 +31,9 @@ pub enum ShardAction {
     /// Make the cluster shard 0, so that it can be split. From then on the keys of a transaction, a script or an atomic
     /// command must be in one slot. This cannot be undone.
     Enable,
+    /// Split the shard in two while clients keep running. Half of its nodes become a new shard, with the upper half of
+    /// its slots. Writes pause for about a second. This cannot be undone.
+    Split(split::SplitOptions),
 }
 
 /// Sends the request and prints the response.
@@ -36,6 +41,7 @@ pub async fn run(options: ShardOptions) -> Result<(), Error> {
     let method = match options.action {
         ShardAction::List => "GET",
         ShardAction::Enable => "POST",
+        ShardAction::Split(split) => return split::run(&options.door, split).await,
     };
     let body = NodeDoor::open(&options.door)?.ask(method, "/v1/shards", None, &[]).await?;
     let shards: Shards = body.parse()?;

@@ -145,7 +145,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         section: "",
         name: "node_id",
-        kind: Kind::Whole(1, 63),
+        kind: Kind::Whole(1, 1023),
         absent: Absent::Required,
         example: "1",
         text: "This node's id. No other node of the cluster may ever use the same id.",
@@ -513,7 +513,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         section: "peers",
         name: "node_id",
-        kind: Kind::Whole(1, 63),
+        kind: Kind::Whole(1, 1023),
         absent: Absent::Required,
         example: "2",
         text: "The peer's node id.",
@@ -1089,7 +1089,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         section: "emulation",
         name: "peer",
-        kind: Kind::Whole(1, 63),
+        kind: Kind::Whole(1, 1023),
         absent: Absent::Required,
         example: "2",
         text: "Node id of the peer. The entry affects datagrams sent to that peer, whose own configuration controls the reverse direction.",

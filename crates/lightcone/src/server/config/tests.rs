@@ -129,8 +129,8 @@ fn a_wrong_value_is_refused_with_what_would_be_right() {
         "resp.listen = \"localhost\": must be an IP address and a port, in quotes, such as \"127.0.0.1:7001\"",
     );
     refused(
-        "[[peers]]\nnode_id = 64\nregion = \"eu\"\naddress = \"127.0.0.1:1\"",
-        "peers[0].node_id = 64: must be a whole number from 1 to 63",
+        "[[peers]]\nnode_id = 1024\nregion = \"eu\"\naddress = \"127.0.0.1:1\"",
+        "peers[0].node_id = 1024: must be a whole number from 1 to 1023",
     );
     refused("[[resp]]\nlisten = 1", "resp = [{ listen = 1 }]: must be a section [resp]");
     refused("[peers]\nnode_id = 2", "peers = { node_id = 2 }: must be sections [[peers]]");

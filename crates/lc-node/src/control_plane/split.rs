@@ -1,0 +1,200 @@
+//! This node's part in the split of its shard: it reports to the catalogue, and moves to the Raft group of its half.
+//!
+//! Both halves leave the old group, so a node that is late cannot learn the outcome from it. Such a node asks its
+//! peers. The nodes of the other half refuse its links, and name the split as their reason.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_catalogue::{Catalogue, Change, Split, SplitChange};
+use lc_core::NodeId;
+use lc_member::Outgoing;
+use lc_raft::Group;
+use parking_lot::Mutex;
+
+use crate::Node;
+
+/// What this node has heard about splits from other nodes.
+#[derive(Default)]
+pub(crate) struct SplitNews {
+    /// The version of this node's running split, once a peer has reported it as committed.
+    committed: AtomicU64,
+    /// Nodes of other shards that are known to have completed their split, so that they are not dialled any more.
+    informed: Mutex<BTreeSet<u16>>,
+}
+
+impl SplitNews {
+    pub(super) fn is_informed(&self, node: u16) -> bool {
+        self.informed.lock().contains(&node)
+    }
+}
+
+/// Takes part in every split until the node stops.
+pub(super) async fn follow(node: Arc<Node>) {
+    let mut published = node.control_plane.published.clone();
+    while !node.stopping.load(Ordering::Relaxed) {
+        let running = published.borrow_and_update().split().map(|split| split.version);
+        let Some(version) = running else {
+            let _ = tokio::time::timeout(REST, published.changed()).await;
+            continue;
+        };
+        // A proposal to a group that the others have left would wait for its whole timeout.
+        tokio::select! {
+            () = report(&node, version) => {}
+            is_committed = outcome(&node, version) => if is_committed {
+                divide(&node, version).await;
+            }
+        }
+    }
+}
+
+/// Proposes this node's reports, or the end of the attempt. Never returns.
+async fn report(node: &Node, version: u64) {
+    let (began, mut accepted) = (node.now(), None);
+    loop {
+        let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        let gives_up = node.now() >= began + ATTEMPT_MAX || links.iter().any(|link| !link.up);
+        let change = if gives_up { Some(SplitChange::CallOff { version }) } else { next_report(node, version) };
+        if let Some(change) = change.filter(|change| Some(change) != accepted.as_ref()) {
+            match node.control_plane.propose(node.right_ms(), node.actor(), Change::Split(change.clone())).await {
+                Ok(_) => accepted = Some(change),
+                Err(refusal) => {
+                    tracing::warn!(%refusal, "cannot record this node's step of the split");
+                    tokio::time::sleep(REST).await;
+                }
+            }
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+fn next_report(node: &Node, version: u64) -> Option<SplitChange> {
+    let (catalogue, me) = (node.control_plane.catalogue(), node.config.node_id);
+    let split = catalogue.split().filter(|split| split.version == version)?;
+    if !node.control_plane.has_place(&catalogue) {
+        return None;
+    }
+    let member = node.member.read();
+    if member.wants_sync() {
+        // Other nodes' entries are otherwise synced only after a delay.
+        node.wakeup.urgent();
+    }
+    if split.stopped.contains(&me) {
+        return Some(SplitChange::Confirmed { version, node: me, digest: member.digest_at_cut(version)? as u64 });
+    }
+    let has = member.stopped_for_split(version)?.iter().map(|(replica, seq)| (replica.0, seq)).collect();
+    Some(SplitChange::Stopped { version, node: me, has })
+}
+
+/// Waits until the split is committed or called off, and returns whether it was committed.
+async fn outcome(node: &Node, version: u64) -> bool {
+    let (control_plane, mut asked_at) = (&node.control_plane, node.now());
+    while !node.stopping.load(Ordering::Relaxed) {
+        let catalogue = control_plane.catalogue();
+        let Some(split) = catalogue.split().filter(|split| split.version == version) else { break };
+        if split.is_committed || control_plane.split_news.committed.load(Ordering::Relaxed) == version {
+            return true;
+        }
+        if node.now() >= asked_at + ASK_EVERY {
+            asked_at = node.now();
+            broadcast(node, &frame(ASKS, version));
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    false
+}
+
+/// Moves to the group of this node's half. The pause ends when that group publishes its catalogue. A crash before then
+/// leaves the node paused in the old group.
+async fn divide(node: &Node, version: u64) {
+    let control_plane = &node.control_plane;
+    let _turn = control_plane.kin.lock().await;
+    let catalogue = control_plane.catalogue();
+    let Some(split) = catalogue.split().filter(|split| split.version == version) else { return };
+    let Some(half) = catalogue.half_of(NodeId(node.config.node_id)) else { return };
+    // The links to the other half close in a moment.
+    broadcast(node, &frame(COMMITTED, version));
+    let members = half.active_nodes().map(|member| member.id.0).collect();
+    let shard = if split.nodes.contains(&node.config.node_id) { split.new } else { split.kept };
+    let (settings, disk) = (control_plane.settings(), control_plane.disk.clone());
+    let begin = Group::begin_with(settings, disk, members, half.snapshot(), group_id(split, shard.number));
+    match control_plane.change_group(begin).await {
+        Ok(()) => tracing::info!(shard = shard.number, slots = %shard.slots, "the shard was split"),
+        Err(error) => {
+            tracing::error!(%error, "cannot complete the split on this node; it accepts no writes, and tries again");
+            tokio::time::sleep(REST).await;
+        }
+    }
+}
+
+/// Every node of a half computes the same id.
+fn group_id(split: &Split, shard: u16) -> u64 {
+    split.version << 10 | u64::from(shard)
+}
+
+/// Whether a peer's group descends from this node's running split. The node must not follow it then, because it may be
+/// the group of the other half.
+pub(super) fn is_from_running_split(node: &Node, lineage: &[u64]) -> bool {
+    let catalogue = node.control_plane.catalogue();
+    let is_half =
+        |split: &&Split| [split.kept, split.new].iter().any(|it| lineage.contains(&group_id(split, it.number)));
+    catalogue.split().filter(is_half).inspect(|split| note_committed(node, split.version)).is_some()
+}
+
+fn note_committed(node: &Node, version: u64) {
+    if node.control_plane.catalogue().split().is_some_and(|split| split.version == version) {
+        node.control_plane.split_news.committed.store(version, Ordering::Relaxed);
+    }
+}
+
+fn frame(kind: u8, version: u64) -> Bytes {
+    [&[SPLIT_FRAME, kind][..], &version.to_le_bytes()].concat().into()
+}
+
+fn broadcast(node: &Node, frame: &Bytes) {
+    node.send(node.known().peers.iter().map(|peer| Outgoing::metadata(NodeId(peer.node_id), frame.clone())).collect());
+}
+
+pub(super) fn is_frame(frame: &[u8]) -> bool {
+    frame.first() == Some(&SPLIT_FRAME)
+}
+
+/// Handles a peer's question about a split, or its report that the split is committed.
+pub(super) fn on_frame(node: &Node, from: u16, bytes: &[u8]) {
+    let [_, kind, version @ ..] = bytes else { return };
+    let Ok(version) = version.try_into().map(u64::from_le_bytes) else { return };
+    if *kind == COMMITTED {
+        note_committed(node, version);
+    } else if node.control_plane.catalogue().has_split(version) {
+        node.send(vec![Outgoing::metadata(NodeId(from), frame(COMMITTED, version))]);
+    }
+}
+
+/// The reason for refusing the link of a node that a split has put into another shard.
+pub(super) fn farewell(catalogue: &Catalogue, node: u16) -> Option<String> {
+    catalogue.split_away(NodeId(node)).map(|version| format!("{FAREWELL}{version}"))
+}
+
+/// Handles the reason for which a node has refused a link. Returns false if it is not about a split.
+pub(super) fn on_farewell(node: &Node, from: u16, words: &str) -> bool {
+    let Some(version) = words.split_once(FAREWELL).and_then(|(_, version)| version.parse().ok()) else { return false };
+    note_committed(node, version);
+    if node.control_plane.split_news.informed.lock().insert(from) {
+        // Ends the search for that node.
+        node.control_plane.publish.send_modify(|_| {});
+    }
+    true
+}
+
+const SPLIT_FRAME: u8 = 28;
+const ASKS: u8 = 0;
+const COMMITTED: u8 = 1;
+const FAREWELL: &str = "the nodes are in different shards since the split at catalogue version ";
+/// A node calls an attempt off after this time. Waiting writes outlast it.
+pub(crate) const ATTEMPT_MAX: Duration = Duration::from_secs(4);
+const ASK_EVERY: Duration = Duration::from_millis(250);
+const POLL: Duration = Duration::from_millis(5);
+const REST: Duration = Duration::from_millis(500);

@@ -40,7 +40,7 @@ def test_the_list_shows_slots_nodes_and_releases(cluster: Sharded) -> None:
 def test_a_table_is_in_force_in_every_shard_when_the_command_returns(cluster: Sharded) -> None:
     cluster.cli("table", "create", "orders", "--home", "eu-west", node=SECOND)
     assert policy(cluster, "orders", FIRST) == policy(cluster, "orders", SECOND) != {}
-    cluster.cli("home", "move", "orders", "us-east", node=SECOND)
+    cluster.cli("home", "move", "orders", "--to", "us-east", node=SECOND)
     assert [policy(cluster, "orders", node)["writers"] for node in (FIRST, SECOND)] == ["home(us-east)"] * 2
     cluster.cli("table", "create", "scratch")
     cluster.cli("table", "drop", "scratch")
@@ -168,7 +168,7 @@ def test_a_failover_in_one_shard_stays_until_the_operator_moves_the_home(cluster
     cluster.fault("start", "eu-west/s1")
     cluster.cli("table", "alter", "money", "--read", "session")
     assert policy(cluster, "money", SECOND)["writers"] != "home(eu-west)"
-    wait_until(lambda: cluster.run("home", "move", "money", "eu-west").returncode == 0, "the home returns")
+    wait_until(lambda: cluster.run("home", "move", "money", "--to", "eu-west").returncode == 0, "the home returns")
     assert policy(cluster, "money", SECOND)["writers"] == "home(eu-west)" and client.incr(key) == 3
 
 
@@ -182,6 +182,7 @@ def test_a_shard_that_was_down_raises_an_alarm_and_catches_up(cluster: Sharded) 
     alarms = lambda: {it["id"] for it in cluster.json("alarms")["alarms"]}
     wait_until(lambda: "shard:1@shard-0" in alarms(), "the alarm begins")
     assert cluster.run("shard", "list").returncode == 1
+    assert "nothing was erased" in cluster.run("erase", "foo").stderr
     with ThreadPoolExecutor() as threads:
         list(threads.map(lambda region: cluster.fault("start", f"{region}/s1"), cluster.regions))
     wait_until(lambda: cluster.redis(SECOND, username="bob", password="a-long-password-2").ping(), "shard 1 copies")

@@ -132,10 +132,12 @@ async fn to_every_shard(
 ) -> Result<Response, Problem> {
     let mut request = request_of(route, asked).await?;
     request.erasure_id = Some(RealRandom.u64());
-    // A session is about the nodes of this region.
-    let any_region = !route.path.starts_with("/v1/sessions") && route.path != "/v1/table-sizes";
-    // The keys of an erasure must not leave the region.
-    let any_region = any_region && !(route.verb == Verb::Post && route.path == "/v1/erasures");
+    let erases = route.verb == Verb::Post && route.path == "/v1/erasures";
+    if let Some(outage) = node.shard_problems().into_iter().find(|problem| erases && problem.is_outage) {
+        return Err(Problem::unavailable(format!("{}; nothing was erased", outage.text)));
+    }
+    // Sessions and sizes are about this region, and the keys of an erasure must not leave it.
+    let any_region = !erases && !route.path.starts_with("/v1/sessions") && route.path != "/v1/table-sizes";
     let responses = relay_to(node, node.shard_numbers(), request, any_region).await?;
     respond(asked, merge.apply(node, responses))
 }

@@ -153,6 +153,12 @@ fn redis_errors() -> Vec<RespError> {
             "Give the keys the same hash tag, or send one command for each key.",
         ),
         row(
+            raised("CLUSTERDOWN"),
+            "A cluster client has asked a new shard for the slot map too early.",
+            "no",
+            "Retry.",
+        ),
+        row(
             raised("MOVED"),
             "A cluster client has used a key of another shard.",
             "no",

@@ -254,9 +254,7 @@ impl Session {
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
-        if self.sharding.ownership != sharding::Ownership::Unsharded {
-            self.check_slots(command, args, engine)?;
-        }
+        self.check_slots(command, args, engine)?;
         self.tally.begins(command, args, self.queue.is_some());
         if self.tracking.is_some() {
             self.track(command, args, engine);

@@ -196,13 +196,18 @@ impl Session {
     }
 
     /// Refuses a command whose keys are in several slots or in another shard.
+    #[inline]
     pub(super) fn check_slots(
         &mut self,
         command: &Command,
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<(), Error> {
-        let Ownership::Shard(shard) = self.sharding.ownership else { return self.check_scope(command, args, engine) };
+        let shard = match self.sharding.ownership {
+            Ownership::Unsharded => return Ok(()),
+            Ownership::Starting => return self.check_scope(command, args, engine),
+            Ownership::Shard(shard) => shard,
+        };
         // The client must get the outcome of a write that its primary may have executed.
         if self.routing.may_have_run() || self.fetching.is_pending {
             return Ok(());

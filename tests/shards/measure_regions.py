@@ -12,7 +12,8 @@ IDLE_S, WRITES = 5, 200
 
 def counters(cluster: Cluster) -> tuple[float, float]:
     """The mean bytes sent and processor seconds of a node. The bytes exclude IP and UDP headers."""
-    sent = [peer["wire_sent_bytes"] for node in cluster.nodes for peer in cluster.http("GET", "/status", node=node)[1]["peers"]]
+    states = [cluster.http("GET", "/status", node=node)[1] for node in cluster.nodes]
+    sent = [peer["wire_sent_bytes"] for state in states for peer in state["peers"]]
     infos = [cluster.redis(node).info("cpu") for node in cluster.nodes]
     seconds = sum(float(info["used_cpu_sys"]) + float(info["used_cpu_user"]) for info in infos)
     return sum(sent) / len(cluster.nodes), seconds / len(cluster.nodes)

@@ -16,8 +16,9 @@ def test_the_write_pause_of_a_split(tmp_path: Path) -> None:
             cluster.redis("us-east").mset({f"old:{number}": "x" * 100 for number in range(start, start + 1000)})
         cluster.wait_converged()
         enable_shards(cluster)
+        clients = {node: cluster.redis(node) for node in cluster.nodes}
         writers = {
-            (table, node): Writer(lambda n, table=table, client=cluster.redis(node): client.incr(f"{table}:{n}"))
+            (table, node): Writer(lambda n, table=table, node=node: clients[node].incr(f"{table}:{n}"))
             for table in ("default", "orders")
             for node in cluster.nodes
         }

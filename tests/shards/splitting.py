@@ -15,9 +15,9 @@ Status = Callable[[], dict[str, Any]]
 class Writer(threading.Thread):
     """Calls `write` with 0, 1, 2, ... until it is stopped, and keeps each outcome."""
 
-    def __init__(self, write: Callable[[int], object]) -> None:
+    def __init__(self, write: Callable[[int], object], pause_s: float = 0.05) -> None:
         super().__init__(daemon=True)
-        self.write, self.is_stopping = write, False
+        self.write, self.pause_s, self.is_stopping = write, pause_s, False
         self.acknowledged: list[int] = []
         self.errors: list[str] = []
         self.longest_s = 0.0
@@ -35,7 +35,7 @@ class Writer(threading.Thread):
                 time.sleep(0.05)
             self.longest_s = max(self.longest_s, time.monotonic() - began)
             number += 1
-            time.sleep(0.005)
+            time.sleep(self.pause_s)
 
     def stop(self) -> None:
         self.is_stopping = True
@@ -46,14 +46,16 @@ class Writer(threading.Thread):
 def wait_for_progress(writers: Sequence[Writer], writes: int = 10) -> None:
     goals = [len(writer.acknowledged) + writes for writer in writers]
     for writer, goal in zip(writers, goals, strict=True):
-        wait_until(lambda writer=writer, goal=goal: len(writer.acknowledged) >= goal, f"writes, not {writer.errors[-1:]}")
+        wait_until(lambda it=writer, goal=goal: len(it.acknowledged) >= goal, f"writes, not {writer.errors[-1:]}")
 
 
 def statuses(cluster: Cluster) -> list[Status]:
     return [lambda node=node: cluster.http("GET", "/status", node=node)[1] for node in cluster.nodes]
 
 
-def wait_for_shards(nodes: Sequence[Status], expected: Sequence[Sequence[int]] | None = None) -> dict[tuple[int, ...], int]:
+def wait_for_shards(
+    nodes: Sequence[Status], expected: Sequence[Sequence[int]] | None = None
+) -> dict[tuple[int, ...], int]:
     """Waits until the nodes form groups of peers with equal records. Returns the number of keys of each group."""
 
     def groups() -> dict[tuple[int, ...], int]:

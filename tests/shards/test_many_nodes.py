@@ -1,6 +1,5 @@
 """Node ids above 63, and ten regions as real processes."""
 
-import json
 import os
 from contextlib import ExitStack
 from pathlib import Path
@@ -47,10 +46,13 @@ def test_a_cluster_outlives_its_first_63_node_ids(tmp_path: Path) -> None:
         nodes[2].stop()
         must(first, "region", "renew-node", "65")
         nodes[2].start()
-        wait_until(lambda: nodes[2].redis().incr("machines") == 4, "the node writes as its next incarnation")
+        wait_until(
+            lambda: nodes[2].redis().set("renewed", 1) and "r32801" in statuses[2]()["applied"],
+            "the node writes as its next incarnation",
+        )
         wait_for_shards(statuses, [(1, 64, 65)])
-        assert {"r1", "r32768", "r32800", "r32801"} == set(statuses[0]()["applied"]), json.dumps(statuses[0]())
-        assert [node.redis().mget("machines", "orders:failed-over") for node in nodes] == [["4", "1"]] * 3
+        assert {"r1", "r32768", "r32800", "r32801"} == set(statuses[0]()["applied"])
+        assert [node.redis().mget("machines", "orders:failed-over") for node in nodes] == [["3", "1"]] * 3
         start("eu-west", first)
         must(first, "region", "remove-node", "64")
 

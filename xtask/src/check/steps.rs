@@ -332,6 +332,7 @@ fn simulate(form: Form) -> Result<Tally, Failure> {
     for scenario in ["--placement", "--failover", "--transactions"] {
         usual = usual.and(&worlds(&[scenario, "--slices", "--seeds", "20"])?);
     }
+    usual = usual.and(&worlds(&["--regions", "20", "--nodes-per-region", "1", "--seeds", "1"])?);
     let unseen = worlds(&["--from", &new, "--seeds", "100"])?;
     Ok(usual.and(&unseen).and(&worlds(&["--placement", "--from", &new, "--seeds", "30"])?))
 }

@@ -27,6 +27,16 @@ impl RowError {
         RowError(LOCKED.to_owned())
     }
 
+    /// The row is being fetched from a bucket. This counts as locked: the command can be repeated soon.
+    pub fn cold() -> RowError {
+        RowError(COLD.to_owned())
+    }
+
+    /// The row is in a bucket that has not answered in time.
+    pub fn unreachable() -> RowError {
+        RowError(UNREACHABLE.to_owned())
+    }
+
     /// The command has used up its work budget. It can be repeated on a snapshot.
     pub fn over_budget() -> RowError {
         RowError(OVER_BUDGET.to_owned())
@@ -39,12 +49,12 @@ impl RowError {
 
     /// Whether the row is intact, and can be read again soon.
     pub fn is_temporary(&self) -> bool {
-        self.is_locked() || self.0 == ROLLED_BACK
+        self.is_locked() || self.0 == ROLLED_BACK || self.0 == UNREACHABLE
     }
 
-    /// Whether this is [`RowError::locked`].
+    /// Whether this is [`RowError::locked`] or [`RowError::cold`].
     pub fn is_locked(&self) -> bool {
-        self.0 == LOCKED
+        self.0 == LOCKED || self.0 == COLD
     }
 
     /// Whether this is [`RowError::over_budget`].
@@ -56,6 +66,9 @@ impl RowError {
 const LOCKED: &str = "a long write has locked a key; the command was not executed, retry shortly";
 const ROLLED_BACK: &str = "a failover discarded a write, and this node is fetching the current record; use another \
     region, or retry shortly";
+const COLD: &str = "the record is being fetched from the bucket; the command was not executed, retry shortly";
+const UNREACHABLE: &str = "the record is not cached, and the bucket does not respond; the command was not executed, use \
+    another region or retry later";
 const OVER_BUDGET: &str = "the command continues on a snapshot";
 
 impl From<lc_core::wire::Malformed> for RowError {

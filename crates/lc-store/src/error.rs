@@ -36,6 +36,12 @@ pub enum Error {
         /// The engine's message.
         why: String,
     },
+    /// The rows are not in memory, and are being fetched. Only within [`without_waiting`](crate::without_waiting).
+    #[error("the rows are being fetched from the bucket")]
+    Cold,
+    /// The rows are in a bucket that has not answered in time.
+    #[error("the bucket does not respond; will retry")]
+    Unreachable,
     /// A row key that no engine takes; no row of its batch was written.
     #[error("a row key of {bytes} bytes; 1 to {} are allowed", crate::ROW_KEY_BYTES_MAX)]
     KeyLength {
@@ -51,7 +57,7 @@ impl Error {
     /// The kind of this error, which tells a caller how to go on.
     pub fn fault(&self) -> Fault {
         match self {
-            Error::Full { .. } | Error::Passing { .. } => Fault::Unavailable,
+            Error::Full { .. } | Error::Passing { .. } | Error::Cold | Error::Unreachable => Fault::Unavailable,
             Error::Engine { .. } | Error::Corrupt { .. } | Error::KeyLength { .. } | Error::Order => Fault::Stop,
         }
     }

@@ -11,18 +11,22 @@
 
 mod encrypted_store;
 mod error;
+mod fetch;
 mod fjall_store;
 mod frozen;
 mod memory_store;
+mod remote_store;
 mod row_table;
 mod store;
 mod survey;
 
 pub use encrypted_store::EncryptedStore;
 pub use error::Error;
+pub use fetch::{Fetch, prefetching, without_waiting, without_waiting_if};
 pub use fjall_store::{FjallOptions, FjallStore};
 pub use frozen::Frozen;
 pub use memory_store::MemoryStore;
+pub use remote_store::{DelayedBackend, Load, RemoteBackend, RemoteStats, RemoteStore, Start};
 pub use row_table::{
     FlushDone, FlushJob, Flushed, KeyRange, PREFETCH_ROWS, RangeId, RangeSums, RowTable, Snapshot, TableOptions,
     Trailer, Work,

@@ -114,6 +114,11 @@ pub trait Store: Send + Sync + 'static {
         Err(Error::Engine { doing: "freeze rows", why: "not supported by this store".to_owned() })
     }
 
+    /// The counters of a store whose rows are across a network; `None` for a local store.
+    fn remote_stats(&self) -> Option<crate::RemoteStats> {
+        None
+    }
+
     /// How many reads found bytes that are not what was written, since the store was opened.
     fn corrupt_reads(&self) -> u64 {
         0

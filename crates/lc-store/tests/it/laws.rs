@@ -40,6 +40,16 @@ impl Bench for crate::encrypted::Directory {
     }
 }
 
+/// With a cache of a few pages, which overlap and are evicted.
+struct Remote(MemoryStore);
+
+impl Bench for Remote {
+    type Store = lc_store::RemoteStore<lc_store::DelayedBackend>;
+    fn open(&self) -> Self::Store {
+        lc_store::RemoteStore::new(lc_store::DelayedBackend::new(self.0.clone()), 20_000)
+    }
+}
+
 fn in_memory() -> InMemory {
     InMemory(MemoryStore::new())
 }
@@ -230,6 +240,24 @@ fn an_encrypted_store_is_an_ordered_map_alone_and_under_a_table() {
 #[test]
 fn a_table_over_memory_is_an_ordered_map_in_every_stage_of_a_flush() {
     (0..60).for_each(|seed| table_is_an_ordered_map(&in_memory(), seed, 2000));
+}
+
+#[test]
+fn a_table_over_a_remote_store_is_an_ordered_map() {
+    (0..24).for_each(|seed| table_is_an_ordered_map(&Remote(MemoryStore::new()), seed, 2000));
+}
+
+#[test]
+fn a_fetch_that_a_commit_has_overtaken_is_repeated() {
+    let backend = lc_store::DelayedBackend::new(MemoryStore::new());
+    let store = lc_store::RemoteStore::new(backend.clone(), 1 << 20);
+    let get = || lc_store::without_waiting(|| store.get(b"key")).0;
+    assert!(matches!(get(), Err(Error::Cold)));
+    store.commit(&mut [(Bytes::from("key"), Some(Bytes::from("new")))].iter()).unwrap();
+    backend.finish_loads();
+    assert!(matches!(get(), Err(Error::Cold)));
+    backend.finish_loads();
+    assert_eq!(get().unwrap().unwrap(), "new");
 }
 
 #[test]

@@ -29,6 +29,7 @@ pub use error::Error;
 pub use identity::Identity;
 pub use member::archiving::{entry_for_archive, is_row_for_archive};
 pub use member::clock_watch::{Apart, ClockWatch};
+pub use member::cloning::adopt_clone;
 pub use member::commit::{CommitState, Dependency};
 pub use member::failover::heartbeats::Heartbeats;
 pub use member::failover::leases::LeaseHeartbeat;

@@ -33,6 +33,7 @@ pub(crate) mod blocking;
 mod census;
 pub(crate) mod clock_watch;
 mod clocks;
+pub(crate) mod cloning;
 pub(crate) mod commit;
 mod conflicts;
 mod erasure;
@@ -145,6 +146,7 @@ struct Upkeep {
     room: Room,
     flushes: Flushes,
     rollback: Rollback,
+    remote: storage::remote_rows::RemoteRows,
     /// When losses were last removed from the conflict ledger because of their age, Unix ms.
     evicted_ms: u64,
 }
@@ -462,6 +464,7 @@ impl Member {
                 || self.upkeep.room.is_used_up()
                 || taken > room
                 || self.backlog_refuses(&entry)
+                || self.is_upload_behind()
             {
                 self.counters.entries_put_off += 1;
                 break;
@@ -504,6 +507,7 @@ impl Member {
         let (hlc, digests) = (self.write_path.clock.last(), self.digests());
         self.replicator.set_ended(self.clocks.ended_ms());
         self.tick_slices();
+        self.tick_remote_rows();
         self.note_standing(now);
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
         self.apply_ready_entries(now, out);
@@ -544,7 +548,7 @@ impl Member {
     /// Whether anything is under way that goes on with the next ticks.
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
-        let waits = waits || self.commits.has_waiting_replies();
+        let waits = waits || self.commits.has_waiting_replies() || self.upkeep.remote.has_losses();
         let waits = waits || self.replicator.has_ready() || self.has_slice_ticks() || self.has_long_requests();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();

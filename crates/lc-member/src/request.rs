@@ -176,7 +176,8 @@ impl Request {
             return ControlFlow::Break(Err(lc_crdt::RowError::locked().into()));
         }
         let long_read = member.long_read(moment, keys);
-        let mut run_unless_deferred = |view: &View<'_>| if long_read.is_some() { Ok(Reply::Nil) } else { run(view) };
+        let mut run_unless_deferred =
+            |view: &View<'_>| if long_read.is_some() { Ok(Reply::Nil) } else { from_memory(view, run) };
         let (outcome, wait) = member.read_observed(moment, keys, &mut run_unless_deferred, &mut self.read_dependency);
         if long_read.is_some() && outcome.is_ok() {
             self.read_dependency.merge(member.dependency_on_tables(keys));
@@ -378,6 +379,11 @@ impl Request {
         matches!(self.step, Step::Asks(asked) if asked == ticket)
     }
 
+    /// Whether [`Request::settled`] was called, and the command has not stated its requirement again yet.
+    pub fn is_settled(&self) -> bool {
+        matches!(self.step, Step::Settled(_))
+    }
+
     /// Whether the reply waits for this ticket.
     pub fn holds(&self, ticket: Ticket) -> bool {
         self.hold == Some(ticket)
@@ -487,6 +493,12 @@ impl Request {
             fallback: delivered.fallback,
         }
     }
+}
+
+/// Runs a long read that holds the member, and so must not wait for a bucket.
+fn from_memory(view: &View<'_>, run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
+    let (outcome, fetches) = lc_store::without_waiting(|| run(view));
+    if fetches.is_empty() { outcome } else { Err(lc_crdt::RowError::unreachable().into()) }
 }
 
 impl Step {

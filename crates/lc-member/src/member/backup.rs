@@ -151,6 +151,6 @@ pub(super) fn is_ledger(row: &[u8]) -> bool {
 }
 
 /// Notes of an unfinished state transfer, of ranges that are ahead of the vector, and of missing keys.
-const TRANSFER_ROWS: [&[u8]; 4] = [b"m\0catch-up", b"m\0context", b"m\0doubt", b"m\0missing"];
+pub(super) const TRANSFER_ROWS: [&[u8]; 4] = [b"m\0catch-up", b"m\0context", b"m\0doubt", b"m\0missing"];
 /// The first byte of the conflict ledger's rows.
 const LEDGER: u8 = b'l';

@@ -6,7 +6,7 @@ use lc_db::{Expiry, Reply};
 use lc_journal::Position;
 
 use super::Member;
-use super::storage::records::Records;
+use super::storage::records::{Lost, Records};
 use crate::Error;
 use crate::ledger::{Bounds, Filter, Ledger, Loss, LossId, LossRecord, Noted, Page, Totals};
 
@@ -149,6 +149,9 @@ impl Member {
         if self.records.lost.is_empty() {
             return;
         }
+        if self.records.is_remote {
+            return self.note_remote_losses();
+        }
         match note_lost(&mut self.records, &self.settings.region, &mut self.ledger) {
             Ok(new) => self.counters.conflicts += new,
             // A ledger that cannot be read is a record of the past, and no reason to stop.
@@ -164,8 +167,11 @@ impl Member {
         }
         self.upkeep.evicted_ms = wall_ms;
         let (tables, region) = (self.tables.clone(), self.settings.region.clone());
-        if let Err(error) =
+        let (evicted, fetches) = lc_store::without_waiting(|| {
             self.ledger.evict(&mut self.records.table, wall_ms, &|table| bounds(&tables, &region, table))
+        });
+        if let Err(error) = evicted
+            && fetches.is_empty()
             && !self.met_corruption()
         {
             self.health.fail(format!("conflict ledger: {error}"));
@@ -190,11 +196,16 @@ impl Conflicts {
 pub(super) fn note_lost(records: &mut Records, region: &str, ledger: &mut Ledger) -> Result<u64, Error> {
     let mut new = 0;
     for lost in std::mem::take(&mut records.lost) {
-        let bounds = bounds(&records.tables, region, &lost.table);
-        let loss = Loss { table: &lost.table, at: &lost.at, loser: &lost.loser, winner: &lost.winner, rule: lost.rule };
-        new += u64::from(ledger.note(&mut records.table, &loss, bounds)? == Noted::New);
+        new += u64::from(note_loss(records, region, ledger, &lost)?);
     }
     Ok(new)
+}
+
+/// Takes one loss into the ledger; returns whether it was new. An error changes nothing.
+pub(super) fn note_loss(records: &mut Records, region: &str, ledger: &mut Ledger, lost: &Lost) -> Result<bool, Error> {
+    let bounds = bounds(&records.tables, region, &lost.table);
+    let loss = Loss { table: &lost.table, at: &lost.at, loser: &lost.loser, winner: &lost.winner, rule: lost.rule };
+    Ok(ledger.note(&mut records.table, &loss, bounds)? == Noted::New)
 }
 
 /// How much of a table's losses is kept here: nothing in a region that must not have the table.

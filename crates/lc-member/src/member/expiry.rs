@@ -73,7 +73,7 @@ impl Member {
         let now_ms = self.clocks.right(wall_ms);
         self.upkeep.expiring.looked_at = Some(now);
         self.counters.keys_removed_early += std::mem::take(&mut self.records.ended.replaced);
-        self.records.count_ends(LOOKED_AT_ONCE);
+        lc_store::without_waiting(|| self.records.count_ends(LOOKED_AT_ONCE));
         let peers = self.settings.peers.iter().map(|peer| peer.node).filter(|node| *node != self.settings.node);
         let mut settled = self.replicator.ended_everywhere(peers).unwrap_or_default();
         settled.ended_ms = settled.ended_ms.min(now_ms);
@@ -83,7 +83,11 @@ impl Member {
             self.upkeep.expiring.hurry = false;
             return;
         }
-        let due = self.look(bounds, now, now_ms);
+        let (due, fetches) = lc_store::without_waiting(|| self.look(bounds, now, now_ms));
+        if !fetches.is_empty() {
+            // The next look finds the keys whose heads are being fetched.
+            self.upkeep.expiring.rest = Rest::default();
+        }
         self.upkeep.expiring.hurry = due.iter().map(|due| due.rows).sum::<u64>() >= REMOVED_AT_ONCE;
         if due.is_empty() || self.health.writable().is_err() {
             return;

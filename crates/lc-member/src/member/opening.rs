@@ -18,6 +18,7 @@ use super::state_transfer::StateTransfer;
 use super::state_transfer::ranges::Ranges;
 use super::storage::disk_repair::apply_readable;
 use super::storage::records::{Records, Standing};
+use super::storage::remote_rows::PREFETCHED_MAX;
 use super::write_path::WritePath;
 use super::{Counters, Health, Member};
 use crate::ledger::Ledger;
@@ -153,6 +154,7 @@ fn upkeep(retention: super::Retention, disk_repair: super::DiskRepair) -> super:
         room: super::Room::default(),
         flushes: super::Flushes::default(),
         rollback: Rollback::default(),
+        remote: Default::default(),
         evicted_ms: 0,
     }
 }
@@ -197,6 +199,9 @@ fn replay(
     let mut replayed = 0;
     while standing.position < journal.durable() {
         let start = standing.position;
+        if records.is_remote {
+            fetch_for_replay(journal, start, records);
+        }
         let mut outcome = Ok(());
         let next = journal.read(start, REPLAY_BYTES, |record| {
             outcome = replay_one(region, records, ledger, standing, record.payload, &mut replayed, ranges);
@@ -212,6 +217,19 @@ fn replay(
     standing.digest = records.digest;
     standing.keys = records.keys;
     Ok(replayed)
+}
+
+/// Fetches the rows of the next entries in parallel. The replay itself would wait for them one by one, and reports errors.
+fn fetch_for_replay(journal: &Journal, start: lc_journal::Position, records: &Records) {
+    let mut entries = Vec::new();
+    let _ = journal.read(start, REPLAY_BYTES, |record| {
+        entries.extend(Entry::decode(record.payload).ok());
+        ControlFlow::Continue(())
+    });
+    let ops: Vec<_> = entries.iter().flat_map(|entry| entry.ops.iter().map(move |op| (entry, op))).collect();
+    for ops in ops.chunks(PREFETCHED_MAX) {
+        records.prefetch_ops(ops.iter().copied()).iter().for_each(lc_store::Fetch::wait);
+    }
 }
 
 pub(super) fn replay_one(

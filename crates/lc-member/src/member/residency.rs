@@ -115,11 +115,12 @@ impl Member {
         self.look_for_foreign_rows();
         let Some(from) = self.records.shares.walk_from().map(<[u8]>::to_vec) else { return };
         let mut rows = Vec::new();
-        let scanned = self.records.scan(&from, LAST_ROW, &mut |row, value| {
+        let mut take = |row: &[u8], value: &Bytes| {
             rows.push((Bytes::copy_from_slice(row), value.clone()));
             rows.len() < ROWS_AT_ONCE
-        });
-        if scanned.is_err() && self.met_corruption() {
+        };
+        let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan(&from, LAST_ROW, &mut take));
+        if !fetches.is_empty() || scanned.is_err() && self.met_corruption() {
             return;
         }
         let ends = rows.len() < ROWS_AT_ONCE;

@@ -112,6 +112,11 @@ impl Member {
         self.slices.unlocks
     }
 
+    /// Makes the requests that wait for locked keys or for a bucket run again.
+    pub(super) fn wake_parked_requests(&mut self) {
+        self.slices.unlocks += u64::from(self.has_long_requests());
+    }
+
     /// Refuses a local write of keys that another long write than `own` has locked. Otherwise the long writes learn
     /// that their snapshots of these keys are outdated.
     pub(super) fn check_write_locks(&self, own: Option<u64>, ops: &[Op]) -> Result<(), lc_db::Error> {
@@ -152,7 +157,9 @@ impl Member {
     /// Call with each tick, after the expiry watermark is set.
     pub(super) fn tick_slices(&mut self) {
         if let Some(slices) = self.settings.slices {
-            self.records.table.extend_gaps(slices.entry_rows_max);
+            lc_store::without_waiting_if(self.records.is_remote, || {
+                self.records.table.extend_gaps(slices.entry_rows_max)
+            });
         }
         // Peers must not remove expired keys while a long write runs. It goes by the time at which it began, and a key
         // that it writes in several parts looks expired until the last one.

@@ -6,6 +6,7 @@ pub(crate) mod flush;
 pub(crate) mod missing;
 mod prefetch;
 pub(crate) mod records;
+pub(crate) mod remote_rows;
 pub(crate) mod retention;
 pub(crate) mod salvage;
 pub(crate) mod scrub;

@@ -142,6 +142,7 @@ impl Member {
         seed: u64,
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
     ) -> Result<(Reply, Option<Position>), lc_db::Error> {
+        self.upkeep.remote.of_write.clear();
         self.check_may_write()?;
         let dot = Dot::new(self.me, self.write_path.next_seq);
         let wall_ms = self.clocks.right(wall_ms);
@@ -153,9 +154,14 @@ impl Member {
             self.records.set_writer(self.has_exact_rows().then_some(dot));
             let stamp = Stamp { dot, hlc, deps: &deps };
             let part = self.write_path.part;
+            // A caller that sets a budget can also run the write again.
+            let must_not_wait = self.records.is_remote && self.records.budget.is_limited();
             let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables);
             let mut txn = txn.in_region(&self.settings.region).resume(part);
-            let outcome = run(&mut txn);
+            let (mut outcome, fetches) = lc_store::without_waiting_if(must_not_wait, || run(&mut txn));
+            if !fetches.is_empty() {
+                (outcome, self.upkeep.remote.of_write) = (Err(lc_crdt::RowError::cold().into()), fetches);
+            }
             let (next, ops) = (txn.next_part(), txn.into_ops());
             let is_over_budget = self.records.budget.is_exceeded();
             let outcome = if is_over_budget { Err(lc_crdt::RowError::over_budget().into()) } else { outcome };

@@ -22,7 +22,7 @@ fn cluster(members: usize) -> Cluster {
 }
 
 /// Runs commands that are separated by semicolons as one write.
-fn run(txn: &mut Txn<'_>, lines: &str) -> Result<Reply, Error> {
+pub fn run(txn: &mut Txn<'_>, lines: &str) -> Result<Reply, Error> {
     if !lines.contains(';') {
         txn.bound(Bounds { copy_entry_bytes: 160, ..Bounds::default() });
         txn.run_alone();
@@ -154,7 +154,7 @@ fn random_command(random: &SeededRandom) -> String {
     }
 }
 
-fn random_write(random: &SeededRandom) -> String {
+pub fn random_write(random: &SeededRandom) -> String {
     let count = if random.u64().is_multiple_of(3) { 2 + random.u64() % 5 } else { 1 };
     (0..count).map(|_| random_command(random)).collect::<Vec<_>>().join(";")
 }

@@ -22,6 +22,7 @@ mod neighbours;
 mod newcomer;
 mod old_directory;
 mod read_leases;
+mod remote_rows;
 mod renewals;
 mod repair;
 mod rot;

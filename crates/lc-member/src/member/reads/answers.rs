@@ -93,7 +93,9 @@ impl Member {
         if let Ask::Write(decide) = ask {
             return self.on_forwarded((now, wall_ms), (to, id), decide, out);
         }
-        if !self.can_judge(ask) && self.exchange.answers.deferred.len() < DEFERRED_MAX {
+        if (!self.can_judge(ask) || self.is_ask_cold(wall_ms, ask))
+            && self.exchange.answers.deferred.len() < DEFERRED_MAX
+        {
             self.exchange.answers.deferred.push_back(Deferred {
                 to,
                 id,
@@ -117,7 +119,8 @@ impl Member {
         self.release_committed_answers(now, out);
         for deferred in std::mem::take(&mut self.exchange.answers.deferred) {
             let waited = now.saturating_sub(deferred.since);
-            if waited < DEFERRED_FOR && !self.can_judge(&deferred.ask) {
+            let is_cold = || self.is_ask_cold(deferred.since_wall_ms, &deferred.ask);
+            if waited < DEFERRED_FOR && (!self.can_judge(&deferred.ask) || is_cold()) {
                 self.exchange.answers.deferred.push_back(deferred);
                 continue;
             }
@@ -155,7 +158,7 @@ impl Member {
             .map(|error| (Answer::Refused { why: error.to_string() }, None));
         let (answered, touched) = self.observe(|member| match refusal {
             Some(refusal) => Continue(refusal),
-            None => member.answered(now, wall_ms, to, ask),
+            None => member.answered_from_memory(now, wall_ms, to, ask),
         });
         let question = || Deferred { to, id, ask: ask.clone(), since: now, since_wall_ms: wall_ms };
         let (answer, wait) = match answered {
@@ -187,6 +190,27 @@ impl Member {
             answers.bytes += waiting.answer.frame.len();
             answers.uncommitted.push((dependency, waiting));
         }
+    }
+
+    fn answered_from_memory(&self, now: Time, wall_ms: u64, to: NodeId, ask: &Ask) -> Answered {
+        match lc_store::without_waiting_if(self.records.is_remote, || self.answered(now, wall_ms, to, ask)) {
+            (answered, fetches) if fetches.is_empty() => answered,
+            _ => Continue((Answer::Refused { why: "it is fetching the records from its bucket".to_owned() }, None)),
+        }
+    }
+
+    /// Whether a request needs rows from a bucket. Starts fetching them.
+    fn is_ask_cold(&self, wall_ms: u64, ask: &Ask) -> bool {
+        let fetches = match ask {
+            Ask::Rows { keys } if self.records.is_remote => self.fetch_quorum_rows(keys),
+            Ask::Read { work, .. } if self.records.is_remote => {
+                let view = View::new(&self.records, self.clocks.right(wall_ms), wall_ms).under(&self.tables);
+                self.fetch_heads(&work.keys());
+                lc_store::without_waiting(|| view.read_briefly(&mut |view| work.run(view))).1
+            }
+            _ => return false,
+        };
+        !fetches.is_empty()
     }
 
     fn answered(&self, now: Time, wall_ms: u64, to: NodeId, ask: &Ask) -> Answered {

@@ -11,6 +11,7 @@ use crate::member::Member;
 use crate::member::slices::key_set::Keys;
 use crate::member::storage::missing::MissingRows;
 use crate::member::storage::records::locked_keys::LockedKeys;
+use crate::member::storage::remote_rows::row_error;
 
 /// The state that a read needs, as it was at one moment.
 pub struct LongRead {
@@ -78,19 +79,19 @@ impl Rows for SnapshotRows {
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
         self.check_unlocked(lc_crdt::key_of_row(row).map(Keys::One))?;
         self.missing.check_row(row)?;
-        self.snapshot.get(row).map_err(|error| RowError(error.to_string()))
+        self.snapshot.get(row).map_err(row_error)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
         self.check_unlocked(Keys::of_scan(from))?;
         self.missing.check_scan(from, to)?;
-        self.snapshot.visit(from, to, false, visit).map_err(|error| RowError(error.to_string()))
+        self.snapshot.visit(from, to, false, visit).map_err(row_error)
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
         self.check_unlocked(Keys::of_scan(from))?;
         self.missing.check_scan(from, to)?;
-        self.snapshot.visit(from, to, true, visit).map_err(|error| RowError(error.to_string()))
+        self.snapshot.visit(from, to, true, visit).map_err(row_error)
     }
 
     fn key_count(&self) -> Option<u64> {

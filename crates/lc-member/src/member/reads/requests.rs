@@ -508,7 +508,7 @@ impl Member {
     }
 
     /// This node's rows of the keys of a quorum read. `None`: they are too large to send and to merge.
-    pub(super) fn quorum_rows(&self, keys: &[Bytes]) -> Result<Option<Vec<KeyRows>>, lc_db::Error> {
+    pub(in crate::member) fn quorum_rows(&self, keys: &[Bytes]) -> Result<Option<Vec<KeyRows>>, lc_db::Error> {
         if self.may_omit_rows() && self.has_many_elements(keys) {
             return Ok(None);
         }

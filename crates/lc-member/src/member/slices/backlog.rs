@@ -3,6 +3,8 @@
 //! The backlog is applied in order, a slice at a time. Its keys are locked, so no command sees a part of an entry. Ops
 //! on different keys commute, so other entries overtake the backlog unless they share a key with it. No flush begins
 //! while there is a backlog, so a restart replays its entries from the journal. State transfer pauses too.
+//!
+//! An entry whose rows are being fetched from a bucket waits here as well.
 
 use std::collections::VecDeque;
 
@@ -14,6 +16,7 @@ use super::clearing::Clearing;
 use super::key_set::Keys;
 use crate::member::Member;
 use crate::member::storage::disk_repair::apply_ops_readable;
+use crate::member::storage::remote_rows::PREFETCHED_MAX;
 
 #[derive(Default)]
 pub(super) struct Backlog {
@@ -26,6 +29,8 @@ pub(super) struct Backlog {
     flush_waits_since: Option<Time>,
     /// Since when a state transfer has been waiting for it.
     transfer_waits_since: Option<Time>,
+    /// Whether the next op waits for rows from a bucket.
+    is_cold: bool,
 }
 
 /// Work that needs rows which match the applied vector.
@@ -51,6 +56,12 @@ struct Pending {
     expired: Option<Vec<Bytes>>,
 }
 
+impl Pending {
+    fn ops_left(&self) -> impl Iterator<Item = (&Entry, &Op)> {
+        self.entry.ops[self.next..].iter().map(|op| (&self.entry, op))
+    }
+}
+
 impl Member {
     /// Whether some entries that count as applied are not in the rows yet.
     pub fn has_backlog(&self) -> bool {
@@ -64,7 +75,13 @@ impl Member {
     /// Applies a slice of the backlog. Returns the entries that are complete now. They take a while to drop, so drop
     /// them without holding the member.
     pub fn apply_slice(&mut self) -> Vec<Entry> {
-        self.apply_backlog(self.settings.slices.map_or(u64::MAX, |slices| slices.slice_rows))
+        let was_cold = std::mem::take(&mut self.slices.backlog.is_cold);
+        let complete = self.apply_backlog(self.settings.slices.map_or(u64::MAX, |slices| slices.slice_rows));
+        if self.slices.backlog.is_cold && !(was_cold && complete.is_empty()) {
+            let ops = self.slices.backlog.entries.iter().flat_map(Pending::ops_left);
+            self.records.prefetch_ops(ops.take(PREFETCHED_MAX));
+        }
+        complete
     }
 
     /// Applies the whole backlog, for work that needs all rows and cannot wait.
@@ -72,9 +89,13 @@ impl Member {
         self.apply_backlog(u64::MAX);
     }
 
-    /// Whether an entry of another node goes to the backlog, because it is large or has to follow an entry there.
+    /// Whether an entry of another node goes to the backlog, because it is large, has to follow an entry there, or
+    /// needs rows from a bucket.
     pub(in crate::member) fn goes_to_backlog(&mut self, entry: &Entry) -> bool {
         let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return false };
+        if self.records.is_entry_cold(entry) {
+            return true;
+        }
         if self.records.locked.has_clear() && entry.ops.len() as u64 <= rows_max {
             entry.ops.iter().filter_map(Op::key).for_each(|key| _ = self.clear_early(key));
         }
@@ -105,7 +126,7 @@ impl Member {
     /// Whether an entry of another node has to be sent again later, because the backlog must shrink first.
     pub(in crate::member) fn backlog_refuses(&self, entry: &Entry) -> bool {
         let is_large = || self.settings.slices.is_some_and(|slices| entry.ops.len() as u64 > slices.entry_rows_max);
-        (self.is_backlog_full() || self.is_backlog_overdue()) && is_large()
+        (self.is_backlog_full() || self.is_backlog_overdue()) && (is_large() || self.records.is_entry_cold(entry))
             || self.is_backlog_full() && self.follows_backlog(entry)
     }
 
@@ -192,7 +213,15 @@ impl Member {
 
     /// Applies the next ops of an entry, until `left` is used up.
     fn apply_pending(&mut self, pending: &mut Pending, left: &mut u64, slice_rows: u64) -> Result<(), RowError> {
-        pending.expired.get_or_insert_with(|| self.ended_before(&pending.entry));
+        let must_not_wait = self.records.is_remote && slice_rows < u64::MAX;
+        if pending.expired.is_none() {
+            let (expired, fetches) = lc_store::without_waiting_if(must_not_wait, || self.ended_before(&pending.entry));
+            if !fetches.is_empty() {
+                self.slices.backlog.is_cold = true;
+                return Ok(());
+            }
+            pending.expired = Some(expired);
+        }
         let is_own = pending.entry.dot.replica == self.me;
         if !is_own {
             self.look_for_popped_twice();
@@ -200,6 +229,13 @@ impl Member {
         let (first, mut outcome) = (pending.next, Ok(()));
         self.records.set_writer(self.has_exact_rows().then_some(pending.entry.dot));
         while *left > 0 && outcome.is_ok() && pending.next < pending.entry.ops.len() {
+            let (op, cursor) = (&pending.entry.ops[pending.next], pending.cursor.as_deref());
+            // A clear in slices waits for the bucket.
+            let may_wait = !must_not_wait || pending.clearing.is_some();
+            if !may_wait && self.records.is_op_cold(&pending.entry.stamp(), op, cursor, slice_rows) {
+                self.slices.backlog.is_cold = true;
+                break;
+            }
             outcome = self.continue_next_op(pending, slice_rows).map(|(rows, is_done)| {
                 *left = left.saturating_sub(rows);
                 pending.next += usize::from(is_done);

@@ -15,6 +15,7 @@ use crate::member::commit::touched::Touched;
 use crate::member::storage::missing::MissingRows;
 use crate::member::storage::records::Records;
 use crate::member::storage::records::locked_keys::LockedKeys;
+use crate::member::storage::remote_rows::row_error;
 
 pub(super) struct Overlay {
     table: RowTable<Snapshot>,
@@ -95,7 +96,7 @@ impl Overlay {
         self.observed.borrow_mut().scan(from);
         self.access(Keys::of_scan(from))?;
         self.missing.check_scan(from, to)?;
-        self.table.visit(from, to, down, visit).map_err(|error| RowError(error.to_string()))
+        self.table.visit(from, to, down, visit).map_err(row_error)
     }
 
     fn lock(&self, keys: Keys<'_>) {
@@ -130,7 +131,7 @@ impl Rows for Overlay {
         self.observed.borrow_mut().row(&self.tables, row);
         self.access(key_of_row(row).map(Keys::One))?;
         self.missing.check_row(row)?;
-        self.table.get(row).map_err(|error| RowError(error.to_string()))
+        self.table.get(row).map_err(row_error)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {

@@ -27,6 +27,11 @@ impl Member {
         }
     }
 
+    /// Like [`Member::await_membership`], for a node whose records are a clone, and so lack the latest writes.
+    pub fn await_after_clone(&mut self) {
+        self.await_as(Some(Newcomer::default()));
+    }
+
     /// The cluster has confirmed this node's membership, and all its peers are known. Ends the effect of
     /// [`Member::await_membership`], if any, and waits for the records instead.
     pub fn confirm_membership(&mut self) {

@@ -44,7 +44,7 @@ impl Member {
         }
         // A repeated flush has only rows from before the backlog.
         let waits = self.backlog_delays(Delayed::Flush, wanted && !again) || self.upkeep.disk_repair.blocks_flush;
-        if !(again || wanted) || waits {
+        if !(again || wanted) || waits || !again && self.upkeep.remote.has_losses() {
             return None;
         }
         let standing = self.standing();

@@ -6,9 +6,10 @@ use lc_store::PREFETCH_ROWS;
 use crate::member::Member;
 
 impl Member {
-    /// Prepares for the use of the first [`PREFETCH_ROWS`] keys, each with whether it may be written. Changes nothing.
+    /// Prepares for the use of the first [`PREFETCH_ROWS`] keys, each with whether it may be written. Heads that are
+    /// in a bucket are fetched.
     pub fn prefetch(&self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
-        if self.records.keys < KEYS_MIN {
+        if self.records.keys < KEYS_MIN && !self.records.is_remote {
             return;
         }
         let (mut bytes, mut ends) = (Vec::with_capacity(PREFETCH_ROWS * 64), [0; PREFETCH_ROWS + 1]);
@@ -21,6 +22,9 @@ impl Member {
         let rows: [&[u8]; PREFETCH_ROWS] =
             std::array::from_fn(|at| bytes.get(ends[at]..ends[at + 1]).unwrap_or_default());
         self.records.table.prefetch(&rows[..count]);
+        if self.records.is_remote {
+            lc_store::prefetching(|| rows[..count].iter().for_each(|row| drop(self.records.table.get(row))));
+        }
         if writes {
             self.records.table.prefetch_order(&rows[..count]);
         }

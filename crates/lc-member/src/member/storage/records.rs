@@ -79,6 +79,8 @@ impl Standing {
 
 pub(crate) struct Records {
     pub table: RowTable<dyn Store>,
+    /// Whether the store is in a bucket.
+    pub is_remote: bool,
     /// See [`Records::is_digest_pending`].
     pub digest: Digest,
     pub keys: u64,
@@ -190,6 +192,7 @@ impl Records {
         };
         let rolled_back = !missing.is_empty() && table.get(ROLLED_BACK_ROW)?.is_some();
         let records = Records {
+            is_remote: table.store().remote_stats().is_some(),
             table,
             missing,
             locked: LockedKeys::default(),
@@ -653,7 +656,7 @@ impl Rows for Records {
 fn unread(error: lc_store::Error, why_missing: &str) -> RowError {
     match error {
         lc_store::Error::Corrupt { .. } => RowError(format!("{why_missing} ({error})")),
-        error => RowError(error.to_string()),
+        error => super::remote_rows::row_error(error),
     }
 }
 

@@ -65,19 +65,20 @@ impl Member {
     fn scrub_some(&mut self, rows: u64) -> Option<(Digest, u64)> {
         let mut recount = self.records.scrub_pass.take()?;
         let (from, mut left) = (recount.place().to_vec(), rows);
-        let scanned = self.records.scan(&from, LAST_ROW, &mut |row, value| {
+        let mut add = |row: &[u8], value: &bytes::Bytes| {
             recount.add(row, value);
             left -= 1;
             left > 0
-        });
-        if scanned.is_err() {
+        };
+        let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan(&from, LAST_ROW, &mut add));
+        if scanned.is_err() && fetches.is_empty() {
             // The store reports unreadable rows. A later scrub scans them again.
             if std::mem::take(&mut self.upkeep.scrub.why) == Why::Repair {
                 self.end_repair(Err("some rows of this node cannot be read".to_owned()));
             }
             return None;
         }
-        if left == 0 || self.records.is_digest_pending() {
+        if left == 0 || !fetches.is_empty() || self.records.is_digest_pending() {
             self.records.scrub_pass = Some(recount);
             return None;
         }

@@ -10,7 +10,7 @@ use lc_db::{Expiry, Reply, Txn};
 use lc_env::MemoryDisk;
 use lc_member::{DiskBounds, Member, Outgoing, Peer, Settings};
 use lc_policy::Tables;
-use lc_store::{MemoryStore, Store};
+use lc_store::{DelayedBackend, MemoryStore, RemoteStore, Store};
 
 const NOON_MS: u64 = 1_800_000_000_000;
 const WAY_MS: u64 = 20;
@@ -40,7 +40,8 @@ impl Cluster {
 
     pub fn with_settings(count: usize, tables: Arc<Tables>, adjust: Adjust) -> Cluster {
         let (stores, disks): (Vec<_>, Vec<_>) = (0..count).map(|_| (MemoryStore::new(), MemoryDisk::new())).unzip();
-        let members = (0..count).map(|at| member(at, count, (&tables, adjust), (&disks[at], &stores[at]))).collect();
+        let open = |at: usize| member(at, count, (&tables, adjust), (&disks[at], Arc::new(stores[at].clone())));
+        let members = (0..count).map(open).collect();
         let (cut, wire) = (BTreeSet::new(), VecDeque::new());
         let mut cluster = Cluster { tables, adjust, members, stores, disks, cut, now_ms: 0, wire };
         (0..count).for_each(|at| cluster.link(at));
@@ -73,10 +74,23 @@ impl Cluster {
         self.start(at);
     }
 
+    /// Like [`Cluster::restart`], with the store behind a backend whose loads the test finishes.
+    pub fn restart_remote(&mut self, at: usize) -> DelayedBackend {
+        self.alter_alive(at, |_| {});
+        self.members[at].close().unwrap();
+        let backend = DelayedBackend::new(self.stores[at].clone());
+        self.start_with(at, Arc::new(RemoteStore::new(backend.clone(), 1 << 20)));
+        backend
+    }
+
     fn start(&mut self, at: usize) {
+        self.start_with(at, Arc::new(self.stores[at].clone()));
+    }
+
+    fn start_with(&mut self, at: usize, store: Arc<dyn Store>) {
         self.wire.retain(|(_, from, to, _)| *from != at && *to != at);
-        let (disk, store) = (self.disks[at].reopen(), self.stores[at].clone());
-        self.members[at] = member(at, self.members.len(), (&self.tables, self.adjust), (&disk, &store));
+        let disk = self.disks[at].reopen();
+        self.members[at] = member(at, self.members.len(), (&self.tables, self.adjust), (&disk, store));
         self.disks[at] = disk;
         let now = self.now();
         for other in (0..self.members.len()).filter(|&other| other != at) {
@@ -245,7 +259,7 @@ fn member(
     at: usize,
     count: usize,
     (tables, adjust): (&Arc<Tables>, Adjust),
-    (disk, store): (&MemoryDisk, &MemoryStore),
+    (disk, store): (&MemoryDisk, Arc<dyn Store>),
 ) -> Member {
     let peer = |other: usize| Peer { node: node(other), region: format!("region-{other}"), zone: None };
     let mut settings = Settings {
@@ -258,5 +272,5 @@ fn member(
         ..Settings::new("test", node(at), &format!("region-{at}"))
     };
     adjust(at, &mut settings);
-    Member::open(settings, Arc::new(disk.clone()), Arc::new(store.clone())).unwrap()
+    Member::open(settings, Arc::new(disk.clone()), store).unwrap()
 }

@@ -154,7 +154,10 @@ impl Member {
         let outcome = self.execute((now, wall_ms), origin, request, again);
         self.exchange.forwarding.primary.long.mode = Mode::Blocking;
         match outcome {
-            Err(error) if error.is_locked() => return self.park_or_refuse(origin, request, attempts),
+            Err(error) if error.is_locked() => {
+                self.fetch_heads(&request.write.keys());
+                return self.park_or_refuse(origin, request, attempts);
+            }
             Err(error) if error.is_over_budget() => {}
             outcome => return Some(outcome),
         }

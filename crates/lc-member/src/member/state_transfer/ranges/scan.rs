@@ -26,10 +26,16 @@ impl Look {
     pub(super) fn go_on(mut self, here: &Here<'_>) -> Result<Result<Look, Look>, RowError> {
         let (peer, table) = (self.peer, self.table.clone());
         let wanted = |key: &[u8]| peer.is_none_or(|peer| (here.shares)(peer, &table, key));
-        let tree = &mut self.tree;
-        let add = &mut |hash, digest| tree.add(hash, digest);
-        let is_done = self.next.advance(&*here.rows, ROWS_AT_ONCE, &wanted, add)?;
-        Ok(if is_done { Err(self) } else { Ok(self) })
+        let (mut next, mut digests) = (self.next.clone(), Vec::new());
+        let add = &mut |hash, digest| digests.push((hash, digest));
+        let (is_done, fetches) = lc_store::without_waiting(|| next.advance(&*here.rows, ROWS_AT_ONCE, &wanted, add));
+        if !fetches.is_empty() {
+            // The step is repeated once the rows have come from the bucket.
+            return Ok(Ok(self));
+        }
+        self.next = next;
+        digests.into_iter().for_each(|(hash, digest)| self.tree.add(hash, digest));
+        Ok(if is_done? { Err(self) } else { Ok(self) })
     }
 }
 

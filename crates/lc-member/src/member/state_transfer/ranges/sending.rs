@@ -15,8 +15,8 @@ pub(super) fn answers_beside(commands: u64) -> usize {
 }
 
 /// Reads the requested records, up to where the range version changes.
-pub(super) fn read(job: Job, contexts: &Contexts, here: &Here<'_>) -> Result<RangeMessage, RowError> {
-    let (to, ask) = (job.to, job.ask);
+pub(super) fn read(job: &Job, contexts: &Contexts, here: &Here<'_>) -> Result<RangeMessage, RowError> {
+    let (to, ask) = (job.to, &job.ask);
     let mut rows = SpanWriter::default();
     let mut room = Room { bytes: ask.bytes_max as usize, cells: CELLS_AT_ONCE };
     let (mut whole, mut cut, mut offset, mut vector) = (0, Bytes::new(), 0, None);
@@ -70,11 +70,19 @@ impl Ranges {
             let missing = ask.spans.iter().any(|(span, _)| here.missing.touches(span));
             vector.covers_all(&ask.at_least) && !torn && !missing
         };
+        let mut cold = Vec::new();
         for _ in 0..answers_beside(self.commands) {
             let Some(job) = self.serving.next(now, &covered) else { break };
             let to = job.to;
             let nothing = Contexts::default();
-            let message = match read(job, if apart { &nothing } else { contexts }, here) {
+            let contexts = if apart { &nothing } else { contexts };
+            let (message, fetches) = lc_store::without_waiting(|| read(&job, contexts, here));
+            let message = match message {
+                _ if !fetches.is_empty() => {
+                    // Answered with a later tick, once the rows have come from the bucket.
+                    cold.push(job);
+                    continue;
+                }
                 Ok(message) => message,
                 // The peer eventually turns to another region.
                 Err(error) => {
@@ -86,6 +94,9 @@ impl Ranges {
                 self.serving.sent(rows.rows.len());
             }
             out.push(Do::Send { to, message });
+        }
+        for Job { to, ask } in cold {
+            self.serving.ask(now, to, ask);
         }
         let catching_up = self.work.as_ref().is_some_and(Work::is_catch_up) || self.unfinished.is_some();
         let late = self.serving.behind(now, applied, catching_up, &covered);

@@ -60,7 +60,7 @@ impl Records {
             return;
         }
         let (mut keys, mut left, mut place) = (0, LOOKED_AT_ONCE, (now_ms.saturating_add(1), Bytes::new()));
-        let scanned = self.scan(&expiry_row(place_ms, &key), &expiry_span(now_ms).1, &mut |row, _| {
+        let mut count = |row: &[u8], _: &Bytes| {
             let (end_ms, key) = expiry_of(row);
             if left == 0 {
                 place = (end_ms, Bytes::copy_from_slice(key));
@@ -69,9 +69,11 @@ impl Records {
             left -= 1;
             keys += u64::from(self.ends_at(key) == Some(end_ms) && !lc_policy::is_global_copy(key));
             true
-        });
+        };
+        let (from, to) = (expiry_row(place_ms, &key), expiry_span(now_ms).1);
+        let (scanned, fetches) = lc_store::without_waiting(|| self.scan(&from, &to, &mut count));
         // Unreadable rows are counted once they can be read again.
-        if scanned.is_ok() {
+        if scanned.is_ok() && fetches.is_empty() {
             (self.ended.keys, self.ended.place) = (self.ended.keys + keys, place);
         }
     }

@@ -67,13 +67,14 @@ impl Records {
         let mut end = prefix.clone();
         end.last_mut().into_iter().for_each(|kind| *kind += 1);
         let (mut left, mut found, mut next) = (ELEMENTS_MIN, false, None);
-        let scanned = self.scan(&from, &end, &mut |row, value| {
+        let mut search = |row: &[u8], value: &bytes::Bytes| {
             found = has_increments(value);
             left -= 1;
             next = (left == 0 && !found).then(|| row.to_vec());
             left > 0 && !found
-        });
-        match next {
+        };
+        let (scanned, fetches) = lc_store::without_waiting(|| self.scan(&from, &end, &mut search));
+        match if fetches.is_empty() { next } else { Some(from) } {
             Some(row) => drop(self.plain_collections.searching.insert(prefix, row)),
             None => drop(self.plain_collections.searched.insert(prefix, found || scanned.is_err())),
         }

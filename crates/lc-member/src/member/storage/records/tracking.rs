@@ -67,12 +67,17 @@ impl Records {
             return;
         }
         let (mut left, mut stopped_at) = (EXPIRIES_PER_TICK, None);
-        let scanned = self.table.visit_within(&next_expiry[..]..&end[..], false, &mut { DEAD_ROWS }, &mut |row, _| {
+        let mut report = |row: &[u8], _: &Bytes| {
             tracker.changed(expiry_of(row).1);
             left -= 1;
             stopped_at = (left == 0).then(|| row.to_vec());
             left > 0
-        });
+        };
+        let scan = || self.table.visit_within(&next_expiry[..]..&end[..], false, &mut { DEAD_ROWS }, &mut report);
+        let (scanned, fetches) = lc_store::without_waiting_if(self.is_remote, scan);
+        if !fetches.is_empty() && now_ms < expiry_of(next_expiry).0.saturating_add(FETCH_MS_MAX) {
+            return;
+        }
         *next_expiry = match scanned {
             Ok(edge) => stopped_at.or(edge.map(|edge| edge.to_vec())).unwrap_or(end),
             Err(_) => {
@@ -86,5 +91,7 @@ impl Records {
 /// About two milliseconds of work.
 const EXPIRIES_PER_TICK: usize = 4096;
 const DEAD_ROWS: u64 = 16_384;
+/// An invalidation waits this long for a bucket. Then all keys are invalidated instead.
+const FETCH_MS_MAX: u64 = 500;
 /// The member's time may be slightly ahead of its next tick without a change of the clock.
 const SET_BACK_MS: u64 = 2000;

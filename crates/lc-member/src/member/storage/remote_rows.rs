@@ -1,0 +1,187 @@
+//! Records in a bucket: keeps the member from waiting for the network. docs/internals/object-storage.md has the rules.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use lc_crdt::{Entry, Kind, Op, RowError, Rows, Stamp, apply_op, element_row, head_row, remove_slice};
+use lc_store::{Fetch, prefetching, without_waiting};
+
+use super::records::{Lost, Records};
+use crate::member::Member;
+use crate::member::conflicts::note_loss;
+
+/// Unused while the records are local.
+#[derive(Default)]
+pub(crate) struct RemoteRows {
+    /// The fetches that the last write has started.
+    pub of_write: Vec<Fetch>,
+    /// Losses that wait for rows of the conflict ledger. No flush begins meanwhile, so a restart finds them again.
+    losses: VecDeque<Lost>,
+    /// The store's count of finished fetches at the last tick.
+    fetches: u64,
+    /// Its count of blocking fetches at the first tick. Those of the start have delayed no client.
+    blocking_at_start: Option<u64>,
+}
+
+impl RemoteRows {
+    pub(crate) fn has_losses(&self) -> bool {
+        !self.losses.is_empty()
+    }
+}
+
+impl Member {
+    /// Takes the fetches for which the last write has to wait.
+    pub fn take_fetches(&mut self) -> Vec<Fetch> {
+        std::mem::take(&mut self.upkeep.remote.of_write)
+    }
+
+    /// Starts fetching the heads of these keys, all at once.
+    pub fn fetch_heads(&self, keys: &[&[u8]]) -> Vec<Fetch> {
+        if !self.records.is_remote {
+            return Vec::new();
+        }
+        prefetching(|| keys.iter().take(PREFETCHED_MAX).for_each(|key| drop(self.records.table.get(&head_row(key)))))
+    }
+
+    /// Starts fetching this node's rows for a quorum read.
+    pub fn fetch_quorum_rows(&self, keys: &[Bytes]) -> Vec<Fetch> {
+        without_waiting(|| self.quorum_rows(keys).is_ok()).1
+    }
+
+    /// How often the member has waited for the network since its first tick.
+    pub fn blocking_fetches(&self) -> u64 {
+        let all = self.records.table.store().remote_stats().unwrap_or_default().blocking_fetches;
+        all - self.upkeep.remote.blocking_at_start.unwrap_or(all)
+    }
+
+    /// Resumes the work that has waited for rows.
+    pub(crate) fn tick_remote_rows(&mut self) {
+        let Some(stats) = self.records.table.store().remote_stats() else { return };
+        self.upkeep.remote.blocking_at_start.get_or_insert(stats.blocking_fetches);
+        if std::mem::replace(&mut self.upkeep.remote.fetches, stats.fetches) != stats.fetches {
+            self.wake_parked_requests();
+        }
+        self.note_remote_losses();
+    }
+
+    /// Whether changed rows have piled up so that peers' entries must wait, as clients' replies already do.
+    pub(crate) fn is_upload_behind(&self) -> bool {
+        self.records.is_remote && self.dirty_bytes() > self.settings.dirty_bytes_max.saturating_mul(3)
+    }
+
+    /// Adds losses to the conflict ledger, in order, as far as its rows are in memory.
+    pub(crate) fn note_remote_losses(&mut self) {
+        let losses = &mut self.upkeep.remote.losses;
+        losses.extend(self.records.lost.drain(..));
+        while let Some(lost) = losses.front() {
+            let note = || note_loss(&mut self.records, &self.settings.region, &mut self.ledger, lost);
+            let (noted, fetches) = lc_store::without_waiting_if(losses.len() <= LOSSES_MAX, note);
+            match noted {
+                Err(_) if !fetches.is_empty() => return,
+                Err(error) => self.health.fail(format!("conflict ledger: {error}")),
+                Ok(is_new) => self.counters.conflicts += u64::from(is_new),
+            }
+            losses.pop_front();
+        }
+    }
+}
+
+impl Records {
+    /// Whether an entry needs rows that are not in memory. Starts fetching them.
+    pub(crate) fn is_entry_cold(&self, entry: &Entry) -> bool {
+        self.is_remote && !self.prefetch_ops(entry.ops.iter().map(|op| (entry, op))).is_empty()
+    }
+
+    /// Starts fetching the rows of these ops. Returns no fetch if they are all in memory.
+    pub(crate) fn prefetch_ops<'a>(&self, ops: impl Iterator<Item = (&'a Entry, &'a Op)>) -> Vec<Fetch> {
+        prefetching(|| ops.for_each(|(entry, op)| self.read_for(&entry.stamp(), op)))
+    }
+
+    /// Whether an op needs rows that are not in memory, also for its slice at `cursor`. Starts fetching them.
+    pub(crate) fn is_op_cold(&self, stamp: &Stamp<'_>, op: &Op, cursor: Option<&[u8]>, slice_rows: u64) -> bool {
+        let read = || match cursor {
+            Some(cursor) => {
+                let remove = &mut |rows: &mut dyn Rows, removal: &Op| apply_op(rows, stamp, removal);
+                drop(remove_slice(&mut DryRun::of(self), (stamp, op), (cursor, slice_rows), remove));
+            }
+            None => self.read_for(stamp, op),
+        };
+        !without_waiting(read).1.is_empty()
+    }
+
+    /// Reads the rows that applying an op will read. The real run reports any error.
+    fn read_for(&self, stamp: &Stamp<'_>, op: &Op) {
+        if let Some(key) = op.key() {
+            drop(self.table.get(&head_row(key)));
+        }
+        match op {
+            Op::Put { at, .. } | Op::Add { at, .. } | Op::Remove { at, .. } if at.kind != Kind::Stream => {
+                if at.kind != Kind::String {
+                    drop(self.table.get(&element_row(&at.key, at.kind, &at.field)));
+                }
+            }
+            _ => drop(apply_op(&mut DryRun::of(self), stamp, op)),
+        }
+    }
+}
+
+/// Rows that ignore changes, and allow a limited number of reads.
+struct DryRun<'a> {
+    records: &'a Records,
+    rows_left: Cell<u64>,
+}
+
+impl DryRun<'_> {
+    fn of(records: &Records) -> DryRun<'_> {
+        DryRun { records, rows_left: Cell::new(DRY_RUN_ROWS) }
+    }
+
+    fn count(&self) -> Result<(), RowError> {
+        self.rows_left.set(self.rows_left.get().checked_sub(1).ok_or_else(RowError::over_budget)?);
+        Ok(())
+    }
+
+    fn visit(&self, from: &[u8], to: &[u8], down: bool, visit: &mut Visit<'_>) -> Result<(), RowError> {
+        let mut counted = |row: &[u8], value: &Bytes| self.count().is_ok() && visit(row, value);
+        self.records.table.visit(from, to, down, &mut counted).map_err(row_error)?;
+        self.count()
+    }
+}
+
+type Visit<'a> = dyn FnMut(&[u8], &Bytes) -> bool + 'a;
+
+impl Rows for DryRun<'_> {
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
+        self.count()?;
+        self.records.table.get(row).map_err(row_error)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: &mut Visit<'_>) -> Result<(), RowError> {
+        self.visit(from, to, false, visit)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut Visit<'_>) -> Result<(), RowError> {
+        self.visit(from, to, true, visit)
+    }
+
+    fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {}
+
+    fn touched(&mut self, _key: Option<&[u8]>) {}
+}
+
+/// The error that a command gets for an error of the store.
+pub(crate) fn row_error(error: lc_store::Error) -> RowError {
+    match error {
+        lc_store::Error::Cold => RowError::cold(),
+        lc_store::Error::Unreachable => RowError::unreachable(),
+        error => RowError(error.to_string()),
+    }
+}
+
+/// The keys or ops that one prefetch covers.
+pub(crate) const PREFETCHED_MAX: usize = 256;
+/// Above the default size of an entry that is applied whole.
+const DRY_RUN_ROWS: u64 = 5000;
+/// Beyond this many waiting losses, the member waits for the ledger's rows.
+const LOSSES_MAX: usize = 4096;

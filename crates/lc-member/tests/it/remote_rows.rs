@@ -1,0 +1,70 @@
+//! A member whose records are across a network. It must not wait for them, and must end with the same rows as its peer.
+
+use std::sync::Arc;
+
+use lc_core::Level;
+use lc_env::{Random, SeededRandom};
+use lc_member::{Settings, SliceSettings};
+use lc_policy::Tables;
+
+use crate::long_writes::{random_write, run};
+use crate::repair::cluster::Cluster;
+
+fn cluster() -> Cluster {
+    Cluster::with_settings(2, Arc::new(Tables::default().at_level(Level::NEWEST)), |_, settings: &mut Settings| {
+        settings.slices = Some(SliceSettings { entry_rows_max: 6, slice_rows: 3, ..SliceSettings::default() });
+    })
+}
+
+/// Runs a write as a connection does. False if it has to be repeated.
+fn try_write(cluster: &mut Cluster, at: usize, lines: &str) -> bool {
+    let wall_ms = cluster.wall_ms();
+    let written = cluster.members[at].within_budget(|member| member.write(wall_ms, 1, &mut |txn| run(txn, lines)));
+    !written.0.is_err_and(|error| error.is_locked())
+}
+
+#[test]
+fn concurrent_writes_converge_while_fetches_finish_at_random() {
+    let mut cold_writes = 0;
+    for seed in 0..4 {
+        let (random, mut cluster) = (SeededRandom::new(seed), cluster());
+        for _ in 0..8 {
+            let backend = cluster.restart_remote(0);
+            for _ in 0..30 {
+                try_write(&mut cluster, random.u64() as usize % 2, &random_write(&random));
+                cold_writes += cluster.members[0].take_fetches().len();
+                cluster.pass(10);
+                if random.u64().is_multiple_of(3) {
+                    backend.finish_loads();
+                }
+            }
+            for _ in 0..100 {
+                cluster.pass_with(100, |_| backend.finish_loads());
+                if cluster.is_settled() && cluster.members.iter().all(|member| !member.is_digest_pending()) {
+                    break;
+                }
+            }
+            assert!(cluster.is_settled(), "seed {seed}");
+            assert_eq!(cluster.members[0].blocking_fetches(), 0, "seed {seed}");
+        }
+    }
+    assert!(cold_writes > 20, "{cold_writes}");
+}
+
+#[test]
+fn during_an_outage_only_the_keys_that_are_not_in_memory_wait() {
+    let mut cluster = cluster();
+    assert!(try_write(&mut cluster, 1, "SET warm 1;SET cold 1;SET ends 1 PX 2500"));
+    cluster.pass(1500);
+    let backend = cluster.restart_remote(0);
+    assert_eq!(cluster.get(0, "warm").unwrap(), "1");
+    cluster.pass(500);
+    assert!(try_write(&mut cluster, 1, "INCR cold") && try_write(&mut cluster, 1, "INCR warm"));
+    cluster.pass(3000);
+    assert_eq!(cluster.members[0].snapshot().applied, cluster.members[1].snapshot().applied);
+    assert!(try_write(&mut cluster, 0, "INCR warm") && !try_write(&mut cluster, 0, "INCR cold"));
+    assert_eq!((cluster.get(0, "warm").unwrap(), cluster.members[0].blocking_fetches()), ("3".to_owned(), 0));
+    cluster.pass_with(1000, |_| backend.finish_loads());
+    assert_eq!(cluster.get(0, "cold").unwrap(), "2");
+    assert!(cluster.is_settled());
+}

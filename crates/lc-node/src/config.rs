@@ -92,6 +92,8 @@ pub struct Config {
     pub only_copy: bool,
     /// Whether the node has continuous backup, for which the journal keeps entries until [`crate::Node::set_archived`].
     pub has_archive: bool,
+    /// The location of the records; `None`: the data directory.
+    pub bucket: Option<lc_bucket::Bucket>,
     /// The data keys, if the data directory is encrypted.
     pub keys: Option<std::sync::Arc<dyn lc_env::encryption::Keys>>,
 }

@@ -23,7 +23,10 @@ use crate::waiting::{Awaited, Hold};
 use crate::write_queue::Slot;
 use crate::{ClientExcess, ClientInfo, Node, Wait};
 
+mod cold_reads;
 mod long_commands;
+
+use cold_reads::{ColdReads, Next, Part};
 
 /// An `lc_db::Engine` on a node: takes the lock and does the waiting. [`Request`] decides what a command needs and when it runs again. Dropping
 /// the connection unregisters the client.
@@ -41,6 +44,7 @@ pub struct Connection {
     /// The client's place among those that wait for elements.
     line: Option<Line>,
     long: long_commands::LongCommand,
+    cold: ColdReads,
     /// When the requests began to be executed whose replies have not been sent yet.
     began: Duration,
     /// The last sampled write among those requests.
@@ -69,6 +73,7 @@ impl Connection {
             ahead: VecDeque::new(),
             line: None,
             long: long_commands::LongCommand::default(),
+            cold: ColdReads::default(),
         }
     }
 
@@ -99,6 +104,9 @@ impl Connection {
         self.client.is_in_request.store(true, Ordering::Relaxed);
         if let Some(forwarder) = self.forwarder.as_mut().filter(|forwarder| forwarder.is_waiting()) {
             return Box::pin(forwarder.settle()).await;
+        }
+        if self.pending.is_none() && self.cold.is_waiting() {
+            return self.cold.wait().await;
         }
         if self.pending.is_none() && self.long.is_waiting() {
             return self.long.wait().await;
@@ -225,7 +233,12 @@ impl Connection {
             return self.request.read(&self.node.member.read(), moment, keys, run);
         }
         let mut is_long = false;
-        let outcome = self.request.read(&self.node.member.read(), moment, keys, &mut briefly(run, &mut is_long));
+        let (member, cold) = (self.node.member.read(), self.node.config.bucket.is_some().then_some(&mut self.cold));
+        let outcome = self.request.read(&member, moment, keys, &mut briefly(run, &mut is_long, cold));
+        if self.cold.is_waiting() {
+            member.fetch_heads(keys);
+        }
+        drop(member);
         if !is_long {
             return outcome;
         }
@@ -304,10 +317,20 @@ impl Connection {
 
 type Read<'a> = dyn FnMut(&View<'_>) -> Result<Reply, Error> + 'a;
 
-/// Wraps a read so that it stops and sets `is_long` before it holds the lock for too long.
-fn briefly<'a>(run: &'a mut Read<'_>, is_long: &'a mut bool) -> impl FnMut(&View<'_>) -> Result<Reply, Error> + 'a {
+/// Wraps a read so that it stops and sets `is_long` before it holds the lock for too long. With `cold`, it does not wait
+/// for a bucket either.
+fn briefly<'a>(
+    run: &'a mut Read<'_>,
+    is_long: &'a mut bool,
+    mut cold: Option<&'a mut ColdReads>,
+) -> impl FnMut(&View<'_>) -> Result<Reply, Error> + 'a {
     move |view| {
-        let outcome = view.read_briefly(run);
+        let (outcome, fetches) = lc_store::without_waiting_if(cold.is_some(), || view.read_briefly(run));
+        let outcome = match cold.as_mut().map(|cold| cold.after(Part::Read, fetches)) {
+            None | Some(Next::Done) => outcome,
+            Some(Next::Fail(error)) => Some(Err(error)),
+            Some(Next::Snapshot) => None,
+        };
         *is_long = outcome.is_none();
         outcome.unwrap_or(Ok(Reply::Nil))
     }
@@ -379,7 +402,7 @@ impl Engine for Connection {
             now,
             moment,
             (keys, ack_requirement),
-            &mut briefly(run, &mut is_long),
+            &mut briefly(run, &mut is_long, self.node.config.bucket.is_some().then_some(&mut self.cold)),
         );
         let again = match is_long {
             true => self.request.read_again(&mut member, moment, keys, run),
@@ -413,7 +436,10 @@ impl Engine for Connection {
     }
 
     fn watch(&mut self, key: &[u8]) -> WatchStamp {
-        self.node.member.write().watch(self.node.wall_ms(), key)
+        if self.node.config.bucket.is_some() {
+            self.fetch_head(key);
+        }
+        lc_store::without_waiting(|| self.node.member.write().watch(self.node.wall_ms(), key)).0
     }
 
     fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]) {
@@ -453,6 +479,10 @@ impl Engine for Connection {
     }
 
     fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
+        if self.node.config.bucket.is_some() {
+            let fetches = self.node.member.read().fetch_quorum_rows(&[Bytes::copy_from_slice(key)]);
+            self.wait_for_rows(fetches)?;
+        }
         let (member, wall_ms) = (&self.node.member, self.node.wall_ms());
         let is_large = member.read().has_many_elements(&[key]);
         let snapshot = is_large.then(|| member.write().snapshot_for_key_state(wall_ms, key)).flatten();
@@ -474,6 +504,10 @@ impl Engine for Connection {
     fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
         (self.pending, self.hold) = (None, None);
+        if requirement.quorum.is_some() && self.node.config.bucket.is_some() && !self.request.is_settled() {
+            let fetches = self.node.member.read().fetch_quorum_rows(&requirement.keys);
+            self.wait_for_rows(fetches)?;
+        }
         let (node, pending, slot) = (&self.node, &mut self.pending, &mut self.slot);
         self.request.require(requirement, |requirement| {
             if let Some(fetch) = requirement.fetch {
@@ -578,6 +612,7 @@ impl Engine for Connection {
     fn refused(&mut self) {
         self.request.refused();
         self.long = long_commands::LongCommand::default();
+        self.cold = ColdReads::default();
     }
 
     fn session_token(&mut self, seen: &VersionVector) -> Result<String, Error> {

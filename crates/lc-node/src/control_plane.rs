@@ -50,6 +50,7 @@ use frames::{LinkCarrier, REFUSAL_FRAME, REGISTER_FRAME, STAMP_BYTES, STAMPED_FR
 
 use crate::{Config, Error, Node, Peer, admin};
 use instance::Directory;
+pub(crate) use instance::directory_number;
 use newcomer::Newcomer;
 use quorum_recovery::Kin;
 use removal::Removal;

@@ -21,7 +21,8 @@ pub use usage::{Usage, usage};
 /// Whether a data directory can be used only with its keys.
 pub fn is_encrypted(data_dir: &Path) -> bool {
     let records = data_dir.join(RECORDS);
-    records.is_file() || (!records.is_dir() && data_dir.join(ENCRYPTED_RECORDS).exists())
+    let is_marked = records.is_file() && !crate::bucket::has_records(data_dir);
+    is_marked || (!records.is_dir() && data_dir.join(ENCRYPTED_RECORDS).exists())
 }
 
 /// The data directory with its keys, if it has any.
@@ -128,7 +129,7 @@ impl Reencryption {
     }
 }
 
-const RECORDS: &str = "records";
+pub(crate) const RECORDS: &str = "records";
 const ENCRYPTED_RECORDS: &str = "records-encrypted";
 const REPLACED_RECORDS: &str = "records-plaintext";
 const PLAINTEXT_REMAINS: [&str; 2] = [REPLACED_RECORDS, "records-aside"];

@@ -38,6 +38,9 @@ pub enum Error {
     /// The data directory cannot be converted to an encrypted one.
     #[error("encryption: {0}")]
     Encryption(String),
+    /// The records in a bucket cannot be opened.
+    #[error("bucket: {0}")]
+    Bucket(String),
     /// A backup cannot be restored to a data directory.
     #[error("restore: {0}")]
     Restore(String),

@@ -14,6 +14,7 @@ pub mod archive;
 mod audience;
 mod audit;
 mod blocking;
+mod bucket;
 mod call;
 mod clients;
 mod config;
@@ -60,6 +61,7 @@ mod write_queue;
 
 pub use access::OPERATOR;
 pub use blocking::run_blocking;
+pub use bucket::BucketStatus;
 pub use call::{Answered, Asked};
 pub use clients::{ClientExcess, ClientInfo};
 pub use config::{Config, LinkConfig, Peer, Queues};

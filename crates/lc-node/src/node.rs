@@ -94,7 +94,7 @@ impl Node {
         let directory = config.data_dir.display().to_string();
         let disk = open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?;
         let disk = crate::encryption::with_keys(disk, config.keys.as_ref());
-        let store = crate::encryption::open_store(&config, disk.as_ref(), &store_options(&config))?;
+        let (store, is_clone) = open_store(&config, &disk)?;
         // Opened first, because the tables' rules decide which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
         let known = Arc::new(Known::of(&control_plane.catalogue(), &config, &control_plane));
@@ -108,7 +108,7 @@ impl Node {
         }
         member.raise_level(known.tables.level())?;
         crate::shards::check_records(&config, &control_plane.catalogue(), &member)?;
-        await_cluster(&mut member, &control_plane, &config);
+        await_cluster(&mut member, &control_plane, &config, is_clone);
         crate::disk_repair_log::tell_put_aside(&member, &config.data_dir);
         let durable = Durable { position: member.durable(), ..Durable::default() };
         let node = Arc::new(Node {
@@ -356,11 +356,23 @@ pub fn check_data_owner(config: &Config) -> Result<(), Error> {
     if config.data_dir.is_dir() {
         lc_member::Identity::read(&RealDisk::open(&config.data_dir)?, &config.cluster, NodeId(config.node_id))?;
     }
-    Ok(())
+    crate::bucket::check_configured(config)
+}
+
+/// Opens the record store. Returns whether it was cloned just now.
+fn open_store(config: &Config, disk: &Arc<dyn lc_env::Disk>) -> Result<(Arc<dyn Store>, bool), Error> {
+    crate::bucket::check_configured(config)?;
+    match &config.bucket {
+        Some(bucket) => crate::bucket::open_store(config, bucket, disk),
+        None => Ok((crate::encryption::open_store(config, disk.as_ref(), &store_options(config))?, false)),
+    }
 }
 
 /// Tells a starting member what it must get from the other nodes first.
-fn await_cluster(member: &mut Member, control_plane: &ControlPlane, config: &Config) {
+fn await_cluster(member: &mut Member, control_plane: &ControlPlane, config: &Config, is_clone: bool) {
+    if is_clone {
+        member.await_after_clone();
+    }
     if control_plane.has_place(&control_plane.catalogue()) {
         member.await_records();
         member.await_missed();
@@ -409,7 +421,11 @@ fn settings(config: &Config, known: &Known) -> Settings {
             journal_retain_ms: config.journal_retain_s.saturating_mul(1000),
             recount_rows_per_second: config.recount_rows_per_second,
         },
-        table: lc_store::TableOptions { cache_bytes: config.cache_bytes, hash_seed: RealRandom.u64() },
+        // The caches of a bucket get the other half.
+        table: lc_store::TableOptions {
+            cache_bytes: config.cache_bytes / if config.bucket.is_some() { 2 } else { 1 },
+            hash_seed: RealRandom.u64(),
+        },
         journal: lc_journal::Options {
             segment_bytes: config.journal_segment_bytes,
             tail_bytes: config.queues.journal_tail_bytes,

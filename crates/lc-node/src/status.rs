@@ -62,6 +62,9 @@ pub struct Status {
     pub journal: JournalStatus,
     /// Records on disk, bytes.
     pub store_bytes: u64,
+    /// Set if the records are in a bucket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<crate::BucketStatus>,
     /// Room on the disk, and corruption.
     pub disk: DiskStatus,
     /// Clients connected.
@@ -351,6 +354,7 @@ impl Node {
             journal: self.journal_status(&snapshot),
             disk: self.disk_status(&snapshot),
             store_bytes: self.store.approximate_bytes(),
+            bucket: self.bucket_status(),
             clients: self.clients.count(),
             memory: self.memory_status(&snapshot, &links),
             pressure: self.pressure_status(),

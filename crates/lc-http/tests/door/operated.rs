@@ -110,6 +110,7 @@ fn config(directory: &Path) -> Config {
         joined: false,
         only_copy: false,
         has_archive: false,
+        bucket: None,
         keys: None,
     }
 }

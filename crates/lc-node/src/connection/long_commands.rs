@@ -7,7 +7,7 @@ use lc_db::{Error, Reply, Txn, WatchStamp};
 use lc_member::{Attempts, Begun};
 use tokio::sync::watch;
 
-use super::Connection;
+use super::{Connection, Next, Part};
 
 /// The state of the current command between its executions.
 #[derive(Default)]
@@ -43,11 +43,25 @@ impl Connection {
         run: &mut Write<'_>,
     ) -> Result<Option<Reply>, Error> {
         if self.long.attempts.is_none() {
+            let mut fetches = Vec::new();
             let outcome = self.decide(|member, wall_ms, seed| {
-                member.within_budget(|member| member.write_if_unchanged(wall_ms, seed, watched, run))
+                let written = member.within_budget(|member| member.write_if_unchanged(wall_ms, seed, watched, run));
+                if written.0.as_ref().is_err_and(Error::is_locked) {
+                    fetches = member.take_fetches();
+                }
+                written
             });
-            if !outcome.as_ref().is_err_and(Error::is_over_budget) {
-                return self.wait_if_locked(outcome);
+            match self.cold.after(Part::Write, fetches) {
+                Next::Done if !outcome.as_ref().is_err_and(Error::is_over_budget) => {
+                    return self.wait_if_locked(outcome);
+                }
+                Next::Done | Next::Snapshot => {}
+                Next::Fail(error) => {
+                    // The next write must not inherit this one's requirements.
+                    self.request.waits_for_key();
+                    self.slot = None;
+                    return self.wait_if_locked(Err(error));
+                }
             }
         }
         let outcome = crate::run_blocking(|| self.write_long(watched, run));
@@ -68,6 +82,9 @@ impl Connection {
     fn wait_for_unlock(&mut self) -> Error {
         (self.hold, self.slot) = (None, None);
         self.request.waits_for_key();
+        if self.cold.is_waiting() {
+            return Error::Later;
+        }
         let mut unlocked = self.node.slices.unlocked.subscribe();
         let member = self.node.member.read();
         if !member.has_locked_keys() && !member.snapshots_wait_for_flush() && self.long.attempts.is_none() {

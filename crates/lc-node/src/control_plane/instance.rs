@@ -61,6 +61,11 @@ impl Directory {
     }
 }
 
+/// The number of a data directory, before the control plane has started.
+pub(crate) fn directory_number(disk: &dyn Disk, path: &Path) -> Result<u64, Error> {
+    Directory::open(disk, path).map(|directory| directory.number)
+}
+
 /// Stores that the directory with this number lies here.
 pub(super) fn settle(disk: &dyn Disk, path: &Path, number: u64) -> Result<(), Error> {
     let here = FileId::of(&path.join(PLACE_FILE))?;

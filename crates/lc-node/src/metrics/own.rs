@@ -273,6 +273,18 @@ pub(super) const METRICS: &[Metric] = &[
     gauge(Section::Disk, "lightcone_store_bytes", "Bytes of records on disk.", |_, status| {
         Some(status.store_bytes as f64)
     }),
+    counter(Section::Disk, "lightcone_bucket_fetches_total", "Fetches of rows from the bucket or its disk cache.", |_, status| {
+        Some(status.bucket.as_ref().map_or(0, |bucket| bucket.fetches) as f64)
+    }),
+    gauge(Section::Disk, "lightcone_bucket_fetches_running", "Fetches of rows that wait for the bucket.", |_, status| {
+        Some(status.bucket.as_ref().map_or(0, |bucket| bucket.fetches_running) as f64)
+    }),
+    counter(
+        Section::Disk,
+        "lightcone_bucket_blocking_fetches_total",
+        "Fetches of rows for which all clients of the node had to wait.",
+        |_, status| Some(status.bucket.as_ref().map_or(0, |bucket| bucket.blocking_fetches) as f64),
+    ),
     counter(Section::Disk, "lightcone_flushes_total", "Flushes of rows to the store.", |_, status| {
         Some(status.counters.flushes as f64)
     }),

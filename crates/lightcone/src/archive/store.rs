@@ -56,12 +56,8 @@ impl Store {
         let backend = match url.split_once("://") {
             None => Backend::Directory(url.into()),
             Some(("s3", rest)) => {
-                let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-                if bucket.is_empty() || !bucket.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c)) {
-                    return Err("must name a bucket, as in s3://BUCKET/PREFIX".to_owned());
-                }
-                let prefix = Key::parse(prefix).map_err(|error| error.to_string())?.to_string();
-                Backend::Bucket { bucket: Arc::new(bucket_of(bucket, access)?), prefix }
+                let (bucket, prefix) = split_url(rest)?;
+                Backend::Bucket { bucket: Arc::new(bucket_of(bucket, access)?), prefix: prefix.to_string() }
             }
             Some(_) => return Err("must be s3://BUCKET/PREFIX or the path of a directory".to_owned()),
         };
@@ -164,7 +160,17 @@ impl Store {
     }
 }
 
-fn bucket_of(name: &str, access: &S3Access) -> Result<AmazonS3, String> {
+/// The bucket and the prefix in a URL without its `s3://`.
+pub fn split_url(url: &str) -> Result<(&str, Key), String> {
+    let (bucket, prefix) = url.split_once('/').unwrap_or((url, ""));
+    if bucket.is_empty() || !bucket.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c)) {
+        return Err("must name a bucket, as in s3://BUCKET/PREFIX".to_owned());
+    }
+    Ok((bucket, Key::parse(prefix).map_err(|error| error.to_string())?))
+}
+
+/// The client of a bucket. Sends no request.
+pub fn bucket_of(name: &str, access: &S3Access) -> Result<AmazonS3, String> {
     let mut builder = match (&access.key, access.uses_environment) {
         (Some((id, secret)), _) => AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret),
         (None, true) => AmazonS3Builder::from_env(),

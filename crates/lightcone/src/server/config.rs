@@ -1,6 +1,7 @@
 //! A node's configuration: read from TOML and checked against the list of settings. Nothing is started if it is invalid.
 
 mod archive;
+mod bucket;
 mod dns;
 mod encryption;
 mod error;
@@ -244,6 +245,7 @@ fn node(
         joined: top.flag("joined")?,
         only_copy: false,
         has_archive: false,
+        bucket: bucket::bucket(file)?,
         keys: None,
     })
 }

@@ -56,7 +56,7 @@ pub(super) fn archive(archive: &Reading<'_>) -> Result<ArchiveConfig, Error> {
     Ok(ArchiveConfig { target: Some(target), access })
 }
 
-fn access(archive: &Reading<'_>) -> Result<S3Access, Error> {
+pub(super) fn access(archive: &Reading<'_>) -> Result<S3Access, Error> {
     let endpoint = archive.text_if_any("endpoint")?;
     let is_http = |url: reqwest::Url| ["http", "https"].contains(&url.scheme()) && url.has_host();
     if endpoint.as_ref().is_some_and(|url| !url.parse().is_ok_and(is_http)) {

@@ -1,0 +1,330 @@
+//! SlateDB as the backend of an `lc_store::RemoteStore`.
+
+mod block_cache;
+mod snapshot;
+
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use lc_store::{Error, Frozen, Load, RemoteBackend, RemoteStore, RowChange, RowIter, Start, Store};
+use object_store::limit::LimitStore;
+use parking_lot::Mutex;
+use slatedb::admin::Admin;
+use slatedb::config::{
+    CompactionWorkerOptions, CompactorOptions, FlushOptions, FlushType, ObjectStoreCacheOptions, ScanOptions,
+};
+use slatedb::{CloneSourceSpec, Db, ErrorKind, IterationOrder, Settings, WriteBatch};
+use tokio::task::JoinHandle;
+
+use crate::background::Background;
+use crate::{Bucket, Options};
+use snapshot::Snapshot;
+
+struct Engine {
+    db: Arc<Db>,
+    background: Arc<Background>,
+    /// A commit that has timed out. SlateDB keeps trying to upload it.
+    unfinished: Mutex<Option<Upload>>,
+}
+
+type Upload = JoinHandle<Result<(), slatedb::Error>>;
+
+/// Opens the records in a prefix that this node owns, after cloning them if the node is new.
+pub(crate) fn open(
+    bucket: &Bucket,
+    options: &Options,
+    background: Arc<Background>,
+) -> Result<Arc<dyn Store>, crate::Error> {
+    let opening = open_db(bucket.clone(), options.clone());
+    let opened = background.wait(async { tokio::time::timeout(OPEN_TIMEOUT, opening).await });
+    let opened = opened.map_err(|_| crate::Error::Unavailable("timed out opening the records".to_owned()))?;
+    let db = opened.map_err(|error| crate::Error::Refused(format!("cannot open the records: {error}")))?;
+    let engine = Engine { db: Arc::new(db), background, unfinished: Mutex::default() };
+    Ok(Arc::new(RemoteStore::new(engine, options.memory_bytes / 4)))
+}
+
+async fn open_db(bucket: Bucket, options: Options) -> Result<Db, slatedb::Error> {
+    if let Some(source) = bucket.clone_from.clone().filter(|_| options.is_new) {
+        let admin = Admin::builder(bucket.prefix.clone(), bucket.client.clone()).build();
+        admin.create_clone_builder_from_source(CloneSourceSpec::new(source)).build().await?;
+    }
+    let cache = Arc::new(block_cache::split(options.memory_bytes / 4, options.memory_bytes / 2));
+    let settings = settings(&bucket, &options);
+    let client = Arc::new(LimitStore::new(bucket.client, REQUESTS_MAX));
+    Db::builder(bucket.prefix, client).with_settings(settings).with_db_cache(cache, 0).build().await
+}
+
+/// Also releases the checkpoint by which a clone keeps its source's objects.
+pub(crate) async fn delete_prefix(bucket: Bucket) -> Result<(), crate::Error> {
+    let deleted = Admin::builder(bucket.prefix, bucket.client).build().delete_db(true).await;
+    deleted.map(drop).map_err(|error| crate::Error::Unavailable(error.to_string()))
+}
+
+fn settings(bucket: &Bucket, options: &Options) -> Settings {
+    let worker = CompactionWorkerOptions {
+        max_concurrent_compactions: 2,
+        max_subcompactions: 1,
+        compactions_poll_interval: POLL_INTERVAL,
+        max_sst_size: 64 << 20,
+        max_fetch_tasks: 2,
+        bytes_to_fetch: 1 << 20,
+        min_filter_keys: 1,
+        ..CompactionWorkerOptions::default()
+    };
+    Settings {
+        // The journal is the only log.
+        wal_enabled: false,
+        flush_interval: None,
+        manifest_poll_interval: POLL_INTERVAL,
+        // Every write of a new key looks it up first, and filters answer that from memory.
+        min_filter_keys: 1,
+        // Each commit adds a file, and must not wait for a compaction as early as the default of 8 makes it.
+        l0_max_ssts: 32,
+        l0_max_ssts_per_key: 32,
+        compactor_options: Some(CompactorOptions {
+            poll_interval: POLL_INTERVAL,
+            max_concurrent_compactions: 2,
+            worker: Some(worker),
+            // These timeouts would stop the store for good during a long outage.
+            manifest_update_timeout: NEVER,
+            ..CompactorOptions::default()
+        }),
+        manifest_update_timeout: NEVER,
+        object_store_cache_options: ObjectStoreCacheOptions {
+            root_folder: (bucket.disk_cache_bytes > 0).then(|| options.cache_dir.clone()),
+            max_cache_size_bytes: usize::try_from(bucket.disk_cache_bytes).ok(),
+            // Rows are ordered by the hash of their key, so frequently read ones are scattered.
+            part_size_bytes: 64 << 10,
+            cache_on_flush: true,
+            max_open_file_handles: 64,
+            ..ObjectStoreCacheOptions::default()
+        },
+        ..Settings::default()
+    }
+}
+
+impl Engine {
+    fn snapshot(&self) -> Result<Snapshot, Error> {
+        let rows = self.db.snapshot().map_err(failed("freeze rows"))?;
+        Ok(Snapshot { rows, background: self.background.clone() })
+    }
+
+    fn rows(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
+        match self.snapshot() {
+            Ok(snapshot) => snapshot.rows(from, to, scan_options(down).with_cache_blocks(false)),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        }
+    }
+
+    /// Waits for the upload in `slot`, and leaves it there if it times out.
+    fn finish_upload(&self, slot: &mut Option<Upload>, timeout: Duration) -> Result<(), Error> {
+        let (doing, Some(mut upload)) = ("commit rows", slot.take()) else { return Ok(()) };
+        match self.background.wait(async move { (tokio::time::timeout(timeout, &mut upload).await, upload) }) {
+            (Ok(Ok(outcome)), _) => outcome.map_err(|error| Error::Engine { doing, why: error.to_string() }),
+            (Ok(Err(error)), _) => Err(Error::Engine { doing, why: error.to_string() }),
+            (Err(_), upload) => {
+                *slot = Some(upload);
+                Err(Error::Passing { doing, why: "the bucket has not stored them in time".to_owned() })
+            }
+        }
+    }
+}
+
+impl Store for Engine {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.snapshot()?.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: Option<&[u8]>) -> RowIter<'_> {
+        self.rows(from, to, false)
+    }
+
+    fn scan_back(&self, from: &[u8], to: Option<&[u8]>) -> RowIter<'_> {
+        self.rows(from, to, true)
+    }
+
+    fn commit(&self, rows: &mut dyn Iterator<Item = &RowChange>) -> Result<(), Error> {
+        let mut unfinished = self.unfinished.lock();
+        self.finish_upload(&mut unfinished, RETRY_TIMEOUT)?;
+        let mut batch = WriteBatch::new();
+        for (key, value) in rows {
+            match value {
+                Some(value) => batch.put_bytes(key.clone(), value.clone()),
+                None => batch.delete(key),
+            }
+        }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let db = self.db.clone();
+        *unfinished = Some(self.background.handle.spawn(async move {
+            db.write(batch).await?;
+            db.flush_with_options(FlushOptions { flush_type: FlushType::MemTable }).await
+        }));
+        self.finish_upload(&mut unfinished, COMMIT_TIMEOUT)
+    }
+
+    fn approximate_bytes(&self) -> u64 {
+        self.db.manifest().all_sst_views().map(|file| file.estimate_size()).sum()
+    }
+
+    fn purge(&self) -> Result<bool, Error> {
+        let why = "not supported for records in a bucket; replace this node without cloning, and delete its prefix";
+        Err(Error::Engine { doing: "purge deleted rows", why: why.to_owned() })
+    }
+
+    fn freeze(&self) -> Result<Arc<dyn Frozen>, Error> {
+        Ok(Arc::new(self.snapshot()?))
+    }
+}
+
+impl RemoteBackend for Engine {
+    fn get_from_memory(&self, key: &[u8]) -> Option<Result<Option<Bytes>, Error>> {
+        from_memory(&self.background, self.db.get(key))
+    }
+
+    fn start(&self, mut load: Load) {
+        let db = self.db.clone();
+        self.background.handle.spawn(async move {
+            let outcome = fill(&db, &mut load).await;
+            if let Err(error) = &outcome {
+                // SlateDB retries all errors of an outage by itself. This is another one, such as a revoked key.
+                tracing::warn!(%error, "cannot read records from the bucket");
+                tokio::time::sleep(RETRY_TIMEOUT).await;
+            }
+            load.finish(outcome.map_err(failed("read rows")));
+        });
+    }
+}
+
+/// The result of a read, unless it needs I/O.
+fn from_memory<T>(
+    background: &Background,
+    read: impl Future<Output = Result<T, slatedb::Error>>,
+) -> Option<Result<T, Error>> {
+    let _runtime = background.handle.enter();
+    // Without `unconstrained`, the read would yield whenever the calling task has used up its time slice.
+    let outcome = block_cache::without_loading(|| tokio::task::coop::unconstrained(read).now_or_never());
+    outcome.map(|outcome| outcome.map_err(failed("read a row")))
+}
+
+async fn fill(db: &Db, load: &mut Load) -> Result<(), slatedb::Error> {
+    let (range, down) = match load.start().clone() {
+        Start::Row(key) => {
+            if let Some(value) = db.get(&key).await? {
+                load.push(&key, &value);
+            }
+            return Ok(());
+        }
+        Start::From(from) => (bounds(&from, None), false),
+        Start::Below(to) => (bounds(&[], to.as_deref()), true),
+    };
+    let mut rows = db.scan_with_options(range, &scan_options(down)).await?;
+    while let Some(row) = rows.next().await?
+        && load.push(&row.key, &row.value)
+    {}
+    Ok(())
+}
+
+fn bounds(from: &[u8], to: Option<&[u8]>) -> (Bound<Bytes>, Bound<Bytes>) {
+    let start = if from.is_empty() { Bound::Unbounded } else { Bound::Included(Bytes::copy_from_slice(from)) };
+    (start, to.map_or(Bound::Unbounded, |to| Bound::Excluded(Bytes::copy_from_slice(to))))
+}
+
+fn scan_options(down: bool) -> ScanOptions {
+    let order = if down { IterationOrder::Descending } else { IterationOrder::Ascending };
+    ScanOptions::new().with_order(order).with_cache_blocks(true).with_read_ahead_bytes(32 << 10)
+}
+
+fn failed(doing: &'static str) -> impl Fn(slatedb::Error) -> Error {
+    move |error| match error.kind() {
+        ErrorKind::Unavailable => Error::Unreachable,
+        _ => Error::Engine { doing, why: error.to_string() },
+    }
+}
+
+const REQUESTS_MAX: usize = 128;
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(120);
+/// After this time the node refuses writes, and gives up its leases. The largest flush then needs 9 MB/s.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Short, so that a node can stop during an outage.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
+const NEVER: Duration = Duration::from_secs(365 * 86_400);
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+    use lc_env::{Random, SeededRandom};
+    use lc_store::{Error, Store, without_waiting};
+    use object_store::memory::InMemory;
+
+    use crate::background::Background;
+    use crate::{Bucket, Identity, Options};
+
+    fn open(client: &Arc<InMemory>, prefix: &str, clone_from: Option<&str>) -> Arc<dyn Store> {
+        let (client, name, clone_from) = (client.clone(), "b".to_owned(), clone_from.map(Into::into));
+        let bucket = Bucket { client, name, prefix: prefix.into(), clone_from, disk_cache_bytes: 0 };
+        let identity = Identity { cluster: String::new(), region: String::new(), node_id: 1, directory: 1 };
+        let options = Options { identity, only_copy: false, is_new: true, cache_dir: "".into(), memory_bytes: 1 << 22 };
+        super::open(&bucket, &options, Arc::new(Background::start().unwrap())).unwrap()
+    }
+
+    fn put(store: &dyn Store, value: &'static str) -> Result<(), Error> {
+        store.commit(&mut [(Bytes::from("key"), Some(Bytes::from(value)))].iter())
+    }
+
+    #[test]
+    fn it_is_an_ordered_map_across_restarts() {
+        let (client, random, mut model) = (Arc::default(), SeededRandom::new(1), BTreeMap::new());
+        let key = || (0..=random.u64() % 4).map(|_| b"abz\0\xff"[(random.u64() % 5) as usize]).collect::<Bytes>();
+        let mut store = open(&client, "one", None);
+        for round in 0..20u8 {
+            let value = || (!random.u64().is_multiple_of(4)).then(|| vec![round; random.u64() as usize % 900].into());
+            let batch: Vec<(Bytes, Option<Bytes>)> =
+                (0..80).map(|_| (key(), value())).collect::<BTreeMap<_, _>>().into_iter().collect();
+            store.commit(&mut batch.iter()).unwrap();
+            model.extend(batch);
+            if round % 7 == 6 {
+                store = open(&client, "one", None);
+            }
+            for _ in 0..10 {
+                let (from, to, down) = (key(), key(), random.u64().is_multiple_of(2));
+                assert_eq!(store.get(&from).unwrap(), model.get(&from).cloned().flatten());
+                let rows = model.iter().filter(|(key, _)| (&from..&to).contains(key));
+                let mut expected: Vec<_> =
+                    rows.filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
+                if down {
+                    expected.reverse();
+                }
+                let cached = store.scan_with_tombstones(&from, Some(&to), down).flatten();
+                assert_eq!(cached.map(|(key, value)| (key, value.unwrap())).collect::<Vec<_>>(), expected);
+                assert_eq!(store.look(&from, Some(&to), down).flatten().collect::<Vec<_>>(), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn a_clone_and_a_snapshot_keep_their_rows_and_a_replaced_writer_is_fenced() {
+        let client = Arc::default();
+        let source = open(&client, "one", None);
+        put(source.as_ref(), "old").unwrap();
+        let (clone, frozen) = (open(&client, "two", Some("one")), source.freeze().unwrap());
+        put(source.as_ref(), "new").unwrap();
+        let (cold, fetches) = without_waiting(|| clone.get(b"key"));
+        assert!(matches!(cold, Err(Error::Cold)));
+        fetches[0].wait();
+        assert_eq!(without_waiting(|| clone.get(b"key")).0.unwrap().unwrap(), "old");
+        assert_eq!(without_waiting(|| clone.get(b"absent")).0.unwrap(), None);
+        assert_eq!(frozen.get(b"key").unwrap().unwrap(), "old");
+        let successor = open(&client, "one", None);
+        assert!(matches!(put(source.as_ref(), "late"), Err(Error::Engine { .. })));
+        assert_eq!(successor.get(b"key").unwrap().unwrap(), "new");
+    }
+}

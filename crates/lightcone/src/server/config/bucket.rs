@@ -1,0 +1,51 @@
+//! The section `[bucket]`.
+
+use std::sync::Arc;
+
+use lc_bucket::Bucket;
+use object_store::path::Path;
+
+use super::Error;
+use super::archive::access;
+use super::reading::{File, Reading};
+use crate::archive::store::{bucket_of, split_url};
+
+/// The location of the node's records; `None` if they are on its disk.
+pub(super) fn bucket(file: &File) -> Result<Option<Bucket>, Error> {
+    let section = file.section("bucket");
+    let (access, source) = (access(&section)?, location(&section, "clone_from")?);
+    let Some((name, prefix)) = location(&section, "url")? else {
+        return source.map_or(Ok(None), |_| Err(section.together("clone_from", "requires url")));
+    };
+    if let Some((source_name, source)) = &source {
+        if *source_name != name {
+            return Err(section.together("clone_from", "must be in the same bucket as url"));
+        }
+        if source.prefix_matches(&prefix) || prefix.prefix_matches(source) {
+            return Err(section.together("clone_from", "must not overlap url: every node needs a prefix of its own"));
+        }
+    }
+    if access.key.is_none() && !access.uses_environment {
+        let what = "requires access_key_id and secret_access_key_file, or credentials_from_environment = true";
+        return Err(section.together("url", what));
+    }
+    if file.section("encryption").text_if_any("provider")?.is_some() {
+        let what = "cannot be combined with [encryption], which does not cover records in a bucket; use the service's \
+            own encryption";
+        return Err(section.together("url", what));
+    }
+    if !lc_bucket::IS_SUPPORTED {
+        return Err(section.together("url", lc_bucket::UNSUPPORTED));
+    }
+    let client = Arc::new(bucket_of(&name, &access).map_err(|why| section.together("url", why))?);
+    let (clone_from, disk_cache_bytes) = (source.map(|(_, source)| source), section.whole("disk_cache_bytes")?);
+    Ok(Some(Bucket { client, name, prefix, clone_from, disk_cache_bytes }))
+}
+
+fn location(section: &Reading<'_>, setting: &str) -> Result<Option<(String, Path)>, Error> {
+    let Some(url) = section.text_if_any(setting)? else { return Ok(None) };
+    match url.strip_prefix("s3://").map(split_url) {
+        Some(Ok((name, prefix))) if !prefix.as_ref().is_empty() => Ok(Some((name.to_owned(), prefix))),
+        _ => Err(section.together(setting, "must be s3://BUCKET/PREFIX")),
+    }
+}

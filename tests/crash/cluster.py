@@ -44,6 +44,8 @@ class Node:
         self.process: subprocess.Popen[bytes] | None = None
         self.started_at = 0.0
         self.log_read = 0
+        # The section `[bucket]`, if its records are in one.
+        self.bucket: dict[str, Any] = {}
 
     @property
     def data(self) -> Path:
@@ -86,6 +88,8 @@ class Node:
             "journal_segment_bytes": sizes.segment_mib << 20,
             "cache_bytes": sizes.cache_mib << 20,
         }
+        if self.bucket:
+            told["bucket"] = self.bucket
         told["log"] = {"filter": "info,openraft=warn"}
         return told
 

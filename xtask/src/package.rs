@@ -51,16 +51,16 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     }
     let binary = match binary {
         Some(binary) => binary,
-        None => process::build_server().map(|()| workspace::program("lightcone"))?,
+        None => process::build_server_with_buckets()?,
     };
     build(&binary, &out, &kinds)
 }
 
-/// The step `packages`: packages the check's own binary, and runs `tests/packages` on the results.
+/// The step `packages`: packages a build with the check's profile, and runs `tests/packages` on the results.
 pub fn check() -> Result<Tally, Failure> {
     let out = workspace::target().join("worlds/packages-check");
     let _ = std::fs::remove_dir_all(&out);
-    build(&workspace::program("lightcone"), &out, KINDS)?;
+    build(&process::build_server_with_buckets()?, &out, KINDS)?;
     debian::redis()?;
     debian::package_test_tools()?;
     let mut command = process::command("unshare");

@@ -33,6 +33,17 @@ pub fn build_server() -> Result<(), Failure> {
     build(&["lightcone"])
 }
 
+/// Builds `lightcone` with the feature `bucket`, as the packages have it, and returns a copy that later builds leave
+/// alone. The feature changes shared dependencies, so this compiles most crates again.
+pub fn build_server_with_buckets() -> Result<std::path::PathBuf, Failure> {
+    debian::cxx()?;
+    run(cargo_to("build").args(["--bins", "--package", "lightcone", "--features", "bucket"]))?;
+    let folder = workspace::programs().join("with-buckets");
+    let copy = folder.join("lightcone");
+    let copied = std::fs::create_dir_all(folder).and_then(|()| std::fs::copy(workspace::program("lightcone"), &copy));
+    copied.during("copy the program").map(|_| copy)
+}
+
 /// Builds `lightcone`, the simulator, the model and the load generator.
 pub fn build_programs() -> Result<(), Failure> {
     build(&["lightcone", "lc-sim", "lc-model", "lc-bench"])

@@ -123,6 +123,17 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "bucket",
+        usage: "test records in object storage on SeaweedFS: refusals, outages, clones and crashes; -k NAME selects tests",
+        is_pytest: true,
+        prepare: |_, command| {
+            command.env("LIGHTCONE_WITH_BUCKETS", process::build_server_with_buckets()?);
+            command.env("WEED", seaweedfs::binary()?);
+            Ok(())
+        },
+        ..PLAIN
+    },
+    Story {
         name: "residency",
         usage: "test jurisdictions, global fields, users, encryption, erasure, audit and reports; -k NAME selects tests",
         is_pytest: true,

@@ -169,6 +169,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("shards", form),
     },
     Step {
+        name: "bucket",
+        purpose: "with the feature `bucket`: records on SeaweedFS survive outages, killed servers and crashes",
+        long: Long::Only,
+        run: bucket,
+    },
+    Step {
         name: "disk",
         purpose: "a node with a full disk rejects writes, loses nothing and recovers automatically; the journal stays \
             small",
@@ -308,6 +314,15 @@ fn tests(form: Form) -> Result<Tally, Failure> {
         }
     }
     counted(&mut command)
+}
+
+/// No other step lints or tests the code behind the feature.
+fn bucket(form: Form) -> Result<Tally, Failure> {
+    let packages = ["--package", "lightcone", "--package", "lc-bucket", "--features", "lightcone/bucket"];
+    let linted =
+        verdict(process::cargo_to("clippy").args(packages).args(["--all-targets", "--", "--deny", "warnings"]))?;
+    let tested = counted(process::cargo_to("test").args(packages).args(["--lib", "engine::"]))?;
+    Ok(linted.and(&tested).and(&stories::check("bucket", form)?))
 }
 
 fn doctests() -> Result<Tally, Failure> {

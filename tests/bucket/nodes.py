@@ -1,0 +1,57 @@
+"""Settings and data for the nodes of these tests."""
+
+import hashlib
+import json
+import subprocess
+from typing import Any
+
+from harness import Node, wait_until
+from harness.pipeline import Pipeline
+
+SMALL = {"dirty_bytes_max": 1 << 20, "cache_bytes": 1 << 20, "journal_segment_bytes": 1 << 20}
+
+
+def configure(node: Node, **sections: dict[str, Any]) -> None:
+    """Replaces the sections of an earlier call."""
+    text = node.config.read_text().partition("\n# test\n")[0] + "\n# test\n"
+    for name, settings in sections.items():
+        text += f"[{name}]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())
+    node.config.write_text(text)
+
+
+def refusal(node: Node, *options: str) -> str:
+    """The message of a start that must fail."""
+    command = [node.program, "server", "--config", node.config, *options]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=90, check=False)
+    assert done.returncode != 0 and "panicked" not in done.stderr, done.stderr
+    return " ".join(done.stderr.split())
+
+
+def value(number: int, size: int = 1000) -> str:
+    return hashlib.shake_128(b"%d" % number).hexdigest(size // 2)
+
+
+def fill(node: Node, count: int, size: int = 1000) -> None:
+    with Pipeline(node.port) as pipeline:
+        for start in range(0, count, 200):
+            pipeline.run([("SET", f"key:{n}", value(n, size)) for n in range(start, min(start + 200, count))])
+
+
+def check(node: Node, numbers: range, size: int = 1000) -> None:
+    with Pipeline(node.port) as pipeline:
+        for start in range(0, len(numbers), 200):
+            part = numbers[start : start + 200]
+            assert pipeline.run([("GET", f"key:{n}") for n in part]) == [value(n, size).encode() for n in part]
+
+
+def status(node: Node) -> dict[str, Any]:
+    return node.http("GET", "/status")[1]
+
+
+def wait_equal(*nodes: Node) -> None:
+    def is_equal() -> bool:
+        states = [status(node) for node in nodes]
+        same = all(state[name] == states[0][name] for state in states for name in ("applied", "digest", "keys"))
+        return same and not any(state["digest_pending"] for state in states)
+
+    wait_until(is_equal, "the nodes have the same records", timeout_s=90)

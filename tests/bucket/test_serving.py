@@ -1,0 +1,196 @@
+"""A node that serves from a bucket: beyond its caches, during an outage, as a clone, and after a restore."""
+
+import json
+import shutil
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+import redis
+from harness import Node, wait_until
+from harness.pipeline import Pipeline
+from nodes import SMALL, check, configure, fill, status, value, wait_equal
+from seaweedfs import SeaweedFs
+
+BLOCKING = "lightcone_bucket_blocking_fetches_total"
+MIB = 1 << 20
+
+
+def restart(node: Node) -> None:
+    """Flushes the records, and empties the caches in memory."""
+    node.stop()
+    node.start()
+
+
+def peak_memory(node: Node) -> int:
+    lines = Path(f"/proc/{node.process.pid}/status").read_text().splitlines()
+    return next(int(line.split()[1]) << 10 for line in lines if line.startswith("VmHWM"))
+
+
+def disk_bytes(directory: Path) -> int:
+    return sum(file.stat().st_size for file in directory.rglob("*") if file.is_file())
+
+
+def test_a_node_serves_ten_times_its_caches(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
+    """The caches have 33 MiB of memory and 16 MiB of disk, and the values 512 MiB."""
+    node, count, size = new_node(), 32_768, 16_384
+    storage = {**SMALL, "dirty_bytes_max": 8 * MIB, "journal_segment_bytes": 8 * MIB, "journal_retain_bytes": 16 * MIB}
+    configure(node, bucket={**s3.settings(prefix), "disk_cache_bytes": 16 * MIB}, storage=storage)
+    node.start()
+    fill(node, count, size)
+    check(node, range(0, count, 8), size)
+    assert status(node)["store_bytes"] > 490 * MIB and node.metric("lightcone_bucket_fetches_total") > 3000
+    assert node.metric(BLOCKING) == 0
+    wait_until(lambda: disk_bytes(node.directory) < 96 * MIB, "the data directory is small")
+    print(f"peak memory {peak_memory(node) // MIB} MiB, data directory {disk_bytes(node.directory) // MIB} MiB")
+    assert peak_memory(node) < 450 * MIB
+
+
+def test_uncached_keys_give_the_same_replies(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
+    local, remote = new_node(), new_node()
+    configure(remote, bucket={**s3.settings(prefix), "disk_cache_bytes": 0}, storage=SMALL)
+    many = [value(n, 4000) for n in range(600)]
+    writes = [("RPUSH", "list", *many), ("SADD", "set", *many), ("SET", "counter", 1), ("SET", "watched", 1)]
+    writes += [("HSET", name, *many) for name in ("hash", "doomed")] + [("XADD", "log", f"{n}-1", "a", n) for n in range(1, 50)]
+    writes += [("ZADD", "ranks", *(word for n in range(600) for word in (n, many[n])))]
+    commands = [("INCR", "counter"), ("RPOP", "list"), ("LRANGE", "list", 0, -1), ("HGET", "hash", many[8])]
+    commands += [("ZREVRANGE", "ranks", 0, 3), ("ZINCRBY", "ranks", 2, many[5]), ("SUNIONSTORE", "copy", "set")]
+    commands += [("XREVRANGE", "log", "+", "-", "COUNT", 2), ("DEL", "doomed"), ("MGET", *(f"key:{n}" for n in range(50)))]
+    commands += [("WATCH", "watched"), ("MULTI",), *(("APPEND", f"key:{n}", "x") for n in range(100, 130)), ("EXEC",)]
+    commands += [("EVAL", "return redis.pcall('GET', KEYS[1])", 1, "key:777"), ("SCARD", "copy"), ("DBSIZE",)]
+    replies = []
+    for node in (local, remote):
+        node.start()
+        with Pipeline(node.port) as pipeline:
+            pipeline.run(writes)
+        fill(node, 800)
+        restart(node)
+        with Pipeline(node.port) as pipeline:
+            replies.append([pipeline.run([command]) for command in commands])
+        assert len(set(node.redis().scan_iter(count=500))) == 808
+    assert replies[0] == replies[1]
+    assert remote.metric("lightcone_bucket_fetches_total") > 50 and remote.metric(BLOCKING) == 0
+
+
+def test_during_an_outage_cached_keys_answer_and_leases_hold(
+    new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
+) -> None:
+    home = new_node()
+    configure(home, bucket={**s3.settings(prefix), "disk_cache_bytes": 0}, storage={**SMALL, "cache_bytes": 64 * MIB})
+    home.start()
+    others = []
+    for region in ("eu-west", "ap-northeast"):
+        others.append(new_node(region, home))
+        others[-1].start()
+    options = ["--home", "us-east", "--ack", "majority", "--failover", "auto"]
+    wait_until(lambda: home.run("table", "create", "orders", *options).returncode == 0, "the table exists")
+    fill(home, 3000)
+    wait_equal(home, *others)
+    restart(home)
+    here, there = home.redis(), others[0].redis()
+
+    def is_primary() -> bool:
+        before = home.metric("lightcone_entries_decided_total")
+        return there.set("orders:probe", 1) and home.metric("lightcone_entries_decided_total") > before
+
+    wait_until(is_primary, "the home executes its table's writes", timeout_s=90)
+    assert here.incr("orders:next") == 1 and here.get("key:1") == value(1)
+    executed = home.metric("lightcone_entries_decided_total")
+    with s3.outage():
+        # Entries for uncached keys arrive, and a flush begins that cannot finish.
+        assert all(there.set(f"key:{n}", "changed") for n in range(2000, 2020))
+        assert all(here.set("key:1", value(n, 600_000)) for n in range(3)) and here.set("orders:probe", value(0, 600_000))
+        with pytest.raises(redis.ResponseError, match="UNAVAILABLE.*the bucket does not respond"):
+            for n in range(100, 200):
+                here.get(f"key:{n}")
+        for turn in range(20):
+            assert (here.incr("orders:next"), there.incr("orders:next")) == (2 * turn + 2, 2 * turn + 3)
+            assert here.get("key:1") == value(2, 600_000)
+            time.sleep(0.25)
+        assert home.metric("lightcone_entries_decided_total") >= executed + 44, "the primary has changed"
+        assert home.metric("lightcone_bucket_fetches_running") > 0 and home.metric(BLOCKING) == 0
+    wait_equal(home, *others)
+    check(home, range(100, 200))
+    assert here.get("key:2000") == "changed"
+
+
+def test_a_new_node_clones_its_neighbour_and_another_region_copies_from_it(
+    new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
+) -> None:
+    first = new_node()
+    configure(first, bucket=s3.settings(f"{prefix}/first"), storage=SMALL)
+    first.start()
+    fill(first, 5000)
+    restart(first)
+    first.redis().set("unflushed", "yes")
+    clone = new_node("us-east", first)
+    source = {"clone_from": s3.settings(f"{prefix}/first")["url"]}
+    configure(clone, bucket={**s3.settings(f"{prefix}/clone"), **source}, storage=SMALL)
+    clone.start()
+    assert clone.redis().get("unflushed") == "yes" and clone.redis().set("own", "write")
+    wait_equal(first, clone)
+    counters = status(clone)["counters"]
+    assert counters["entries_applied"] < 10 and counters["catch_ups"] == 0
+    assert s3.stored_bytes(f"{prefix}%2Fclone") < s3.stored_bytes(f"{prefix}%2Ffirst") / 20
+    restart(clone)
+    check(clone, range(0, 5000, 37))
+    abroad = new_node("eu-west", first)
+    abroad.start()
+    wait_equal(first, clone, abroad)
+    assert status(abroad)["counters"]["catch_ups"] > 0 and first.metric(BLOCKING) == clone.metric(BLOCKING) == 0
+
+
+def test_a_replacement_clones_the_prefix_of_its_predecessor(
+    new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
+) -> None:
+    first = new_node("eu-west")
+    first.start()
+    third, lost = new_node("ap-northeast", first), new_node("us-east", first)
+    configure(lost, bucket=s3.settings(f"{prefix}/old"), storage=SMALL)
+    kept = set(lost.directory.rglob("*"))
+    third.start()
+    lost.start()
+    fill(lost, 5000)
+    wait_equal(first, third, lost)
+    data, before = next(lost.directory.rglob("identity")).parent, status(lost)
+    lost.process.kill()
+    lost.stop()
+    # The configuration and the certificates share the directory with the data.
+    for path in set(data.iterdir()) - kept:
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+    first.redis().set("meanwhile", "yes")
+    configure(lost, bucket={**s3.settings(f"{prefix}/new"), "clone_from": s3.settings(f"{prefix}/old")["url"]}, storage=SMALL)
+    renew = ["region", "renew-node", str(before["node_id"])]
+    wait_until(lambda: first.run(*renew).returncode == 0, "the node is reinitialized")
+    lost.start()
+    wait_until(lambda: lost.redis().set("afterwards", "yes"), "the replacement takes writes", timeout_s=60)
+    wait_equal(first, third, lost)
+    counters = status(lost)["counters"]
+    assert counters["entries_applied"] < 2500 and counters["catch_ups"] == 0
+    check(lost, range(0, 5000, 37))
+
+
+def test_local_records_move_to_a_bucket_and_a_backup_restores_into_one(
+    new_node: Callable[..., Node], s3: SeaweedFs, prefix: str, tmp_path: Path
+) -> None:
+    node = new_node()
+    node.start()
+    fill(node, 3000)
+    digest = status(node)["digest"]
+    configure(node, bucket=s3.settings(f"{prefix}/moved"))
+    restart(node)
+    assert status(node)["store_bytes"] > 3_000_000 and next(node.directory.rglob("records")).is_file()
+    backup = node.run("backup", "--region", "us-east", "--to", str(tmp_path / "backup"), "--json")
+    assert backup.returncode == 0 and json.loads(backup.stdout), backup.stderr
+    restored = new_node()
+    configure(restored, bucket=s3.settings(f"{prefix}/restored"))
+    restore(restored, tmp_path / "backup")
+    restored.start()
+    assert status(node)["digest"] == status(restored)["digest"] == digest and s3.stored_bytes(f"{prefix}%2Frestored") > 3e6
+    check(restored, range(0, 3000, 37))
+
+
+def restore(node: Node, backup: Path) -> None:
+    subprocess.run([node.program, "restore", "--config", node.config, "--from", backup], timeout=120, check=True)

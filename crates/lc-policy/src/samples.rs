@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::{Primary, Tables, Writers, is_mark};
 
 impl Tables {
-    /// A filter that passes the first key of each table, home and primary.
+    /// A filter that passes the first key of each table, home and primary, in this shard and outside it.
     pub fn sample_filter<'k>(&'k self) -> impl FnMut(&'k [u8]) -> bool {
         let (mut seen, mut last) = (BTreeSet::new(), None);
         move |key| {
@@ -16,7 +16,8 @@ impl Tables {
                 Ok(Primary::Node(node, _)) => Ok(node),
                 other => Err(other.ok().map(|primary| primary == Primary::Changing)),
             };
-            let class = (Arc::as_ptr(table), home, primary, is_mark(key));
+            let is_own = self.shard().is_none_or(|shard| shard.owns(key));
+            let class = (Arc::as_ptr(table), home, primary, is_mark(key), is_own);
             last.replace(class) != Some(class) && seen.insert(class)
         }
     }

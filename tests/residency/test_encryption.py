@@ -11,7 +11,14 @@ from pathlib import Path
 import pytest
 import redis
 from canaries import INSIDE, MARKER, REGIONS, Scene, files_with_canaries
-from encryption import KeyFile, encrypted_bytes_of, key_status, section, set_section, wait_encrypted
+from encryption import (
+    KeyFile,
+    encrypted_bytes_of,
+    key_status,
+    section,
+    set_section,
+    wait_encrypted,
+)
 from harness import Cluster, Node, wait_converged, wait_until
 from primaries import Counting, create
 from restoring import lightcone

@@ -159,7 +159,7 @@ mod tests {
         assert_eq!(Context::parse(text(DOTS_MAX).as_bytes()).unwrap().dots().len(), DOTS_MAX);
         assert_eq!(
             Context::parse(text(DOTS_MAX + 1).as_bytes()),
-            Err(Error::caller("a context can include at most 4096 writes"))
+            Err(Error::caller("a context can include at most 8192 writes"))
         );
     }
 }

@@ -368,7 +368,8 @@ impl Member {
 
     /// Keys that exist; those that ended less than a moment ago may be among them.
     pub fn key_count(&self) -> u64 {
-        self.records.living_keys()
+        // Monitoring must not wait for a bucket. A hidden hash counts as a key until its head has been fetched.
+        lc_store::without_waiting_if(self.records.is_remote, || self.records.living_keys()).0
     }
 
     /// How many keys have an end, and how far off it is on average, ms; `None`: they are still being counted since the start.

@@ -1,7 +1,8 @@
-"""A shard is split under load, also while nodes are killed or cut off."""
+"""A shard is split under load, also while nodes are killed or frozen."""
 
 import json
 import os
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -192,7 +193,7 @@ def test_a_split_is_refused_while_a_node_is_down(six_nodes: Cluster) -> None:
 @pytest.mark.parametrize("step", [1, 7, 9, 13])
 @pytest.mark.parametrize(
     ("fault", "victims"),
-    [("kill", ["us-east/1"]), ("cut", ["ap-northeast/2"]), ("kill", ["us-east", "eu-west", "ap-northeast"])],
+    [("kill", ["us-east/1"]), ("freeze", ["ap-northeast/2"]), ("kill", ["us-east", "eu-west", "ap-northeast"])],
 )
 def test_a_fault_at_any_step_leaves_each_slot_with_one_owner(
     six_nodes: Cluster, step: int, fault: str, victims: list[str]
@@ -206,16 +207,20 @@ def test_a_fault_at_any_step_leaves_each_slot_with_one_owner(
     def version() -> int:
         return cluster.http("GET", "/status")[1]["control_plane"]["catalogue_version"]
 
-    goal = version() + step
+    goal, pid = version() + step, cluster.pid("ap-northeast/2")
     with ThreadPoolExecutor(1) as pool:
         command = pool.submit(cluster.run, "shard", "split")
         while version() < goal and not command.done():
             time.sleep(0.005)
-        for victim in victims:
-            cluster.fault(fault, victim)
-    if fault == "cut":
-        cluster.fault("heal", "--no-wait")
-    else:
+        if fault == "freeze":
+            # Long enough for the other nodes to end the attempt, and for the links to time out.
+            os.kill(pid, signal.SIGSTOP)
+            time.sleep(8)
+            os.kill(pid, signal.SIGCONT)
+        else:
+            for victim in victims:
+                cluster.fault(fault, victim)
+    if fault == "kill":
         with ThreadPoolExecutor(len(victims)) as pool:
             list(pool.map(lambda victim: cluster.fault("start", victim), victims))
     wait_for_progress(list(writers.values()), 20)

@@ -56,6 +56,10 @@ pub(crate) fn start(node: &Arc<Node>) -> Result<(), Error> {
 
 /// Shapes the links to all known IP addresses of a peer; host names are left out.
 pub(crate) fn shape_way(node: &Node, wan: &WanEmulation, peer: u16, shape: LinkShape) -> Result<(), Error> {
+    // A dev cluster still names the nodes that a split has put into another shard.
+    if node.control_plane.catalogue().split_away(NodeId(peer)).is_some() {
+        return Ok(());
+    }
     let known = node.known();
     let known = known.peers.iter().find(|other| other.node_id == peer).ok_or(Error::UnknownPeer(peer))?;
     let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();

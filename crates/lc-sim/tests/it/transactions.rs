@@ -21,7 +21,7 @@ fn two_nodes_per_region_are_strictly_serializable() {
 
 #[test]
 fn transactions_that_run_on_snapshots_are_strictly_serializable() {
-    clean(1..=1, FailoverOptions { slices: true, ..layout(3, 1) });
+    clean(1..=3, FailoverOptions { slices: true, ..layout(3, 1) });
 }
 
 #[test]

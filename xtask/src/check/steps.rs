@@ -88,7 +88,7 @@ pub const STEPS: &[Step] = &[
     Step {
         name: "commands",
         purpose: "run the marked commands in README.md and docs/, and check their output",
-        long: Long::Same,
+        long: Long::Only,
         run: |_| runnable_docs::check(),
     },
     Step {

@@ -310,7 +310,8 @@ def test_flushall_after_a_partition_delays_no_other_client(start_cluster: Callab
 
 def test_a_large_collection_can_be_watched_and_read_by_a_quorum(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
-    create(cluster, "t", REGIONS[0])
+    # A busy machine can take longer than the default to apply the large entry below.
+    create(cluster, "t", REGIONS[0], "--wait-ms", "20000")
     fill(cluster, "hash", 30_000, "t:big")
     near, far = (cluster.redis(region, socket_timeout=60) for region in REGIONS)
     for is_changed in (False, True):

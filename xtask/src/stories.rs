@@ -140,6 +140,13 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "redis",
+        usage: "test import and export, cache tables, data types and monitoring with Redis' tools; -k NAME selects tests",
+        is_pytest: true,
+        prepare: |_, _| debian::redis_tools(),
+        ..PLAIN
+    },
+    Story {
         name: "shards",
         usage: "test forwarding, cluster clients, operations and splits of shards; -k NAME selects tests",
         is_pytest: true,

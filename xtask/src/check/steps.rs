@@ -163,6 +163,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("residency", form),
     },
     Step {
+        name: "redis",
+        purpose: "data moves between Redis and Lightcone, and Redis' tools and libraries work",
+        long: Long::Only,
+        run: |form| stories::check("redis", form),
+    },
+    Step {
         name: "shards",
         purpose: "a cluster with shards looks like one to clients and operators, and a split loses no write",
         long: Long::Only,

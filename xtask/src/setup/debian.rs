@@ -89,6 +89,16 @@ pub fn routing_tools() -> Result<(), Failure> {
     install(&missing)
 }
 
+/// The programs that `tests/redis` needs. No service is started.
+pub fn redis_tools() -> Result<(), Failure> {
+    redis()?;
+    if ["prometheus-redis-exporter", "sidekiq", "openssl"].into_iter().all(process::on_path) {
+        return Ok(());
+    }
+    let _no_services = NoServices::declared()?;
+    install(&["prometheus-redis-exporter", "ruby-sidekiq", "openssl"])
+}
+
 /// `valgrind` and `callgrind_control`.
 pub fn valgrind() -> Result<(), Failure> {
     if process::on_path("callgrind_control") { Ok(()) } else { install(&["valgrind"]) }

@@ -1,0 +1,67 @@
+"""Fixtures of the Redis replacement tests. `LIGHTCONE` names the program under test."""
+
+import os
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+import redis
+from harness import Cluster, Node, running_cluster, wait_until
+from harness.ports import port_block
+
+
+@pytest.fixture
+def start_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., Cluster]]:
+    """Starts clusters with the keyword arguments of `Cluster`, and stops them after the test."""
+    with ExitStack() as stack:
+        yield lambda **options: stack.enter_context(running_cluster(tmp_path_factory.mktemp("c"), **options))
+
+
+@pytest.fixture
+def cluster(start_cluster: Callable[..., Cluster]) -> Cluster:
+    """us-east, eu-west and ap-northeast, with one node each."""
+    return start_cluster()
+
+
+@pytest.fixture
+def new_node(tmp_path: Path) -> Iterator[Callable[..., Node]]:
+    """Creates a cluster's first node, or a node that another one invites. Stops them after the test."""
+    with port_block() as base_port, ExitStack() as stack:
+        ports = iter(range(base_port, base_port + 300, 3))
+
+        def create(region: str = "us-east", inviter: Node | None = None) -> Node:
+            port = next(ports)
+            node = Node(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path / f"node-{port}", port, region, inviter)
+            stack.callback(node.stop)
+            return node
+
+        yield create
+
+
+@pytest.fixture
+def node(new_node: Callable[..., Node]) -> Node:
+    """The only node of a cluster, not started yet."""
+    return new_node()
+
+
+@pytest.fixture
+def server(node: Node) -> Node:
+    """The only node of a cluster, started with the default settings."""
+    node.start()
+    return node
+
+
+@pytest.fixture
+def reference(tmp_path: Path) -> Iterator[redis.Redis]:
+    """An empty `redis-server` on loopback."""
+    with port_block() as port:
+        command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--dir", str(tmp_path)]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
+            client = redis.Redis(host="127.0.0.1", port=port, decode_responses=True, socket_timeout=30, retry=None)
+            try:
+                wait_until(client.ping, "redis-server starts")
+                yield client
+            finally:
+                process.terminate()

@@ -6,7 +6,7 @@ use lc_core::{Dot, Hlc, ReplicaId, limits};
 
 use crate::cell::{GENERAL, PLAIN, decode_plain, encode_dot, plain_at};
 use crate::row::{expiry_row, head_row};
-use crate::{Cell, Kind, Rows, Stamp};
+use crate::{Cell, FieldTimer, Kind, Rows, Stamp};
 
 /// One choice of when the key ends, made by `EXPIRE` or `PERSIST`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,7 +24,7 @@ pub struct ExpirySibling {
 pub struct Head {
     /// The string or counter.
     pub string: Cell,
-    /// Concurrent choices of expiry, sorted by dot.
+    /// Concurrent choices of expiry and [`FieldTimer`]s, sorted by dot.
     pub expiry: Vec<ExpirySibling>,
     /// Elements of each of [`Kind::COLLECTIONS`].
     pub lengths: Lengths,
@@ -36,12 +36,18 @@ pub type Lengths = [u64; Kind::COLLECTIONS.len()];
 impl Head {
     /// Whether the row holds nothing at all.
     pub fn is_empty(&self) -> bool {
-        !self.exists() && self.expiry.is_empty()
+        self.string.is_empty() && !self.has_elements() && self.expiry.is_empty()
     }
 
     /// Whether the key has a value, expired or not.
     pub fn exists(&self) -> bool {
-        !self.string.is_empty() || self.has_elements()
+        // The expiry of a field can outlive a hash that was deleted concurrently.
+        !self.string.is_empty() || self.lengths[..Kind::FieldExpiry as usize - 1].iter().any(|&length| length > 0)
+    }
+
+    /// Whether bit or HyperLogLog commands have changed the string since it was last set.
+    pub fn has_patches(&self) -> bool {
+        self.length(Kind::Bits) > 0 || self.length(Kind::Registers) > 0
     }
 
     /// Whether the key has elements of any kind.
@@ -51,10 +57,10 @@ impl Head {
 
     /// The type that a reader sees when the key has several types at once: the first in the order of [`Kind`].
     pub fn kind(&self) -> Option<Kind> {
-        if !self.string.is_empty() {
+        if !self.string.is_empty() || self.has_patches() {
             return Some(Kind::String);
         }
-        Kind::COLLECTIONS.into_iter().find(|&kind| self.length(kind) > 0)
+        Kind::COLLECTIONS.into_iter().find(|&kind| self.length(kind) > 0 && kind != Kind::FieldExpiry)
     }
 
     /// Elements of a collection kind; 0 or 1 for a string.
@@ -69,9 +75,14 @@ impl Head {
     pub fn expires_ms(&self) -> Option<u64> {
         let of_values =
             self.string.siblings.iter().filter(|sibling| !sibling.expiry_replaced).map(|sibling| sibling.expires_ms);
-        let choices = of_values.chain(self.expiry.iter().map(|choice| choice.at_ms));
+        let choices = of_values.chain(self.key_expiry().map(|choice| choice.at_ms));
         let latest = choices.map(|choice| choice.unwrap_or(u64::MAX)).max();
         latest.filter(|&ms| ms < u64::MAX)
+    }
+
+    /// The concurrent choices of `EXPIRE` and `PERSIST`.
+    pub fn key_expiry(&self) -> impl Iterator<Item = &ExpirySibling> {
+        self.expiry.iter().filter(|choice| FieldTimer::decode(choice.at_ms).is_none())
     }
 
     /// Whether the key has ended at `now_ms`.
@@ -83,19 +94,24 @@ impl Head {
     /// then, which no command sets otherwise.
     pub fn is_hidden(&self) -> bool {
         let hides = |choice: &ExpirySibling| choice.at_ms == choice.hlc.ms().checked_sub(HIDDEN_FOR_MS);
-        !self.expiry.is_empty() && self.expiry.iter().all(hides)
+        self.key_expiry().next().is_some() && self.key_expiry().all(hides)
     }
 
     /// When the expiry job should check this row for removal: at the key's expiry. A choice of expiry can outlive a key
     /// that was deleted concurrently; it is due a while after it was made, because it would never end otherwise.
+    /// A hash is due earlier if one of its fields may expire first.
     pub fn due_ms(&self) -> Option<u64> {
         let leftover = || self.expiry.iter().map(|choice| choice.hlc.ms() + LEFTOVER_MS).max();
-        self.expires_ms().or_else(|| if self.exists() { None } else { leftover() })
+        if !self.exists() {
+            return self.expires_ms().or_else(leftover);
+        }
+        self.expires_ms().into_iter().chain(self.field_timer().map(|(at_ms, _)| at_ms)).min()
     }
 
     pub(crate) fn expire(&mut self, stamp: &Stamp<'_>, at_ms: Option<u64>) {
-        self.forget_expiry(stamp);
-        for sibling in self.string.siblings.iter_mut().filter(|sibling| stamp.saw(sibling.dot)) {
+        let is_timer = FieldTimer::decode(at_ms).is_some();
+        self.expiry.retain(|choice| !stamp.saw(choice.dot) || FieldTimer::decode(choice.at_ms).is_some() != is_timer);
+        for sibling in self.string.siblings.iter_mut().filter(|sibling| !is_timer && stamp.saw(sibling.dot)) {
             sibling.expiry_replaced = true;
             sibling.expires_ms = None;
         }

@@ -23,20 +23,46 @@ pub enum Kind {
     Stream = 5,
     /// A fact that the consumer groups of a stream share.
     Group = 6,
+    /// A patch of a string that writes some of its bits. From [`lc_core::Level::CONSENSUS`] on, like the next two.
+    Bits = 7,
+    /// A patch of a string that raises some of its HyperLogLog registers.
+    Registers = 8,
+    /// The expiry time of a hash field, or its entry in the hash's index by time.
+    FieldExpiry = 9,
 }
 
 impl Kind {
     /// The kinds whose elements have a row each.
-    pub const COLLECTIONS: [Kind; 6] = [Kind::Hash, Kind::Set, Kind::Sorted, Kind::List, Kind::Stream, Kind::Group];
+    pub const COLLECTIONS: [Kind; 9] = [
+        Kind::Hash,
+        Kind::Set,
+        Kind::Sorted,
+        Kind::List,
+        Kind::Stream,
+        Kind::Group,
+        Kind::Bits,
+        Kind::Registers,
+        Kind::FieldExpiry,
+    ];
 
     /// Whether the rows of its elements are in the order of their names, and not of the hashes of these.
     pub fn is_ordered(self) -> bool {
-        matches!(self, Kind::List | Kind::Stream | Kind::Group)
+        self >= Kind::List
+    }
+
+    /// Whether readers combine all concurrent values of a cell, so that timestamps choose no winner.
+    pub fn combines_values(self) -> bool {
+        matches!(self, Kind::Bits | Kind::Registers | Kind::FieldExpiry)
     }
 
     /// Whether readers take both for one type.
     pub fn is_shown_as(self, other: Kind) -> bool {
-        let shown = |kind| if kind == Kind::Group { Kind::Stream } else { kind };
+        let shown = |kind| match kind {
+            Kind::Group => Kind::Stream,
+            Kind::Bits | Kind::Registers => Kind::String,
+            Kind::FieldExpiry => Kind::Hash,
+            other => other,
+        };
         shown(self) == shown(other)
     }
 
@@ -50,6 +76,9 @@ impl Kind {
             4 => Ok(Kind::List),
             5 => Ok(Kind::Stream),
             6 => Ok(Kind::Group),
+            7 => Ok(Kind::Bits),
+            8 => Ok(Kind::Registers),
+            9 => Ok(Kind::FieldExpiry),
             _ => Err(Malformed::Unknown("kind")),
         }
     }
@@ -57,8 +86,8 @@ impl Kind {
     /// The name in the reply of Redis' `TYPE`.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::String => "string",
-            Kind::Hash => "hash",
+            Kind::String | Kind::Bits | Kind::Registers => "string",
+            Kind::Hash | Kind::FieldExpiry => "hash",
             Kind::Set => "set",
             Kind::Sorted => "zset",
             Kind::List => "list",
@@ -217,7 +246,7 @@ pub enum Op {
         /// Increments that go with it.
         resets: Vec<ElementReset>,
     },
-    /// Sets when a key ends; `None`: never.
+    /// Sets when a key ends; `None`: never. With a [`crate::FieldTimer`] in place of the time, sets that timer instead.
     Expire {
         /// The key.
         key: Bytes,

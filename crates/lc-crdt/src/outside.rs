@@ -95,8 +95,8 @@ impl Within<'_> {
                 head.forget_expiry(&self.stamp);
                 head.string.siblings.retain(|sibling| !(over.contains(&sibling.dot) && self.stamp.saw(sibling.dot)));
             }),
-            Op::Expire { key, .. } => self.replace_head(rows, key, |head| {
-                head.expire(&self.stamp, None);
+            Op::Expire { key, at_ms } => self.replace_head(rows, key, |head| {
+                head.expire(&self.stamp, *at_ms);
                 head.expiry.retain(|choice| choice.dot != self.stamp.dot);
             }),
             Op::Remove { .. } | Op::RemoveSpan { .. } | Op::Delete { .. } | Op::Clear { .. } => self.apply(rows, op),

@@ -115,6 +115,9 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
             Kind::Sorted => (b'z', "zadd"),
             Kind::List => (b'l', put_in_list(at, hlc)),
             Kind::Stream => (b't', "xadd"),
+            Kind::Bits => (b'$', "setbit"),
+            Kind::Registers => (b'$', "pfadd"),
+            Kind::FieldExpiry => (b'h', "hexpire"),
             Kind::Group => return None,
         },
         Op::Add { at, .. } => match at.kind {
@@ -128,10 +131,11 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
             Kind::Sorted => (b'z', "zrem"),
             Kind::List => (b'l', "lrem"),
             Kind::Stream => (b't', "xdel"),
-            Kind::String | Kind::Group => return None,
+            Kind::String | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry => return None,
         },
         Op::RemoveSpan { kind: Kind::List, .. } => (b'l', "ltrim"),
         Op::RemoveSpan { kind: Kind::Stream, .. } => (b't', "xtrim"),
+        Op::Expire { at_ms, .. } if lc_crdt::FieldTimer::decode(*at_ms).is_some() => return None,
         Op::Expire { at_ms: Some(_), .. } => EXPIRE,
         Op::Expire { at_ms: None, .. } => (b'g', "persist"),
         Op::RemoveSpan { .. }

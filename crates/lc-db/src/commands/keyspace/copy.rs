@@ -209,7 +209,7 @@ fn copied(kind: Kind, cell: &Cell) -> Option<Bytes> {
     match kind {
         Kind::Sorted => cell.score().map(|score| Bytes::copy_from_slice(&score.to_bits().to_le_bytes())),
         Kind::Set => Some(Bytes::new()),
-        Kind::Hash | Kind::List | Kind::Stream | Kind::Group | Kind::String => cell.visible().map(text_of),
+        _ => cell.visible().map(text_of),
     }
 }
 

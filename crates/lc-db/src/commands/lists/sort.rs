@@ -176,7 +176,7 @@ fn elements(view: &View<'_>, key: &[u8], kind: Option<Kind>, descending: bool) -
             })?;
             full.map(|()| values)
         }
-        Some(Kind::String | Kind::Hash | Kind::Stream | Kind::Group) => Err(Error::WrongType),
+        Some(_) => Err(Error::WrongType),
     }
 }
 

@@ -410,7 +410,7 @@ impl Records {
     fn lose(&mut self, at: &Address, siblings: &[Sibling], rule: Option<&'static str>) {
         // Regions routinely record the progress of a stream's groups concurrently, and no client has written these values.
         // A conflict in a global copy repeats the one in its record.
-        if at.kind == Kind::Group || lc_policy::is_global_copy(&at.key) {
+        if at.kind == Kind::Group || at.kind.combines_values() || lc_policy::is_global_copy(&at.key) {
             return;
         }
         let table = self.tables.of_key(&at.key).clone();
@@ -669,7 +669,7 @@ pub(crate) fn expiry_owner(head: &Head) -> Option<ReplicaId> {
 pub(crate) fn choices_of_end(head: &Head) -> impl Iterator<Item = (Option<u64>, Dot)> + '_ {
     let of_values = head.string.siblings.iter().filter(|sibling| !sibling.expiry_replaced);
     let of_values = of_values.map(|sibling| (sibling.expires_ms, sibling.dot));
-    of_values.chain(head.expiry.iter().map(|choice| (choice.at_ms, choice.dot)))
+    of_values.chain(head.key_expiry().map(|choice| (choice.at_ms, choice.dot)))
 }
 
 /// The prefix of the rows of the expiry index.

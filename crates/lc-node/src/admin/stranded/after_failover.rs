@@ -171,7 +171,7 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
             },
             Kind::Stream => entry_command(at, value),
             // Entries that a group has given out are not given out anew.
-            Kind::Group => None,
+            Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry => None,
             Kind::Set => words(&[b"SADD", &at.key, &at.field]),
             Kind::Sorted => {
                 let score = score_of_value(value);
@@ -191,7 +191,7 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
                 (Kind::Hash, true) => words(&[b"HINCRBY", &at.key, &at.field, by]),
                 (Kind::Hash, false) => words(&[b"HINCRBYFLOAT", &at.key, &at.field, by]),
                 (Kind::Sorted, _) => words(&[b"ZINCRBY", &at.key, by, &at.field]),
-                (Kind::List | Kind::Stream | Kind::Group | Kind::Set, _) => None,
+                _ => None, // No other kind has increments.
             }
         }
         Op::Remove { at, .. } => removal(at),
@@ -213,7 +213,7 @@ fn entry_command(at: &Address, value: &Bytes) -> Option<Vec<Bytes>> {
 fn removal(at: &Address) -> Option<Vec<Bytes>> {
     let command: &'static [u8] = match at.kind {
         Kind::String => return Some(vec![Bytes::from_static(b"DEL"), at.key.clone()]),
-        Kind::List | Kind::Stream | Kind::Group => return None,
+        Kind::List | Kind::Stream | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry => return None,
         Kind::Hash => b"HDEL",
         Kind::Set => b"SREM",
         Kind::Sorted => b"ZREM",

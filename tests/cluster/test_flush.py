@@ -28,7 +28,7 @@ def test_a_flush_deletes_the_keys_of_every_primary(cluster: Cluster, count: int)
     far.set("users:ap-northeast:late", 1)
     assert near.flushdb()
     assert far.get("users:ap-northeast:late") is None
-    assert sorted(near.keys()) == [f"db1:{name}" for name in "abcdef"]
+    assert (near.keys(), sorted(near.keys("db1:*"))) == ([], [f"db1:{name}" for name in "abcdef"])
 
     near.set("plain", 1)
     with one.pipeline(transaction=False) as pipeline:
@@ -37,11 +37,11 @@ def test_a_flush_deletes_the_keys_of_every_primary(cluster: Cluster, count: int)
             True,
             True,
         ]
-    assert sorted(near.keys()) == ["db1:b", "plain"]
+    assert (near.keys(), near.keys("db1:*")) == (["plain"], ["db1:b"])
     with pytest.raises(redis.ResponseError, match="outside of a transaction"):
         near.pipeline().flushall().execute()
     assert near.flushall()
-    assert near.keys() == []
+    assert near.keys() == near.keys("db1:*") == []
     cluster.wait_converged()
     assert far.dbsize() == 0
 

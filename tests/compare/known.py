@@ -19,11 +19,12 @@ def known(words: Words, theirs: Reply, ours: Reply) -> str | None:
 def server_facts(words: Words, theirs: Reply, ours: Reply) -> bool:
     about = words[0] in (b"INFO", b"HELLO", b"TIME") or words[0] == b"COMMAND" and words[1:2] != [b"GETKEYS"]
     about |= words[:2] in ([b"FUNCTION", b"DUMP"], [b"FUNCTION", b"STATS"], [b"CLIENT", b"LIST"], [b"CLIENT", b"INFO"], [b"CLIENT", b"ID"], [b"CONFIG", b"GET"])
+    about |= words[0] in (b"ROLE", b"LASTSAVE", b"LOLWUT", b"MEMORY", b"SLOWLOG", b"LATENCY")
     return (about or words[1:] == [b"HELP"]) and theirs[0] == ours[0] != "-"
 
 
 def later_versions(words: Words, theirs: Reply, _ours: Reply) -> bool:
-    if words[:2] == [b"COMMAND", b"GETKEYS"]:
+    if words[:2] in ([b"COMMAND", b"GETKEYS"], [b"COMMAND", b"GETKEYSANDFLAGS"]):
         return theirs[0] == "-" and "number of arguments" in theirs[1]
     if words[0] == b"CLIENT":
         return words[1] in (b"SETINFO", b"NO-TOUCH") and theirs[1].startswith("unknown subcommand", 4)
@@ -107,7 +108,7 @@ def streams(words: Words, theirs: Reply, ours: Reply) -> bool:
 
 
 def databases(words: Words, _theirs: Reply, _ours: Reply) -> bool:
-    return words[0] in (b"DBSIZE", b"KEYS", b"SCAN", b"RANDOMKEY")
+    return any(re.match(rb"DB\d+:", word) for word in words[1:])
 
 
 DIFFERENCES: dict[str, Looks] = {

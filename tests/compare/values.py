@@ -167,8 +167,17 @@ class Values:
 
     message = username = password = element = pivot = value
 
-    def timeout(self, _place: "Place") -> str:
+    def numreplicas(self, _place: "Place") -> str:
+        """More would make both servers wait, and for ever if the timeout became 0."""
+        return self.one("0", "0", "-1", "x")
+
+    def event(self, _place: "Place") -> str:
+        return self.one("command", "none")
+
+    def timeout(self, place: "Place") -> str:
         """Both servers wait for so long if there is nothing."""
+        if place.command.name in ("WAIT", "CLIENT"):
+            return self.one("1", "0", "x", "-1")
         return "0.01" if self.chance(0.95) else self.one("x", "-1", "")
 
     def rank(self, _place: "Place") -> str:

@@ -121,8 +121,8 @@ pub trait Rows {
         self.replace(row.to_vec(), None, Some(Bytes::copy_from_slice(&new)));
     }
 
-    /// The number of existing keys, if the store keeps count.
-    fn key_count(&self) -> Option<u64> {
+    /// The number of keys in each database, if the store keeps count.
+    fn key_counts(&self) -> Option<[u64; 16]> {
         None
     }
 

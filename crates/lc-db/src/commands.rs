@@ -6,7 +6,7 @@ use crate::command_spec::Command;
 use crate::databases::INTERNAL;
 use crate::session::FLUSH_SHARES;
 use blocking::blpop;
-use connection::{auth, client, echo, hello, ping, quit, readonly, reset, select};
+use connection::{auth, client, echo, hello, ping, quit, readonly, reset, select, wait};
 use consistency::{delex, receipt, resolve, session, siblings, with};
 use counters::{decr, incr, incrby, incrbyfloat};
 use hashes::{
@@ -19,7 +19,7 @@ use keyspace::{
 use lists::{lmove, lmpop, lpop, lpos, lpush, lrange, lset, sort};
 use pubsub::{publish, subscribe};
 use scripts::{eval, fcall, function, script};
-use server::{acl, cluster, command, config, info, time};
+use server::{acl, cluster, command, config, info, latency, memory, monitor, role, slowlog, time};
 use sets::{
     sadd, scard, sdiff, sinter, sintercard, sismember, smembers, smismember, smove, spop, srandmember, srem, sscan,
     sunion,
@@ -48,6 +48,7 @@ mod scan_options;
 pub(crate) mod scripts;
 pub(crate) mod server;
 pub(crate) mod sets;
+mod small_collections;
 pub(crate) mod sorted_sets;
 pub(crate) mod streams;
 pub(crate) mod strings;
@@ -225,11 +226,21 @@ pub static COMMANDS: &[&Command] = &[
     &readonly::READWRITE,
     &reset::COMMAND,
     &select::COMMAND,
+    &wait::WAIT,
+    &wait::WAITAOF,
     &acl::COMMAND,
     &cluster::COMMAND,
     &command::COMMAND,
     &config::COMMAND,
     &info::COMMAND,
+    &role::LASTSAVE,
+    &latency::COMMAND,
+    &role::LOLWUT,
+    &memory::COMMAND,
+    &role::MODULE,
+    &monitor::MONITOR,
+    &role::ROLE,
+    &slowlog::COMMAND,
     &time::COMMAND,
     &multi::MULTI,
     &multi::EXEC,
@@ -300,6 +311,10 @@ pub(crate) fn subcommands_of(command: &Command) -> Option<&'static subcommand::S
         "cluster" => &cluster::SUBCOMMANDS,
         "command" => &command::SUBCOMMANDS,
         "config" => &config::SUBCOMMANDS,
+        "latency" => &latency::SUBCOMMANDS,
+        "memory" => &memory::SUBCOMMANDS,
+        "module" => &role::MODULE_SUBCOMMANDS,
+        "slowlog" => &slowlog::SUBCOMMANDS,
         "object" => &object::SUBCOMMANDS,
         "pubsub" => &publish::SUBCOMMANDS,
         "function" => &function::SUBCOMMANDS,
@@ -336,10 +351,6 @@ static INDEX: std::sync::LazyLock<Index> = std::sync::LazyLock::new(|| {
 
 /// Redis commands that are not offered, with the reason; also printed on the compatibility page.
 pub static NOT_OFFERED: &[(&[&str], &str)] = &[
-    (
-        &["monitor"],
-        "it would expose every client's values to other clients; CLIENT LIST shows what each connection is doing",
-    ),
     (&["pfadd", "pfcount", "pfmerge"], "HyperLogLog is not implemented"),
     (
         &["geoadd", "geodist", "geohash", "geopos", "georadius", "geosearch", "geosearchstore", "georadiusbymember"],
@@ -349,32 +360,18 @@ pub static NOT_OFFERED: &[(&[&str], &str)] = &[
         &["setbit", "getbit", "bitcount", "bitpos", "bitop", "bitfield", "bitfield_ro"],
         "bitmaps have no merge rule, so bits set concurrently in two regions would overwrite each other",
     ),
-    (&["wait", "waitaof"], "each write has its own acknowledgement level: see `WITH ACK` and the dial `ack`"),
+    (&["dump", "restore"], "values cannot be serialized in the format of Redis yet"),
     (&["swapdb"], "each database is a table with its own dials"),
     (
-        &[
-            "save",
-            "bgsave",
-            "bgrewriteaof",
-            "lastsave",
-            "replicaof",
-            "slaveof",
-            "replconf",
-            "psync",
-            "sync",
-            "role",
-            "failover",
-            "shutdown",
-            "module",
-            "debug",
-            "latency",
-            "slowlog",
-            "dump",
-            "restore",
-            "migrate",
-            "memory",
-            "lolwut",
-        ],
-        "use the `lightcone` command or the HTTP API instead: see `lightcone help`",
+        &["save", "bgsave", "bgrewriteaof"],
+        "every write is on disk before its reply; `lightcone backup` makes a backup, and `lightcone export` an RDB file",
     ),
+    (
+        &["replicaof", "slaveof", "replconf", "psync", "sync"],
+        "nodes have their own replication protocol; use `lightcone import` and `lightcone export` to move data",
+    ),
+    (&["migrate"], "a node opens no connections to other servers; use `lightcone export`"),
+    (&["failover"], "a primary belongs to a table, not to a node; use `lightcone home move`"),
+    (&["shutdown"], "a client must not stop a node; send it SIGTERM"),
+    (&["debug", "pfdebug", "pfselftest"], "it inspects the internals of Redis"),
 ];

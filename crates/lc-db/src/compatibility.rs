@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 use crate::command_spec::{Command, Group};
-use crate::commands::{COMMANDS, NOT_OFFERED};
+use crate::commands::{COMMANDS, NOT_OFFERED, subcommands_of};
 
 /// Renders `docs/reference/commands.md` from the catalogue.
 pub fn compatibility_page() -> String {
@@ -20,6 +20,13 @@ pub fn compatibility_page() -> String {
     for (names, why) in NOT_OFFERED {
         let names: Vec<String> = names.iter().map(|name| format!("`{}`", name.to_ascii_uppercase())).collect();
         push_row(&mut page, &[&names.join(" "), why]);
+    }
+    for command in COMMANDS {
+        for (names, why) in subcommands_of(command).map_or(&[][..], |subcommands| subcommands.left_out) {
+            let names: Vec<String> =
+                names.iter().map(|name| format!("`{} {name}`", command.name).to_uppercase()).collect();
+            push_row(&mut page, &[&names.join(" "), why]);
+        }
     }
     page
 }
@@ -138,7 +145,8 @@ redis-cli -p 7001 CONFIG SET cluster-enabled yes     # until the node stops; per
 - The setting is off by default, because StackExchange.Redis, rueidis, valkey-go and RedisInsight switch to cluster mode
   automatically when `CLUSTER` succeeds. The first three then refuse commands whose keys span several slots, as most
   clients in cluster mode do. The node itself accepts such commands until shards are enabled.
-- The reply contains the address at which the client's connection reached the node. Behind address translation, such as
+- Over TLS, the reply contains the host name that the client sent in its handshake, so that the certificate matches.
+  Otherwise it contains the address at which the client's connection reached the node. Behind address translation, such as
   a container's published port, the client cannot connect to that address. Map it to the right address with `natMap`
   (ioredis), `nodeAddressMap` (node-redis) or `address_remap` (redis-py).
 - A client stays with the node that replied. Its slot map contains no nodes of other regions.
@@ -159,7 +167,7 @@ differ only in these ways:
 const DIFFERENCES: &[(&str, &str)] = &[
     (
         "server information",
-        "`INFO`, `HELLO`, `TIME`, `COMMAND`, `CONFIG GET`, `FUNCTION DUMP` and `STATS`, `CLIENT ID`, `INFO` and `LIST`, and every `HELP` describe this node.",
+        "`INFO`, `HELLO`, `TIME`, `COMMAND`, `CONFIG GET`, `FUNCTION DUMP` and `STATS`, `CLIENT ID`, `INFO` and `LIST`, the [monitoring commands](../operate/redis-tools.md), `LOLWUT` and every `HELP` describe this node.",
     ),
     (
         "options of later versions",
@@ -193,7 +201,10 @@ const DIFFERENCES: &[(&str, &str)] = &[
         "streams",
         "Generated ids have a long second part, `XTRIM` with `~` is exact, `XSETID` cannot move back before an entry that has existed, and `XINFO` reports `lag` in cases where Redis does not. See also [queues and streams](../guides/queues.md).",
     ),
-    ("databases", "Database 0 also shows the keys of the other databases, as keys of the tables `db1` to `db15`."),
+    (
+        "databases",
+        "In database 0, the key `db1:x` is the key `x` of database 1. `KEYS` and `SCAN` list it only if their pattern begins with `db1:`.",
+    ),
     (
         "script errors",
         "The error code is the same, but the message differs: Redis names the line and the script's SHA-1. See also [scripts and messages](../guides/scripts.md).",
@@ -201,6 +212,9 @@ const DIFFERENCES: &[(&str, &str)] = &[
 ];
 
 const LEFT_OUT: &str = "
+Fields of a hash, and members of a set that are not all integers, come in hash order instead of insertion order: regions
+insert them in different orders. Keys and values have [size limits](limits.md).
+
 ## Unsupported commands
 
 | commands | why |

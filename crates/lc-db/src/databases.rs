@@ -5,13 +5,15 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use lc_policy::Primary;
+use lc_policy::{FUNCTIONS_KEY, Primary};
 
 use crate::arguments::{Args, database, is};
+use crate::channel_scope::literal_prefix;
 use crate::command_spec::{Command, Group, Run};
 use crate::commands::key_positions;
 use crate::commands::keyspace::rename;
-use crate::commands::scripts::{eval, fcall};
+use crate::commands::scripts::{eval, fcall, function};
+use crate::commands::server::memory;
 use crate::commands::transactions::conditional;
 use crate::{Arity, Error, KeySpec, Part, Reply, Txn, View, check_clears};
 
@@ -33,6 +35,9 @@ pub(crate) fn named(command: &'static Command, args: Args<'_>, number: u8) -> Re
         "move" => return moved(args, number),
         "copy" => return copied(command, words, number),
         "flushdb" => return instead(&FLUSH, prefix.into(), words),
+        "memory" if matches!(args, [sub] if is(sub, "stats")) => {
+            return Ok(Named { command: &memory::STATS, args: Vec::new() });
+        }
         "dbsize" if number > 0 => return instead(&COUNT, prefix.into(), words),
         "randomkey" if number > 0 => return instead(&RANDOM, prefix.into(), words),
         "eval" | "eval_ro" | "evalsha" | "evalsha_ro" | "fcall" | "fcall_ro" if number > 0 => {
@@ -43,7 +48,8 @@ pub(crate) fn named(command: &'static Command, args: Args<'_>, number: u8) -> Re
         }
         _ if number == 0 => return Ok(Named { command, args: words }),
         "keys" => words[0] = with_prefix(&words[0]),
-        "scan" => match words.iter().skip(1).step_by(2).position(|word| is(word, "match")) {
+        // The last MATCH counts.
+        "scan" => match words.iter().skip(1).step_by(2).rposition(|word| is(word, "match")) {
             Some(option) if 2 * option + 2 < words.len() => words[2 * option + 2] = with_prefix(&words[2 * option + 2]),
             _ => words.extend([Bytes::from_static(b"MATCH"), with_prefix(b"*")]),
         },
@@ -101,9 +107,10 @@ fn copied(command: &'static Command, mut words: Vec<Bytes>, number: u8) -> Resul
     Ok(Named { command, args: words })
 }
 
-/// Whether a command has to be translated in database 0, too: it may name another one, or means this one alone.
+/// Whether a command has to be translated in database 0, too: it may name another one, mean this one alone, or
+/// concern the node.
 pub(crate) fn names_another(command: &Command) -> bool {
-    matches!(command.name, "copy" | "flushdb" | "move")
+    matches!(command.name, "copy" | "flushdb" | "move" | "memory")
 }
 
 /// Removes the prefix from the keys that a reply names.
@@ -127,6 +134,7 @@ pub(crate) fn unnamed(command: &Command, reply: Reply, number: u8) -> Reply {
                 })
                 .collect(),
         ),
+        (_, Reply::Error(error)) => Reply::Error(unnamed_error(error, number)),
         (RANDOM_NAME, reply) => key(reply),
         (_, Reply::Named(streams)) => {
             Reply::Named(streams.into_iter().map(|(name, entries)| (key(name), entries)).collect())
@@ -137,6 +145,23 @@ pub(crate) fn unnamed(command: &Command, reply: Reply, number: u8) -> Reply {
         }
         (_, reply) => reply,
     }
+}
+
+/// Removes the prefix from the key that one of Redis' errors names.
+pub(crate) fn unnamed_error(error: Error, number: u8) -> Error {
+    match error {
+        Error::Raised(line) if line.starts_with("NOGROUP") && number > 0 => {
+            Error::Raised(line.replacen(&format!("'db{number}:"), "'", 1))
+        }
+        other => other,
+    }
+}
+
+/// Whether a listing in database 0 shows a key. It shows those of another database, and the hash with the function
+/// libraries, only if its pattern begins with their table's prefix.
+pub(crate) fn is_listed(key: &[u8], pattern: &[u8]) -> bool {
+    let is_named = || literal_prefix(pattern).contains(&b':');
+    number_of(key) == 0 && key != FUNCTIONS_KEY || is_named()
 }
 
 /// The prefix of the keys of a database; database 0 has none.
@@ -179,14 +204,7 @@ static COUNT: Command = Command {
     syntax: "prefix",
     summary: "",
     concurrent: "",
-    run: Run::Read(|view, args| {
-        let mut count = 0;
-        each_key_with(view, args[0], 0, &mut |_| {
-            count += 1;
-            true
-        })?;
-        Ok(Reply::Int(count))
-    }),
+    run: Run::Read(|view, args| view.key_count(number_of(args[0])).map(|count| Reply::Int(count as i64))),
 };
 
 static RANDOM: Command = Command {
@@ -237,7 +255,7 @@ fn flush(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     if of_database == 0 && txn.part().is_none() && !txn.in_scope(0, |txn| has_other_databases(txn))? {
         // The other databases have to stay empty until the write is committed.
         txn.in_scope(!1, |_| ());
-        txn.clear()?;
+        function::clear_all_other_keys(txn)?;
         return Ok(Reply::OK);
     }
     txn.in_scope(1 << of_database, |txn| delete_keys(txn, of_database))
@@ -249,7 +267,7 @@ fn delete_keys(txn: &mut Txn<'_>, of_database: u8) -> Result<Reply, Error> {
     let (room, length_max) = (txn.bounds().copy_entry_bytes, txn.part_length_max());
     txn.view().each_key(from, &mut |hash, key, _| {
         // No entry begins at another database's key. An empty last entry would not wait for acknowledgements.
-        if number_of(key) != of_database {
+        if number_of(key) != of_database || key == FUNCTIONS_KEY {
             return true;
         }
         // The next entry begins with a hash, so keys with equal ones stay together.
@@ -398,7 +416,11 @@ mod tests {
             (paris.run("KEYS *"), paris.run("SELECT 0"), paris.run("MGET a b c")),
             ("[x]".into(), "OK".into(), "[zero zero one]".into())
         );
-        assert_eq!((paris.run("FLUSHDB ASYNC"), paris.run("KEYS *")), ("OK".into(), "[db2:x]".into()));
+        assert_eq!((paris.run("FLUSHDB ASYNC"), paris.run("KEYS db2:*")), ("OK".into(), "[db2:x]".into()));
+        assert_eq!(
+            ["KEYS *", "SCAN 0", "DBSIZE", "RANDOMKEY"].map(|line| paris.run(line)),
+            ["[]", "[0 []]", "0", "nil"]
+        );
         assert_eq!((paris.run("FLUSHALL"), paris.run("DBSIZE")), ("OK".into(), "0".into()));
         assert_eq!(paris.run("MOVE a 0"), "ERR source and destination objects are the same");
     }

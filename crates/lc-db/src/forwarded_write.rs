@@ -168,7 +168,7 @@ impl ForwardedWrite {
             txn.run_alone();
             let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
             let keys = commands::keys_of(command, &args);
-            return run_once(txn, self.id.as_deref(), &keys, |txn| run(txn, &args));
+            return run_once(txn, self.id.as_deref(), &keys, |txn| txn.execute(command, &args, run));
         }
         let replies = run_queue(txn, &queue, &Room::for_reply(FORWARDED), &mut Lookups::default())?;
         Ok(Reply::Array(replies.into_iter().map(|reply| reply.unwrap_or(Reply::Nil)).collect()))

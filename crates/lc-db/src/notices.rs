@@ -1,15 +1,29 @@
-//! Keyspace notifications: messages about keys that have changed. Each region makes its own from the ops that it applies, so no message crosses a link, and
-//! they tell what changed rather than by which command.
+//! Keyspace notifications: messages about keys that have changed. Each node makes its own from the entries that it
+//! applies, so no message crosses a link.
+
+mod names;
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Address, Entry, Kind, Op};
-use lc_policy::is_mark;
+use lc_policy::{FUNCTIONS_KEY, is_mark};
 
 use crate::databases::{number_of, prefix};
 use crate::{End, Message, pushed_at};
+
+pub(crate) use names::events_of_command;
+
+/// The letter of an event's class, and its name.
+type Name = (u8, &'static str);
+
+/// A change of a key.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Event {
+    key: Bytes,
+    name: Name,
+}
 
 /// Which changes are told, as the setting `notify-keyspace-events` says in letters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,6 +35,10 @@ pub trait Keys {
     fn exists(&self, key: &[u8]) -> bool;
     /// Whether the entry removes it because its time was over.
     fn has_ended(&self, key: &[u8]) -> bool;
+    /// Whether its `expired` event was sent before the entry.
+    fn is_announced(&self, key: &[u8]) -> bool;
+    /// Whether the entry has created the key.
+    fn is_new(&self, key: &[u8]) -> bool;
 }
 
 impl Notices {
@@ -33,9 +51,9 @@ impl Notices {
         for letter in letters.bytes() {
             chosen.0 |= match (letter, LETTERS.iter().position(|known| *known == letter)) {
                 (b'A', _) => ALL,
-                (b'm' | b'n', _) => return Err("key miss (m) and new key (n) events are not supported"),
+                (b'm', _) => return Err("key miss (m) events are not supported"),
                 (_, Some(place)) => 1 << place,
-                _ => return Err("Invalid event class character. Use 'Ag$lshzxeKEtd'."),
+                _ => return Err("Invalid event class character. Use 'Ag$lshzxeKEtdn'."),
             };
         }
         Ok(chosen)
@@ -51,40 +69,53 @@ impl Notices {
 
     /// Whether anything is told.
     pub fn tell_anything(self) -> bool {
-        self.0 & ALL > 0 && self.0 & !ALL > 0
+        self.0 & (ALL | NEW_KEYS) > 0 && self.0 & !(ALL | NEW_KEYS) > 0
     }
 
-    /// The messages about an entry that was applied.
-    pub fn of_entry(self, entry: &Entry, keys: &dyn Keys) -> Vec<Message> {
-        let (mut told, mut messages) = (BTreeSet::new(), Vec::new());
-        let mut tell = |key: &Bytes, (letter, event): (u8, &'static str)| {
-            if told.insert((key.clone(), event)) {
-                self.add(key, letter, event, &mut messages);
-            }
-        };
+    /// Whether `expired` events are sent.
+    pub fn tell_expired(self) -> bool {
+        self.tell_anything() && self.has(EXPIRED.0)
+    }
+
+    /// Whether `new` events are sent.
+    pub fn tell_new(self) -> bool {
+        self.tell_anything() && self.has(NEW.0)
+    }
+
+    /// The messages about a key that has expired.
+    pub fn of_expired(self, key: &Bytes) -> Vec<Message> {
+        let mut messages = Vec::new();
+        self.add(key, EXPIRED, &mut messages);
+        messages
+    }
+
+    /// The messages about an entry that was applied. `events` are those of its commands, if they are known.
+    pub fn of_entry(self, entry: &Entry, events: Option<Vec<Event>>, keys: &dyn Keys) -> Vec<Message> {
+        let (mut expired, mut created, mut messages) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for op in &entry.ops {
-            let Some(key) = op.key().filter(|key| !is_mark(key)) else { continue };
             // The same entry may set the key again.
-            if matches!(op, Op::Delete { .. }) && keys.has_ended(key) {
-                tell(key, EXPIRED);
-            }
-            if let Some(event) = event_of(op, entry.hlc) {
-                tell(key, event);
-            }
-            if let Op::Put { expires_ms: Some(_), .. } | Op::PutOver { expires_ms: Some(_), .. } = op {
-                tell(key, EXPIRE);
+            if let Op::Delete { key, .. } = op
+                && keys.has_ended(key)
+                && expired.insert(key)
+                && !keys.is_announced(key)
+            {
+                self.add(key, EXPIRED, &mut messages);
             }
         }
-        let removed =
-            entry.ops.iter().filter(|op| matches!(op, Op::Delete { .. } | Op::Remove { .. } | Op::RemoveSpan { .. }));
-        for key in removed.filter_map(Op::key).filter(|key| !is_mark(key) && !keys.exists(key)) {
-            tell(key, if keys.has_ended(key) { EXPIRED } else { (b'g', "del") });
+        let events = events.unwrap_or_else(|| events_of_ops(&entry.ops, entry.hlc, &|key| keys.exists(key)));
+        for Event { key, name } in events {
+            if name != DEL && keys.is_new(&key) && created.insert(key.clone()) {
+                self.add(&key, NEW, &mut messages);
+            }
+            if name != DEL || !expired.contains(&key) {
+                self.add(&key, name, &mut messages);
+            }
         }
         messages
     }
 
-    fn add(self, key: &Bytes, letter: u8, event: &'static str, messages: &mut Vec<Message>) {
-        if !self.has(letter) {
+    fn add(self, key: &Bytes, (letter, event): Name, messages: &mut Vec<Message>) {
+        if !self.has(letter) || is_mark(key) || key == FUNCTIONS_KEY {
             return;
         }
         let number = number_of(key);
@@ -103,6 +134,26 @@ impl Notices {
     fn has(self, letter: u8) -> bool {
         LETTERS.iter().position(|known| *known == letter).is_some_and(|place| self.0 & 1 << place > 0)
     }
+}
+
+/// The events that ops show by themselves. `exists` tells whether a key exists after them.
+fn events_of_ops(ops: &[Op], hlc: Hlc, exists: &dyn Fn(&[u8]) -> bool) -> Vec<Event> {
+    let (mut known, mut events) = (BTreeSet::new(), Vec::new());
+    let mut add = |key: &Bytes, name: Name| {
+        if known.insert((key.clone(), name)) {
+            events.push(Event { key: key.clone(), name });
+        }
+    };
+    for op in ops {
+        let Some(key) = op.key() else { continue };
+        event_of(op, hlc).into_iter().for_each(|name| add(key, name));
+        if let Op::Put { expires_ms: Some(_), .. } | Op::PutOver { expires_ms: Some(_), .. } = op {
+            add(key, EXPIRE);
+        }
+    }
+    let removals = ops.iter().filter(|op| matches!(op, Op::Delete { .. } | Op::Remove { .. } | Op::RemoveSpan { .. }));
+    removals.filter_map(Op::key).filter(|key| !exists(key)).for_each(|key| add(key, DEL));
+    events
 }
 
 /// The letter of an op's kind, and the name that Redis has for the change.
@@ -158,8 +209,11 @@ fn put_in_list(at: &Address, hlc: Hlc) -> &'static str {
 }
 
 /// The letters of the setting, in the order in which Redis shows them: the kinds of changes, then the two kinds of channels.
-const LETTERS: &[u8; 12] = b"g$lshzxetdKE";
+const LETTERS: &[u8; 13] = b"g$lshzxetdnKE";
 const ALL: u16 = (1 << 10) - 1;
+const NEW_KEYS: u16 = 1 << 10;
+const NEW: Name = (b'n', "new");
+const DEL: Name = (b'g', "del");
 const EXPIRED: (u8, &str) = (b'x', "expired");
 const EXPIRE: (u8, &str) = (b'g', "expire");
 
@@ -174,7 +228,7 @@ mod tests {
         assert_eq!(shown("KEA"), Ok("AKE".to_owned()));
         assert_eq!(shown("Ex$g"), Ok("g$xE".to_owned()));
         assert_eq!(shown(""), Ok(String::new()));
-        for letters in ["K?", "Km", "KEn"] {
+        for letters in ["K?", "Km"] {
             assert!(shown(letters).is_err(), "{letters}");
         }
         assert!(!Notices::parse("KE").unwrap().tell_anything() && !Notices::parse("A").unwrap().tell_anything());
@@ -192,6 +246,14 @@ mod tests {
         fn has_ended(&self, _key: &[u8]) -> bool {
             false
         }
+
+        fn is_announced(&self, _key: &[u8]) -> bool {
+            false
+        }
+
+        fn is_new(&self, _key: &[u8]) -> bool {
+            false
+        }
     }
 
     /// The messages about the last write.
@@ -203,7 +265,7 @@ mod tests {
         let last = paris.journal.last().cloned().expect("a write");
         let after = After { exists: paris.run("EXISTS a") == "1" };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let messages = Notices::parse(letters).unwrap().of_entry(&last, &after);
+        let messages = Notices::parse(letters).unwrap().of_entry(&last, None, &after);
         messages.iter().map(|message| format!("{} {}", text(&message.channel), text(&message.payload))).collect()
     }
 

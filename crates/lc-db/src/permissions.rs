@@ -3,6 +3,7 @@
 
 pub(crate) mod categories;
 pub(crate) mod keys;
+mod observing;
 mod policy;
 mod script_scope;
 #[cfg(test)]

@@ -35,7 +35,8 @@ pub fn check_relayed<'a>(tables: &Tables, words: Args<'a>, from: &str, to: &str)
     let may_list_any_key = match command.run {
         Run::Read(_) | Run::Write(_) if command.group == Group::Scripts => true,
         Run::Read(_) => named.is_empty() || command.name == "db:randomkey",
-        _ => command.name == "pubsub",
+        // A slow command may be on a table that was restricted later.
+        _ => matches!(command.name, "pubsub" | "slowlog"),
     };
     match tables.withheld_from(from).find(|table| may_list_any_key && table.receives(to)) {
         Some(table) => Err(Error::elsewhere(table, from)),

@@ -66,8 +66,8 @@ impl Reply {
     }
 }
 
-/// The deepest allowed nesting of lists; `EXEC` over `ZRANGE ... WITHSCORES` needs four levels.
-pub const REPLY_DEPTH_MAX: usize = 8;
+/// The deepest allowed nesting: a script's reply with its innermost values, inside `EXEC`.
+pub const REPLY_DEPTH_MAX: usize = lc_script::DEPTH_MAX + 2;
 
 fn decode_within(reader: &mut Reader, depth: usize) -> Result<Reply, Malformed> {
     let depth_left = depth.checked_sub(1).ok_or(Malformed::OutOfBounds("depth of a reply"))?;

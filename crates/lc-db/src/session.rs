@@ -74,6 +74,12 @@ pub struct Session {
     pub tally: Tally,
     /// How the connection is served if the cluster has shards.
     pub client_kind: sharding::ClientKind,
+    /// The name under which a TLS client has asked for this node.
+    pub server_name: Option<Box<str>>,
+    /// Set by the node while `WAIT` blocks.
+    pub waits_for_replicas: bool,
+    /// Set after `MONITOR`.
+    pub(crate) is_monitor: bool,
     sharding: sharding::Sharding,
     /// Entries that the session has written or seen in other regions, and that this node may lack.
     required: VersionVector,
@@ -126,6 +132,19 @@ impl Session {
     /// The selected database.
     pub fn database(&self) -> u8 {
         self.database
+    }
+
+    /// The database whose keys the next command names.
+    pub(crate) fn next_database(&self) -> u8 {
+        self.names_in
+    }
+
+    /// Whether the open transaction may change records or publish.
+    pub fn has_queued_writes(&self) -> bool {
+        self.queue
+            .iter()
+            .flatten()
+            .any(|queued| queued.command.run.writes() || queued.command.name.ends_with("publish"))
     }
 
     /// Whether `MULTI` is open.
@@ -243,7 +262,8 @@ impl Session {
             Err(error) if self.queue.is_some() => databases::refused(&error),
             named => named?,
         };
-        let reply = self.run_command(command, &refs(&args), engine)?;
+        let outcome = self.run_command(command, &refs(&args), engine);
+        let reply = outcome.map_err(|error| databases::unnamed_error(error, number))?;
         Ok(databases::unnamed(command, reply, number))
     }
 
@@ -278,8 +298,11 @@ impl Session {
             }
             _ if self.queue.is_some() => self.enqueue(command, args),
             // The count may depend on uncommitted writes.
-            Run::Session(_) if command.name == "dbsize" && engine.tables().has_primaries() => {
-                engine.read(&[], &mut |view| view.key_count().map(|count| Reply::Int(count as i64)))
+            Run::Session(_)
+                if command.name == "dbsize"
+                    && (engine.tables().has_primaries() || engine.host().key_count().is_none()) =>
+            {
+                engine.read(&[], &mut |view| view.key_count(0).map(|count| Reply::Int(count as i64)))
             }
             Run::Session(run) => run(self, engine.host(), args),
             _ if command.group == Group::Blocking || command.reads_streams() => self.run_or_wait(command, args, engine),
@@ -307,7 +330,7 @@ impl Session {
                 let outcome = engine.write(&mut |txn| {
                     txn.bound(bounds);
                     txn.run_alone();
-                    counted_write(txn, &mut beside, |txn| run(txn, args))
+                    counted_write(txn, &mut beside, |txn| txn.execute(command, args, run))
                 });
                 self.keep(beside, engine, outcome.is_ok());
                 match outcome {
@@ -341,6 +364,11 @@ impl Session {
         self.subscribed.iter().any(|names| !names.is_empty())
     }
 
+    /// Whether the connection has subscriptions or runs `MONITOR`.
+    pub fn gets_messages(&self) -> bool {
+        self.is_monitor || self.has_subscribed()
+    }
+
     /// Whether the client could not tell a message from a reply, so that it does little else.
     pub(crate) fn is_listening(&self) -> bool {
         self.protocol != 3 && self.has_subscribed()
@@ -357,8 +385,12 @@ impl Session {
         self.subscribed.each_ref().map(BTreeSet::len)
     }
 
-    /// Ends all subscriptions.
+    /// Ends all subscriptions, and `MONITOR`.
     pub fn end_subscriptions(&mut self, host: &dyn Host) {
+        if std::mem::take(&mut self.is_monitor) {
+            // Only starting can fail.
+            let _ = host.set_monitor(self.id, false);
+        }
         for (topic, names) in Topic::ALL.into_iter().zip(std::mem::take(&mut self.subscribed)) {
             names.iter().for_each(|name| host.unsubscribe(self.id, topic, name));
         }
@@ -436,7 +468,7 @@ impl Session {
                 let write = &mut |txn: &mut Txn<'_>| {
                     txn.bound(bounds);
                     txn.run_alone();
-                    let run = |txn: &mut Txn<'_>| run(txn, args);
+                    let run = |txn: &mut Txn<'_>| txn.execute(command, args, run);
                     counted_write(txn, &mut beside, |txn| run_once(txn, id.as_deref(), keys, run))
                 };
                 let waits = self.waiting.is_some().then(|| self.waiting_words(command, args, engine.host().now_ms()));

@@ -502,8 +502,9 @@ impl Host for Replica {
     fn now_ms(&self) -> u64 {
         self.now_ms
     }
-    fn info(&self, _section: Option<&str>) -> String {
-        format!("# Replica\r\nid:{}\r\n", self.id)
+    fn info(&self, section: Option<&str>) -> String {
+        let is_wanted = matches!(section, None | Some("default" | "replica"));
+        if is_wanted { format!("# Replica\r\nid:{}\r\n", self.id) } else { String::new() }
     }
     fn config(&self) -> Vec<(String, String)> {
         vec![("maxclients".to_owned(), "100".to_owned()), ("timeout".to_owned(), self.timeout.borrow().clone())]
@@ -528,15 +529,8 @@ impl Host for Replica {
     fn kill_client(&self, id: u64) -> bool {
         id == 1
     }
-    fn key_count(&self) -> u64 {
-        let mut count = 0;
-        let view = View::new(&self.rows, 0, 0);
-        view.each_key(0, &mut |_, _, _| {
-            count += 1;
-            true
-        })
-        .expect("map rows do not fail");
-        count
+    fn key_count(&self) -> Option<u64> {
+        View::new(&self.rows, 0, 0).key_count(0).ok()
     }
     fn ownership(&self) -> crate::Ownership {
         self.tables.shard().map_or(crate::Ownership::Unsharded, crate::Ownership::Shard)

@@ -18,6 +18,7 @@ use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
 use crate::{AttemptId, Bounds, Error, Lookups, Message, Reply, Room, View};
 
+mod events;
 mod global_copies;
 mod lists;
 mod parts;
@@ -56,6 +57,8 @@ pub struct Txn<'a> {
     has_write_rules: bool,
     /// The global copy whose type this entry has set last.
     typed_copy: Option<Bytes>,
+    /// Set while keyspace notifications are enabled.
+    events: Option<Box<events::Events>>,
 }
 
 /// The effect of a new string value on the key's expiry.
@@ -97,6 +100,7 @@ impl<'a> Txn<'a> {
             attempt: None,
             has_write_rules: false,
             typed_copy: None,
+            events: None,
         }
     }
 

@@ -18,6 +18,7 @@ mod budget;
 pub(crate) mod global_copies;
 mod lists;
 mod streams;
+mod usage;
 
 /// How many of the keys that were read existed, and how many did not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -214,14 +215,14 @@ impl<'a> View<'a> {
         self.add_lookups(Lookups { hits: u64::from(found), misses: u64::from(!found) });
     }
 
-    /// The number of existing keys. Keys that have expired and are not removed yet may be counted.
-    pub fn key_count(&self) -> Result<u64, Error> {
-        if let Some(count) = self.rows.key_count() {
-            return Ok(count);
+    /// The number of keys in a database. Keys that have expired and are not removed yet may be counted.
+    pub fn key_count(&self, database: u8) -> Result<u64, Error> {
+        if let Some(counts) = self.rows.key_counts().filter(|_| database == 0 || self.unlisted.is_empty()) {
+            return Ok(counts[usize::from(database)]);
         }
         let mut count = 0;
-        self.each_key(0, &mut |_, _, _| {
-            count += 1;
+        self.each_listed_key(0, &mut |_, key, _| {
+            count += u64::from(crate::databases::number_of(key) == database && key != lc_policy::FUNCTIONS_KEY);
             true
         })?;
         Ok(count)

@@ -34,7 +34,9 @@ impl Connection {
     pub(crate) async fn run(&mut self, session: &mut Session, words: &[Bytes]) -> Reply {
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
         loop {
-            let reply = self.execute(session, &words, false).unwrap_or(Reply::Nil);
+            // The node's own commands are not monitored.
+            let execute = if self.http.is_some() { Connection::serve } else { Connection::execute };
+            let reply = execute(self, session, &words, false).unwrap_or(Reply::Nil);
             self.node.audit.collect(session);
             match reply {
                 Reply::Error(Error::Later) => self.settle().await,

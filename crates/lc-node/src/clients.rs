@@ -11,8 +11,10 @@ use lc_db::{Invalidations, Lookups, Session};
 use lc_env::{Random, RealRandom};
 use parking_lot::Mutex;
 
+mod observation;
 mod rate;
 
+pub(crate) use observation::Observation;
 pub(crate) use rate::Rate;
 
 use crate::inbox::Inbox;
@@ -287,6 +289,10 @@ impl Client {
         for (count, now) in self.subscribed.iter().zip(session.subscriptions()) {
             count.store(now as u64, Ordering::Relaxed);
         }
+    }
+
+    pub(crate) fn address(&self) -> &str {
+        &self.info.address
     }
 
     /// Whether the client is connected to the Redis listener.

@@ -25,6 +25,7 @@ use crate::{ClientExcess, ClientInfo, Node, Wait};
 
 mod cold_reads;
 mod long_commands;
+mod serving;
 
 use cold_reads::{ColdReads, Next, Part};
 
@@ -45,6 +46,7 @@ pub struct Connection {
     line: Option<Line>,
     long: long_commands::LongCommand,
     cold: ColdReads,
+    serving: serving::Serving,
     /// When the requests began to be executed whose replies have not been sent yet.
     began: Duration,
     /// The last sampled write among those requests.
@@ -74,6 +76,7 @@ impl Connection {
             line: None,
             long: long_commands::LongCommand::default(),
             cold: ColdReads::default(),
+            serving: serving::Serving::default(),
         }
     }
 
@@ -95,13 +98,17 @@ impl Connection {
     /// Returns once enough regions have the write, or with the error that its client must get instead. Safe to drop: the write stays, but nobody is
     /// told about it.
     pub async fn held(&mut self, hold: Hold) -> Result<(), Error> {
-        self.request.held(hold.0.settled().await)
+        let outcome = self.request.held(hold.0.settled().await);
+        outcome.inspect_err(|error| self.node.observation.monitoring.count_error(error))
     }
 
     /// Returns once the last command can be executed again: the answers or the journal room it waited for are there, or cannot be had. If the future
     /// is dropped, the next call goes on waiting for another node's answer.
     pub async fn settle(&mut self) {
         self.client.is_in_request.store(true, Ordering::Relaxed);
+        if self.serving.is_waiting() {
+            return Box::pin(self.end_of_delay()).await;
+        }
         if let Some(forwarder) = self.forwarder.as_mut().filter(|forwarder| forwarder.is_waiting()) {
             return Box::pin(forwarder.settle()).await;
         }
@@ -268,7 +275,7 @@ impl Connection {
     ) -> Result<T, Error> {
         let (wall_ms, seed) = (self.node.wall_ms(), self.node.seed());
         let mut member = self.node.member.write();
-        let now = self.node.now();
+        let (now, before) = (self.node.now(), member.last_dot());
         let outcome = self
             .request
             .write(&mut member, now, |member| as_writer(member, self.client.id, |member| run(member, wall_ms, seed)));
@@ -280,6 +287,9 @@ impl Connection {
             return Err(self.join_wait_queue(&full, Some(synced)));
         }
         self.slot = None;
+        if member.last_dot() != before {
+            self.serving.last_write = Some(member.last_dot());
+        }
         // Registered with the member locked: no acknowledgement can settle the ticket before its waiter exists.
         let hold = self.request.take_hold();
         self.hold = hold.map(|ticket| Hold(self.node.waiting.enter(&self.node, ticket)));
@@ -597,7 +607,9 @@ impl Engine for Connection {
     }
 
     fn take_seen(&mut self) -> VersionVector {
-        self.request.take_seen()
+        let seen = self.request.take_seen();
+        self.serving.seen.merge(&seen);
+        seen
     }
 
     fn receipt(&mut self) -> Receipt {

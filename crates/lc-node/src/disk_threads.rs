@@ -106,7 +106,9 @@ fn gather(node: &Node, last_group: usize) {
 /// Syncs the appended entries; returns whether there were any.
 fn sync_once(node: &Node) -> bool {
     let Some(job) = node.member.write().begin_sync() else { return false };
+    let began = node.now();
     let done = job.run();
+    node.note_sync(began);
     let mut frames = Vec::new();
     let mut member = node.member.write();
     let outcome = member.finish_sync(node.now(), done, &mut frames);

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use lc_db::{Error, Host, Invalidations, Message, Notices, Topic, Tracker, TrackingOptions};
@@ -74,7 +75,7 @@ impl Host for Node {
             ("lightcone-region", config.region.clone()),
         ];
         let own = own.map(|(name, value)| (name.to_owned(), value));
-        own.into_iter().chain(config.shown.iter().cloned()).collect()
+        own.into_iter().chain(self.observation.monitoring.config()).chain(config.shown.iter().cloned()).collect()
     }
 
     fn bounds(&self) -> lc_db::Bounds {
@@ -93,14 +94,20 @@ impl Host for Node {
             self.member.write().set_notices(Notices::parse(value).map_err(refused)?);
             return Ok(());
         }
-        match Host::config(self).iter().any(|(known, _)| known == name) {
-            true => Err(refused("it can only be changed in the node's configuration file")),
-            false => Err(Error::caller(format!("Unknown option or number of arguments for CONFIG SET - '{name}'"))),
+        if let Some(outcome) = self.observation.monitoring.set_config(name, value) {
+            return outcome.map_err(|why| refused(&why));
+        }
+        match Host::config(self).iter().find(|(known, _)| known == name) {
+            // Programs make sure of a setting by setting it.
+            Some((_, current)) if current == value => Ok(()),
+            Some(_) => Err(refused("it can only be changed in the node's configuration file")),
+            None => Err(Error::caller(format!("Unknown option or number of arguments for CONFIG SET - '{name}'"))),
         }
     }
 
     fn reset_statistics(&self) {
         self.clients.reset_statistics();
+        self.observation.monitoring.reset_statistics();
     }
 
     fn password_required(&self) -> bool {
@@ -150,8 +157,30 @@ impl Host for Node {
         self.clients.unblock(id, with_error)
     }
 
-    fn key_count(&self) -> u64 {
-        self.member.read().key_count()
+    fn key_count(&self) -> Option<u64> {
+        self.member.read().keys_by_database().map(|keys| keys[0])
+    }
+
+    fn monitoring(&self) -> Option<&lc_db::Monitoring> {
+        Some(&self.observation.monitoring)
+    }
+
+    fn set_monitor(&self, client: u64, is_on: bool) -> Result<(), Error> {
+        if is_on {
+            return self.add_monitor(client);
+        }
+        self.observation.remove_monitor(client);
+        // After RESET the client would take further lines for replies.
+        self.clients.of(client).into_iter().for_each(|client| while client.inbox.take().is_some() {});
+        Ok(())
+    }
+
+    fn pause_clients(&self, pause: Option<(u64, bool)>) -> Result<(), Error> {
+        match pause {
+            Some((ms, is_all)) => self.observation.pause(self.now().saturating_add(Duration::from_millis(ms)), is_all),
+            None => self.observation.unpause(),
+        }
+        Ok(())
     }
 
     fn cluster_node_id(&self) -> Option<String> {

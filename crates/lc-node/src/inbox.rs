@@ -81,7 +81,8 @@ impl Inbox {
         }
         queue.bytes += message.bytes;
         queue.slots.push_back(Slot::of(message));
-        let is_within_limit = queue.bytes <= INBOX_BYTES_MAX;
+        // The largest message alone exceeds the limit.
+        let is_within_limit = queue.bytes <= INBOX_BYTES_MAX || queue.slots.len() == 1;
         drop(queue);
         self.news.notify_one();
         is_within_limit

@@ -14,6 +14,7 @@ pub(crate) type Section = (&'static str, Vec<(&'static str, String)>);
 impl Node {
     pub(crate) fn sections(&self) -> Vec<Section> {
         let status = self.status();
+        let journal_position = self.member.read().durable().0;
         vec![
             ("Server", self.server(&status)),
             (
@@ -30,16 +31,17 @@ impl Node {
                 "Persistence",
                 vec![
                     ("loading", "0".to_owned()),
+                    ("rdb_last_save_time", self.last_sync_s().to_string()),
                     ("aof_enabled", "1".to_owned()),
                     ("journal_bytes", status.journal_bytes.to_string()),
                     ("dirty_bytes", status.dirty_bytes.to_string()),
                 ],
             ),
             ("Stats", self.statistics(&status)),
-            ("Replication", replication(&status)),
+            ("Replication", replication(&status, journal_position)),
             ("CPU", processor_time()),
             ("Cluster", vec![("cluster_enabled", u8::from(self.cluster_enabled()).to_string())]),
-            ("Keyspace", self.keyspace(status.keys)),
+            ("Keyspace", self.keyspace()),
         ]
     }
 
@@ -74,6 +76,7 @@ impl Node {
         let mut fields = vec![
             ("total_connections_received", count(&clients.accepted)),
             ("total_commands_processed", count(&clients.commands)),
+            ("total_error_replies", self.observation.monitoring.error_count().to_string()),
             ("tracking_total_keys", self.tracking.tracker.key_count().to_string()),
         ];
         fields.extend(clients.rate.lock().per_second().map(|rate| ("instantaneous_ops_per_sec", rate.to_string())));
@@ -101,22 +104,33 @@ impl Node {
         fields
     }
 
-    fn keyspace(&self, keys: u64) -> Vec<(&'static str, String)> {
-        if keys == 0 {
-            return Vec::new();
+    fn keyspace(&self) -> Vec<(&'static str, String)> {
+        let member = self.member.read();
+        let (keys, expiries) = (member.keys_by_database(), member.expiries_by_database(self.wall_ms()));
+        let databases = keys.into_iter().flatten().enumerate().filter(|(_, keys)| *keys > 0);
+        let line = |(number, keys): (usize, u64)| {
+            let expiries = expiries.map(|all| format!(",expires={},avg_ttl={}", all[number].0, all[number].1));
+            (DATABASES[number], format!("keys={keys}{}", expiries.unwrap_or_default()))
+        };
+        databases.map(line).collect()
+    }
+
+    /// The Unix time of the last journal sync. Until the first one, everything was on disk at the start.
+    fn last_sync_s(&self) -> u64 {
+        match self.observation.synced_ms.load(Ordering::Relaxed) {
+            0 => self.wall_ms().saturating_sub(self.now().as_millis() as u64) / 1000,
+            synced_ms => synced_ms / 1000,
         }
-        let ending = self.member.read().ending_keys(self.wall_ms());
-        let ending = ending.map(|(keys, ttl_ms)| format!(",expires={keys},avg_ttl={ttl_ms}")).unwrap_or_default();
-        vec![("db0", format!("keys={keys}{ending}"))]
     }
 }
 
-fn replication(status: &Status) -> Vec<(&'static str, String)> {
+fn replication(status: &Status, journal_position: u64) -> Vec<(&'static str, String)> {
     let up = status.peers.iter().filter(|peer| peer.up).count();
     vec![
         // Every region takes writes, so to a Redis client each is a master.
         ("role", "master".to_owned()),
         ("connected_slaves", "0".to_owned()),
+        ("master_repl_offset", journal_position.to_string()),
         ("peers", status.peers.len().to_string()),
         ("peers_up", up.to_string()),
         ("vector", status.applied_text.clone()),
@@ -193,6 +207,10 @@ fn processor_time() -> Vec<(&'static str, String)> {
         .collect()
 }
 
+const DATABASES: [&str; 16] = [
+    "db0", "db1", "db2", "db3", "db4", "db5", "db6", "db7", "db8", "db9", "db10", "db11", "db12", "db13", "db14",
+    "db15",
+];
 /// USER_HZ: the unit of `/proc/self/stat`, independent of the kernel's own tick rate.
 const TICKS_PER_SECOND: f64 = 100.0;
 

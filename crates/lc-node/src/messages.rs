@@ -132,11 +132,15 @@ impl Node {
                 }
             }
         }
+        self.limit_unread_messages();
+        self.messages.delivered.fetch_add(count as u64, Ordering::Relaxed);
+        count
+    }
+
+    pub(crate) fn limit_unread_messages(&self) {
         if self.messages.unread.bytes() > self.unread_messages_bytes_max() {
             self.disconnect_slowest_subscribers();
         }
-        self.messages.delivered.fetch_add(count as u64, Ordering::Relaxed);
-        count
     }
 
     /// The limit for the unread messages of all subscribers together.
@@ -154,7 +158,7 @@ impl Node {
         clients.iter().take_while(is_over).for_each(|client| self.disconnect_subscriber(client));
     }
 
-    fn disconnect_subscriber(&self, client: &Client) {
+    pub(crate) fn disconnect_subscriber(&self, client: &Client) {
         self.messages.dropped.fetch_add(client.inbox.close() as u64, Ordering::Relaxed);
         if !client.killed.swap(true, Ordering::Relaxed) {
             tracing::info!(client = client.id, "disconnected a subscriber that does not read its messages");
@@ -270,8 +274,8 @@ fn decode(frame: Bytes) -> Result<(Message, VersionVector), Malformed> {
 const MESSAGE_FRAME: u8 = 18;
 /// How long a message is held back for the writes before it.
 const HELD_FOR: Duration = Duration::from_secs(1);
-/// Messages of one node that wait.
-const LATE_BYTES_MAX: usize = 4 << 20;
+/// Messages of one node that wait: the largest one, and others behind it.
+const LATE_BYTES_MAX: usize = limits::VALUE_BYTES_MAX + (4 << 20);
 /// Unread messages may use this part of `client_buffers_bytes_max`, in addition to it.
 const UNREAD_PART_OF_BUFFERS: usize = 4;
 /// Enough for a few messages of the largest size.

@@ -256,6 +256,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         }
     }
 
+    /// Records the name under which the client has asked for this node.
+    pub(crate) fn set_server_name(&mut self, name: Option<Box<str>>) {
+        self.session.server_name = name;
+    }
+
     /// Serves the connection until one side ends it. If the future is dropped half-way, executed commands stay executed and their replies are lost.
     pub(crate) async fn run(&mut self) -> Result<(), Error> {
         self.invalidations.set_waker(poll_fn(|context| Poll::Ready(context.waker().clone())).await);
@@ -385,7 +390,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         }
         self.let_go();
         self.input.reserve(more);
-        if self.session.has_subscribed() {
+        if self.session.gets_messages() {
             return self.read_or_send_messages().await;
         }
         let count = match self.settings.idle_timeout {
@@ -429,7 +434,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     /// Sends the messages that have come for the client. Never called between the replies of a batch.
     async fn send_messages(&mut self) -> Result<(), Error> {
-        if !self.session.has_subscribed() {
+        if !self.session.gets_messages() {
             return Ok(());
         }
         let protocol = Protocol::of(self.session.protocol);

@@ -48,6 +48,12 @@ pub trait Secure: Send + Sync + 'static {
 
     /// Performs the handshake; an error ends the connection.
     fn secure(&self, stream: TcpStream) -> impl Future<Output = io::Result<Self::Stream>> + Send;
+
+    /// The host name that the client has sent in the handshake.
+    fn server_name(stream: &Self::Stream) -> Option<&str> {
+        let _ = stream;
+        None
+    }
 }
 
 /// Plain TCP, for loopback.
@@ -185,7 +191,9 @@ async fn serve_client<S: Secure, C: Client>(
 ) -> Result<(), Error> {
     let killed = client.kill_signal();
     let stream = tokio::time::timeout(HANDSHAKE_MAX, secure.secure(stream)).await.map_err(|_| Error::Idle)??;
+    let server_name = S::server_name(&stream).map(Box::from);
     let mut conversation = Conversation::new(stream, client, settings, buffers);
+    conversation.set_server_name(server_name);
     let ended = tokio::select! {
         biased;
         ended = conversation.run() => ended,

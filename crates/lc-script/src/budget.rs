@@ -51,6 +51,11 @@ pub(crate) fn start(limits: Limits) {
     STACK_START.set(stack_position());
 }
 
+/// The memory limit of the current run.
+pub(crate) fn memory_bytes() -> usize {
+    BYTES_MAX.get()
+}
+
 /// Counts a call or a round of a loop. Once the time is up every step fails, so a script gains nothing by catching the error.
 pub(crate) fn step() -> Result<()> {
     let left = STEPS_LEFT.get().saturating_sub(1);

@@ -9,7 +9,7 @@ use mlua::chunk::ChunkMode;
 use mlua::{Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value as Lu, Variadic, VmState};
 
 use crate::budget::{self, Limits};
-use crate::value::{Text, Value, words_of};
+use crate::value::{Text, Value, set_resp3, words_of};
 use crate::{bits, compile, json, library, message_pack, patterns, structs};
 
 /// A script and everything that it is given.
@@ -93,9 +93,8 @@ impl Engine {
         globals.raw_set("bit", bits::module(&lua)?)?;
         let replace_patterns = lua.load(PATTERNS).set_name("=string").set_mode(ChunkMode::Text);
         replace_patterns.call::<()>((patterns::module(&lua)?, UNINTERRUPTED_WORK_MAX))?;
-        let sha1 = lua.create_function(|_, text: mlua::LuaString| Ok(library::sha1_of(&text.as_bytes())))?;
         let (environment, attempt): (Table, Function) =
-            lua.load(PRELUDE).set_name("=prelude").set_mode(ChunkMode::Text).call(sha1)?;
+            lua.load(PRELUDE).set_name("=prelude").set_mode(ChunkMode::Text).call(natives(&lua)?)?;
         lua.sandbox(true)?;
         lua.set_interrupt(|_| budget::step().map(|()| VmState::Continue));
         Ok(Engine { lua, environment, attempt, compiled: HashMap::default(), compiled_bytes: 0 })
@@ -108,6 +107,8 @@ impl Engine {
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> std::result::Result<Value, Failure> {
         budget::start(limits);
+        set_resp3(false);
+        json::reset_settings();
         let bounded = self.lua.set_memory_limit(limits.memory_bytes);
         let function = self.compile(script.text, limits)?;
         let outcome = bounded.and_then(|_| self.call(&function, script, call));
@@ -150,10 +151,14 @@ impl Engine {
     ) -> Result<std::result::Result<Value, Failure>> {
         self.lua.scope(|scope| {
             let command = scope.create_function_mut(|lua, words: Variadic<Lu>| {
-                let words = words_of(&words)?;
+                let refusal = |text: &str| Value::Error(format!("ERR {text}").into_bytes()).into_lua(lua);
+                let words = match words_of(&words) {
+                    Err(error) if !is_memory(&error) => return refusal(&message_of(&error)),
+                    words => words?,
+                };
                 let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
                 if words.is_empty() {
-                    return Err(Error::runtime("Please specify at least one argument for this redis.call() call"));
+                    return refusal("Please specify at least one argument for this redis.call() call");
                 }
                 call(&words).into_lua(lua)
             })?;
@@ -172,6 +177,42 @@ impl Engine {
 
     fn list(&self, items: &[&[u8]]) -> Result<Table> {
         self.lua.create_sequence_from(items.iter().map(|item| Text(item)))
+    }
+}
+
+/// The Rust functions that the prelude builds on.
+fn natives(lua: &Lua) -> Result<Table> {
+    let natives = lua.create_table()?;
+    natives.raw_set("sha1", lua.create_function(|_, text: mlua::LuaString| Ok(library::sha1_of(&text.as_bytes())))?)?;
+    let use_resp3 = |_: &Lua, is_resp3: bool| {
+        set_resp3(is_resp3);
+        Ok(())
+    };
+    natives.raw_set("use_resp3", lua.create_function(use_resp3)?)?;
+    let as_text = |lua: &Lua, value: Lu| match value {
+        Lu::Error(error) if is_memory(&error) => lua.create_string("not enough memory").map(Lu::String),
+        Lu::Error(error) => lua.create_string(message_of(&error)).map(Lu::String),
+        other => Ok(other),
+    };
+    natives.raw_set("as_text", lua.create_function(as_text)?)?;
+    natives.raw_set("compile", lua.create_function(load_string)?)?;
+    Ok(natives)
+}
+
+/// `loadstring`: a function, or nil and the syntax error. The text is always source code, never bytecode.
+fn load_string(lua: &Lua, (text, environment): (mlua::LuaString, Table)) -> Result<(Option<Function>, Option<String>)> {
+    if budget::is_stack_full() {
+        return Err(Error::runtime("stack overflow"));
+    }
+    let memory_bytes = budget::memory_bytes().saturating_sub(lua.used_memory());
+    match compile::bytecode(&text.as_bytes(), Limits { memory_bytes, ..Limits::default() }) {
+        Ok(bytecode) => {
+            let chunk = lua.load(bytecode.as_slice()).set_name("=loadstring").set_mode(ChunkMode::Binary);
+            Ok((Some(chunk.set_environment(environment).into_function()?), None))
+        }
+        Err(Failure::Compile(why)) => Ok((None, Some(why))),
+        // After the time limit, the next step ends the script whatever this error is.
+        Err(_) => Err(Error::MemoryError("not enough memory".to_owned())),
     }
 }
 

@@ -4,6 +4,11 @@ use mlua::{Error, Lua, LuaString as Text, Result, Table, Value};
 
 use crate::{budget, number};
 
+mod settings;
+
+pub(crate) use settings::reset as reset_settings;
+use settings::{InvalidNumbers, current};
+
 pub(crate) fn module(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     table.raw_set("null", Value::NULL)?;
@@ -21,6 +26,7 @@ pub(crate) fn module(lua: &Lua) -> Result<Table> {
         if parser.at < text.len() { Err(parser.unexpected("the end")) } else { Ok(value) }
     };
     table.raw_set("decode", lua.create_function(decode)?)?;
+    settings::add_functions(lua, &table)?;
     Ok(table)
 }
 
@@ -48,10 +54,14 @@ fn put(value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
 }
 
 fn put_number(value: f64, out: &mut Vec<u8>) -> Result<()> {
-    if !value.is_finite() {
-        return Err(Error::runtime("Cannot serialise number: must not be NaN or Infinity"));
+    let settings = current();
+    match settings.encode_invalid_numbers {
+        InvalidNumbers::Refuse if !value.is_finite() => {
+            return Err(Error::runtime("Cannot serialise number: must not be NaN or Infinity"));
+        }
+        InvalidNumbers::Null if !value.is_finite() => out.extend_from_slice(b"null"),
+        _ => out.extend_from_slice(number::general(value, settings.digits).as_bytes()),
     }
-    out.extend_from_slice(number::general(value, DIGITS).as_bytes());
     Ok(())
 }
 
@@ -77,7 +87,7 @@ fn put_text(text: &[u8], out: &mut Vec<u8>) -> Result<()> {
 }
 
 fn put_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
-    if depth > DEPTH_MAX || budget::is_stack_full() {
+    if depth > current().encode_depth_max || budget::is_stack_full() {
         return Err(Error::runtime(format!("Cannot serialise, excessive depth ({depth})")));
     }
     if let Some(length) = list_length(table)? {
@@ -125,14 +135,13 @@ fn list_length(table: &Table) -> Result<Option<usize>> {
         };
         longest = longest.max(place);
     }
-    if longest > SPARSE_FROM && longest / 2 > count {
-        return Err(Error::runtime("Cannot serialise table: excessively sparse array"));
+    let (is_converted, ratio, safe_length) = current().sparse;
+    if ratio > 0 && longest > safe_length && longest / ratio > count {
+        let refusal = || Error::runtime("Cannot serialise table: excessively sparse array");
+        return if is_converted { Ok(None) } else { Err(refusal()) };
     }
     Ok((longest > 0).then_some(longest))
 }
-
-/// Lists up to this length may have any number of holes.
-const SPARSE_FROM: usize = 10;
 
 struct Parser<'a> {
     text: &'a [u8],
@@ -160,7 +169,7 @@ impl Parser<'_> {
     }
 
     fn value(&mut self, lua: &Lua, depth: usize) -> Result<Value> {
-        if depth > DEPTH_MAX || budget::is_stack_full() {
+        if depth > current().decode_depth_max || budget::is_stack_full() {
             return Err(Error::runtime(format!("Found too many nested data structures ({depth})")));
         }
         budget::step()?;
@@ -176,16 +185,24 @@ impl Parser<'_> {
             Some(b'"') => Ok(Value::String(lua.create_string(self.string()?)?)),
             Some(b'[') => self.list(lua, depth + 1),
             Some(b'{') => self.object(lua, depth + 1),
-            Some(b'-' | b'0'..=b'9') => self.number(),
+            Some(b'-' | b'+' | b'0'..=b'9' | b'i' | b'I' | b'n' | b'N') => self.number(),
             _ => Err(self.unexpected("value")),
         }
     }
 
     fn number(&mut self) -> Result<Value> {
         let rest = &self.text[self.at..];
-        let is_part = |byte: &&u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
-        let length = rest.iter().take_while(is_part).count();
-        let number = std::str::from_utf8(&rest[..length]).ok().and_then(|text| text.parse().ok());
+        let length = rest.iter().take_while(|byte| byte.is_ascii_alphanumeric() || b"-+.".contains(byte)).count();
+        let text = std::str::from_utf8(&rest[..length]).unwrap_or_default();
+        // As C's strtod, Rust reads `NaN`, `Infinity` and a plus sign. Python writes the first two.
+        let (sign, digits) = text.strip_prefix('-').map_or((1.0, text), |digits| (-1.0, digits));
+        let hexadecimal = digits.strip_prefix("0x").or_else(|| digits.strip_prefix("0X"));
+        let number = match hexadecimal {
+            Some(digits) => u64::from_str_radix(digits, 16).ok().map(|whole| sign * whole as f64),
+            None => text.parse().ok(),
+        };
+        let is_json = hexadecimal.is_none() && digits.starts_with(|first: char| first.is_ascii_digit());
+        let number = number.filter(|_| is_json || current().decodes_invalid_numbers);
         let number = number.ok_or_else(|| self.unexpected("value"))?;
         self.at += length;
         Ok(Value::Number(number))
@@ -244,7 +261,7 @@ impl Parser<'_> {
             match byte {
                 b'"' => return Ok(out),
                 b'\\' => self.escaped(&mut out)?,
-                0..32 => {
+                0 => {
                     self.at -= 1;
                     return Err(self.unexpected("string"));
                 }

@@ -22,4 +22,4 @@ mod value;
 pub use budget::{Limits, set_time_limit, take_progress, use_clock};
 pub use engine::{Failure, Script, check, run};
 pub use shebang::{FLAGS, only_reads};
-pub use value::{DEPTH_MAX, Value};
+pub use value::{DEPTH_MAX, Value, is_resp3};

@@ -14,17 +14,32 @@ pub(crate) fn module(lua: &Lua) -> Result<Table> {
         lua.create_string(out)
     };
     table.raw_set("pack", lua.create_function(pack)?)?;
-    let unpack = |lua: &Lua, data: Text| {
-        let (data, mut found) = (data.as_bytes(), Vec::new());
-        let mut reader = Reader { rest: &data };
-        while !reader.rest.is_empty() {
-            budget::check_results(found.len())?;
-            found.push(reader.value(lua, DEPTH_MAX)?);
-        }
-        Ok(found.into_iter().collect::<Variadic<Value>>())
-    };
+    let unpack = |lua: &Lua, data: Text| Ok(Variadic::from_iter(unpack_some(lua, &data.as_bytes(), usize::MAX)?.0));
     table.raw_set("unpack", lua.create_function(unpack)?)?;
+    let unpack_one = |lua: &Lua, (data, offset): (Text, Option<usize>)| unpack_from(lua, (data, 1, offset));
+    table.raw_set("unpack_one", lua.create_function(unpack_one)?)?;
+    table.raw_set("unpack_limit", lua.create_function(unpack_from)?)?;
     Ok(table)
+}
+
+/// Up to `count` values, and the number of bytes after them.
+fn unpack_some(lua: &Lua, data: &[u8], count: usize) -> Result<(Vec<Value>, usize)> {
+    let (mut reader, mut found) = (Reader { rest: data }, Vec::new());
+    while !reader.rest.is_empty() && found.len() < count {
+        budget::check_results(found.len())?;
+        found.push(reader.value(lua, DEPTH_MAX)?);
+    }
+    Ok((found, reader.rest.len()))
+}
+
+/// The offset of the next value, or -1 at the end, and up to `count` values from `offset` on.
+fn unpack_from(lua: &Lua, (data, count, offset): (Text, usize, Option<usize>)) -> Result<Variadic<Value>> {
+    let data = data.as_bytes();
+    let rest =
+        data.get(offset.unwrap_or(0)..).ok_or_else(|| Error::runtime("Start offset greater than input length."))?;
+    let (found, left) = unpack_some(lua, rest, count)?;
+    let next = if left == 0 { -1.0 } else { (data.len() - left) as f64 };
+    Ok(std::iter::once(Value::Number(next)).chain(found).collect())
 }
 
 /// A value nested deeper is packed as nil, as in Redis.
@@ -91,7 +106,8 @@ fn put_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
     let count = table.pairs::<Value, Value>().try_fold(0, |count, _| budget::step().map(|()| count + 1))?;
     let length = table.raw_len();
     // A table whose keys are 1 to n is a list.
-    if count == length {
+    let has = |at: usize| table.raw_get::<Value>(at).is_ok_and(|value| !value.is_nil());
+    if count == length && (1..=length).all(has) {
         put_length([Some((0x90, 16)), None], (0xdc, 0xdd), length, out);
         for at in 1..=length {
             put(&table.raw_get(at)?, depth, out)?;

@@ -1,6 +1,7 @@
 -- The world that scripts see. These parts are Lua, because errors are raised as tables, which only Lua can do.
 
-local sha1 = ...
+local natives = ...
+local as_text = natives.as_text
 local error, pcall, type, rawset, string = error, pcall, type, rawset, string
 -- Runs a command for the present script.
 local command
@@ -19,13 +20,20 @@ local redis = table.freeze({
         if type(reply) == "table" and reply.err then error(reply, 0) end
         return reply
     end,
-    sha1hex = sha1,
+    sha1hex = natives.sha1,
     error_reply = reply_of_error,
     status_reply = function(text) return { ok = text } end,
     log = function() end,
     setresp = function(version)
-        if version ~= 2 then error("scripts are answered in the older protocol: RESP version must be 2", 2) end
+        if version ~= 2 and version ~= 3 then error("RESP version must be 2 or 3.", 2) end
+        natives.use_resp3(version == 3)
     end,
+    set_repl = function(flags)
+        if flags ~= 3 then error("every write is replicated: only redis.REPL_ALL is supported", 2) end
+    end,
+    REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
+    breakpoint = function() return false end,
+    debug = function() end,
     replicate_commands = function() return true end,
     LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
     REDIS_VERSION = "7.0.15", REDIS_VERSION_NUM = 0x07000f,
@@ -53,6 +61,36 @@ function table.sort(values, order) return sort(values, interruptible(order) or i
 function table.foreach(values, visit) return foreach(values, interruptible(visit)) end
 function table.foreachi(values, visit) return foreachi(values, interruptible(visit)) end
 
+-- Names of Lua 5.0 that Redis still has.
+math.mod, string.gfind = math.fmod, string.gmatch
+
+-- Luau turns all seeds from 2^31 on, such as a time in milliseconds, into one.
+local randomseed = math.randomseed
+function math.randomseed(seed)
+    return randomseed((tonumber(seed) or error("bad argument #1 to 'randomseed' (number expected)", 2)) % 2147483648)
+end
+
+-- As in Redis, pcall gives a command's error as a string. The errors of Rust functions are userdata until they are caught.
+local function after_pcall(is_well, ...)
+    if is_well then return true, ... end
+    local why = ...
+    if type(why) == "table" and type(rawget(why, "err")) == "string" then return false, why.err end
+    return false, as_text(why)
+end
+local function string_pcall(...) return after_pcall(pcall(...)) end
+local xpcall, resume = xpcall, coroutine.resume
+local function string_xpcall(body, handler, ...)
+    return xpcall(body, function(why) return handler(as_text(why)) end, ...)
+end
+local function after_resume(is_well, ...)
+    if is_well then return true, ... end
+    return false, as_text((...))
+end
+function coroutine.resume(...) return after_resume(resume(...)) end
+
+local environment
+local function loadstring(text) return natives.compile(text, environment) end
+
 local of_script = {
     __index = function(_, name)
         error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
@@ -61,10 +99,11 @@ local of_script = {
 local globals = setmetatable({}, of_script)
 for name, value in pairs(_G) do globals[name] = value end
 globals._G, globals.unpack, globals.redis, globals.server = globals, unpack, redis, redis
+globals.pcall, globals.xpcall, globals.loadstring = string_pcall, string_xpcall, loadstring
 table.freeze(globals)
 of_script.__metatable = "locked"
 -- All scripts share it. They can change only KEYS and ARGV in it, and each run gets its own.
-local environment = setmetatable({}, {
+environment = setmetatable({}, {
     __metatable = "locked",
     __index = globals,
     __newindex = function(_, name)

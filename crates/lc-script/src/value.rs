@@ -1,10 +1,12 @@
 //! Values between a script and the records: what a command answered, and what a script returns.
 
+use std::cell::Cell;
+
 use mlua::{Error, IntoLua, Lua, Result, Table, Value as Lu};
 
 use crate::{budget, number};
 
-/// A value in Redis' older protocol, which scripts know.
+/// A value in Redis' protocol. A script gets those of RESP3 only after `redis.setresp(3)`.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Value {
     /// No value; `false` in Lua.
@@ -19,24 +21,53 @@ pub enum Value {
     Error(Vec<u8>),
     /// A list.
     Array(Vec<Value>),
+    /// RESP3's boolean.
+    Bool(bool),
+    /// RESP3's float; `{double = number}` in Lua.
+    Double(f64),
+    /// RESP3's map; `{map = {key = value}}` in Lua.
+    Map(Vec<(Value, Value)>),
+    /// RESP3's set; `{set = {member = true}}` in Lua.
+    Set(Vec<Value>),
 }
 
-/// The deepest nesting of lists that a script may return; a reply that goes from one node to another has no more levels.
-pub const DEPTH_MAX: usize = 7;
+/// The deepest nesting of lists that a script may return.
+pub const DEPTH_MAX: usize = 30;
+
+thread_local! {
+    static IS_RESP3: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether the script that runs on this thread has called `redis.setresp(3)`.
+pub fn is_resp3() -> bool {
+    IS_RESP3.get()
+}
+
+pub(crate) fn set_resp3(is_resp3: bool) {
+    IS_RESP3.set(is_resp3);
+}
 
 impl Value {
     pub(crate) fn into_lua(self, lua: &Lua) -> Result<Lu> {
-        let field = |name: &str, text: Vec<u8>| {
-            let table = lua.create_table_with_capacity(0, 1)?;
-            table.raw_set(name, lua.create_string(text)?)?;
-            Ok(Lu::Table(table))
+        let field = |name: &str, value: Lu| lua.create_table_from([(name, value)]).map(Lu::Table);
+        let keyed = |name: &str, pairs: Vec<(Value, Value)>| {
+            let table = lua.create_table()?;
+            for (key, value) in pairs {
+                table.raw_set(key.into_lua(lua)?, value.into_lua(lua)?)?;
+            }
+            field(name, Lu::Table(table))
         };
         match self {
+            Value::Nil if is_resp3() => Ok(Lu::Nil),
             Value::Nil => Ok(Lu::Boolean(false)),
             Value::Int(number) => Ok(Lu::Number(number as f64)),
             Value::Bulk(bytes) => Ok(Lu::String(lua.create_string(bytes)?)),
-            Value::Status(word) => field("ok", word),
-            Value::Error(text) => field("err", text),
+            Value::Status(word) => field("ok", Lu::String(lua.create_string(word)?)),
+            Value::Error(text) => field("err", Lu::String(lua.create_string(text)?)),
+            Value::Bool(yes) => Ok(Lu::Boolean(yes)),
+            Value::Double(number) => field("double", Lu::Number(number)),
+            Value::Map(pairs) => keyed("map", pairs),
+            Value::Set(members) => keyed("set", members.into_iter().map(|it| (it, Value::Bool(true))).collect()),
             Value::Array(items) => {
                 let table = lua.create_table_with_capacity(items.len(), 0)?;
                 for (at, item) in items.into_iter().enumerate() {
@@ -57,6 +88,7 @@ impl Value {
         *bytes += size_of::<Value>();
         budget::gathered(*bytes)?;
         Ok(match value {
+            Lu::Boolean(yes) if is_resp3() => Value::Bool(*yes),
             Lu::Boolean(true) => Value::Int(1),
             Lu::Integer(number) => Value::Int(*number),
             // A fraction is cut off.
@@ -76,6 +108,9 @@ impl Value {
         }
         let depth =
             depth.checked_sub(1).ok_or_else(|| Error::runtime(format!("a reply has at most {DEPTH_MAX} levels")))?;
+        if let Some(value) = Value::from_resp3(table, depth, bytes)? {
+            return Ok(value);
+        }
         let mut items = Vec::new();
         loop {
             match table.raw_get(items.len() + 1)? {
@@ -83,6 +118,32 @@ impl Value {
                 item => items.push(Value::from_lua(&item, depth, bytes)?),
             }
         }
+    }
+
+    /// The value of a table that names a type of RESP3. Big numbers and verbatim strings become plain strings.
+    fn from_resp3(table: &Table, depth: usize, bytes: &mut usize) -> Result<Option<Value>> {
+        if let double @ (Lu::Number(_) | Lu::Integer(_)) = table.raw_get("double")? {
+            return Ok(double.as_number().or(double.as_integer().map(|whole| whole as f64)).map(Value::Double));
+        }
+        let text: Lu = match table.raw_get("verbatim_string")? {
+            Lu::Table(verbatim) => verbatim.raw_get("string")?,
+            _ => table.raw_get("big_number")?,
+        };
+        if let Lu::String(text) = text {
+            return Ok(Some(Value::Bulk(copied(&text, bytes)?)));
+        }
+        let mut pairs_of = |table: Table| -> Result<Vec<(Value, Value)>> {
+            let pairs = table.pairs::<Lu, Lu>().map(|pair| {
+                let (key, value) = pair?;
+                Ok((Value::from_lua(&key, depth, bytes)?, Value::from_lua(&value, depth, bytes)?))
+            });
+            pairs.collect()
+        };
+        Ok(match (table.raw_get("map")?, table.raw_get("set")?) {
+            (Lu::Table(map), _) => Some(Value::Map(pairs_of(map)?)),
+            (_, Lu::Table(set)) => Some(Value::Set(pairs_of(set)?.into_iter().map(|(member, _)| member).collect())),
+            _ => None,
+        })
     }
 }
 

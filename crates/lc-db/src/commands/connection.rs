@@ -9,3 +9,4 @@ pub(crate) mod quit;
 pub(crate) mod readonly;
 pub(crate) mod reset;
 pub(crate) mod select;
+pub(crate) mod wait;

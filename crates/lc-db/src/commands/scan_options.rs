@@ -52,6 +52,11 @@ impl<'a> ScanOptions<'a> {
         self.pattern.is_none_or(|pattern| glob::matches(pattern, name))
     }
 
+    /// Whether a key passes `MATCH`, and is one that a listing shows.
+    pub(super) fn accepts_key(&self, key: &[u8]) -> bool {
+        self.accepts(key) && crate::databases::is_listed(key, self.pattern.unwrap_or_default())
+    }
+
     /// Whether a key's type passes `TYPE`. No key passes an unknown type.
     pub(super) fn accepts_kind(&self, name: &str) -> bool {
         self.kind.is_none_or(|kind| is(kind, name))

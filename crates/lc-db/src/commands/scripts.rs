@@ -4,3 +4,4 @@ pub(crate) mod eval;
 pub(crate) mod fcall;
 pub(crate) mod function;
 pub(crate) mod script;
+mod values;

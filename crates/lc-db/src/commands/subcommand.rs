@@ -10,7 +10,7 @@ pub(crate) struct Subcommands {
     /// The offered subcommands: names in lower case, and the number of arguments of each.
     pub(super) offered: &'static [(&'static str, Arity)],
     /// Redis' subcommands that are not offered, with the reason.
-    pub(super) left_out: &'static [(&'static [&'static str], &'static str)],
+    pub(crate) left_out: &'static [(&'static [&'static str], &'static str)],
 }
 
 impl Subcommands {

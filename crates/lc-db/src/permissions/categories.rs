@@ -37,6 +37,7 @@ pub(crate) fn contains(category: &str, command: &Command, sub: &[u8]) -> bool {
     let is_sort = matches!(name, "sort" | "sort_ro");
     match category {
         "all" => true,
+        "read" if name == "memory" => is_any(&["usage"]),
         "read" => {
             matches!(command.run, Run::Read(_)) && group != Group::Scripts && !is_any(&["help"]) || name == "dbsize"
         }
@@ -57,8 +58,9 @@ pub(crate) fn contains(category: &str, command: &Command, sub: &[u8]) -> bool {
         "connection" => group == Group::Connection || name == "command",
         "admin" => match name {
             "acl" => !is_any(&["whoami", "cat", "genpass", "help"]),
-            "client" => is_any(&["list", "kill", "unblock", "no-evict"]),
-            "config" => !is_any(&["help"]),
+            "client" => is_any(&["list", "kill", "unblock", "no-evict", "pause", "unpause"]),
+            "config" | "slowlog" | "latency" | "module" => !is_any(&["help"]),
+            "monitor" | "role" | "lastsave" => true,
             _ => false,
         },
         "dangerous" => {
@@ -101,7 +103,7 @@ pub fn check_command_rules(rules: &[String]) -> Result<(), lc_acl::Error> {
 
 const FAST: &str = "append asking auth bzpopmax bzpopmin dbsize decr decrby discard echo exists expire expireat expiretime \
     get getdel getex getset hdel hello hexists hget hincrby hincrbyfloat hlen hmget hmset hset hsetnx hstrlen incr incrby \
-    incrbyfloat llen lpop lpush lpushx mget move multi persist pexpire pexpireat pexpiretime ping pttl publish quit readonly \
+    incrbyfloat lastsave role lolwut llen lpop lpush lpushx mget move multi persist pexpire pexpireat pexpiretime ping pttl publish quit readonly \
     readwrite renamenx reset rpop rpush rpushx sadd scard select setnx sismember smismember smove spop spublish srem strlen \
     time touch ttl type unlink unwatch watch xack xadd xautoclaim xclaim xdel xlen xsetid zadd zcard zcount zincrby \
     zlexcount zmscore zpopmax zpopmin zrank zrem zrevrank zscore";

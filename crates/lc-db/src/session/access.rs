@@ -62,6 +62,11 @@ impl Session {
         self.guard.user.as_deref().unwrap_or(DEFAULT_USER)
     }
 
+    /// The permissions of the connection's user; `None` if it is not checked.
+    pub(crate) fn principal(&self, host: &dyn Host) -> Option<Arc<Principal>> {
+        (!self.guard.is_trusted).then(|| host.access().principal(self.user()))
+    }
+
     /// Continues as a user whose password the caller has verified.
     pub fn sign_in_as(&mut self, user: &str) {
         (self.guard.user, self.guard.is_trusted, self.guard.epoch) = (Some(user.into()), false, 0);
@@ -140,7 +145,7 @@ impl Session {
 
     /// Whether the connection gets data without sending another command.
     pub fn receives_unasked(&self) -> bool {
-        self.has_subscribed() || self.waiting.is_some() || self.tracking.is_some()
+        self.gets_messages() || self.waiting.is_some() || self.tracking.is_some()
     }
 
     /// Adopts the node's current policy. An error means that the connection ends.

@@ -65,8 +65,24 @@ pub trait Host {
         let _ = (id, with_error);
         false
     }
-    /// The number of existing keys. Keys that have expired and are not removed yet may be counted.
-    fn key_count(&self) -> u64;
+    /// The number of keys in database 0, as [`View::key_count`]; `None` if the node has to count them.
+    fn key_count(&self) -> Option<u64> {
+        None
+    }
+    /// The statistics and logs of clients' commands.
+    fn monitoring(&self) -> Option<&crate::Monitoring> {
+        None
+    }
+    /// Starts or stops showing the commands of all clients to a connection.
+    fn set_monitor(&self, client: u64, is_on: bool) -> Result<(), Error> {
+        let _ = (client, is_on);
+        Err(Error::NotOffered("MONITOR is not supported on this endpoint; use the Redis protocol".to_owned()))
+    }
+    /// Pauses the writes of Redis clients for so many ms, or all their commands. `None` ends the pause.
+    fn pause_clients(&self, pause: Option<(u64, bool)>) -> Result<(), Error> {
+        let _ = pause;
+        Err(Error::NotOffered("clients cannot be paused on this endpoint".to_owned()))
+    }
     /// A connection gets what is published under a name from now on. `database` is the one that it has selected.
     fn subscribe(&self, client: u64, topic: Topic, name: &Bytes, database: u8) -> Result<(), Error> {
         let _ = (client, topic, name, database);

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_policy::{Primary, Table, Tables};
+use lc_policy::{FUNCTIONS_KEY, Primary, Table, Tables};
 
 use super::{Engine, Session, refs};
 use crate::arguments::{Args, database, int, is};
@@ -161,7 +161,8 @@ fn delete_next(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
             return false;
         }
         (last, examined) = (hash, examined + 1);
-        if database.is_none_or(|database| number_of(key) == database) && shares.contains(&tables.share_of(key)) {
+        let is_flushed = database.is_none_or(|database| number_of(key) == database) && key != FUNCTIONS_KEY;
+        if is_flushed && shares.contains(&tables.share_of(key)) {
             bytes += key.len();
             keys.push(Bytes::copy_from_slice(key));
         }

@@ -63,7 +63,7 @@ pub(crate) fn run_one(
         }
         Run::Write(run) => {
             let before = txn.op_count();
-            match run(txn, args) {
+            match txn.execute(command, args, run) {
                 // A partly executed command must not be written: abort the whole transaction, and its owner restores
                 // the rows.
                 Err(error) if txn.op_count() > before => Err(error),
@@ -72,7 +72,7 @@ pub(crate) fn run_one(
         }
         // DBSIZE counts the keys after the preceding commands, not after the whole transaction.
         Run::Session(_) if command.name == "dbsize" => {
-            txn.view().key_count().map(|count| Some(Reply::Int(count as i64)))
+            txn.view().key_count(0).map(|count| Some(Reply::Int(count as i64)))
         }
         Run::Session(_) | Run::Transaction(_) => Ok(None),
     }
@@ -120,7 +120,11 @@ impl Session {
             });
         }
         commands::check_subcommand(command, args)?;
-        if command.group == Group::Messages && command.name.ends_with("subscribe") {
+        // The reply of EXEC has one element for each command, and RESP3 sends confirmations outside of replies.
+        let is_one_reply = args.len() == 1 && self.protocol != 3;
+        if command.group == Group::Messages && command.name.ends_with("subscribe") && !is_one_reply
+            || command.name == "monitor"
+        {
             return Err(Error::caller(format!("{} is not allowed in transactions", command.name)));
         }
         self.queued_bytes += bytes;

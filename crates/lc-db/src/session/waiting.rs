@@ -31,7 +31,7 @@ pub(super) struct Waiting {
 impl Session {
     /// Whether the last command waits for an element, so that a client that hangs up must not be given one.
     pub fn is_waiting(&self) -> bool {
-        self.waiting.is_some() || self.sharding.is_blocked
+        self.waiting.is_some() || self.sharding.is_blocked || self.waits_for_replicas
     }
 
     /// Whether the last command waits at another node, which may take an element for it at any moment.

@@ -79,8 +79,8 @@ impl<'a> Txn<'a> {
         self.put_of_group(key, REMOVED, &removed.encode()).map(drop)
     }
 
-    /// Removes entries from the beginning; returns how many.
-    pub(crate) fn trim(&mut self, key: &[u8], kept: Kept) -> Result<u64, Error> {
+    /// Removes at most `limit` entries from the beginning; returns how many.
+    pub(crate) fn trim(&mut self, key: &[u8], kept: Kept, limit: u64) -> Result<u64, Error> {
         let length = self.view().length(key, Kind::Stream)?;
         let removed = match kept {
             Kept::Last(count) => length.saturating_sub(count),
@@ -90,6 +90,7 @@ impl<'a> Txn<'a> {
                 count_rows(self.rows, &prefix, &before, length)?.min(length)
             }
         };
+        let removed = removed.min(limit);
         if removed == 0 {
             return Ok(0);
         }

@@ -71,8 +71,8 @@ impl Rows for Budgeted<'_> {
         self.rows.range_counts()
     }
 
-    fn key_count(&self) -> Option<u64> {
-        self.rows.key_count()
+    fn key_counts(&self) -> Option<[u64; 16]> {
+        self.rows.key_counts()
     }
 
     fn has_budget(&self) -> bool {

@@ -47,7 +47,8 @@ impl Connection<'_> {
         let is = |wanted: &str| words.get(1).is_some_and(|word| word.eq_ignore_ascii_case(wanted.as_bytes()));
         let in_transaction = self.forwarding.in_transaction();
         // After these, replies no longer correspond to requests one to one.
-        let needs_tunnel = name.ends_with("subscribe") || name == "client" && (is("tracking") || is("reply"));
+        let needs_tunnel =
+            name.ends_with("subscribe") || name == "monitor" || name == "client" && (is("tracking") || is("reply"));
         let changes_options = matches!(name, "auth" | "hello" | "select")
             || name == "client" && is("setname")
             || name == "receipt" && !is("last");
@@ -55,7 +56,8 @@ impl Connection<'_> {
             || name == "client" && is("setinfo")
             || name == "info" && is("edge")
             || name == "receipt" && self.last.is_some();
-        let is_local = needs_tunnel || changes_options || only_answers && !in_transaction;
+        let is_refused = matches!(name, "wait" | "waitaof") && !in_transaction;
+        let is_local = is_refused || needs_tunnel || changes_options || only_answers && !in_transaction;
         let asks_for_receipt = name == "receipt" && !self.waiting.is_empty();
         if !is_local && !asks_for_receipt && !matches!(name, "quit" | "reset") {
             return None;
@@ -99,6 +101,11 @@ impl Connection<'_> {
                 (self.options, self.forwarding) = (Options::default(), Default::default());
                 (self.is_authenticated, self.login) = (self.edge.password.is_none(), None);
                 return Ok(Reply::Word("RESET"));
+            }
+            ("wait" | "waitaof", _) => {
+                return Err(Error::caller(
+                    "an edge cannot count the copies of your writes; use WITH ACK or the dial ack",
+                ));
             }
             ("quit", _) => {}
             _ => return Err(Error::Syntax),

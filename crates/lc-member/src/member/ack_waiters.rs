@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::{Dot, NodeId};
+use lc_core::{Dot, NodeId, VersionVector};
 use lc_db::{AckRequirement, Among, is_among};
 use lc_policy::{Copies, DiscardedRange, Tables};
 use lc_repl::{Input, PeerView, Time};
@@ -66,6 +66,24 @@ impl Member {
     /// Whether there are as many copies of this node's last write as promised.
     pub(crate) fn has_copies(&self, ack_requirement: &AckRequirement) -> bool {
         self.held_by(ack_requirement.copies, &ack_requirement.among) >= self.write_path.last_seq
+    }
+
+    /// The number of reachable nodes that have these writes on disk, among those whose region `counts`.
+    pub fn replica_count(&self, writes: &VersionVector, counts: &dyn Fn(&str) -> bool) -> Result<usize, lc_db::Error> {
+        // Other nodes pass over a discarded write, and would seem to have it.
+        let mut discards = self.tables.homes().discards.values().flatten();
+        if discards.any(|discard| discard.has(Dot::new(discard.replica, writes.get(discard.replica)))) {
+            return Err(lc_db::Error::Unknown("a failover may have discarded a write of this connection".to_owned()));
+        }
+        let has_writes = |(node, view): &(NodeId, PeerView)| {
+            let is_excluded = self.tables.homes().excludes(self.settings.node, *node);
+            view.up
+                && !is_excluded
+                && counts(self.region_of(*node))
+                && self.is_whole_at(view)
+                && view.have.covers_all(writes)
+        };
+        Ok(self.replicator.peers().filter(has_writes).count())
     }
 
     /// Settles every write that enough regions have, after a peer has reported what it has.

@@ -74,6 +74,8 @@ impl Member {
         self.upkeep.expiring.looked_at = Some(now);
         self.counters.keys_removed_early += std::mem::take(&mut self.records.ended.replaced);
         lc_store::without_waiting(|| self.records.count_ends(LOOKED_AT_ONCE));
+        lc_store::without_waiting(|| self.records.count_databases(LOOKED_AT_ONCE));
+        self.announce_overdue(now_ms);
         let peers = self.settings.peers.iter().map(|peer| peer.node).filter(|node| *node != self.settings.node);
         let mut settled = self.replicator.ended_everywhere(peers).unwrap_or_default();
         settled.ended_ms = settled.ended_ms.min(now_ms);

@@ -1,14 +1,17 @@
 //! Keyspace notifications of what this member applies: its own writes, and those that other regions send one by one. Records that come as a whole, after a long
 //! absence, are told to nobody.
 
-use std::collections::BTreeMap;
+mod overdue;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use lc_crdt::{Entry, Op, Rows, head_row};
-use lc_db::{Keys, Message, Notices};
+use lc_db::{Event, Keys, Message, Notices};
 
 use super::Member;
 use super::storage::records::{Records, life_of};
+use crate::unsynced::key_hash;
 
 #[derive(Default)]
 pub(super) struct Notifier {
@@ -19,6 +22,9 @@ pub(super) struct Notifier {
     dropped: u64,
     /// Whether the write that is being decided removes keys that have ended.
     pub removes_ended: bool,
+    /// The events of the commands of the own entry that is being appended.
+    pub events: Option<Vec<Event>>,
+    overdue: overdue::Overdue,
 }
 
 /// The state of keys once an entry is applied.
@@ -26,6 +32,8 @@ struct After<'a> {
     records: &'a Records,
     ended: &'a [Bytes],
     all_ended: bool,
+    announced: BTreeSet<u64>,
+    created: BTreeSet<Bytes>,
 }
 
 impl Keys for After<'_> {
@@ -37,12 +45,21 @@ impl Keys for After<'_> {
     fn has_ended(&self, key: &[u8]) -> bool {
         self.all_ended || self.ended.iter().any(|ended| ended == key)
     }
+
+    fn is_announced(&self, key: &[u8]) -> bool {
+        self.announced.contains(&key_hash(key))
+    }
+
+    fn is_new(&self, key: &[u8]) -> bool {
+        self.created.contains(key)
+    }
 }
 
 impl Member {
     /// Chooses which changes of keys are told.
     pub fn set_notices(&mut self, notices: Notices) {
         self.exchange.notifier.notices = notices;
+        self.records.created = notices.tell_new().then(Vec::new);
     }
 
     /// Which changes of keys are told.
@@ -90,8 +107,10 @@ impl Member {
         if !notifier.notices.tell_anything() {
             return;
         }
-        let after = After { records: &self.records, ended, all_ended: notifier.removes_ended };
-        let messages = notifier.notices.of_entry(entry, &after);
+        let created = self.records.created.iter_mut().flat_map(std::mem::take).collect();
+        let announced = notifier.overdue.take_announced(entry);
+        let after = After { records: &self.records, ended, all_ended: notifier.removes_ended, announced, created };
+        let messages = notifier.notices.of_entry(entry, notifier.events.take(), &after);
         self.notify_after(self.dependency_on_entry(entry), messages);
     }
 

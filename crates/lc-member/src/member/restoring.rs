@@ -155,7 +155,8 @@ impl Restoring {
             flush(&mut self.records, None)?;
             self.records = copied(&self, store, keep)?;
         }
-        let standing = Standing { digest: self.records.digest, keys: self.records.keys, ..self.standing };
+        let standing =
+            Standing { digest: self.records.digest, keys: self.records.keys, databases: None, ..self.standing };
         flush(&mut self.records, Some(&standing))?;
         let incarnation = unused_incarnation(&standing.applied, node)?;
         let identity = Identity { level: self.level, ..Identity::new(cluster, node, incarnation) };

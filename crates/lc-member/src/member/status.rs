@@ -372,10 +372,16 @@ impl Member {
         lc_store::without_waiting_if(self.records.is_remote, || self.records.living_keys()).0
     }
 
-    /// How many keys have an end, and how far off it is on average, ms; `None`: they are still being counted since the start.
-    pub fn ending_keys(&self, wall_ms: u64) -> Option<(u64, u64)> {
-        let (keys, end_ms) = self.records.ends.known()?;
-        Some((keys.saturating_sub(self.records.ended.keys), end_ms.saturating_sub(self.clocks.right(wall_ms))))
+    /// The number of keys in each database; `None` while they are being counted.
+    pub fn keys_by_database(&self) -> Option<[u64; 16]> {
+        lc_store::without_waiting_if(self.records.is_remote, || self.records.keys_by_database()).0
+    }
+
+    /// For each database, the number of keys with an expiry and their average time to live in ms; `None` while they are
+    /// being counted.
+    pub fn expiries_by_database(&self, wall_ms: u64) -> Option<[(u64, u64); 16]> {
+        let now_ms = self.clocks.right(wall_ms);
+        Some(self.records.expiries_by_database()?.map(|(keys, end_ms)| (keys, end_ms.saturating_sub(now_ms))))
     }
 
     /// The number of listed stranded writes of a table; `None` if their record cannot be read.

@@ -23,28 +23,31 @@ fn write(member: &mut Member, run: fn(&mut Txn<'_>) -> Result<(), Error>) -> Res
 fn keys_with_an_end_are_counted_through_writes_a_refusal_and_a_restart() {
     let (disk, store) = (MemoryDisk::new(), MemoryStore::new());
     let mut member = opened(&disk, &store);
-    assert_eq!(member.ending_keys(WALL_MS), Some((0, 0)));
+    assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((0, 0)));
     write(&mut member, |txn| {
         txn.set_string(b"a", b"1", Expiry::At(WALL_MS + 1_000))?;
         txn.set_string(b"b", b"1", Expiry::At(WALL_MS + 3_000))?;
         txn.set_string(b"c", b"1", Expiry::Never)
     })
     .unwrap();
-    assert_eq!(member.ending_keys(WALL_MS), Some((2, 2_000)));
+    assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((2, 2_000)));
     let refused = write(&mut member, |txn| {
         txn.set_string(b"d", b"1", Expiry::At(WALL_MS + 9_000))?;
         Err(Error::Syntax)
     });
-    assert_eq!((refused, member.ending_keys(WALL_MS)), (Err(Error::Syntax), Some((2, 2_000))));
+    assert_eq!(
+        (refused, member.expiries_by_database(WALL_MS).map(|all| all[0])),
+        (Err(Error::Syntax), Some((2, 2_000)))
+    );
     write(&mut member, |txn| txn.delete(b"a").map(drop)).unwrap();
-    assert_eq!(member.ending_keys(WALL_MS), Some((1, 3_000)));
+    assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((1, 3_000)));
     write(&mut member, |txn| txn.expire(b"c", Some(WALL_MS + 5_000))).unwrap();
-    assert_eq!(member.ending_keys(WALL_MS), Some((2, 4_000)));
+    assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((2, 4_000)));
 
     let job = member.begin_sync().expect("something was written");
     member.finish_sync(Duration::ZERO, job.run(), &mut Vec::new()).unwrap();
     let (job, _) = member.begin_flush(true).expect("rows have changed");
     member.finish_flush(job.run()).unwrap();
     drop(member);
-    assert_eq!(opened(&disk.reopen(), &store).ending_keys(WALL_MS), Some((2, 4_000)));
+    assert_eq!(opened(&disk.reopen(), &store).expiries_by_database(WALL_MS).map(|all| all[0]), Some((2, 4_000)));
 }

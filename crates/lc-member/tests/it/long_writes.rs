@@ -376,7 +376,7 @@ fn flushdb_locks_its_database_and_spares_a_first_key_of_another_one() {
     write(&mut cluster, 0, "SET db1:first 1").unwrap();
     client.finish(&mut cluster).unwrap();
     cluster.pass(1000);
-    assert_eq!(read(&cluster, 0, "KEYS *"), Ok(Reply::Array(vec![Reply::bulk(b"db1:first")])));
+    assert_eq!(read(&cluster, 0, "KEYS db1:*"), Ok(Reply::Array(vec![Reply::bulk(b"db1:first")])));
     fill(&mut cluster);
     let mut client = Client::running(&mut cluster, "db:flush 0");
     assert!(is_locked(write(&mut cluster, 0, "SET new 1")));

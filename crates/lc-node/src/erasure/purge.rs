@@ -40,6 +40,7 @@ async fn run(node: &Node) -> Result<(), String> {
     let lists = ready.iter().map(|erasure| node.listed_keys(erasure)).collect::<Result<Vec<_>, _>>()?;
     let erased = hashes_of(lists.iter().flatten());
     node.member.write().forget_erased_conflicts(&erased).map_err(|error| error.to_string())?;
+    node.observation.monitoring.clear_slow_log();
     let end = node.member.write().end_journal_segment(node.wall_ms()).map_err(|error| error.to_string())?;
     node.sync_journal().await?;
     node.flush_for_backup().await.map_err(|refusal| refusal.text)?;

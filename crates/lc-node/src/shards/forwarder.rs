@@ -77,6 +77,9 @@ impl Connection {
     /// The reply to the oldest deferred command. If the future is dropped, the connection must end.
     pub async fn deferred_reply(&mut self, session: &mut Session) -> Reply {
         let reply = Box::pin(self.forwarder().next_reply()).await;
+        if let Reply::Error(error) = &reply {
+            self.node.observation.monitoring.count_error(error);
+        }
         close_if_behind(session, reply)
     }
 

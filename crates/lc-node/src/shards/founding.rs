@@ -14,14 +14,16 @@ use crate::{Config, Error, Node};
 pub(crate) fn check_records(config: &Config, catalogue: &Catalogue, member: &Member) -> Result<(), Error> {
     let Some(shard) = config.shard.founds.filter(|_| catalogue.shard().is_none()) else { return Ok(()) };
     // Keys are stored in the order of a hash, so the first ones are a random sample.
-    let scan: [&[u8]; 4] = [b"SCAN", b"0", b"COUNT", b"1000"];
-    let (page, _) = member.read(0, 0, &[], &mut |view| lc_db::read_command(&scan, view));
-    let Ok(Reply::Array(page)) = page else { return Ok(()) };
-    let is_foreign = |key: &Reply| matches!(key, Reply::Bulk(key) if !shard.owns(key));
-    match page.last() {
-        Some(Reply::Array(keys)) if keys.iter().any(is_foreign) => Err(Error::ForeignKeys { slots: shard.slots }),
-        _ => Ok(()),
-    }
+    let (mut examined, mut has_foreign) = (0, false);
+    // Rows that cannot be read are reported elsewhere.
+    let _ = member.read(0, 0, &[], &mut |view| {
+        let scanned = view.each_key(0, &mut |_, key, _| {
+            (examined, has_foreign) = (examined + 1, !shard.owns(key));
+            examined < 1000 && !has_foreign
+        });
+        scanned.map(|()| Reply::Nil)
+    });
+    if has_foreign { Err(Error::ForeignKeys { slots: shard.slots }) } else { Ok(()) }
 }
 
 /// Proposes the configured shard until the catalogue has one.

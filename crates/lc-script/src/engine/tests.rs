@@ -31,7 +31,12 @@ fn shown(value: &Value) -> String {
         Value::Bulk(text) => format!("\"{}\"", text.escape_ascii()),
         Value::Status(word) => String::from_utf8_lossy(word).into_owned(),
         Value::Error(text) => format!("-{}", String::from_utf8_lossy(text)),
-        Value::Array(items) => format!("[{}]", items.iter().map(shown).collect::<Vec<_>>().join(" ")),
+        Value::Bool(yes) => yes.to_string(),
+        Value::Double(number) => format!("{number:?}"),
+        Value::Map(pairs) => pairs.iter().map(|(key, value)| format!("{}={}", shown(key), shown(value))).collect(),
+        Value::Array(items) | Value::Set(items) => {
+            format!("[{}]", items.iter().map(shown).collect::<Vec<_>>().join(" "))
+        }
     }
 }
 
@@ -88,7 +93,7 @@ fn errors_end_a_script_unless_it_catches_them() {
         ("return redis.call('FAIL')", "!WRONGTYPE no"),
         ("return redis.pcall('FAIL')", "-WRONGTYPE no"),
         ("return redis.pcall('FAIL').err", "\"WRONGTYPE no\""),
-        ("local ok, why = pcall(redis.call, 'FAIL') return {tostring(ok), why.err}", "[\"false\" \"WRONGTYPE no\"]"),
+        ("local ok, why = pcall(redis.call, 'FAIL') return {tostring(ok), why}", "[\"false\" \"WRONGTYPE no\"]"),
         ("error('mine')", "!ERR user_script:1: mine"),
         ("error({err = 'MINE no'})", "!MINE no"),
         ("redis.call('ECHO', {})", "!ERR Lua redis lib command arguments must be strings or integers"),
@@ -103,7 +108,7 @@ fn errors_end_a_script_unless_it_catches_them() {
 fn nothing_is_left_for_the_next_script_and_nothing_is_around_it() {
     assert_eq!(answer("x = 1"), "!ERR user_script:1: Script attempted to create global variable 'x'");
     assert_eq!(answer("return x"), "!ERR user_script:1: Script attempted to access nonexistent global variable 'x'");
-    for name in ["io", "os", "require", "loadstring", "load", "dofile", "debug", "package", "getfenv", "print"] {
+    for name in ["io", "os", "require", "load", "dofile", "debug", "package", "getfenv", "print"] {
         let answer = answer(&format!("return {name}"));
         assert!(answer.contains("nonexistent global variable"), "{name}: {answer}");
     }
@@ -344,5 +349,39 @@ fn deep_nesting_does_not_overflow_the_stack() {
         "return redis.call(string.byte(('x'):rep(2e6), 1, -1))",
     ] {
         assert!(outcome(text, &[]).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn the_libraries_answer_as_those_of_redis() {
+    for (text, expected) in [
+        ("return type(select(2, pcall(cjson.decode, '{bad')))", "\"string\""),
+        (
+            "return type(select(2, xpcall(function() cjson.decode('{') end, function(why) return why end)))",
+            "\"string\"",
+        ),
+        ("return select(2, pcall(error, {code = 7})).code", "7"),
+        ("return {pcall(function() return 1, 2 end)}", "[1 1 2]"),
+        ("return loadstring('return ARGV[1]')()", "\"a1\""),
+        ("return loadstring('return (') == nil", "1"),
+        ("return math.mod(5, 3) .. string.gfind('a b', '%a')()", "\"2a\""),
+        ("math.randomseed(2^40 + 1) local a = math.random() math.randomseed(2^40 + 2) return a ~= math.random()", "1"),
+        ("return {{double = 3.5}, {double = 3}, {map = {a = 1}}, {set = {b = true}}}", "[3.5 3.0 \"a\"=1 [\"b\"]]"),
+        ("redis.setresp(3) return {redis.call('NIL') == nil, false}", "[true false]"),
+        ("return redis.call('NIL') == false", "1"),
+        ("return cmsgpack.unpack(cmsgpack.pack({'a', nil, 'c', owner = 'ann'})).owner", "\"ann\""),
+        ("return {cmsgpack.unpack_one(cmsgpack.pack(1, 2, 3), 1)}", "[2 2]"),
+        ("return {cmsgpack.unpack_limit(cmsgpack.pack(1, 2, 3), 5, 1)}", "[-1 2 3]"),
+        (
+            "local t = cjson.decode('[NaN, -Infinity, 0x10, +1]') return {t[1] ~= t[1], t[2] < -1e308, t[3], t[4]}",
+            "[1 1 16 1]",
+        ),
+        ("cjson.encode_number_precision(3) return cjson.encode(1 / 3)", "\"0.333\""),
+        ("return cjson.encode(1 / 3)", "\"0.33333333333333\""),
+        ("cjson.encode_invalid_numbers('null') return cjson.encode(1 / 0)", "\"null\""),
+        ("cjson.encode_max_depth(1) return (pcall(cjson.encode, {{1}}))", "nil"),
+        ("cjson.encode_sparse_array(true) return #cjson.encode({[100] = 1})", "9"),
+    ] {
+        assert_eq!(answer(text), expected, "{text}");
     }
 }

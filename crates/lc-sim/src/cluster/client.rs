@@ -287,7 +287,4 @@ impl Host for Client<'_> {
     fn kill_client(&self, _id: u64) -> bool {
         false
     }
-    fn key_count(&self) -> u64 {
-        0
-    }
 }

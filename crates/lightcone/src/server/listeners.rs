@@ -61,7 +61,7 @@ impl Client for NodeClient {
     }
 
     fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Option<Reply> {
-        self.connection.execute(session, words, may_defer)
+        self.connection.serve(session, words, may_defer)
     }
 
     async fn deferred_reply(&mut self, session: &mut Session) -> Reply {
@@ -168,6 +168,10 @@ impl Secure for OverTls {
 
     async fn secure(&self, stream: TcpStream) -> io::Result<DoorStream> {
         self.0.accept(stream).await
+    }
+
+    fn server_name(stream: &DoorStream) -> Option<&str> {
+        stream.get_ref().1.server_name()
     }
 }
 

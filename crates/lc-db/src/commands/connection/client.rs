@@ -14,7 +14,7 @@ pub(crate) static COMMAND: Command = Command {
     arity: Arity::AtLeast(1),
     group: Group::Connection,
     keys: KeySpec::NONE,
-    syntax: "ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type] [ID id ...] | INFO | KILL filter ... | REPLY ON|OFF|SKIP | NO-EVICT ON|OFF | NO-TOUCH ON|OFF | UNBLOCK id [TIMEOUT | ERROR] | TRACKING ON|OFF [REDIRECT id] [PREFIX prefix] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING YES|NO | TRACKINGINFO | GETREDIR | HELP",
+    syntax: "ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type] [ID id ...] | INFO | KILL filter ... | REPLY ON|OFF|SKIP | NO-EVICT ON|OFF | NO-TOUCH ON|OFF | UNBLOCK id [TIMEOUT | ERROR] | TRACKING ON|OFF [REDIRECT id] [PREFIX prefix] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING YES|NO | TRACKINGINFO | GETREDIR | PAUSE timeout [WRITE | ALL] | UNPAUSE | HELP",
     summary: "Lists, configures and closes the node's client connections.",
     concurrent: "",
     run: Run::Session(run),
@@ -38,9 +38,11 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("caching", Arity::Exactly(1)),
         ("trackinginfo", Arity::Exactly(0)),
         ("getredir", Arity::Exactly(0)),
+        ("pause", Arity::Between(1, 2)),
+        ("unpause", Arity::Exactly(0)),
         ("help", Arity::Exactly(0)),
     ],
-    left_out: &[(&["pause", "unpause"], "a node cannot pause its clients")],
+    left_out: &[],
 };
 
 fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
@@ -63,6 +65,8 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
         "getredir" => Ok(tracking::redirect(session)),
         "help" => Ok(help(HELP)),
         "unblock" => unblock(host, &sub),
+        "pause" => pause(host, sub.args),
+        "unpause" => host.pause_clients(None).map(|()| Reply::OK),
         _ => Err(sub.unknown()),
     }
 }
@@ -149,6 +153,17 @@ fn on_or_off([choice]: [&[u8]; 1]) -> Result<Reply, Error> {
     if is(choice, "on") || is(choice, "off") { Ok(Reply::OK) } else { Err(Error::Syntax) }
 }
 
+fn pause(host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
+    let is_all = match args.get(1) {
+        Some(mode) if is(mode, "write") => false,
+        Some(mode) if !is(mode, "all") => return Err(Error::caller("CLIENT PAUSE mode must be WRITE or ALL")),
+        _ => true,
+    };
+    let timeout_ms = int(args[0]).map_err(|_| Error::caller("timeout is not an integer or out of range"))?;
+    let timeout_ms = u64::try_from(timeout_ms).map_err(|_| Error::caller("timeout is negative"))?;
+    host.pause_clients(Some((timeout_ms, is_all))).map(|()| Reply::OK)
+}
+
 fn unblock(host: &dyn Host, sub: &Subcommand<'_>) -> Result<Reply, Error> {
     let end = |id: &[u8], with_error| {
         let id = u64::try_from(int(id)?).unwrap_or_default();
@@ -183,6 +198,7 @@ const HELP: &[&str] = &[
         client-side cache",
     "CACHING YES|NO -- tracks the keys of the next command in OPTIN mode, or skips them in OPTOUT mode",
     "TRACKINGINFO, GETREDIR -- returns this connection's tracking options, or its redirect target",
+    "PAUSE timeout [WRITE|ALL], UNPAUSE -- delays the writes or all commands of this node's Redis clients",
     "HELP -- this text",
 ];
 

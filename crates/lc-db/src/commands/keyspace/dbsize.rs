@@ -1,6 +1,6 @@
 //! `DBSIZE`: the number of keys.
 
-use crate::{Arity, Command, Group, KeySpec, Reply, Run};
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run};
 
 pub(crate) static COMMAND: Command = Command {
     name: "dbsize",
@@ -8,9 +8,13 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "Returns the number of keys, including expired keys that have not been removed yet.",
+    summary: "Returns the number of keys in the selected database, including expired keys that have not been removed yet.",
     concurrent: "",
-    run: Run::Session(|_, host, _| Ok(Reply::Int(host.key_count() as i64))),
+    run: Run::Session(|_, host, _| {
+        let count =
+            host.key_count().ok_or_else(|| Error::Unavailable("the keys are being counted; retry".to_owned()))?;
+        Ok(Reply::Int(count as i64))
+    }),
 };
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! `FLUSHALL`, `FLUSHDB`: remove every key, of all databases or of one. Clients' `FLUSHDB` is carried out in `databases.rs`.
 
 use crate::arguments::{Args, is};
+use crate::commands::scripts::function::clear_all_other_keys;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
 
 pub(crate) static FLUSHALL: Command = Command {
@@ -10,7 +11,7 @@ pub(crate) static FLUSHALL: Command = Command {
     keys: KeySpec::NONE,
     syntax: "[ASYNC | SYNC]",
     summary: "Removes every key, in all regions. While a table has a home it takes several writes, so it is not atomic, and is refused in a transaction or script. ASYNC and SYNC are accepted and ignored.",
-    concurrent: "As DEL of every key: concurrent writes from other regions survive.",
+    concurrent: "As DEL of every key: concurrent writes from other regions survive. Function libraries stay, as if they were loaded again.",
     run: Run::Write(run),
 };
 
@@ -29,7 +30,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     if args.len() > 1 || args.iter().any(|word| !is(word, "async") && !is(word, "sync")) {
         return Err(Error::Syntax);
     }
-    txn.clear()?;
+    clear_all_other_keys(txn)?;
     Ok(Reply::OK)
 }
 

@@ -1,6 +1,7 @@
 //! `KEYS`: every key whose name matches.
 
 use crate::arguments::Args;
+use crate::databases::is_listed;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, View, glob};
 
 pub(crate) static COMMAND: Command = Command {
@@ -18,7 +19,7 @@ pub(crate) static COMMAND: Command = Command {
 fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let (mut found, mut full) = (Vec::new(), Ok(()));
     view.each_listed_key(0, &mut |_, key, _| {
-        if glob::matches(args[0], key) {
+        if glob::matches(args[0], key) && is_listed(key, args[0]) {
             full = view.take(key.len());
             found.push(Reply::bulk(key));
         }

@@ -1,6 +1,7 @@
 //! `RANDOMKEY`: a random key.
 
 use crate::arguments::Args;
+use crate::databases::is_listed;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, View};
 
 pub(crate) static COMMAND: Command = Command {
@@ -26,8 +27,8 @@ fn run(view: &View<'_>, _args: Args<'_>) -> Result<Reply, Error> {
 fn first_from(view: &View<'_>, place: u32) -> Result<Option<Reply>, Error> {
     let mut first = None;
     view.each_listed_key(place, &mut |_, key, _| {
-        first = Some(Reply::bulk(key));
-        false
+        first = is_listed(key, b"").then(|| Reply::bulk(key));
+        first.is_none()
     })?;
     Ok(first)
 }

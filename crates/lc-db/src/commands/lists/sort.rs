@@ -120,9 +120,9 @@ struct Weighed {
 fn sorted(view: &View<'_>, key: &[u8], options: &Options<'_>) -> Result<Vec<Option<Bytes>>, Error> {
     let kind = view.kind(key)?;
     let mut elements = elements(view, key, kind, options.descending)?;
-    // A pattern without a place for the element asks for no order. A set has none of its own, so it is sorted where the order would be kept.
+    // A pattern without a place for the element asks for no order. A set has none of its own, so it is sorted, as Redis does in scripts.
     let (by, keeps_order) = match options.by {
-        Some(pattern) if !pattern.contains(&b'*') => (None, !(kind == Some(Kind::Set) && options.store.is_some())),
+        Some(pattern) if !pattern.contains(&b'*') => (None, kind != Some(Kind::Set)),
         by => (by, false),
     };
     let alpha = options.alpha || options.by.is_some() && by.is_none();

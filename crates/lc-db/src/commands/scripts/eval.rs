@@ -3,22 +3,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_core::Level;
 use lc_crdt::RowError;
-use lc_script::{Failure, Limits, Script, Value, library};
+use lc_script::{Failure, Limits, Script, library};
 
 use super::fcall::{FCALL_IN, FCALL_RO_IN};
+use super::values::{check_depth, reply_of, value_of};
 use crate::arguments::{Args, database, int, shown};
 use crate::commands::pubsub::publish;
 use crate::commands::server::time;
 use crate::coordination::{check_strong_unlocked, check_undeclared};
 use crate::databases::{self, Named};
 use crate::permissions::ScriptScope;
-use crate::reply_wire;
 use crate::session::run_one;
 use crate::slots::check_in_script;
-use crate::{
-    Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, float, read_command,
-};
+use crate::{Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, read_command};
 
 pub(crate) static EVAL: Command = Command {
     name: "eval",
@@ -170,7 +169,7 @@ pub(crate) fn write_in(
         reply
     });
     txn.add_lookups(lookups);
-    fatal.map_or(outcome, Err)
+    fatal.map_or(outcome, Err).and_then(|reply| check_depth(reply, txn.level()))
 }
 
 fn read(view: &View<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error> {
@@ -205,7 +204,8 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
         }
         reply
     });
-    fatal.map_or(outcome, Err)
+    let level = view.tables().map_or(Level::NEWEST, lc_policy::Tables::level);
+    fatal.map_or(outcome, Err).and_then(|reply| check_depth(reply, level))
 }
 
 /// The keys by whose tables' dials a script runs. A database is one table, so a script within one need not name any.
@@ -237,6 +237,7 @@ fn call_in(
     match (command.name, args) {
         ("ping", []) => return Ok(Reply::Word("PONG")),
         ("ping" | "echo", [message]) => return Ok(Reply::bulk(message)),
+        ("info", _) => return Ok(Reply::Text(INFO_IN_SCRIPTS.to_owned())),
         ("select", [number]) => {
             *selected = database(number)?;
             return Ok(Reply::OK);
@@ -249,7 +250,8 @@ fn call_in(
     }
     let Named { command, args } = databases::named(command, args, database)?;
     let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
-    run(command, &args).map(|reply| databases::unnamed(command, reply, database))
+    let reply = run(command, &args).map_err(|error| databases::unnamed_error(error, database))?;
+    Ok(databases::unnamed(command, reply, database))
 }
 
 /// The command that a script calls.
@@ -323,40 +325,8 @@ pub(crate) fn refusal(failure: Failure, limits: Limits) -> Error {
     }
 }
 
-/// A reply as a script gets it: in Redis' older protocol.
-fn value_of(reply: Reply) -> Value {
-    let flat = |pairs: Vec<(Reply, Reply)>| {
-        Value::Array(pairs.into_iter().flat_map(|(one, other)| [value_of(one), value_of(other)]).collect())
-    };
-    match reply {
-        Reply::Word(word) => Value::Status(word.into()),
-        Reply::Int(number) => Value::Int(number),
-        Reply::Bulk(bytes) => Value::Bulk(bytes.to_vec()),
-        Reply::Nil | Reply::NilArray => Value::Nil,
-        Reply::Bool(yes) => Value::Int(i64::from(yes)),
-        Reply::Double(number) => Value::Bulk(float::format(number).into_bytes()),
-        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => {
-            Value::Array(items.into_iter().map(value_of).collect())
-        }
-        Reply::Map(pairs) | Reply::Pairs(pairs) => flat(pairs),
-        Reply::Named(pairs) => Value::Array(
-            pairs.into_iter().map(|(one, other)| Value::Array(vec![value_of(one), value_of(other)])).collect(),
-        ),
-        Reply::Text(text) => Value::Bulk(text.into_bytes()),
-        Reply::Error(error) => Value::Error(error.line().into_bytes()),
-    }
-}
-
-fn reply_of(value: Value) -> Reply {
-    match value {
-        Value::Nil => Reply::Nil,
-        Value::Int(number) => Reply::Int(number),
-        Value::Bulk(bytes) => Reply::Bulk(bytes.into()),
-        Value::Status(word) => reply_wire::word(word.into()),
-        Value::Error(text) => Reply::Error(Error::Raised(String::from_utf8_lossy(&text).into_owned())),
-        Value::Array(items) => Reply::Array(items.into_iter().map(reply_of).collect()),
-    }
-}
+/// A script may run on any node, and holds its lock. So `INFO` has only the fields that are the same on all of them.
+const INFO_IN_SCRIPTS: &str = "# Server\r\nredis_version:7.0.15\r\n\r\n# Replication\r\nrole:master\r\n";
 
 #[cfg(test)]
 mod tests;

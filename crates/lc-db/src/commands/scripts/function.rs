@@ -3,6 +3,8 @@
 //! They are fields of one hash, so they merge, are backed up and reach new regions like any record: `l:` and a library's name with its text, `f:` and a
 //! function's name with its library, flags and description, a line each.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use lc_core::limits::VALUE_BYTES_MAX;
 use lc_core::wire::{Reader, put_bytes};
@@ -62,8 +64,7 @@ struct Function {
 /// Finds a function by its name.
 pub(crate) fn find(view: &View<'_>, name: &[u8]) -> Result<Found, Error> {
     let missing = || Error::caller("Function not found");
-    let about = view.field(KEY, &field(FUNCTION, name))?.ok_or_else(missing)?;
-    let (library, function) = about_of(name, &about).ok_or_else(missing)?;
+    let (library, function) = named(view, name)?.ok_or_else(missing)?;
     let code = view.field(KEY, &field(LIBRARY, library.as_bytes()))?.ok_or_else(missing)?;
     // The name has letters, digits and underscores only, so it needs no quoting.
     let end = format!("return __functions['{}'].callback(KEYS, ARGV)", function.name);
@@ -71,6 +72,21 @@ pub(crate) fn find(view: &View<'_>, name: &[u8]) -> Result<Found, Error> {
         script: script(&code, &end).into(),
         only_reads: function.flags.split(',').any(|flag| flag == "no-writes"),
     })
+}
+
+/// The function of this name in any case, with its library.
+fn named(view: &View<'_>, name: &[u8]) -> Result<Option<(String, Function)>, Error> {
+    match view.field(KEY, &field(FUNCTION, name))? {
+        Some(about) => Ok(about_of(name, &about)),
+        None => Ok(functions(view)?.into_iter().find(|(_, function)| is(name, &function.name))),
+    }
+}
+
+/// Removes every key, and then stores the libraries again: they belong to no database.
+pub(crate) fn clear_all_other_keys(txn: &mut Txn<'_>) -> Result<(), Error> {
+    let fields = if txn.view().kind(KEY)? == Some(Kind::Hash) { txn.view().pairs(KEY)? } else { Vec::new() };
+    txn.clear()?;
+    fields.iter().try_for_each(|(field, value)| txn.put_element(KEY, Kind::Hash, field, value).map(drop))
 }
 
 fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
@@ -113,10 +129,10 @@ fn load(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     if is_there && !replaces {
         return Err(Error::caller(format!("Library '{name}' already exists")));
     }
+    let others = self::functions(&txn.view())?.into_iter().filter(|(library, _)| library != name);
+    let taken: BTreeSet<String> = others.map(|(_, function)| function.name.to_ascii_lowercase()).collect();
     for function in &functions {
-        let about = txn.view().field(KEY, &field(FUNCTION, function.name.as_bytes()))?;
-        let other = about.as_ref().and_then(|about| about_of(function.name.as_bytes(), about));
-        if other.is_some_and(|(library, _)| library != name) {
+        if taken.contains(&function.name.to_ascii_lowercase()) {
             return Err(Error::caller(format!("Function {} already exists", function.name)));
         }
     }
@@ -224,7 +240,8 @@ fn registered(code: &[u8]) -> Result<Vec<Function>, Error> {
 /// The text of a library with a first line that lets it register functions, and with this at its end.
 fn script(code: &[u8], end: &str) -> Vec<u8> {
     let body = code.iter().position(|&byte| byte == b'\n').map_or(&[][..], |at| &code[at..]);
-    [REGISTER.as_bytes(), body, b"\n", end.as_bytes()].concat()
+    // As a function of its own, the text may end with `return`.
+    [REGISTER.as_bytes(), b" local function __library(...)", body, b"\nend __library() ", end.as_bytes()].concat()
 }
 
 fn list(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
@@ -392,6 +409,18 @@ mod tests {
         assert_eq!(run(&mut paris, &["FCALL_RO", "now", "1", "visits"]), "2");
         run(&mut paris, &["SELECT", "0"]);
         assert_eq!(run(&mut paris, &["GET", "db1:visits"]), "2");
+    }
+
+    #[test]
+    fn a_library_outlives_every_flush_and_is_no_key() {
+        let mut paris = Replica::new(1);
+        assert_eq!(run(&mut paris, &["FUNCTION", "LOAD", &format!("{COUNTER} return")]), "counters");
+        for (other, flush) in [("a", "FLUSHALL"), ("a", "FLUSHDB"), ("db1:a", "FLUSHDB")] {
+            paris.run(&format!("SET {other} 1"));
+            assert_eq!(paris.run(flush), "OK");
+            assert_eq!(["KEYS *", "DBSIZE", "RANDOMKEY"].map(|line| paris.run(line)), ["[]", "0", "nil"]);
+            assert_eq!(paris.run("FCALL UP 1 visits 1"), "2");
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ pub(crate) static COMMAND: Command = Command {
     arity: Arity::AtLeast(1),
     group: Group::Scripts,
     keys: KeySpec::NONE,
-    syntax: "LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | HELP",
+    syntax: "LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | DEBUG NO | HELP",
     summary: "Manages this node's script cache, which is cleared by a restart.",
     concurrent: "",
     run: Run::Session(|_, _, args| run(args)),
@@ -25,9 +25,10 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("exists", Arity::AtLeast(1)),
         ("flush", Arity::AtLeast(0)),
         ("kill", Arity::Exactly(0)),
+        ("debug", Arity::Exactly(1)),
         ("help", Arity::Exactly(0)),
     ],
-    left_out: &[(&["debug"], "the script debugger is not implemented")],
+    left_out: &[],
 };
 
 fn run(args: Args<'_>) -> Result<Reply, Error> {
@@ -36,7 +37,7 @@ fn run(args: Args<'_>) -> Result<Reply, Error> {
         "load" => {
             let limits = Limits::default();
             lc_script::check(sub.args[0], limits).map_err(|failure| eval::refusal(failure, limits))?;
-            Ok(Reply::Bulk(library::remember(sub.args[0])))
+            Ok(Reply::Bulk(library::load(sub.args[0])))
         }
         "exists" => Ok(Reply::Array(sub.args.iter().map(|name| Reply::flag(library::find(name).is_some())).collect())),
         "flush" if sub.args.len() <= 1 && sub.args.iter().all(|word| is(word, "async") || is(word, "sync")) => {
@@ -46,6 +47,11 @@ fn run(args: Args<'_>) -> Result<Reply, Error> {
         "flush" => Err(Error::caller("SCRIPT FLUSH only support SYNC|ASYNC option")),
         // A script ends by itself, and nobody else is served until then.
         "kill" => Err(Error::Raised("NOTBUSY No scripts in execution right now.".to_owned())),
+        "debug" if is(sub.args[0], "no") => Ok(Reply::OK),
+        "debug" if is(sub.args[0], "yes") || is(sub.args[0], "sync") => {
+            Err(Error::NotOffered("the script debugger is not implemented".to_owned()))
+        }
+        "debug" => Err(Error::caller("Use SCRIPT DEBUG YES/SYNC/NO")),
         "help" => Ok(help(HELP)),
         _ => Err(sub.unknown()),
     }
@@ -57,6 +63,7 @@ const HELP: &[&str] = &[
     "EXISTS sha1 [sha1 ...] -- checks whether the scripts are in this node's cache",
     "FLUSH [ASYNC|SYNC] -- clears the cache",
     "KILL -- has no effect: every script is stopped at the time limit",
+    "DEBUG NO -- has no effect: there is no debugger",
     "HELP -- this text",
 ];
 

@@ -95,8 +95,10 @@ fn owners(session: &Session, host: &dyn Host, id: &str) -> Result<Vec<SlotOwner>
     let slots = own_slots(host).ok_or_else(|| Error::Raised("CLUSTERDOWN this shard is starting".to_owned()))?;
     // A listener on all IPv6 addresses reports IPv4 clients in a form that not every client can connect to.
     let (ip, port) = (address.ip().to_canonical().to_string(), address.port());
+    // A TLS client checks the certificate against the host in the map.
+    let name = session.server_name.as_deref().map_or(ip, str::to_owned);
     let mut owners = host.other_shards();
-    owners.push(SlotOwner { slots, id: id.to_owned(), host: ip, port, is_up: true });
+    owners.push(SlotOwner { slots, id: id.to_owned(), host: name, port, is_up: true });
     owners.sort_by_key(|owner| owner.slots);
     Ok(owners)
 }

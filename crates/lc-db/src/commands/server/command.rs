@@ -16,7 +16,7 @@ pub(crate) static COMMAND: Command = Command {
     arity: Arity::AtLeast(0),
     group: Group::Server,
     keys: KeySpec::NONE,
-    syntax: "[COUNT | LIST [FILTERBY MODULE name | FILTERBY ACLCAT category | FILTERBY PATTERN pattern] | INFO [name ...] | DOCS [name ...] | GETKEYS command [arg ...] | HELP]",
+    syntax: "[COUNT | LIST [FILTERBY MODULE name | FILTERBY ACLCAT category | FILTERBY PATTERN pattern] | INFO [name ...] | DOCS [name ...] | GETKEYS command [arg ...] | GETKEYSANDFLAGS command [arg ...] | HELP]",
     summary: "Describes the supported commands, their arguments and their keys.",
     concurrent: "",
     run: Run::Session(|_, _, args| run(args)),
@@ -30,12 +30,10 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("info", Arity::AtLeast(0)),
         ("docs", Arity::AtLeast(0)),
         ("getkeys", Arity::AtLeast(1)),
+        ("getkeysandflags", Arity::AtLeast(1)),
         ("help", Arity::Exactly(0)),
     ],
-    left_out: &[(
-        &["getkeysandflags"],
-        "use COMMAND GETKEYS for the keys, and COMMAND INFO to see whether the command writes",
-    )],
+    left_out: &[],
 };
 
 fn run(args: Args<'_>) -> Result<Reply, Error> {
@@ -48,7 +46,8 @@ fn run(args: Args<'_>) -> Result<Reply, Error> {
         "list" => list(sub.args),
         "info" => Ok(info(sub.args)),
         "docs" => Ok(docs(sub.args)),
-        "getkeys" => get_keys(sub.args),
+        "getkeys" => get_keys(sub.args, false),
+        "getkeysandflags" => get_keys(sub.args, true),
         "help" => Ok(help(HELP)),
         _ => Err(sub.unknown()),
     }
@@ -93,7 +92,7 @@ fn docs(names: Args<'_>) -> Reply {
     Reply::Map(wanted.into_iter().map(|command| (Reply::bulk(command.name), description::docs(command))).collect())
 }
 
-fn get_keys(words: Args<'_>) -> Result<Reply, Error> {
+fn get_keys(words: Args<'_>, with_flags: bool) -> Result<Reply, Error> {
     let (name, args) = words.split_first().expect("the caller checked that there is a command");
     let command = find(name).ok_or(Error::caller("Invalid command specified"))?;
     if key_arguments::none(command) {
@@ -103,7 +102,11 @@ fn get_keys(words: Args<'_>) -> Result<Reply, Error> {
         return Err(Error::caller("Invalid number of arguments specified for command"));
     }
     let keys = key_arguments::of(command, args)?;
-    Ok(Reply::Array(keys.into_iter().map(Reply::bulk).collect()))
+    let shown = |(at, key): (usize, &[u8])| match with_flags {
+        true => Reply::Array(vec![Reply::bulk(key), description::key_flags(command, args, at)]),
+        false => Reply::bulk(key),
+    };
+    Ok(Reply::Array(keys.into_iter().enumerate().map(shown).collect()))
 }
 
 const HELP: &[&str] = &[
@@ -113,6 +116,7 @@ const HELP: &[&str] = &[
     "LIST [FILTERBY MODULE|ACLCAT|PATTERN value] -- the names of the commands",
     "DOCS [name ...] -- descriptions, including the result of concurrent use in several regions",
     "GETKEYS command [arg ...] -- the keys of a complete command",
+    "GETKEYSANDFLAGS command [arg ...] -- the same, each with how the command uses it",
     "HELP -- this text",
 ];
 

@@ -23,20 +23,29 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
 }
 
 fn sections(host: &dyn Host, args: Args<'_>) -> String {
-    if args.is_empty() {
-        return host.info(None);
-    }
-    let mut names: Vec<String> = Vec::new();
-    for name in args.iter().map(|arg| shown(arg).to_ascii_lowercase()) {
-        if ["all", "everything", "default"].contains(&name.as_str()) {
-            return host.info(None);
-        }
-        if !names.contains(&name) {
+    let given: Vec<String> = args.iter().map(|arg| shown(arg).to_ascii_lowercase()).collect();
+    let has = |name: &str| given.iter().any(|other| other == name);
+    let mut names: Vec<&str> = match () {
+        () if has("all") || has("everything") => vec!["default", "commandstats", "errorstats", "latencystats"],
+        () if given.is_empty() || has("default") => vec!["default", "errorstats"],
+        () => Vec::new(),
+    };
+    let has_default = !names.is_empty();
+    for name in &given {
+        if !names.contains(&name.as_str()) && (!has_default || name.ends_with("stats") && name != "stats") {
             names.push(name);
         }
     }
-    let sections = names.iter().map(|name| host.info(Some(name))).filter(|text| !text.is_empty());
-    sections.collect::<Vec<_>>().join("\r\n")
+    let section = |name: &str| {
+        let of_commands = host.monitoring().and_then(|monitoring| monitoring.statistics.section(name));
+        of_commands.unwrap_or_else(|| host.info(Some(name)))
+    };
+    names.into_iter().map(section).filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\r\n")
+}
+
+/// The names and values in a text of `INFO`.
+pub(super) fn fields(info: &str) -> impl Iterator<Item = (&str, &str)> {
+    info.lines().filter_map(|line| line.split_once(':'))
 }
 
 #[cfg(test)]

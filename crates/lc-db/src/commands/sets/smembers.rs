@@ -3,6 +3,7 @@
 use lc_crdt::Kind;
 
 use crate::arguments::Args;
+use crate::commands::small_collections::sort_integers;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, View};
 
 pub(crate) static COMMAND: Command = Command {
@@ -17,8 +18,9 @@ pub(crate) static COMMAND: Command = Command {
 };
 
 fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
-    let members = view.fields(args[0], Kind::Set)?;
-    Ok(Reply::Set(members.into_iter().map(Reply::Bulk).collect()))
+    let mut members: Vec<Reply> = view.fields(args[0], Kind::Set)?.into_iter().map(Reply::Bulk).collect();
+    sort_integers(&mut members);
+    Ok(Reply::Set(members))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use lc_crdt::{Cell, Kind};
 
 use crate::commands::element_scan;
+use crate::commands::small_collections::{sort_integers, sorted_page};
 use crate::{Arity, Command, Group, KeySpec, Reply, Run};
 
 pub(crate) static COMMAND: Command = Command {
@@ -13,7 +14,9 @@ pub(crate) static COMMAND: Command = Command {
     syntax: "key cursor [MATCH pattern] [COUNT count]",
     summary: "Iterates over the members of a set.",
     concurrent: "",
-    run: Run::Read(|view, args| element_scan::run(view, args, Kind::Set, show)),
+    run: Run::Read(|view, args| {
+        element_scan::run(view, args, Kind::Set, show).map(|page| sorted_page(page, sort_integers))
+    }),
 };
 
 fn show(member: &[u8], _: &Cell, found: &mut Vec<Reply>) {

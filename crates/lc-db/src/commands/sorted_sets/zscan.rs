@@ -3,6 +3,7 @@
 use lc_crdt::{Cell, Kind};
 
 use crate::commands::element_scan;
+use crate::commands::small_collections::{sort_by_score, sorted_page};
 use crate::{Arity, Command, Group, KeySpec, Reply, Run};
 
 pub(crate) static COMMAND: Command = Command {
@@ -13,7 +14,9 @@ pub(crate) static COMMAND: Command = Command {
     syntax: "key cursor [MATCH pattern] [COUNT count]",
     summary: "Iterates over the members and scores of a sorted set.",
     concurrent: "",
-    run: Run::Read(|view, args| element_scan::run(view, args, Kind::Sorted, show)),
+    run: Run::Read(|view, args| {
+        element_scan::run(view, args, Kind::Sorted, show).map(|page| sorted_page(page, sort_by_score))
+    }),
 };
 
 fn show(member: &[u8], cell: &Cell, found: &mut Vec<Reply>) {

@@ -23,7 +23,7 @@ pub(crate) static XTRIM: Command = Command {
     name: "xtrim",
     arity: Arity::AtLeast(3),
     syntax: "key MAXLEN|MINID [=|~] threshold [LIMIT count]",
-    summary: "Removes the oldest entries; ~ trims exactly, like =.",
+    summary: "Removes the oldest entries; ~ trims exactly, like =, but at most LIMIT entries.",
     concurrent: "Removes only the entries that it saw, so the stream may be longer than requested until it is trimmed again.",
     run: Run::Write(trim),
     ..XADD
@@ -61,7 +61,7 @@ pub(crate) static XSETID: Command = Command {
 
 fn add(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let key = args[0];
-    let Options { kept, makes_stream, rest } = parse(&args[1..], true)?;
+    let Options { kept, limit, makes_stream, rest } = parse(&args[1..], true)?;
     let (id, texts) = rest.split_first().ok_or(Error::Arity("xadd".into()))?;
     let asked = AskedId::parse(id)?;
     if texts.is_empty() || texts.len() % 2 == 1 {
@@ -78,15 +78,15 @@ fn add(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let id = asked.after(txn, key)?;
     txn.add_entry(key, id, texts)?;
     if let Some(kept) = kept {
-        txn.trim(key, kept)?;
+        txn.trim(key, kept, limit)?;
     }
     Ok(Reply::bulk(id.to_string()))
 }
 
 fn trim(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
-    let Options { kept, rest, .. } = parse(&args[1..], false)?;
+    let Options { kept, limit, rest, .. } = parse(&args[1..], false)?;
     match kept {
-        Some(kept) if rest.is_empty() => Ok(Reply::Int(txn.trim(args[0], kept)? as i64)),
+        Some(kept) if rest.is_empty() => Ok(Reply::Int(txn.trim(args[0], kept, limit)? as i64)),
         Some(_) => Err(Error::Syntax),
         None => Err(Error::caller("syntax error, XTRIM must be called with either MAXLEN or MINID")),
     }
@@ -147,12 +147,14 @@ fn counts(id: Id, mut words: Args<'_>) -> Result<(Option<u64>, Option<Id>), Erro
 
 struct Options<'a> {
     kept: Option<Kept>,
+    /// The most entries to remove.
+    limit: u64,
     makes_stream: bool,
     rest: Args<'a>,
 }
 
 fn parse(mut words: Args<'_>, adds: bool) -> Result<Options<'_>, Error> {
-    let (mut kept, mut makes_stream, mut is_about, mut has_limit) = (None, true, false, false);
+    let (mut kept, mut makes_stream, mut is_about, mut limit) = (None, true, false, None);
     while let Some((word, rest)) = words.split_first() {
         words = match rest {
             _ if adds && is(word, "nomkstream") => {
@@ -169,8 +171,7 @@ fn parse(mut words: Args<'_>, adds: bool) -> Result<Options<'_>, Error> {
                 rest
             }
             [count, rest @ ..] if is(word, "limit") => {
-                not_negative(count, "The LIMIT argument must be >= 0.")?;
-                has_limit = true;
+                limit = Some(not_negative(count, "The LIMIT argument must be >= 0.")?);
                 rest
             }
             _ if adds => {
@@ -181,10 +182,10 @@ fn parse(mut words: Args<'_>, adds: bool) -> Result<Options<'_>, Error> {
             _ => return Err(Error::Syntax),
         };
     }
-    if has_limit && !is_about {
+    if limit.is_some() && !is_about {
         return Err(Error::caller("syntax error, LIMIT cannot be used without the special ~ option"));
     }
-    Ok(Options { kept, makes_stream, rest: words })
+    Ok(Options { kept, limit: limit.filter(|limit| *limit > 0).unwrap_or(u64::MAX), makes_stream, rest: words })
 }
 
 fn threshold_of(word: &[u8], threshold: &[u8]) -> Result<Kept, Error> {

@@ -140,7 +140,10 @@ mod tests {
             ("CLIENT SETNAME", "ERR wrong number of arguments for 'client|setname' command"),
             ("OBJECT ENCODING", "ERR wrong number of arguments for 'object|encoding' command"),
             ("COMMAND COUNT 1", "ERR wrong number of arguments for 'command|count' command"),
-            ("CLIENT PAUSE 1", "ERR command 'CLIENT PAUSE' is not supported: a node cannot pause its clients"),
+            (
+                "MODULE LOAD x",
+                "ERR command 'MODULE LOAD' is not supported: the data types of modules have no merge rules",
+            ),
         ] {
             paris.run("MULTI");
             paris.run("SET a 1");

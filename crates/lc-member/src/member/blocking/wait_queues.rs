@@ -79,7 +79,12 @@ impl Member {
     /// Releases the held-back elements that are due.
     pub(crate) fn tick_wait_queues(&mut self, now: Time) {
         let waiters = &mut self.exchange.waiters;
-        self.records.take_heard().into_iter().for_each(|key| waiters.changed(key));
+        for key in self.records.take_heard() {
+            match key {
+                Some(key) => waiters.changed(key),
+                None => waiters.call_all(),
+            }
+        }
         waiters.tick(now);
         self.records.listen(waiters.listens(now));
         self.call_waiters();

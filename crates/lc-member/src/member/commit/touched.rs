@@ -102,9 +102,9 @@ impl Rows for ObservedRows<'_> {
         self.records.may_have_locks()
     }
 
-    fn key_count(&self) -> Option<u64> {
+    fn key_counts(&self) -> Option<[u64; 16]> {
         self.touched.borrow_mut().is_all = true;
-        self.records.key_count()
+        self.records.key_counts()
     }
 
     fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {

@@ -55,8 +55,12 @@ impl Member {
             return None;
         }
         let (snapshot, locked) = (self.records.table.snapshot().ok()?, self.records.locked.clone());
-        let rows =
-            SnapshotRows { snapshot, locked, missing: self.records.missing_rows(), keys: self.records.living_keys() };
+        let rows = SnapshotRows {
+            snapshot,
+            locked,
+            missing: self.records.missing_rows(),
+            keys: self.records.keys_by_database(),
+        };
         let (now_ms, beyond) = (self.clocks.right(wall_ms), self.beyond(keys));
         Some(LongRead { rows, tables: self.tables.clone(), now_ms, seed, beyond })
     }
@@ -66,7 +70,7 @@ struct SnapshotRows {
     snapshot: lc_store::Snapshot,
     locked: LockedKeys,
     missing: MissingRows,
-    keys: u64,
+    keys: Option<[u64; 16]>,
 }
 
 impl SnapshotRows {
@@ -94,8 +98,8 @@ impl Rows for SnapshotRows {
         self.snapshot.visit(from, to, true, visit).map_err(row_error)
     }
 
-    fn key_count(&self) -> Option<u64> {
-        self.locked.is_empty().then_some(self.keys)
+    fn key_counts(&self) -> Option<[u64; 16]> {
+        self.keys.filter(|_| self.locked.is_empty())
     }
 
     fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {

@@ -124,6 +124,7 @@ impl Member {
             digest: self.records.digest,
             keys: self.records.keys,
             hlc: self.write_path.clock.last(),
+            databases: self.records.stored_counts().filter(|_| self.tables.level() >= lc_core::Level::CONSENSUS),
         }
     }
 }

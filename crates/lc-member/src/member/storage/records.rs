@@ -24,6 +24,7 @@ use crate::watches::{Change, Watches};
 
 mod budget;
 mod bulk_removal;
+mod databases;
 mod ended;
 mod ends;
 pub(crate) mod locked_keys;
@@ -33,6 +34,7 @@ mod tracking;
 
 use budget::Budget;
 use bulk_removal::BulkRemoval;
+use databases::{Databases, StoredCounts};
 pub(crate) use ended::life_of;
 use ended::{Ended, general_head, has_parts, life};
 pub(crate) use ends::Ends;
@@ -52,6 +54,8 @@ pub(crate) struct Standing {
     pub keys: u64,
     /// The highest timestamp seen.
     pub hlc: lc_core::Hlc,
+    /// The keys of each database. Earlier releases ignore them, and write none.
+    pub databases: Option<StoredCounts>,
 }
 
 impl Standing {
@@ -62,6 +66,7 @@ impl Standing {
         out.extend_from_slice(&self.digest.0.to_le_bytes());
         wire::put_varint(&mut out, self.keys);
         wire::put_varint(&mut out, self.hlc.0);
+        self.databases.iter().for_each(|counts| counts.encode(&mut out));
         Bytes::from(out)
     }
 
@@ -73,7 +78,9 @@ impl Standing {
         let digest = reader.take(16, "digest")?;
         let digest = Digest(u128::from_le_bytes(digest.as_ref().try_into().expect("take() gave sixteen bytes")));
         let keys = reader.varint("keys")?;
-        Ok(Standing { applied, position, digest, keys, hlc: lc_core::Hlc(reader.varint("hlc")?) })
+        let hlc = lc_core::Hlc(reader.varint("hlc")?);
+        let databases = (reader.remaining() > 0).then(|| StoredCounts::decode(&mut reader)).transpose()?;
+        Ok(Standing { applied, position, digest, keys, hlc, databases })
     }
 }
 
@@ -84,6 +91,9 @@ pub(crate) struct Records {
     /// See [`Records::is_digest_pending`].
     pub digest: Digest,
     pub keys: u64,
+    databases: Databases,
+    /// The keys that were created since the last entry; `None` unless notifications need them.
+    pub created: Option<Vec<Bytes>>,
     bulk: BulkRemoval,
     plain_collections: PlainCollections,
     /// Keys that have expired and are not removed yet.
@@ -130,8 +140,8 @@ pub(crate) struct Records {
     undoable: bool,
     /// Whether keys that other nodes change are recorded in `heard`.
     listens: bool,
-    /// Hashes of keys that writes of other regions have changed.
-    heard: Vec<u64>,
+    /// Hashes of keys that writes of other regions have changed; `None`: all keys.
+    heard: Vec<Option<u64>>,
 }
 
 /// A value that lost to a concurrent write.
@@ -205,6 +215,8 @@ impl Records {
             filling: false,
             digest: standing.digest,
             keys: standing.keys,
+            databases: Databases::new(standing.keys, standing.databases),
+            created: None,
             bulk: BulkRemoval::default(),
             plain_collections: PlainCollections::default(),
             ended: Ended::default(),
@@ -287,6 +299,7 @@ impl Records {
         self.keys = self.keys.saturating_sub(was.1.saturating_sub(is.1));
         self.ended.begin_anew();
         self.ends = Ends::default();
+        self.databases = Databases::new(self.keys, None);
         self.shares = Shares::new(region, &self.tables);
         self.scrub_pass = None;
     }
@@ -343,6 +356,7 @@ impl Records {
         self.range_counts = RangeCounts::default();
         self.ended.begin_anew();
         self.ends = Ends::default();
+        self.databases = Databases::new(self.keys, None);
         self.shares = Shares::new(region, &self.tables);
     }
 
@@ -352,7 +366,7 @@ impl Records {
     }
 
     /// Takes the hashes of the recorded keys.
-    pub(crate) fn take_heard(&mut self) -> Vec<u64> {
+    pub(crate) fn take_heard(&mut self) -> Vec<Option<u64>> {
         std::mem::take(&mut self.heard)
     }
 
@@ -360,6 +374,7 @@ impl Records {
     pub(crate) fn begin(&mut self) {
         self.undoable = true;
         self.undo.begin();
+        self.databases.begin();
         (self.undo.digest, self.undo.keys) = (self.digest, self.keys);
         self.undo.ended = (self.ended.keys, self.ended.replaced);
         self.undo.ends = self.ends.sums();
@@ -399,6 +414,8 @@ impl Records {
         (self.digest, self.keys) = (self.undo.digest, self.undo.keys);
         (self.ended.keys, self.ended.replaced) = self.undo.ended;
         self.ends.put_back(self.undo.ends);
+        self.databases.undo();
+        self.created.iter_mut().for_each(Vec::clear);
         self.shares.put_back(&self.undo.shares);
         if let Some((scrub_pass, sums)) = self.scrub_pass.as_mut().zip(self.undo.scrub_pass) {
             scrub_pass.put_back(sums);
@@ -520,7 +537,11 @@ impl Records {
             self.may_have_locks |= lc_policy::is_locks(row);
         }
         if row.starts_with(ENDS) {
+            let before = self.ends.sums().0;
             self.ends.replace(row, old.is_some(), new.is_some());
+            if self.ends.sums().0 != before {
+                self.databases.expiry_changed(row, new.is_some());
+            }
         }
         if let Some(scrub_pass) = &mut self.scrub_pass {
             scrub_pass.replace(row, old, new);
@@ -542,9 +563,14 @@ impl Records {
         if lc_policy::is_global_copy(head_of(row)) {
             return;
         }
+        let expired = self.ended.keys as i64;
         if self.ended.replace(row, old_end, new_end) && self.undoable {
             let lost = old_head.is_some_and(|head| has_parts(&head) && !self.ended.is_settled(&head));
             self.ended.replaced += u64::from(lost);
+        }
+        self.databases.head_changed(row, i64::from(after) - i64::from(before), self.ended.keys as i64 - expired);
+        if let Some(created) = self.created.as_mut().filter(|created| created.len() < CREATED_MAX) {
+            created.extend((after && !before && !self.filling).then(|| Bytes::copy_from_slice(head_of(row))));
         }
         self.keys = match (before, after) {
             (false, true) => self.keys + 1,
@@ -602,9 +628,9 @@ impl Rows for Records {
         self.missing.is_empty().then_some(&self.range_counts)
     }
 
-    fn key_count(&self) -> Option<u64> {
+    fn key_counts(&self) -> Option<[u64; 16]> {
         self.note_touched(|touched, _| touched.is_all = true);
-        self.locked.is_empty().then(|| self.living_keys())
+        self.locked.is_empty().then(|| self.keys_by_database()).flatten()
     }
 
     fn bring(&mut self, row: Bytes, new: Bytes) {
@@ -631,7 +657,7 @@ impl Rows for Records {
         if self.undoable {
             self.undo.touched.push(key.map(key_hash));
         } else if self.listens {
-            self.heard.extend(key.map(key_hash));
+            self.heard.push(key.map(key_hash));
         }
     }
 
@@ -674,6 +700,8 @@ pub(crate) fn choices_of_end(head: &Head) -> impl Iterator<Item = (Option<u64>, 
 
 /// The prefix of the rows of the expiry index.
 const ENDS: &[u8] = b"x";
+/// Further keys of one entry get no `new` event.
+const CREATED_MAX: usize = 8192;
 /// Far more than a usual write changes.
 const UNDO_ROWS_KEPT: usize = 1024;
 pub(crate) const STANDING_ROW: &[u8] = b"m\0standing";

@@ -73,10 +73,7 @@ fn what_is_left_out_says_so() {
     assert_eq!(paris.run("CLIENT NO-EVICT on"), "OK");
     assert_eq!(paris.run("CLIENT NO-TOUCH maybe"), "ERR syntax error");
     assert_eq!(paris.run("CLIENT TRACKINGINFO"), "{flags={off} prefixes=[] redirect=-1}");
-    assert_eq!(
-        paris.run("CLIENT PAUSE 1"),
-        "ERR command 'CLIENT PAUSE' is not supported: a node cannot pause its clients"
-    );
+    assert_eq!(paris.run("CLIENT PAUSE -1"), "ERR timeout is negative");
     assert_eq!(paris.run("CLIENT UNBLOCK 1 ERROR"), "0");
     assert_eq!(paris.run("CLIENT UNBLOCK 1 WHY"), "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
     assert_eq!(paris.run("CLIENT FOO"), "ERR unknown subcommand 'FOO'. Try CLIENT HELP.");

@@ -67,7 +67,7 @@ fn a_script_may_not_call_everything() {
     for (script, refusal) in [
         ("redis.call('MULTI')", "ERR This Redis command is not allowed from script: multi"),
         ("redis.call('EVAL', 'return 1', 0)", "ERR This Redis command is not allowed from script: eval"),
-        ("redis.call('INFO')", "ERR This Redis command is not allowed from script: info"),
+        ("redis.call('ROLE')", "ERR This Redis command is not allowed from script: role"),
         ("redis.call('GET')", "ERR Wrong number of args calling Redis command from script"),
         ("return (", "ERR Error compiling script (new function): user_script:1:"),
     ] {

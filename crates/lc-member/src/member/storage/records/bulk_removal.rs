@@ -144,6 +144,7 @@ impl BulkRows for Records {
         self.invalidate_all();
         (self.keys, self.ended.keys) = (0, 0);
         self.ends.put_back((0, 0));
+        self.databases.clear();
         self.plain_collections = PlainCollections::default();
         self.restart_passes();
         Ok(())

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use lc_crdt::{Cell, Head, Rows, expiry_of, expiry_row, expiry_span, head_of, head_row};
 use lc_repl::Settled;
 
+use super::databases::ByDatabase;
 use super::{Records, choices_of_end};
 
 /// Expired keys that are not removed yet, up to a cursor in the expiry index.
@@ -54,12 +55,14 @@ impl Records {
         if now_ms.saturating_add(SET_BACK_MS) < self.ended.place.0 {
             // The clock was set back, and some keys have not expired after all.
             self.ended.begin_anew();
+            self.databases.forget_expired();
         }
         let (place_ms, key) = self.ended.place.clone();
         if now_ms < place_ms {
             return;
         }
         let (mut keys, mut left, mut place) = (0, LOOKED_AT_ONCE, (now_ms.saturating_add(1), Bytes::new()));
+        let mut found = ByDatabase::default();
         let mut count = |row: &[u8], _: &Bytes| {
             let (end_ms, key) = expiry_of(row);
             if left == 0 {
@@ -67,7 +70,9 @@ impl Records {
                 return false;
             }
             left -= 1;
-            keys += u64::from(self.ends_at(key) == Some(end_ms) && !lc_policy::is_global_copy(key));
+            let expired = u64::from(self.ends_at(key) == Some(end_ms) && !lc_policy::is_global_copy(key));
+            keys += expired;
+            found.of(key).into_iter().for_each(|counts| counts.expired += expired);
             true
         };
         let (from, to) = (expiry_row(place_ms, &key), expiry_span(now_ms).1);
@@ -75,6 +80,7 @@ impl Records {
         // Unreadable rows are counted once they can be read again.
         if scanned.is_ok() && fetches.is_empty() {
             (self.ended.keys, self.ended.place) = (self.ended.keys + keys, place);
+            self.databases.add(&found);
         }
     }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use lc_crdt::{Rows, expiry_of, expiry_row, expiry_span};
 
 use super::Records;
+use super::databases::ByDatabase;
 
 /// Rows of the expiry index, up to a cursor.
 #[derive(Clone, Debug)]
@@ -61,19 +62,21 @@ impl Records {
     pub(crate) fn count_ends(&mut self, rows_max: usize) {
         let Some(place) = self.ends.place.clone() else { return };
         let (mut looked, mut next) = (self.ends.sums(), None);
-        let mut left = rows_max;
+        let (mut left, mut found) = (rows_max, ByDatabase::default());
         let scanned = self.scan(&place, &expiry_span(u64::MAX).1, &mut |row: &[u8], _: &Bytes| {
             if left == 0 {
                 next = Some(row.to_vec());
                 return false;
             }
             left -= 1;
+            found.count_expiry(row, true);
             looked = (looked.0 + 1, looked.1 + u128::from(expiry_of(row).0));
             true
         });
         // Unreadable rows are counted once they can be read again.
         if scanned.is_ok() {
             self.ends = Ends { keys: looked.0, sum_ms: looked.1, place: next };
+            self.databases.add(&found);
         }
     }
 }

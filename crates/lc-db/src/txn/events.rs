@@ -1,0 +1,50 @@
+//! Names the changes of each command for keyspace notifications, while these are enabled.
+
+use super::Txn;
+use crate::arguments::Args;
+use crate::notices::{Event, events_of_command};
+use crate::{Command, Error, Reply};
+
+/// The events so far.
+#[derive(Default)]
+pub(super) struct Events {
+    all: Vec<Event>,
+    /// The number of ops that they cover. A script's commands cover its ops before the script ends.
+    covered: usize,
+}
+
+type Write = fn(&mut Txn<'_>, Args<'_>) -> Result<Reply, Error>;
+
+impl Txn<'_> {
+    /// Chooses whether the events of commands are collected.
+    pub fn with_events(mut self, is_wanted: bool) -> Self {
+        self.events = is_wanted.then(Box::default);
+        self
+    }
+
+    /// The events of the commands; `None` if no command has made the ops.
+    pub fn take_events(&mut self) -> Option<Vec<Event>> {
+        self.events.take().filter(|events| events.covered > 0).map(|events| events.all)
+    }
+
+    /// Runs the function of a command that writes.
+    #[inline]
+    pub(crate) fn execute(&mut self, command: &Command, args: Args<'_>, run: Write) -> Result<Reply, Error> {
+        let reply = run(self, args)?;
+        if self.events.is_some() {
+            self.collect_events(command, args);
+        }
+        Ok(reply)
+    }
+
+    #[cold]
+    fn collect_events(&mut self, command: &Command, args: Args<'_>) {
+        let Some(mut events) = self.events.take() else { return };
+        let ops = &self.ops[events.covered.min(self.ops.len())..];
+        // A row that cannot be read is no reason to say that the key is gone.
+        let exists = |key: &[u8]| self.view().exists(key).unwrap_or(true);
+        events.all.extend(events_of_command((command, args), (ops, self.stamp.hlc), &exists));
+        events.covered = self.ops.len();
+        self.events = Some(events);
+    }
+}

@@ -1,0 +1,179 @@
+"""Cases in which a program written for Redis got a wrong result. Where it can, a test asks `redis-server` too."""
+
+import re
+import shlex
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+import redis
+from harness import Cluster, Node, wait_until
+from wire import Reply, Wire
+
+US, EU, AP = "us-east", "eu-west", "ap-northeast"
+LIBRARY = "FUNCTION LOAD \"#!lua name=l\nredis.register_function('f', function() return 1 end) return\""
+# Commands are separated by semicolons.
+CASES = [
+    "SELECT 1; SET job 1; SELECT 0; SET a 1; KEYS *; SCAN 0; DBSIZE; RANDOMKEY; FLUSHDB; RANDOMKEY; SELECT 1; GET job",
+    """SELECT 1; RPUSH q j; SELECT 0; EVAL "for _, k in ipairs(redis.call('KEYS', '*')) do redis.call('DEL', k) end" 0;
+        SELECT 1; LLEN q""",
+    f"{LIBRARY}; KEYS *; DBSIZE; FLUSHDB; FCALL f 0; FLUSHALL; FCALL F 0; SET a 1; SELECT 1; SET a 1; SELECT 0; FLUSHDB; FCALL f 0",
+    "SELECT 1; XREADGROUP GROUP g c STREAMS s >; XPENDING s g; MULTI; XPENDING s g; EXEC",
+    """SADD s c a b d; EVAL "return redis.call('SORT', KEYS[1], 'BY', 'nosort')" 1 s""",
+    "SADD s 3 1 2 10 -4; SMEMBERS s; SSCAN s 0; ZADD z 1 one 2 two 2 three -inf least; ZSCAN z 0",
+    "CLIENT PAUSE 1; CLIENT UNPAUSE; CLIENT PAUSE x; CLIENT PAUSE 1 SOME; SCRIPT DEBUG NO; MODULE LIST",
+    "COMMAND GETKEYSANDFLAGS MSET a 1 b 2; COMMAND GETKEYSANDFLAGS GET a; COMMAND GETKEYSANDFLAGS DEL a",
+    "CONFIG SET maxmemory-policy noeviction; CONFIG SET slowlog-max-len -1; CONFIG SET slowlog-max-len x",
+    "WAIT 0 0; WAIT 1 1; WAIT x 0; WAIT 0 -1; MULTI; WAIT 1 0; EXEC",
+    "MEMORY USAGE none; MEMORY USAGE a SAMPLES; MEMORY FOO; SLOWLOG GET -2; LATENCY HISTORY none; LATENCY RESET none",
+    "MULTI; SUBSCRIBE c; EXEC; PING",
+]
+SCRIPTS = [
+    "cjson.encode_keep_buffer(false) return 1",
+    "return table.getn({1, 2}) .. math.mod(5, 3)",
+    "local t = {} for w in string.gfind('a b', '%a') do t[#t + 1] = w end return t",
+    "return loadstring('return 1')()",
+    "return string.match(redis.call('INFO', 'server'), 'redis_version:(%d+)')",
+    "redis.set_repl(redis.REPL_ALL) return 1",
+    "redis.call('HSET', 'h', 'f', 'v') redis.setresp(3) return {redis.call('HGETALL', 'h').map.f, redis.call('GET', 'x') == nil}",
+    "redis.call('ZADD', 'z', 1.5, 'm') redis.setresp(3) return redis.call('ZRANGE', 'z', 0, -1, 'WITHSCORES')",
+    "local ok, e = pcall(redis.call, 'INCR') return 'failed: ' .. e",
+    "return type(select(2, pcall(cjson.decode, '{bad')))",
+    "return type(redis.pcall().err)",
+    "return {{{{{{{{{{{{1}}}}}}}}}}}}",
+    "return {type(cjson.decode('[NaN]')[1]), type(cjson.decode('[-Infinity]')[1]), cjson.decode('\"x\\ty\"')}",
+    "local function draw(seed) math.randomseed(seed) return math.random(1e6) end return draw(1766700000123) ~= draw(1766700004567)",
+    "return cmsgpack.unpack(cmsgpack.pack({'a', nil, 'c', owner = 'anna'})).owner",
+    "return {cmsgpack.unpack_one(cmsgpack.pack(1, 2), 0)}",
+    "return {{double = 3.5}, {map = {a = 1}}, {set = {b = true}}}",
+]
+EVENTS = """RPUSH l a b c d e; LPOP l; RPOP l; LINSERT l AFTER b x; LREM l 1 x; LMOVE l m LEFT RIGHT; RPOPLPUSH l m; LTRIM m 0 0;
+    BLPOP l 1; LMPOP 1 m RIGHT; INCR n; INCRBYFLOAT n 1.5; SET t x EX 100; APPEND t x; SETRANGE t 0 y; SET t z KEEPTTL; RENAME t u;
+    COPY u v; MOVE v 1; PERSIST u; GETDEL u; SADD s a; SUNIONSTORE w s; SMOVE s w2 a; SPOP w; SREM w2 a; ZINCRBY z 1 a; ZADD z 2 b 3 c 4 d;
+    ZUNIONSTORE y 1 z; ZPOPMIN z; BZPOPMAX z 1; ZREMRANGEBYSCORE z 2 2; ZREM z c; SORT y ALPHA STORE o; SINTERSTORE o none;
+    HINCRBY h f 1; HINCRBYFLOAT h f 1; HDEL h f; XGROUP CREATE x g $ MKSTREAM; XADD x 1-1 a b; XSETID x 2-1; XGROUP DESTROY x g;
+    MULTI; SET k 1; SET k 2; DEL k; EXEC; EVAL "redis.call('RPUSH', 'q', 1) redis.call('LPOP', 'q')" 0;
+    SELECT 1; SET y 1; SELECT 0; FLUSHDB; SET last 1"""
+
+
+def port_of(client: redis.Redis) -> int:
+    return client.get_connection_kwargs()["port"]
+
+
+def replies(client: redis.Redis, commands: list[list[str]], protocol: int = 2) -> list[Reply]:
+    client.flushall()
+    wire = Wire(port_of(client), protocol)
+    return [wire.ask([word.encode() for word in words]) for words in commands]
+
+
+def parsed(case: str) -> list[list[str]]:
+    return [shlex.split(line) for line in case.split(";")]
+
+
+def test_replies_equal_those_of_redis(server: Node, reference: redis.Redis) -> None:
+    cases = [(parsed(case), 2) for case in CASES]
+    cases += [([["EVAL", script, "0"]], protocol) for script in SCRIPTS for protocol in (2, 3)]
+    results = [(case, replies(server.redis(), *case), replies(reference, *case)) for case in cases]
+    assert "\n".join(f"{case}\n{ours}\n{theirs}" for case, ours, theirs in results if ours != theirs) == ""
+
+
+def test_events_equal_those_of_redis(server: Node, reference: redis.Redis) -> None:
+    def events(client: redis.Redis, classes: str) -> list[bytes]:
+        client.config_set("notify-keyspace-events", classes)
+        subscriber = Wire(port_of(client), 2)
+        subscriber.ask([b"PSUBSCRIBE", b"__keyevent*"])
+        replies(client, parsed(EVENTS))
+        found = [b""]
+        while not found[-1].endswith(b" last"):
+            found.append(b" ".join(part[1] for part in subscriber.read()[1][2:]))
+        return found
+
+    for classes in ("EA", "En"):
+        assert events(server.redis(), classes) == events(reference, classes)
+
+
+def test_every_command_of_redis_is_offered_or_listed_with_a_reason(server: Node, reference: redis.Redis) -> None:
+    page = (Path(__file__).parents[2] / "docs/reference/commands.md").read_text()
+    offered, unsupported = set(server.redis().command_list()), page.partition("## Unsupported commands")[2]
+    missing = []
+    for name in reference.command_list():
+        command, _, subcommand = name.partition("|")
+        if command not in offered:
+            missing += [name] * (f"`{command.upper()}`" not in unsupported)
+        elif subcommand:
+            # Within MULTI, a subcommand is checked but not executed.
+            error = replies(server.redis(), [["MULTI"], [command, subcommand]])[1][1]
+            is_unlisted = "not supported" in error and f"`{command} {subcommand}`".upper() not in unsupported
+            missing += [name] * ("unknown subcommand" in error or is_unlisted)
+    assert missing == []
+
+
+def test_xtrim_removes_at_most_its_limit(server: Node) -> None:
+    client = server.redis()
+    for _ in range(3):
+        client.xadd("s", {"a": "b"})
+    assert (client.xtrim("s", maxlen=0, limit=1), client.xlen("s")) == (1, 2)
+
+
+def test_a_loaded_script_outlives_other_scripts(server: Node) -> None:
+    client = server.redis()
+    sha = client.script_load("return 7")
+    for number in range(90):
+        client.eval(f"return {number} --{'x' * 1_000_000}", 0)
+    assert client.evalsha(sha, 0) == 7
+
+
+def test_cluster_clients_work_over_tls(node: Node) -> None:
+    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -keyout resp.key"
+    command += " -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE -out resp.pem"
+    subprocess.run(command.split(), cwd=node.directory, capture_output=True, check=True)
+    settings = '[resp]\ncluster_enabled = true\ncertificate_file = "resp.pem"\nkey_file = "resp.key"'
+    node.config.write_text(re.sub(r"(?m)^\[resp\]", settings, node.config.read_text()))
+    node.start()
+    tls = {"ssl": True, "ssl_ca_certs": str(node.directory / "resp.pem"), "ssl_check_hostname": True}
+    assert redis.Redis(host="localhost", port=node.port, **tls).execute_command("CLUSTER", "SLOTS")[0][2][0] == b"localhost"
+
+
+@pytest.mark.parametrize("flush", ["FLUSHDB", "FLUSHALL"])
+def test_a_flush_wakes_blocked_readers_in_every_region(start_cluster: Callable[..., Cluster], flush: str) -> None:
+    cluster = start_cluster(regions=(US, EU))
+    cluster.redis(US).xgroup_create("s", "g", mkstream=True)
+    cluster.wait_converged()
+    readers = [Wire(cluster.resp_port(region), 2) for region in cluster.regions]
+    for region, reader in zip(cluster.regions, readers, strict=True):
+        reader.send([b"XREADGROUP GROUP g c BLOCK 0 STREAMS s >".split()])
+        wait_until(lambda region=region: cluster.redis(region).info("clients")["blocked_clients"], "the reader blocks")
+    cluster.wait_converged()
+    cluster.redis(US).execute_command(flush)
+    assert [reader.read()[1].split()[0] for reader in readers] == ["NOGROUP"] * 2
+
+
+def test_the_largest_message_reaches_another_region(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=(US, EU))
+    subscriber, near = Wire(cluster.resp_port(EU), 2), cluster.redis(US)
+    subscriber.ask([b"SUBSCRIBE", b"news"])
+    wait_until(near.pubsub_channels, "the subscription is known")
+    for size in (5_000_000, 8 << 20):
+        assert near.publish("news", "x" * size) == 1
+        assert len(subscriber.read()[1][2][1]) == size
+
+
+def test_expired_events_come_once_while_a_region_is_down(cluster: Cluster) -> None:
+    cluster.create_table("sessions", "--home", EU, "--failover", "manual")
+    home = cluster.redis(EU)
+    home.config_set("notify-keyspace-events", "Ex")
+    subscriber = Wire(cluster.resp_port(EU), 2)
+    subscriber.ask([b"SUBSCRIBE", b"__keyevent@0__:expired"])
+
+    def expire(*keys: str) -> None:
+        for key in keys:
+            wait_until(lambda key=key: home.set(key, 1, px=200), "the table accepts writes")
+        assert {subscriber.read()[1][2][1].decode() for _ in keys} == set(keys)
+
+    expire("sessions:first")
+    cluster.fault("kill", AP)
+    expire("sessions:7", "plain")
+    cluster.fault("start", AP)
+    wait_until(lambda: home.info("stats")["expired_keys"] == 3, "the keys are removed", timeout_s=60)
+    expire("sessions:last")

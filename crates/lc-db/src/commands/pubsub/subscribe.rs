@@ -120,10 +120,10 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_cannot_subscribe() {
+    fn a_transaction_cannot_subscribe_to_several_channels() {
         let mut paris = Replica::new(1);
         paris.run("MULTI");
-        assert_eq!(paris.run("SUBSCRIBE a"), "ERR subscribe is not allowed in transactions");
+        assert_eq!(paris.run("SUBSCRIBE a more"), "ERR subscribe is not allowed in transactions");
         assert!(paris.run("EXEC").starts_with("EXECABORT"));
     }
 }

@@ -60,7 +60,9 @@ impl OfReplica {
             return None;
         }
         let cuts = counts().map(|count| (count.cut_seq, count.cut_total));
-        let (cut_seq, cut_total) = cuts.chain(self.known_where_gone()).max_by_key(|(seq, _)| *seq)?;
+        // The running total may have begun again at the latest count's cut. Totals up to there belong to the old one.
+        let later = cuts.chain(self.known_where_gone()).filter(|(seq, _)| *seq > latest.cut_seq);
+        let (cut_seq, cut_total) = later.max_by_key(|(seq, _)| *seq).unwrap_or((latest.cut_seq, latest.cut_total));
         Some(Joined {
             count: Count { cut_seq, cut_total, ..*latest },
             exact: self.gone_to <= cut_seq || self.last_before_gone_is_known(),
@@ -76,5 +78,23 @@ impl OfReplica {
     /// count does not go beyond.
     fn last_before_gone_is_known(&self) -> bool {
         self.present.iter().any(|(applied, count)| *applied >= self.gone_to && count.seq <= self.gone_to)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lc_core::{ReplicaId, VersionVector};
+
+    use crate::{Count, Number};
+
+    #[test]
+    fn a_total_that_began_again_is_not_cut_by_the_earlier_one() {
+        let (replica, other) = (ReplicaId(3), ReplicaId(1));
+        let count = |seq| Count { replica, seq, total: Number::Int(1), cut_seq: seq - 1, cut_total: Number::ZERO };
+        let vector = |seq, of_other| VersionVector::from_iter([(replica, seq), (other, of_other)]);
+        // Write 2 increments, and write 3 deletes and increments. The third side has overwritten write 2.
+        let (first, again, overwritten) = (vector(2, 1), vector(3, 1), vector(2, 2));
+        let sides: [(_, &[Count]); 3] = [(&first, &[count(2)]), (&again, &[count(3)]), (&overwritten, &[])];
+        assert_eq!(super::join(&sides), (vec![count(3)], true));
     }
 }

@@ -34,3 +34,5 @@ pub const SNAPSHOT_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub const SERVICES_MAX: usize = 64;
 /// A service as JSON: enough for about 150 rules.
 pub const SERVICE_BYTES_MAX: usize = 8 * 1024;
+/// Most incarnations of all nodes, removed ones included. A version vector also holds those of a restored cluster.
+pub const REPLICAS_MAX: usize = lc_core::limits::REPLICAS_MAX - 48;

@@ -125,7 +125,16 @@ impl Catalogue {
             let right = format!("it has at most {} nodes at a time; remove a node first", limits::ACTIVE_NODES_MAX);
             return Err(Refused::Full { what: "the cluster".to_owned(), right });
         }
-        Ok(())
+        self.check_replica_count()
+    }
+
+    /// Checks that version vectors can hold one more replica.
+    pub(super) fn check_replica_count(&self) -> Result<(), Refused> {
+        if self.nodes.values().map(|node| usize::from(node.incarnation) + 1).sum::<usize>() < limits::REPLICAS_MAX {
+            return Ok(());
+        }
+        let right = format!("it can add and reinitialize nodes {} times in its lifetime", limits::REPLICAS_MAX);
+        Err(Refused::Full { what: "the cluster".to_owned(), right })
     }
 
     fn node_id_max(&self) -> u16 {

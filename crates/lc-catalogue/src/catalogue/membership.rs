@@ -172,6 +172,7 @@ impl Catalogue {
 
     /// Makes the catalogue forget which data directory has the id. A repeated request changes nothing.
     pub(super) fn renew_node(&mut self, id: NodeId, replaces: u16) -> Result<Done, Refused> {
+        let fits = self.check_replica_count();
         let node = self.nodes.get_mut(&id.0).ok_or(Refused::NoSuchNode { node: id.0 })?;
         if !node.is_active() {
             return Err(Refused::Left { node: id.0 });
@@ -186,6 +187,7 @@ impl Catalogue {
             );
             return Err(Refused::Full { what: format!("node {}", id.0), right });
         }
+        fits?;
         (node.instance, node.incarnation) = (None, node.incarnation + 1);
         let incarnation = node.incarnation;
         // The node was ready with its old data, so the preparation ends.

@@ -178,7 +178,11 @@ fn ids_above_63_need_the_newest_level_and_only_127_nodes_are_active() {
     assert_eq!(catalogue.invitations().map(|it| it.node.0).collect::<Vec<_>>(), [128]);
     let renew = |replaces| Change::RenewNode { node: lc_core::NodeId(64), replaces };
     let renewals = (0..40).take_while(|replaces| apply(&mut catalogue, 25, renew(*replaces)).is_ok()).count();
-    assert_eq!((renewals, Catalogue::restore(&catalogue.snapshot())), (31, Ok(catalogue)));
+    assert_eq!((renewals, Catalogue::restore(&catalogue.snapshot())), (31, Ok(catalogue.clone())));
+    let others = (1..=4).flat_map(|node| (0..500).map(move |at| (lc_core::NodeId(node), at)));
+    let renewed = others.map(|(node, replaces)| apply(&mut catalogue, 26, Change::RenewNode { node, replaces }));
+    assert_eq!(renewed.take_while(Result::is_ok).count(), 2000 - 127 - 31);
+    assert!(apply(&mut catalogue, 27, register(1023)).unwrap_err().to_string().contains("2000 times"));
 }
 
 #[test]

@@ -370,9 +370,11 @@ def client(node: Any) -> redis.Redis:
 
 
 # What the short form of `cargo xtask check` plays: the quickest of each kind.
-SHORT: list[Callable[[Run], None]] = [away, joining, killed, apart, lost, rotten_block]
+SHORT: list[Callable[[Run], None]] = [away, apart, rotten_block]
 # What is played besides, unless the short form is asked for.
-USUAL: list[Callable[[Run], None]] = [emptied, killed_while_differing, cost, slow_line, renewed, rotten, rotten_file, rotten_journal]
+USUAL: list[Callable[[Run], None]] = [
+    joining, killed, lost, emptied, killed_while_differing, cost, slow_line, renewed, rotten, rotten_file, rotten_journal
+]
 # Only when it is asked for, because it takes minutes.
 NAMED: list[Callable[[Run], None]] = [bootstrap]
 

@@ -113,7 +113,7 @@ pub const STEPS: &[Step] = &[
     Step {
         name: "watching",
         purpose: "check that a partition raises alarms, and validate the dashboards and alert rules",
-        long: Long::Same,
+        long: Long::Only,
         run: |form| stories::check("watching", form),
     },
     Step {
@@ -124,16 +124,16 @@ pub const STEPS: &[Step] = &[
     },
     Step {
         name: "zones",
-        purpose: "kill one of a region's two nodes four times under load; writes in both zones survive, and clients \
+        purpose: "kill one of a region's two nodes fifty times under load; writes in both zones survive, and clients \
             continue on the other node",
-        long: Long::More("fifty times"),
+        long: Long::Only,
         run: |form| stories::check("zones", form),
     },
     Step {
         name: "homes",
         purpose: "home tables execute each write once or report an error, through partitions, moves, failovers and \
             region failure",
-        long: Long::More("10,000 increments, and the home region is killed 50 times instead of 3"),
+        long: Long::Only,
         run: |form| stories::check("homes", form),
     },
     Step {
@@ -228,7 +228,7 @@ pub const STEPS: &[Step] = &[
     Step {
         name: "machines",
         purpose: "follow the first-cluster guide on three machines, then rotate the CA without downtime",
-        long: Long::Same,
+        long: Long::Only,
         run: |form| stories::check("machines", form),
     },
     Step {

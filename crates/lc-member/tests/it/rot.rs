@@ -505,32 +505,6 @@ fn aside(scene: &mut Scene, id: u16) -> PathBuf {
     scene.node(id).dir.path().join("records-aside")
 }
 
-#[test]
-fn wherever_a_bit_of_a_table_flips_the_node_mends_itself() {
-    let mut scene = Scene::with_records(2);
-    scene.stop(1);
-    let table = largest_table(scene.node(1).dir.path());
-    let whole = std::fs::read(&table).unwrap();
-    let table = table.strip_prefix(scene.node(1).dir.path()).unwrap().to_owned();
-    let good = copied(scene.node(1).dir.path());
-    let mut outcomes = Outcomes::default();
-    for turn in 0..36 {
-        scene.node(1).dir = copied(good.path());
-        let mut bytes = whole.clone();
-        // Every part of the file, and then, in smaller and smaller steps, its end, where everything but rows is.
-        let place = match turn {
-            0..12 => whole.len() / 12 * turn + 77,
-            12..24 => whole.len() - 1 - 311 * (turn - 12),
-            _ => whole.len() - 1 - 17 * (turn - 24),
-        };
-        bytes[place] ^= 1 << (turn % 8);
-        std::fs::write(scene.node(1).dir.path().join(&table), bytes).unwrap();
-        outcomes.look(&mut scene, &format!("turn {turn}"));
-    }
-    println!("{outcomes:?}");
-    assert!(outcomes.mended >= 11 && outcomes.whole >= 15 && outcomes.anew + outcomes.in_part == 0, "{outcomes:?}");
-}
-
 /// Every file of a store but its tables, sorted.
 fn other_files(dir: &Path) -> Vec<PathBuf> {
     fn walk(dir: &Path, found: &mut Vec<PathBuf>) {
@@ -544,40 +518,6 @@ fn other_files(dir: &Path) -> Vec<PathBuf> {
     found.retain(|path| !path.to_string_lossy().contains("keyspaces/1/tables"));
     found.sort();
     found
-}
-
-#[test]
-fn whichever_other_file_of_the_store_rots_the_node_mends_itself_or_says_what_to_do() {
-    let mut scene = Scene::with_records(2);
-    scene.stop(1);
-    let good = copied(scene.node(1).dir.path());
-    let (mut outcomes, mut refused) = (Outcomes::default(), Vec::new());
-    for (turn, file) in other_files(&good.path().join("records")).iter().enumerate() {
-        for place in 0..3 {
-            scene.node(1).dir = copied(good.path());
-            let file = file.strip_prefix(good.path()).unwrap();
-            let path = scene.node(1).dir.path().join(file);
-            let mut bytes = std::fs::read(&path).unwrap();
-            match bytes.len().checked_sub(1) {
-                Some(_) if place == 2 => bytes.truncate(bytes.len() / 2),
-                Some(last) => bytes[last * place] ^= 1 << ((turn + place) % 8),
-                None => bytes.push(7),
-            }
-            std::fs::write(&path, bytes).unwrap();
-            let opened = open_store(scene.node(1).dir.path(), false);
-            if let Err(error) = opened {
-                assert!(error.to_string().contains("is corrupt: it must contain"), "{}: {error}", file.display());
-                refused.push(file.display().to_string());
-                assert!(!aside(&mut scene, 1).join("store").exists(), "nothing was moved");
-                continue;
-            }
-            drop(opened);
-            outcomes.look(&mut scene, &format!("{} at {place}", file.display()));
-        }
-    }
-    println!("{outcomes:?}, refused: {refused:?}");
-    assert!(outcomes.anew >= 5 && outcomes.in_part + outcomes.mended == 0, "{outcomes:?}");
-    assert!(refused.iter().all(|file| file == "records/version"), "{refused:?}");
 }
 
 /// Overwrites the last bytes of the largest table, and flips a bit in these parts of it.
@@ -951,4 +891,68 @@ fn a_journal_that_rotted_beyond_the_rows_says_so_at_the_next_start_and_what_to_d
     let store = open_store(node.dir.path(), true).unwrap();
     let refused = Member::open(settings(1, 1), Arc::new(node.disk.clone()), store).map(drop).unwrap_err().to_string();
     assert!(refused.contains("corrupt") && refused.contains("renew-node"), "{refused}");
+}
+
+mod long_form {
+    use super::*;
+
+    #[test]
+    fn wherever_a_bit_of_a_table_flips_the_node_mends_itself() {
+        let mut scene = Scene::with_records(2);
+        scene.stop(1);
+        let table = largest_table(scene.node(1).dir.path());
+        let whole = std::fs::read(&table).unwrap();
+        let table = table.strip_prefix(scene.node(1).dir.path()).unwrap().to_owned();
+        let good = copied(scene.node(1).dir.path());
+        let mut outcomes = Outcomes::default();
+        for turn in 0..36 {
+            scene.node(1).dir = copied(good.path());
+            let mut bytes = whole.clone();
+            // Every part of the file, and then, in smaller and smaller steps, its end, where everything but rows is.
+            let place = match turn {
+                0..12 => whole.len() / 12 * turn + 77,
+                12..24 => whole.len() - 1 - 311 * (turn - 12),
+                _ => whole.len() - 1 - 17 * (turn - 24),
+            };
+            bytes[place] ^= 1 << (turn % 8);
+            std::fs::write(scene.node(1).dir.path().join(&table), bytes).unwrap();
+            outcomes.look(&mut scene, &format!("turn {turn}"));
+        }
+        println!("{outcomes:?}");
+        assert!(outcomes.mended >= 11 && outcomes.whole >= 15 && outcomes.anew + outcomes.in_part == 0, "{outcomes:?}");
+    }
+
+    #[test]
+    fn whichever_other_file_of_the_store_rots_the_node_mends_itself_or_says_what_to_do() {
+        let mut scene = Scene::with_records(2);
+        scene.stop(1);
+        let good = copied(scene.node(1).dir.path());
+        let (mut outcomes, mut refused) = (Outcomes::default(), Vec::new());
+        for (turn, file) in other_files(&good.path().join("records")).iter().enumerate() {
+            for place in 0..3 {
+                scene.node(1).dir = copied(good.path());
+                let file = file.strip_prefix(good.path()).unwrap();
+                let path = scene.node(1).dir.path().join(file);
+                let mut bytes = std::fs::read(&path).unwrap();
+                match bytes.len().checked_sub(1) {
+                    Some(_) if place == 2 => bytes.truncate(bytes.len() / 2),
+                    Some(last) => bytes[last * place] ^= 1 << ((turn + place) % 8),
+                    None => bytes.push(7),
+                }
+                std::fs::write(&path, bytes).unwrap();
+                let opened = open_store(scene.node(1).dir.path(), false);
+                if let Err(error) = opened {
+                    assert!(error.to_string().contains("is corrupt: it must contain"), "{}: {error}", file.display());
+                    refused.push(file.display().to_string());
+                    assert!(!aside(&mut scene, 1).join("store").exists(), "nothing was moved");
+                    continue;
+                }
+                drop(opened);
+                outcomes.look(&mut scene, &format!("{} at {place}", file.display()));
+            }
+        }
+        println!("{outcomes:?}, refused: {refused:?}");
+        assert!(outcomes.anew >= 5 && outcomes.in_part + outcomes.mended == 0, "{outcomes:?}");
+        assert!(refused.iter().all(|file| file == "records/version"), "{refused:?}");
+    }
 }

@@ -60,30 +60,6 @@ fn run(receiver: &mut Node, sender: &mut Node) -> usize {
     panic!("it never ends");
 }
 
-#[test]
-fn a_thousand_of_a_million_records_cross_with_at_most_twice_their_bytes_and_64_kib() {
-    const RECORDS: u64 = 1_000_000;
-    const DIFFER: u64 = 1_000;
-    const RECORD_BYTES: usize = 160;
-    let mut sender = Node::new(SENDER);
-    (0..RECORDS).for_each(|at| sender.put(&format!("key:{at:07}"), &value(at, RECORD_BYTES - 11)));
-    let mut receiver = Node::new(RECEIVER);
-    receiver.copy(&sender);
-    (0..DIFFER).for_each(|at| sender.put(&format!("key:{:07}", at * 997), &value(at + RECORDS, RECORD_BYTES - 11)));
-    let mode = Mode::Differences { salt: 99, bits: MerkleTree::bits_for(RECORDS) };
-    receiver.begin(mode, SENDER, 1);
-    let bytes = run(&mut receiver, &mut sender);
-    let most = 2 * DIFFER as usize * RECORD_BYTES + (64 << 10);
-    println!("{bytes} bytes crossed for {} bytes of records; at most {most}", DIFFER as usize * RECORD_BYTES);
-    assert!(bytes <= most, "{bytes} bytes crossed, {most} are allowed");
-    assert!(receiver.rows.0 == sender.rows.0, "the records are equal");
-    assert_eq!(receiver.applied, sender.applied);
-    receiver.begin(Mode::Differences { salt: 100, bits: MerkleTree::bits_for(RECORDS) }, SENDER, 2);
-    let bytes = run(&mut receiver, &mut sender);
-    println!("{bytes} bytes crossed between equals");
-    assert!(bytes <= 128, "{bytes} bytes crossed between equals");
-}
-
 fn value(seed: u64, bytes: usize) -> Vec<u8> {
     let mut value = seed.to_le_bytes().repeat(bytes.div_ceil(8));
     value.truncate(bytes);
@@ -188,5 +164,33 @@ fn damaged_messages_are_refused_or_read() {
             drop(RangeMessage::decode(damaged.into()));
             drop(RangeMessage::decode(bytes.slice(..at)));
         }
+    }
+}
+
+mod long_form {
+    use super::*;
+
+    #[test]
+    fn a_thousand_of_a_million_records_cross_with_at_most_twice_their_bytes_and_64_kib() {
+        const RECORDS: u64 = 1_000_000;
+        const DIFFER: u64 = 1_000;
+        const RECORD_BYTES: usize = 160;
+        let mut sender = Node::new(SENDER);
+        (0..RECORDS).for_each(|at| sender.put(&format!("key:{at:07}"), &value(at, RECORD_BYTES - 11)));
+        let mut receiver = Node::new(RECEIVER);
+        receiver.copy(&sender);
+        (0..DIFFER).for_each(|at| sender.put(&format!("key:{:07}", at * 997), &value(at + RECORDS, RECORD_BYTES - 11)));
+        let mode = Mode::Differences { salt: 99, bits: MerkleTree::bits_for(RECORDS) };
+        receiver.begin(mode, SENDER, 1);
+        let bytes = run(&mut receiver, &mut sender);
+        let most = 2 * DIFFER as usize * RECORD_BYTES + (64 << 10);
+        println!("{bytes} bytes crossed for {} bytes of records; at most {most}", DIFFER as usize * RECORD_BYTES);
+        assert!(bytes <= most, "{bytes} bytes crossed, {most} are allowed");
+        assert!(receiver.rows.0 == sender.rows.0, "the records are equal");
+        assert_eq!(receiver.applied, sender.applied);
+        receiver.begin(Mode::Differences { salt: 100, bits: MerkleTree::bits_for(RECORDS) }, SENDER, 2);
+        let bytes = run(&mut receiver, &mut sender);
+        println!("{bytes} bytes crossed between equals");
+        assert!(bytes <= 128, "{bytes} bytes crossed between equals");
     }
 }

@@ -34,27 +34,6 @@ fn some_seeds_are_clean() {
     }
 }
 
-/// Where no record differs a repair replaces none, whatever is written, breaks and comes back meanwhile.
-#[test]
-fn repairs_at_any_time_change_nothing() {
-    let scenario = ReplicationOptions { repairs: true, ..ReplicationOptions::default() };
-    let reports: Vec<_> = (1..9).map(|seed| ReplicationScenario::run(seed, &scenario)).collect();
-    reports.iter().for_each(|report| assert_eq!(report.violations, [], "seed {}", report.seed));
-    assert!(reports.iter().map(|report| report.repairs).sum::<u64>() > 20);
-}
-
-/// A checker that cannot fail is worth nothing: each must notice the mistake that it finds soonest. The long form has all mistakes.
-#[test]
-fn every_checker_finds_a_seeded_bug() {
-    let finds = |checker: &str, bug| {
-        // This checker notices its bug later than the others do.
-        let first = if checker == "reference" { 112 } else { first_seed(bug) };
-        found(bug, first, |report| report.violations.iter().any(|each| each.checker == checker))
-    };
-    let silent: Vec<_> = SOONEST.iter().filter(|(checker, bug)| !finds(checker, *bug)).collect();
-    assert!(silent.is_empty(), "nothing noticed within {SEEDS} seeds: {silent:?}");
-}
-
 fn find(bugs: &[Bug]) {
     let missed: Vec<Bug> = bugs
         .iter()
@@ -114,7 +93,7 @@ fn every_seeded_bug_of_the_control_plane_is_found() {
 
 /// Minutes each: see tests/README.md.
 mod long_form {
-    use super::{Bug, find};
+    use super::*;
 
     #[test]
     fn every_seeded_bug_is_found_in_what_crashes_and_disks_leave() {
@@ -139,6 +118,27 @@ mod long_form {
     const BUGS_OF_DISKS: usize = 13;
     const BUGS_OF_REPLICATION: usize = 14;
     const BUGS_OF_TABLES: usize = 19;
+
+    /// A checker that cannot fail is worth nothing: each must notice the mistake that it finds soonest. The long form has all mistakes.
+    #[test]
+    fn every_checker_finds_a_seeded_bug() {
+        let finds = |checker: &str, bug| {
+            // This checker notices its bug later than the others do.
+            let first = if checker == "reference" { 112 } else { first_seed(bug) };
+            found(bug, first, |report| report.violations.iter().any(|each| each.checker == checker))
+        };
+        let silent: Vec<_> = SOONEST.iter().filter(|(checker, bug)| !finds(checker, *bug)).collect();
+        assert!(silent.is_empty(), "nothing noticed within {SEEDS} seeds: {silent:?}");
+    }
+
+    /// Where no record differs a repair replaces none, whatever is written, breaks and comes back meanwhile.
+    #[test]
+    fn repairs_at_any_time_change_nothing() {
+        let scenario = ReplicationOptions { repairs: true, ..ReplicationOptions::default() };
+        let reports: Vec<_> = (1..9).map(|seed| ReplicationScenario::run(seed, &scenario)).collect();
+        reports.iter().for_each(|report| assert_eq!(report.violations, [], "seed {}", report.seed));
+        assert!(reports.iter().map(|report| report.repairs).sum::<u64>() > 20);
+    }
 }
 
 const SOONEST: [(&str, Bug); 20] = [

@@ -40,11 +40,6 @@ fn seeds_with_blocked_nodes_are_clean() {
 }
 
 #[test]
-fn a_delayed_request_that_runs_again_after_a_failback_is_found() {
-    assert_found(FailoverBug::TermIgnored, "twice");
-}
-
-#[test]
 fn half_a_transaction_after_a_failback_is_found() {
     assert_found(FailoverBug::MissingRecordsSkipped, "atomicity");
 }
@@ -65,25 +60,32 @@ fn a_refused_write_that_was_applied_is_found() {
 }
 
 #[test]
-fn a_primary_that_keeps_its_lease_without_a_disk_is_found() {
-    assert_found(FailoverBug::BrokenDiskKeepsLease, "disk outage");
-}
-
-#[test]
 fn discarded_writes_that_still_count_are_found() {
     assert_found(FailoverBug::DiscardedWritesCount, "counted");
 }
 
-#[test]
-fn a_fence_that_a_restart_forgets_is_found() {
-    assert_found(FailoverBug::FenceForgottenAtStart, "fences");
-}
-
 /// Minutes: see tests/README.md.
 mod long_form {
+    use super::*;
+
     #[test]
     fn a_hundred_seeds_are_clean() {
         super::clean(13..=112);
+    }
+
+    #[test]
+    fn a_delayed_request_that_runs_again_after_a_failback_is_found() {
+        assert_found(FailoverBug::TermIgnored, "twice");
+    }
+
+    #[test]
+    fn a_primary_that_keeps_its_lease_without_a_disk_is_found() {
+        assert_found(FailoverBug::BrokenDiskKeepsLease, "disk outage");
+    }
+
+    #[test]
+    fn a_fence_that_a_restart_forgets_is_found() {
+        assert_found(FailoverBug::FenceForgottenAtStart, "fences");
     }
 }
 

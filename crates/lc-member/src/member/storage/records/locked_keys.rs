@@ -8,7 +8,7 @@ use hashbrown::{HashMap, HashSet};
 use lc_crdt::Op;
 use parking_lot::Mutex;
 
-use crate::member::slices::key_set::{KeySet, Keys, first_of_each_key};
+use crate::member::slices::key_set::{KeySet, Keys};
 use crate::unsynced::key_hash;
 
 #[derive(Clone, Default)]
@@ -19,6 +19,8 @@ pub(crate) struct LockedKeys {
     applied: u64,
     /// The last entry that changes each key, by the key's hash.
     last_of_key: HashMap<u64, u64, FixedState>,
+    /// The entries with too many keys for that map, each with its sorted hashes. Sorting is several times faster.
+    large: Vec<(u64, Arc<Vec<u64>>)>,
     /// The last entry that changes all keys.
     last_of_all: u64,
     /// The keys to which all clears of the backlog have been applied ahead of their turn.
@@ -63,6 +65,7 @@ impl LockedKeys {
     /// Whether an entry of the backlog has an op on the key with this hash.
     fn is_named(&self, hash: u64) -> bool {
         self.last_of_key.get(&hash).is_some_and(|last| *last > self.applied)
+            || self.large.iter().any(|(_, hashes)| hashes.binary_search(&hash).is_ok())
     }
 
     pub(crate) fn has_clear(&self) -> bool {
@@ -102,21 +105,27 @@ impl LockedKeys {
     /// Locks the keys of an entry that joins the backlog.
     pub(crate) fn entry_added(&mut self, ops: &[Op]) {
         self.added += 1;
-        // Growing step by step would move every key several times.
-        self.last_of_key.reserve(first_of_each_key(ops).count());
+        let mut hashes = Vec::new();
         for keys in Keys::of_ops(ops) {
             match keys {
-                Keys::One(key) => drop(self.last_of_key.insert(key_hash(key), self.added)),
+                Keys::One(key) => hashes.push(key_hash(key)),
                 Keys::Databases(_) => {
                     (self.last_of_all, self.cleared, self.cleared_bytes) = (self.added, Arc::default(), 0);
                 }
             }
+        }
+        if hashes.len() < LARGE_KEYS_MIN {
+            self.last_of_key.extend(hashes.into_iter().map(|hash| (hash, self.added)));
+        } else {
+            hashes.sort_unstable();
+            self.large.push((self.added, Arc::new(hashes)));
         }
     }
 
     /// Unlocks the keys of the backlog's first entry, unless later entries change them.
     pub(crate) fn entry_applied(&mut self) {
         self.applied += 1;
+        self.large.retain(|(entry, _)| *entry > self.applied);
         if self.applied == self.last_of_all {
             (self.cleared, self.cleared_bytes, self.wanted) = Default::default();
         }
@@ -140,6 +149,26 @@ impl LockedKeys {
     }
 }
 
+const LARGE_KEYS_MIN: usize = 16_384;
 const CLEARED_BYTES_MAX: usize = 2 << 20;
 /// At most 4 MiB. Further commands ask again when they are next woken.
 const WANTED_MAX: usize = 256;
+
+#[cfg(test)]
+mod tests {
+    use lc_crdt::Op;
+
+    use super::{Keys, LARGE_KEYS_MIN, LockedKeys};
+
+    #[test]
+    fn a_key_stays_locked_until_its_last_entry_is_applied() {
+        let delete = |n: usize| Op::Delete { key: n.to_string().into(), resets: Vec::new() };
+        let mut locked = LockedKeys::default();
+        locked.entry_added(&(1..=LARGE_KEYS_MIN).map(delete).collect::<Vec<_>>());
+        locked.entry_added(&[delete(2)]);
+        let of = |locked: &LockedKeys| [b"0", b"1", b"2"].map(|key| locked.has_any(Keys::One(key)));
+        assert_eq!(of(&locked), [false, true, true]);
+        locked.entry_applied();
+        assert_eq!(of(&locked), [false, false, true]);
+    }
+}

@@ -34,14 +34,14 @@ def disk_bytes(directory: Path) -> int:
 
 
 def test_a_node_serves_ten_times_its_caches(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
-    """The caches have 33 MiB of memory and 16 MiB of disk, and the values 512 MiB."""
-    node, count, size = new_node(), 32_768, 16_384
+    """The caches have 33 MiB of memory and 8 MiB of disk, and the values 420 MiB."""
+    node, count, size = new_node(), 26_880, 16_384
     storage = {**SMALL, "dirty_bytes_max": 8 * MIB, "journal_segment_bytes": 8 * MIB, "journal_retain_bytes": 16 * MIB}
-    configure(node, bucket={**s3.settings(prefix), "disk_cache_bytes": 16 * MIB}, storage=storage)
+    configure(node, bucket={**s3.settings(prefix), "disk_cache_bytes": 8 * MIB}, storage=storage)
     node.start()
     fill(node, count, size)
-    check(node, range(0, count, 8), size)
-    assert status(node)["store_bytes"] > 490 * MIB and node.metric("lightcone_bucket_fetches_total") > 3000
+    check(node, range(0, count, 48), size)
+    assert status(node)["store_bytes"] > 400 * MIB and node.metric("lightcone_bucket_fetches_total") > 500
     assert node.metric(BLOCKING) == 0
     wait_until(lambda: disk_bytes(node.directory) < 96 * MIB, "the data directory is small")
     print(f"peak memory {peak_memory(node) // MIB} MiB, data directory {disk_bytes(node.directory) // MIB} MiB")

@@ -82,7 +82,8 @@ impl Node {
     }
 
     fn listed_keys(&self, erasure: &Erasure) -> Result<Vec<ErasedKeys>, String> {
-        let found = self.lists_held(erasure).map(|table| self.member.read().erased_keys(table, erasure.id));
+        let found =
+            self.lists_held(erasure).map(|table| self.read_records(|member| member.erased_keys(table, erasure.id)));
         found.filter_map(Result::transpose).collect::<Result<_, _>>().map_err(|error| error.to_string())
     }
 
@@ -130,8 +131,10 @@ impl Node {
         lists: &[ErasedKeys],
         change: impl Fn(&ErasedKeys, &mut Txn<'_>) -> Result<(), lc_db::Error>,
     ) -> Result<(), String> {
-        let (outcome, _) = self.member.write().write(self.wall_ms(), self.seed(), &mut |txn| {
-            lists.iter().try_for_each(|keys| change(keys, txn)).map(|()| Reply::OK)
+        let (outcome, _) = self.write_records(|member| {
+            member.write(self.wall_ms(), self.seed(), &mut |txn| {
+                lists.iter().try_for_each(|keys| change(keys, txn)).map(|()| Reply::OK)
+            })
         });
         outcome.map_err(|error| error.to_string())?;
         self.sync_journal().await

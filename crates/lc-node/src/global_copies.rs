@@ -68,7 +68,7 @@ async fn reconcile(node: &Node, tables: &Tables) -> Result<u64, Error> {
     let (mut from, mut repaired) = (None, 0);
     loop {
         let mut keys = BTreeSet::new();
-        let step = node.member.read().census(node.wall_ms(), false, from.as_deref(), &mut |key, _, is_record| {
+        let step = node.census_step(false, from.as_deref(), &mut |key, _, is_record| {
             // Hidden keys that every region needs are global too, but are no copies of records.
             let owner = owner_key(key);
             let is_copy = is_global_copy(key) && !is_copy_status(key) && !is_mark(owner);
@@ -111,11 +111,12 @@ fn read(node: &Node, test: impl Fn(&View<'_>) -> Result<bool, Error>) -> Result<
         Some(_) => Err(Error::arriving()),
         None => test(view).map(Reply::Bool),
     };
-    node.member.read().read(node.wall_ms(), 0, &[], run).0.map(|reply| reply == Reply::Bool(true))
+    node.read_records(|member| member.read(node.wall_ms(), 0, &[], run)).0.map(|reply| reply == Reply::Bool(true))
 }
 
 fn write(node: &Node, change: impl Fn(&mut Txn<'_>) -> Result<(), Error>) -> Result<(), Error> {
-    let (outcome, _) = node.member.write().write(node.wall_ms(), 0, &mut |txn| change(txn).map(|()| Reply::OK));
+    let (outcome, _) =
+        node.write_records(|member| member.write(node.wall_ms(), 0, &mut |txn| change(txn).map(|()| Reply::OK)));
     node.wakeup.urgent();
     outcome.map(drop)
 }

@@ -46,6 +46,7 @@ mod outbound;
 mod overview;
 mod peer_queries;
 mod reclaiming;
+mod record_access;
 mod relayed_commands;
 mod reports;
 mod restored;

@@ -120,7 +120,7 @@ impl Member {
             rows.len() < ROWS_AT_ONCE
         };
         let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan(&from, LAST_ROW, &mut take));
-        if !fetches.is_empty() || scanned.is_err() && self.met_corruption() {
+        if !fetches.is_empty() || scanned.is_err() && self.met_corruption() || self.records.is_removal_cold(&rows) {
             return;
         }
         let ends = rows.len() < ROWS_AT_ONCE;

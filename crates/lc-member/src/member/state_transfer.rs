@@ -42,7 +42,7 @@ pub(super) struct StateTransfer {
     /// Effects that wait for a flush, and whether that flush has begun.
     waiting: Vec<(AfterFlush, bool)>,
     flushed: Vec<AfterFlush>,
-    /// Answers that arrived while there was a backlog, with their senders and sizes.
+    /// Answers that wait for the backlog or for rows from a bucket, with their senders and sizes.
     postponed: VecDeque<(NodeId, RangeMessage, usize)>,
     /// Tables that arrived here, and the version of their placement.
     arrived: BTreeMap<String, u64>,
@@ -118,6 +118,7 @@ impl StateTransfer {
         bytes_per_second: u64,
     ) -> Result<StateTransfer, crate::Error> {
         let mut ranges = Ranges::open(records, me.node(), bytes_per_second)?;
+        ranges.is_remote = records.is_remote;
         ranges.set_placement(records, records.tables.placement_version());
         let adopted = match records.get(ADOPTED_ROW)? {
             Some(bytes) => adopted_in(bytes)
@@ -348,13 +349,18 @@ impl Member {
             return;
         }
         // A request is only queued, and reads no rows yet.
-        if !self.has_backlog() || matches!(message, RangeMessage::Ask(_) | RangeMessage::SumsAsk(_)) {
+        let is_request = matches!(message, RangeMessage::Ask(_) | RangeMessage::SumsAsk(_));
+        if is_request || !self.has_backlog() && !self.is_message_cold(&message) {
             return self.hear_ranges(now, from, message, out);
         }
         let postponed = &mut self.state_transfer.postponed;
         if postponed.iter().map(|(.., bytes)| bytes).sum::<usize>() + bytes <= POSTPONED_BYTES_MAX {
             postponed.push_back((from, message, bytes.max(POSTPONED_BYTES_MIN)));
         }
+    }
+
+    fn is_message_cold(&mut self, message: &RangeMessage) -> bool {
+        self.records.is_remote && self.lend(|ranges, here| ranges.is_message_cold(&*here.rows, message))
     }
 
     fn hear_ranges(&mut self, now: Time, from: NodeId, message: RangeMessage, out: &mut Vec<Outgoing>) {
@@ -370,9 +376,12 @@ impl Member {
             return;
         }
         self.settle_contexts();
-        for _ in 0..POSTPONED_AT_ONCE {
-            let Some((from, message, _)) = self.state_transfer.postponed.pop_front() else { break };
-            self.hear_ranges(now, from, message, out);
+        for _ in 0..POSTPONED_AT_ONCE.min(self.state_transfer.postponed.len()) {
+            let Some((from, message, bytes)) = self.state_transfer.postponed.pop_front() else { break };
+            match self.is_message_cold(&message) {
+                true => self.state_transfer.postponed.push_back((from, message, bytes)),
+                false => self.hear_ranges(now, from, message, out),
+            }
         }
         let mut todo = Vec::new();
         let outcome = self.lend(|ranges, here| ranges.tick(now, here, &mut todo));

@@ -154,8 +154,8 @@ impl Member {
             self.records.set_writer(self.has_exact_rows().then_some(dot));
             let stamp = Stamp { dot, hlc, deps: &deps };
             let part = self.write_path.part;
-            // A caller that sets a budget can also run the write again.
-            let must_not_wait = self.records.is_remote && self.records.budget.is_limited();
+            let must_not_wait =
+                self.records.is_remote && (self.records.budget.is_limited() || self.upkeep.remote.can_repeat);
             let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables);
             let mut txn = txn.in_region(&self.settings.region).resume(part);
             let (mut outcome, fetches) = lc_store::without_waiting_if(must_not_wait, || run(&mut txn));

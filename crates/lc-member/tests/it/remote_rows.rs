@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use lc_core::Level;
+use lc_crdt::head_row;
 use lc_env::{Random, SeededRandom};
-use lc_member::{Settings, SliceSettings};
+use lc_member::{RepairState, Settings, SliceSettings};
 use lc_policy::Tables;
+use lc_store::DelayedBackend;
 
 use crate::long_writes::{random_write, run};
-use crate::repair::cluster::Cluster;
+use crate::repair::cluster::{Cluster, alter, node};
 
 fn cluster() -> Cluster {
     Cluster::with_settings(2, Arc::new(Tables::default().at_level(Level::NEWEST)), |_, settings: &mut Settings| {
@@ -67,4 +69,54 @@ fn during_an_outage_only_the_keys_that_are_not_in_memory_wait() {
     cluster.pass_with(1000, |_| backend.finish_loads());
     assert_eq!(cluster.get(0, "cold").unwrap(), "2");
     assert!(cluster.is_settled());
+}
+
+/// Two members with keys of all kinds, in many pages of the range cache. The first has none of them in memory.
+fn cold_cluster(before_restart: impl FnOnce(&mut Cluster)) -> (Cluster, DelayedBackend) {
+    let (mut cluster, value) = (cluster(), "v".repeat(200));
+    for n in 0..300 {
+        let lines = format!("SET s{n} {value};HSET h{n} a {value} b 1;ZADD z{n} 1 {value};XADD x{n} * a {value}");
+        assert!(try_write(&mut cluster, 1, &lines));
+    }
+    cluster.pass_until("both are equal", |cluster| cluster.is_settled() && !cluster.members[0].has_backlog());
+    before_restart(&mut cluster);
+    let backend = cluster.restart_remote(0);
+    cluster.pass(500);
+    (cluster, backend)
+}
+
+fn pass_until(cluster: &mut Cluster, backend: &DelayedBackend, is_done: impl Fn(&Cluster) -> bool) {
+    for _ in 0..1000 {
+        if is_done(cluster) {
+            return;
+        }
+        cluster.pass_with(100, |_| backend.finish_loads());
+    }
+    panic!("it did not end");
+}
+
+#[test]
+fn a_flush_of_another_region_does_not_wait_for_rows() {
+    let (mut cluster, backend) = cold_cluster(|_| {});
+    let wall_ms = cluster.wall_ms();
+    cluster.members[1].write(wall_ms, 1, &mut |txn| run(txn, "FLUSHALL")).0.unwrap();
+    assert!(try_write(&mut cluster, 1, "HSET h7 c 1"));
+    pass_until(&mut cluster, &backend, |cluster| {
+        cluster.members.iter().all(|member| !member.is_digest_pending()) && cluster.is_settled()
+    });
+    assert_eq!((cluster.members[0].snapshot().keys, cluster.members[0].blocking_fetches()), (1, 0));
+}
+
+#[test]
+fn a_state_transfer_does_not_wait_for_rows() {
+    let keys = || (0..300).step_by(7).flat_map(|n| ["s", "h", "z", "x"].map(|kind| format!("{kind}{n}")));
+    let (mut cluster, backend) = cold_cluster(|cluster| {
+        cluster.alter_alive(0, |store| keys().for_each(|key| alter(store, head_row(key.as_bytes()), |_| None)));
+    });
+    let now = cluster.now();
+    cluster.members[0].begin_repair(now, node(1)).unwrap();
+    pass_until(&mut cluster, &backend, |cluster| !cluster.members[0].repair().unwrap().is_under_way());
+    let repair = cluster.members[0].repair().unwrap();
+    assert!(matches!(repair.state, RepairState::Done(_)), "{repair:?}");
+    assert_eq!((repair.replaced.records, cluster.members[0].blocking_fetches()), (keys().count() as u64, 0));
 }

@@ -12,10 +12,7 @@ impl Node {
     pub async fn conflicts(&self, table: Option<&str>, after: Option<&str>, limit: usize) -> Result<Value, Refusal> {
         let after = after.map(|after| self.cursor(after)).transpose()?;
         let filter = Filter { table, after, limit };
-        let (page, wait) = {
-            let member = self.member.read();
-            (member.conflicts(&filter), member.appended())
-        };
+        let (page, wait) = self.read_records(|member| (member.conflicts(&filter), member.appended()));
         let page = page.map_err(|error| Refusal::unavailable(error.to_string()))?;
         // Wait until the losses are durable: after a crash, others could get their ids.
         self.wakeup.urgent();
@@ -30,7 +27,8 @@ impl Node {
         let Ok(id) = after.parse::<LossId>() else {
             return after.parse().map_err(|error: NotACursor| Refusal::invalid(error.to_string()));
         };
-        let record = self.member.read().conflict(id).map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let record =
+            self.read_records(|member| member.conflict(id)).map_err(|error| Refusal::unavailable(error.to_string()))?;
         record.map(|record| record.cursor).ok_or_else(|| {
             Refusal::new(
                 RefusalKind::NotFound,
@@ -43,7 +41,8 @@ impl Node {
     pub async fn restore_conflict(&self, id: &str) -> Result<Value, Refusal> {
         let id: LossId =
             id.parse().map_err(|error: lc_member::ledger::NotALossId| Refusal::invalid(error.to_string()))?;
-        let record = self.member.read().conflict(id).map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let record =
+            self.read_records(|member| member.conflict(id)).map_err(|error| Refusal::unavailable(error.to_string()))?;
         let record = record.ok_or_else(|| {
             Refusal::new(
                 RefusalKind::NotFound,
@@ -52,7 +51,7 @@ impl Node {
                 ),
             )
         })?;
-        let (outcome, wait) = self.member.write().restore_conflict(self.wall_ms(), self.seed(), id);
+        let (outcome, wait) = self.write_records(|member| member.restore_conflict(self.wall_ms(), self.seed(), id));
         self.wakeup.urgent();
         outcome.map_err(|error| Refusal::invalid(error.to_string()))?;
         if let Some(wait) = wait {

@@ -30,7 +30,8 @@ impl Node {
         let mut found: Vec<Value> = Vec::new();
         for _ in 0..STRETCHES_PER_PAGE {
             let most = limit - found.len();
-            let stretch = self.member.read().stamps_ahead(than, table, from.as_deref(), (STRETCH_ROWS, most));
+            let stretch =
+                self.read_records(|member| member.stamps_ahead(than, table, from.as_deref(), (STRETCH_ROWS, most)));
             let stretch = stretch.map_err(|error| Refusal::unavailable(error.to_string()))?;
             found.extend(stretch.found.iter().map(|ahead| self.shown_stamp(ahead, now_ms)));
             from = stretch.next;
@@ -53,7 +54,7 @@ impl Node {
         for key in keys {
             loop {
                 let than = self.later_than(ahead_ms).1;
-                let found = self.member.read().stamps_ahead_of(than, key, VALUES_PER_WRITE);
+                let found = self.read_records(|member| member.stamps_ahead_of(than, key, VALUES_PER_WRITE));
                 let found = found.map_err(|error| Refusal::unavailable(error.to_string()))?;
                 if found.is_empty() {
                     break;
@@ -78,7 +79,7 @@ impl Node {
 
     fn rewrite_found(&self, found: Vec<AheadStamp>) -> Result<(u64, Option<Position>), Refusal> {
         let at: Vec<_> = found.into_iter().map(|ahead| ahead.at).collect();
-        let (outcome, end) = self.member.write().rewrite_stamps(self.wall_ms(), self.seed(), &at);
+        let (outcome, end) = self.write_records(|member| member.rewrite_stamps(self.wall_ms(), self.seed(), &at));
         let reply = outcome.map_err(|error| Refusal::unavailable(error.to_string()))?;
         Ok((if let Reply::Int(count) = reply { count.unsigned_abs() } else { 0 }, end))
     }

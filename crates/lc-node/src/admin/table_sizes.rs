@@ -74,7 +74,7 @@ impl Node {
     ) -> Result<(), Refusal> {
         let mut from = None;
         while !self.stopping.load(Ordering::Relaxed) {
-            let step = self.member.read().census(self.wall_ms(), with_elements, from.as_deref(), visit);
+            let step = self.census_step(with_elements, from.as_deref(), visit);
             from = step.map_err(|error| Refusal::unavailable(error.to_string()))?;
             if from.is_none() {
                 return Ok(());

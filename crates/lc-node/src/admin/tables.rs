@@ -388,7 +388,7 @@ impl Node {
         let (mut total, mut from) = (Collapse::default(), None);
         let search = if hash_tags { Member::collapsible_with_tags } else { Member::collapsible };
         loop {
-            let stretch = search(&self.member.read(), table, from.as_deref(), STRETCH_KEYS);
+            let stretch = self.read_records(|member| search(member, table, from.as_deref(), STRETCH_KEYS));
             let stretch = stretch.map_err(|error| Refusal::unavailable(error.to_string()))?;
             total.keys += stretch.found.keys;
             total.values += stretch.found.values;
@@ -406,7 +406,7 @@ impl Node {
     pub(crate) async fn collapse_table(&self, table: &str) -> Result<u64, Refusal> {
         let (mut collapsed, mut from) = (0, None);
         loop {
-            let stretch = self.member.read().collapsible(table, from.as_deref(), STRETCH_KEYS);
+            let stretch = self.read_records(|member| member.collapsible(table, from.as_deref(), STRETCH_KEYS));
             let stretch = stretch.map_err(|error| Refusal::unavailable(error.to_string()))?;
             for keys in stretch.keys.chunks(KEYS_PER_WRITE) {
                 collapsed += self.collapse_keys(keys).await?;
@@ -420,7 +420,7 @@ impl Node {
     }
 
     async fn collapse_keys(&self, keys: &[Bytes]) -> Result<u64, Refusal> {
-        let (outcome, wait) = self.member.write().collapse(self.wall_ms(), self.seed(), keys);
+        let (outcome, wait) = self.write_records(|member| member.collapse(self.wall_ms(), self.seed(), keys));
         self.wakeup.urgent();
         let reply = outcome.map_err(|error| match error {
             lc_db::Error::NoHome(_) => Refusal::unavailable(

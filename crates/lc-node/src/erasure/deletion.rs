@@ -85,7 +85,9 @@ async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
     };
     node.visit_all_rows(false, &mut collect).await.map_err(|refusal| refusal.text)?;
     for key in &found {
-        let is_gone = node.member.write().delete_erased(node.wall_ms(), key).map_err(|error| error.to_string())?;
+        let is_gone = node
+            .write_records(|member| member.delete_erased(node.wall_ms(), key))
+            .map_err(|error| error.to_string())?;
         left += usize::from(!is_gone);
         tokio::task::yield_now().await;
     }

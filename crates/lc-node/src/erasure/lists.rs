@@ -19,7 +19,9 @@ impl Node {
     /// The tables with erased keys whose lists may be stored in the region `location`, each with a number that grows
     /// with its list.
     pub fn erasure_lists(&self, location: &str) -> Result<Vec<(String, u64)>, Refusal> {
-        let mut lists = self.member.read().erasure_lists().map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let mut lists = self
+            .read_records(|member| member.erasure_lists())
+            .map_err(|error| Refusal::unavailable(error.to_string()))?;
         let tables = self.tables();
         let may_hold = |region: &str, table: &str| tables.may_hold(region, &lc_policy::erasure_list_key(table));
         lists.retain(|(table, _)| may_hold(location, table) && may_hold(&self.config.region, table));
@@ -33,9 +35,11 @@ impl Node {
         for (table, _) in self.erasure_lists(location)? {
             let (mut found, mut next) = (BTreeMap::new(), Some(0));
             while let Some(cursor) = next {
-                let (outcome, _) = self.member.read().read(self.wall_ms(), 0, &[], &mut |view| {
-                    next = ErasedKeys::read_page(view, &table, cursor, &mut found)?;
-                    Ok(Reply::OK)
+                let (outcome, _) = self.read_records(|member| {
+                    member.read(self.wall_ms(), 0, &[], &mut |view| {
+                        next = ErasedKeys::read_page(view, &table, cursor, &mut found)?;
+                        Ok(Reply::OK)
+                    })
                 });
                 outcome.map_err(|error| Refusal::unavailable(error.to_string()))?;
                 tokio::task::yield_now().await;

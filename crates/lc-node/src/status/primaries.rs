@@ -52,7 +52,9 @@ impl Node {
     pub fn stranded_counts(&self) -> BTreeMap<String, u64> {
         let tables = self.tables();
         let is_here = |name: &&String| tables.named(name).is_some_and(|table| table.is_held_in(&self.config.region));
-        let count = |name: &String| Some((name.clone(), self.member.read().stranded_count(name).filter(|n| *n > 0)?));
+        // A status must not wait for a bucket. The next one has the count.
+        let read = |name: &str| lc_store::without_waiting(|| self.member.read().stranded_count(name)).0;
+        let count = |name: &String| Some((name.clone(), read(name).filter(|n| *n > 0)?));
         tables.homes().discards.keys().filter(is_here).filter_map(count).collect()
     }
 }

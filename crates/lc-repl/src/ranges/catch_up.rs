@@ -310,6 +310,16 @@ impl CatchUp {
         self.done = false;
     }
 
+    /// The ranges that an answer would install; none if its request is not outstanding.
+    pub fn answered_spans(&self, id: u64, rows: &RangeRows) -> Vec<Span> {
+        let asked = self.asked.get(&id).map_or(&[][..], |asked| &asked.spans);
+        let mut spans = asked.iter().map(|(span, _)| span);
+        let mut answered: Vec<Span> = spans.by_ref().take(rows.whole as usize).cloned().collect();
+        let cut = spans.next().filter(|span| !rows.cut.is_empty() && span.contains(&rows.cut));
+        answered.extend(cut.map(|span| Span { from: span.from.clone(), to: rows.cut.clone() }));
+        answered
+    }
+
     /// Sends further requests to these peers, nearest first.
     pub fn set_sources(&mut self, sources: Vec<NodeId>) {
         self.sources = sources;

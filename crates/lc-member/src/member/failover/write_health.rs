@@ -38,6 +38,7 @@ impl Member {
         match () {
             () if self.health.disk_failure().is_some() => Readiness::DiskFailed,
             () if room.stalled.is_some() => Readiness::DiskStalled,
+            () if self.records.is_remote && room.is_used_up() && !room.is_low() => Readiness::DiskStalled,
             () if room.is_used_up() => Readiness::DiskFull,
             () if self.health.is_unconfirmed() => Readiness::Unconfirmed,
             () if self.failover.health.stopping_since.is_some() => Readiness::Stopping,

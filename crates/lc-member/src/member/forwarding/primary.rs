@@ -339,13 +339,16 @@ impl Member {
         if !self.check_term(&origin, request, out) {
             return;
         }
-        let mark = self.mark_of(&request.write.keys(), request.asker, origin.id);
-        if !matches!(self.executor_of(&request.write.routing_keys(&self.tables)), Ok(Executor::Here))
-            || self.awaits_record(&mark)
-        {
+        let (earlier, fetches) = lc_store::without_waiting_if(self.records.is_remote, || {
+            let mark = self.mark_of(&request.write.keys(), request.asker, origin.id);
+            let is_ready = matches!(self.executor_of(&request.write.routing_keys(&self.tables)), Ok(Executor::Here))
+                && !self.awaits_record(&mark);
+            is_ready.then(|| self.earlier_outcome((now, wall_ms), request, mark))
+        });
+        let Some(earlier) = earlier.filter(|_| fetches.is_empty()) else {
             return self.refuse(&origin, request, "this node is not ready to be the primary", out);
-        }
-        let Ok(again) = self.earlier_outcome((now, wall_ms), request, mark) else {
+        };
+        let Ok(again) = earlier else {
             let frame = self.exchange.forwarding.primary.frame(origin.id, ForwardOutcome::Unknown);
             return self.send_along(origin.route, frame, Label::Metadata, out);
         };

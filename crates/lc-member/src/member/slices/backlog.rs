@@ -229,10 +229,7 @@ impl Member {
         let (first, mut outcome) = (pending.next, Ok(()));
         self.records.set_writer(self.has_exact_rows().then_some(pending.entry.dot));
         while *left > 0 && outcome.is_ok() && pending.next < pending.entry.ops.len() {
-            let (op, cursor) = (&pending.entry.ops[pending.next], pending.cursor.as_deref());
-            // A clear in slices waits for the bucket.
-            let may_wait = !must_not_wait || pending.clearing.is_some();
-            if !may_wait && self.records.is_op_cold(&pending.entry.stamp(), op, cursor, slice_rows) {
+            if must_not_wait && self.is_next_op_cold(pending, slice_rows) {
                 self.slices.backlog.is_cold = true;
                 break;
             }
@@ -248,6 +245,17 @@ impl Member {
         }
         self.note_conflicts();
         outcome
+    }
+
+    /// Whether the next step of an entry needs rows from a bucket. Starts fetching them.
+    fn is_next_op_cold(&self, pending: &Pending, slice_rows: u64) -> bool {
+        let (entry, cursor) = (&pending.entry, pending.cursor.as_deref());
+        match (&entry.ops[pending.next], &pending.clearing) {
+            (Op::Clear { resets }, Some(clearing)) => {
+                self.is_clear_cold((entry, resets), (clearing, cursor), slice_rows)
+            }
+            (op, _) => self.records.is_op_cold(&entry.stamp(), op, cursor, slice_rows),
+        }
     }
 
     fn fail_backlog(&mut self, entry: &Entry, error: &RowError) {

@@ -85,6 +85,25 @@ impl Member {
         Ok((KEYS_AT_ONCE / 4, clearing.has_read_all && clearing.keys.is_empty()))
     }
 
+    /// Whether the next step of a clear needs rows from a bucket. Starts fetching them, and those of the next keys.
+    pub(super) fn is_clear_cold(
+        &self,
+        (entry, resets): (&Entry, &[ElementReset]),
+        (clearing, cursor): (&Clearing, Option<&[u8]>),
+        slice_rows: u64,
+    ) -> bool {
+        let mut deletions = clearing.keys.iter().map(|key| clearing.resets.deletion(resets, key).0);
+        let Some(next) = deletions.next() else {
+            return !clearing.has_read_all && self.records.are_keys_cold(&clearing.next_row, KEYS_AT_ONCE);
+        };
+        let is_cold = self.records.is_op_cold(&entry.stamp(), &next, cursor, slice_rows);
+        if is_cold {
+            let later: Vec<Op> = deletions.collect();
+            self.records.prefetch_ops(later.iter().map(|op| (entry, op)));
+        }
+        is_cold
+    }
+
     fn read_keys(&mut self, clearing: &mut Clearing) -> Result<(), RowError> {
         if !clearing.has_read_all {
             // The keys whose records are being fetched are deleted too.
@@ -99,7 +118,7 @@ impl Member {
     }
 
     /// Applies one clear of the backlog to one key ahead of its turn. Returns the rows that this was worth, and whether
-    /// it was done: a large key has to wait for its turn.
+    /// it was done: a large key has to wait for its turn, and any key for its rows from a bucket.
     pub(super) fn clear_key(
         &mut self,
         (entry, resets): (&Entry, &[ElementReset]),
@@ -107,6 +126,9 @@ impl Member {
         key: &Bytes,
     ) -> Result<(u64, bool), RowError> {
         let (op, searched) = clearing.map_or(&ResetIndex::default(), |clearing| &clearing.resets).deletion(resets, key);
+        if self.records.is_remote && self.records.is_op_cold(&entry.stamp(), &op, None, 0) {
+            return Ok((1 + searched, false));
+        }
         self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
         let (rows, is_large) = self.size_of_op(entry, &op);
         let applied = match is_large {

@@ -3,6 +3,7 @@
 //!
 //! This module owns no rows: the member lends them, and performs the returned actions.
 
+mod cold;
 mod merged_cells;
 mod noted;
 mod receiving;
@@ -102,6 +103,8 @@ pub(crate) struct Ranges {
     /// The catalogue's version at which a placement changed last.
     placement: u64,
     alone: Arc<Alone>,
+    /// Whether the rows are in a bucket.
+    pub(super) is_remote: bool,
 }
 
 /// A transfer of records to this replica.
@@ -175,9 +178,9 @@ impl Ground for Standing<'_, '_> {
     }
 
     fn known(&self, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
-        // A range whose rows cannot be read is requested in full.
-        let known = fingerprints(&*self.here.rows, span, salt, KNOWN_CELLS_MAX).ok().flatten();
-        known.map(|(prints, places)| (prints.into(), places))
+        // A range whose rows cannot be read, or not without waiting for a bucket, is requested in full.
+        let (known, _) = lc_store::without_waiting(|| fingerprints(&*self.here.rows, span, salt, KNOWN_CELLS_MAX));
+        known.ok().flatten().map(|(prints, places)| (prints.into(), places))
     }
 
     fn strands(&self, theirs: &VersionVector) -> bool {
@@ -206,6 +209,7 @@ impl Ranges {
             commands: 0,
             placement: 0,
             alone: Arc::default(),
+            is_remote: false,
         })
     }
 

@@ -4,7 +4,11 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use lc_crdt::{Entry, Kind, Op, RowError, Rows, Stamp, apply_op, element_row, head_row, remove_slice};
+use lc_crdt::{
+    Entry, Kind, Op, RowError, Rows, Stamp, apply_op, element_prefix, element_row, forget_row, head_row, keys_slice,
+    remove_slice,
+};
+use lc_policy::Writers;
 use lc_store::{Fetch, prefetching, without_waiting};
 
 use super::records::{Lost, Records};
@@ -16,6 +20,9 @@ use crate::member::conflicts::note_loss;
 pub(crate) struct RemoteRows {
     /// The fetches that the last write has started.
     pub of_write: Vec<Fetch>,
+    /// Whether the caller of the current write can run it again. A work budget implies this.
+    pub can_repeat: bool,
+    ticks: u64,
     /// Losses that wait for rows of the conflict ledger. No flush begins meanwhile, so a restart finds them again.
     losses: VecDeque<Lost>,
     /// The store's count of finished fetches at the last tick.
@@ -34,6 +41,37 @@ impl Member {
     /// Takes the fetches for which the last write has to wait.
     pub fn take_fetches(&mut self) -> Vec<Fetch> {
         std::mem::take(&mut self.upkeep.remote.of_write)
+    }
+
+    /// Runs writes of one entry each. A write that needs rows from a bucket is undone, and returns its fetches.
+    pub fn write_without_waiting<T>(&mut self, run: impl FnOnce(&mut Member) -> T) -> (T, Vec<Fetch>) {
+        self.upkeep.remote.of_write.clear();
+        self.upkeep.remote.can_repeat = true;
+        let outcome = run(self);
+        self.upkeep.remote.can_repeat = false;
+        (outcome, self.take_fetches())
+    }
+
+    /// Reads the rows that the member needs where it cannot try again: its own metadata, and the locks of transactions.
+    /// Their ranges stay in the store's cache for as long as they are read often.
+    pub(crate) fn read_pinned_rows(&self) {
+        if !self.records.is_remote {
+            return;
+        }
+        let store = self.records.table.store();
+        let read = |from: &[u8], to: &[u8]| store.scan_with_tombstones(from, Some(to), false).for_each(drop);
+        read(b"m\0", b"m\x01");
+        for table in self.tables.iter().filter(|table| table.policy.writers != Writers::Any) {
+            let (head, first) = (head_row(&table.locks_key()), element_prefix(&table.locks_key(), Kind::Hash));
+            read(&head, &[&head[..], b"\0"].concat());
+            // A field's hash has four bytes, and the name of a lock begins with a low byte.
+            read(&first, &[&first[..], &[u8::MAX; 5]].concat());
+        }
+    }
+
+    /// Whether [`Member::read_pinned_rows`] would have to wait. Starts fetching its rows.
+    pub(crate) fn are_pinned_rows_cold(&self) -> bool {
+        self.records.is_remote && !without_waiting(|| self.read_pinned_rows()).1.is_empty()
     }
 
     /// Starts fetching the heads of these keys, all at once.
@@ -61,6 +99,10 @@ impl Member {
         self.upkeep.remote.blocking_at_start.get_or_insert(stats.blocking_fetches);
         if std::mem::replace(&mut self.upkeep.remote.fetches, stats.fetches) != stats.fetches {
             self.wake_parked_requests();
+        }
+        self.upkeep.remote.ticks += 1;
+        if self.records.may_have_locks || self.is_transferring() || self.upkeep.remote.ticks.is_multiple_of(PIN_TICKS) {
+            self.are_pinned_rows_cold();
         }
         self.note_remote_losses();
     }
@@ -108,6 +150,17 @@ impl Records {
             None => self.read_for(stamp, op),
         };
         !without_waiting(read).1.is_empty()
+    }
+
+    /// Whether a clear's next keys are not in memory. Starts fetching them.
+    pub(crate) fn are_keys_cold(&self, from: &[u8], count: u64) -> bool {
+        !without_waiting(|| drop(keys_slice(&DryRun::of(self), from, count))).1.is_empty()
+    }
+
+    /// Whether removing these rows needs others that are not in memory. Starts fetching them.
+    pub(crate) fn is_removal_cold(&self, rows: &[(Bytes, Bytes)]) -> bool {
+        let remove = |(row, value): &(Bytes, Bytes)| drop(forget_row(&mut DryRun::of(self), row, value));
+        self.is_remote && !without_waiting(|| rows.iter().for_each(remove)).1.is_empty()
     }
 
     /// Reads the rows that applying an op will read. The real run reports any error.
@@ -179,6 +232,8 @@ pub(crate) fn row_error(error: lc_store::Error) -> RowError {
     }
 }
 
+/// About a second.
+const PIN_TICKS: u64 = 100;
 /// The keys or ops that one prefetch covers.
 pub(crate) const PREFETCHED_MAX: usize = 256;
 /// Above the default size of an entry that is applied whole.

@@ -87,7 +87,7 @@ impl Member {
 
     /// Finds the locks that an earlier primary or an earlier process has granted.
     pub(super) fn find_inherited_locks(&mut self, now: Time) {
-        if !self.records.may_have_locks || now < self.participant().next_search {
+        if !self.records.may_have_locks || now < self.participant().next_search || self.are_pinned_rows_cold() {
             return;
         }
         self.participant().next_search = now + SEARCH_INTERVAL;

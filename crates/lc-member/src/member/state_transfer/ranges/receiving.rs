@@ -117,6 +117,10 @@ impl Ranges {
         for _ in 0..INSTALLS_AT_ONCE {
             let ready = work.ahead.iter().position(|records| here.applied.covers_all(&records.vector));
             let Some(records) = ready.and_then(|at| work.ahead.remove(at)) else { break };
+            if self.are_records_cold(&*here.rows, records.spans.iter().map(|(span, _)| span), &records.rows) {
+                work.ahead.push_back(records);
+                continue;
+            }
             work.ahead_bytes -= records.rows.len();
             self.install(records, &mut work, here, out)?;
         }

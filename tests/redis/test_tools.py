@@ -58,6 +58,7 @@ def test_redis_cli_finds_the_largest_keys(server: Node) -> None:
 JOBS = """
 require "sidekiq"
 require "sidekiq/api"
+Redis.silence_deprecations = true
 Sidekiq.options[:poll_interval_average] = 0.2
 
 class Count

@@ -382,3 +382,12 @@ def test_bad_options_are_refused(options: str, message: str) -> None:
         options += "" if "--listen" in options else " --listen HELD"
         done = run_edge(*options.replace("HELD", "127.0.0.1:PORT").replace("PORT", str(held.getsockname()[1])).split())
     assert done.returncode == 2 and message in done.stderr and "secret" not in done.stderr
+
+
+def test_monitor_shows_the_commands_of_the_region_and_wait_is_refused(shared: Cluster, port: int) -> None:
+    with Edge([port]) as edge:
+        client, monitor = Raw(edge.port), Raw(edge.port, protocol=2)
+        assert client("WAIT 1 10").startswith("-ERR") and client("PING") == "PONG"
+        assert monitor("MONITOR") == "OK"
+        shared.redis("us-east").set("monitored", "1")
+        wait_until(lambda: monitor.read().endswith('"SET" "monitored" "1"'), "the command is shown")

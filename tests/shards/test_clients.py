@@ -226,3 +226,12 @@ def test_a_silent_shard_does_not_hold_a_client_for_ever(cluster: Sharded) -> Non
     finally:
         os.kill(pid, signal.SIGCONT)
     wait_until(lambda: client.get(key) == "1", "the shard responds again")
+
+
+def test_monitoring_commands_follow_their_key_and_wait_covers_one_shard(cluster: Sharded) -> None:
+    client = cluster.redis(HERE, single_connection_client=True)
+    here, there = cluster.key(0, "waited"), cluster.key(1, "waited")
+    assert client.set(here, "x") and client.wait(1, 0) == 1
+    assert client.set(there, "x" * 1000) and client.memory_usage(there) > 1000 > client.memory_usage(here)
+    with pytest.raises(redis.ResponseError, match="shard"):
+        client.wait(1, 10)

@@ -117,6 +117,9 @@ pub enum Group {
     Sets,
     SortedSets,
     Streams,
+    Bitmaps,
+    HyperLogLog,
+    Geo,
     /// Commands that wait if there is nothing to take.
     Blocking,
     Keys,
@@ -130,7 +133,7 @@ pub enum Group {
 
 impl Group {
     /// All groups, in the order of help.
-    pub const ALL: [Group; 15] = [
+    pub const ALL: [Group; 18] = [
         Group::Strings,
         Group::Counters,
         Group::Hashes,
@@ -138,6 +141,9 @@ impl Group {
         Group::Sets,
         Group::SortedSets,
         Group::Streams,
+        Group::Bitmaps,
+        Group::HyperLogLog,
+        Group::Geo,
         Group::Blocking,
         Group::Keys,
         Group::Transactions,
@@ -158,6 +164,9 @@ impl Group {
             Group::Sets => "sets",
             Group::SortedSets => "sorted sets",
             Group::Streams => "streams",
+            Group::Bitmaps => "bitmaps",
+            Group::HyperLogLog => "HyperLogLog",
+            Group::Geo => "geo",
             Group::Blocking => "blocking commands",
             Group::Keys => "keys and expiry",
             Group::Transactions => "transactions",

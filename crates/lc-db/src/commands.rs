@@ -5,13 +5,15 @@ use crate::arguments::{Args, shown};
 use crate::command_spec::Command;
 use crate::databases::INTERNAL;
 use crate::session::FLUSH_SHARES;
+use bitmaps::{bitcount, bitfield, bitop, setbit};
 use blocking::blpop;
 use connection::{auth, client, echo, hello, ping, quit, readonly, reset, select, wait};
 use consistency::{delex, receipt, resolve, session, siblings, with};
 use counters::{decr, incr, incrby, incrbyfloat};
+use geo::{geoadd, geopos, geosearch};
 use hashes::{
-    hdel, hexists, hget, hgetall, hincrby, hincrbyfloat, hkeys, hlen, hmget, hrandfield, hscan, hset, hsetnx, hstrlen,
-    hvals,
+    hdel, hexists, hexpire, hget, hgetall, hgetex, hincrby, hincrbyfloat, hkeys, hlen, hmget, hrandfield, hscan, hset,
+    hsetnx, hstrlen, hvals,
 };
 use keyspace::{
     copy, dbsize, del, exists, expire, flushall, key_type, keys, object, persist, randomkey, rename, scan, ttl,
@@ -33,13 +35,16 @@ use streams::{xack, xadd, xgroup, xinfo, xrange, xread};
 use strings::{append, get, getdel, getex, getrange, getset, lcs, mget, mset, set, setex, setnx, setrange, strlen};
 use transactions::multi;
 
+pub(crate) mod bitmaps;
 pub(crate) mod blocking;
 pub(crate) mod connection;
 pub(crate) mod consistency;
 mod counted_keys;
 pub(crate) mod counters;
 mod element_scan;
+pub(crate) mod geo;
 pub(crate) mod hashes;
+mod hyperloglog;
 pub(crate) mod keyspace;
 pub(crate) mod lists;
 mod picks;
@@ -85,19 +90,31 @@ pub static COMMANDS: &[&Command] = &[
     &incrbyfloat::COMMAND,
     &hdel::COMMAND,
     &hexists::COMMAND,
+    &hexpire::HEXPIRE,
+    &hexpire::HEXPIREAT,
+    &hexpire::HEXPIRETIME,
     &hget::COMMAND,
     &hgetall::COMMAND,
+    &hgetex::HGETDEL,
+    &hgetex::HGETEX,
     &hincrby::COMMAND,
     &hincrbyfloat::COMMAND,
     &hkeys::COMMAND,
     &hlen::COMMAND,
     &hmget::COMMAND,
     &hset::HMSET,
+    &hexpire::HPERSIST,
+    &hexpire::HPEXPIRE,
+    &hexpire::HPEXPIREAT,
+    &hexpire::HPEXPIRETIME,
+    &hexpire::HPTTL,
     &hrandfield::COMMAND,
     &hscan::COMMAND,
     &hset::HSET,
+    &hgetex::HSETEX,
     &hsetnx::COMMAND,
     &hstrlen::COMMAND,
+    &hexpire::HTTL,
     &hvals::COMMAND,
     &lrange::LINDEX,
     &lset::LINSERT,
@@ -182,6 +199,26 @@ pub static COMMANDS: &[&Command] = &[
     &xrange::XREVRANGE,
     &xadd::XSETID,
     &xadd::XTRIM,
+    &bitcount::BITCOUNT,
+    &bitfield::BITFIELD,
+    &bitfield::BITFIELD_RO,
+    &bitop::COMMAND,
+    &bitcount::BITPOS,
+    &setbit::GETBIT,
+    &setbit::SETBIT,
+    &hyperloglog::PFADD,
+    &hyperloglog::PFCOUNT,
+    &hyperloglog::PFMERGE,
+    &geoadd::COMMAND,
+    &geopos::GEODIST,
+    &geopos::GEOHASH,
+    &geopos::GEOPOS,
+    &geosearch::GEORADIUS,
+    &geosearch::GEORADIUS_RO,
+    &geosearch::GEORADIUSBYMEMBER,
+    &geosearch::GEORADIUSBYMEMBER_RO,
+    &geosearch::GEOSEARCH,
+    &geosearch::GEOSEARCHSTORE,
     &blpop::BLMOVE,
     &blpop::BLMPOP,
     &blpop::BLPOP,
@@ -351,15 +388,7 @@ static INDEX: std::sync::LazyLock<Index> = std::sync::LazyLock::new(|| {
 
 /// Redis commands that are not offered, with the reason; also printed on the compatibility page.
 pub static NOT_OFFERED: &[(&[&str], &str)] = &[
-    (&["pfadd", "pfcount", "pfmerge"], "HyperLogLog is not implemented"),
-    (
-        &["geoadd", "geodist", "geohash", "geopos", "georadius", "geosearch", "geosearchstore", "georadiusbymember"],
-        "geo commands are not implemented",
-    ),
-    (
-        &["setbit", "getbit", "bitcount", "bitpos", "bitop", "bitfield", "bitfield_ro"],
-        "bitmaps have no merge rule, so bits set concurrently in two regions would overwrite each other",
-    ),
+    (&["pfdebug", "pfselftest"], "they test the internals of Redis; GET returns the registers of a HyperLogLog"),
     (&["dump", "restore"], "values cannot be serialized in the format of Redis yet"),
     (&["swapdb"], "each database is a table with its own dials"),
     (

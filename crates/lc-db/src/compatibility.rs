@@ -171,7 +171,7 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     (
         "options of later versions",
-        "`ZRANK` and `ZREVRANK` take `WITHSCORE`, `CLIENT` takes `SETINFO` and `NO-TOUCH`, and `COMMAND GETKEYS` a command without arguments, as Redis 7.2 does. `XREAD` with too few ids names itself.",
+        "`ZRANK` and `ZREVRANK` take `WITHSCORE`, `CLIENT` takes `SETINFO` and `NO-TOUCH`, and `COMMAND GETKEYS` a command without arguments, as Redis 7.2 does. `XREAD` with too few ids names itself. `HSCAN` takes `NOVALUES` and `XREAD` the id `+`, as in Redis 7.4, and `BITOP` has the operations of Redis 8.2.",
     ),
     (
         "malformed decimal numbers",
@@ -183,7 +183,11 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     (
         "digits of scores",
-        "A score is printed with the fewest digits that represent it, as in Redis 7.2, instead of 17 digits. 0 never has a minus sign.",
+        "A score or a coordinate is printed with the fewest digits that represent it, as in Redis 7.2, instead of 17 digits. 0 never has a minus sign.",
+    ),
+    (
+        "bytes of a HyperLogLog",
+        "`GET` returns the same registers in a format that Redis reads, but never with a cached count.",
     ),
     (
         "sums of decimals",

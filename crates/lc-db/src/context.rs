@@ -3,7 +3,7 @@
 use std::fmt;
 
 use lc_core::{Dot, ReplicaId, limits};
-use lc_crdt::{Head, Kind};
+use lc_crdt::Head;
 
 use crate::arguments::shown;
 use crate::{Error, View};
@@ -25,7 +25,7 @@ impl Context {
 
     /// The current context of a key; empty if the key does not exist, `WRONGTYPE` if it holds no string.
     pub fn of_key(view: &View<'_>, key: &[u8]) -> Result<Context, Error> {
-        Ok(view.head_of_kind(key, Kind::String)?.as_ref().map(Context::of).unwrap_or_default())
+        Ok(Context::of(&view.head_for_context(key)?))
     }
 
     /// Reads the text form of a [`Context`]; order and repetition do not matter.

@@ -7,6 +7,7 @@
 //! Start: commands.rs (the list), then commands/incr.rs as an example, then txn.rs.
 
 pub mod arguments;
+mod bits;
 mod bounds;
 mod channel_scope;
 pub mod command_spec;
@@ -21,14 +22,18 @@ mod databases;
 pub mod erasure;
 mod error;
 mod expiry_arguments;
+mod field_expiry;
 pub mod float;
 mod forwarded_write;
+mod geo;
 mod glob;
+mod hyperloglog;
 mod lists;
 mod locks;
 mod messages;
 mod monitoring;
 mod notices;
+mod patches;
 mod permissions;
 mod proxying;
 mod receipt;
@@ -69,6 +74,7 @@ pub use locks::{Arrival, AttemptId, Lock, LockHolder, LockMode, LockRequest};
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use monitoring::{Call, Excerpt, Monitoring, SlowEntry};
 pub use notices::{Event, Keys, Notices};
+pub use patches::{command_of_patch, is_bookkeeping};
 pub use permissions::{AccessPolicy, Audited, Principal, check_command_rules};
 pub use proxying::{Access, database_prefix, matches_pattern};
 pub use receipt::{Receipt, Source};
@@ -85,5 +91,5 @@ pub use shard_route::{Combine, Divided, Scan, ShardRoute, ToOwner, Watch, Words}
 pub use streams::{readable as readable_stream_op, unpacked as texts_of_entry};
 pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use tracking::{Invalidations, Tracker, TrackingMode, TrackingOptions};
-pub use txn::{Expiry, Part, Txn};
+pub use txn::{Expiry, Part, Removable, Txn};
 pub use view::{Beyond, Lookups, ScoreSpan, View, key_state};

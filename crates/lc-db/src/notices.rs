@@ -144,9 +144,10 @@ fn events_of_ops(ops: &[Op], hlc: Hlc, exists: &dyn Fn(&[u8]) -> bool) -> Vec<Ev
             events.push(Event { key: key.clone(), name });
         }
     };
-    for op in ops {
+    for (at, op) in ops.iter().enumerate() {
         let Some(key) = op.key() else { continue };
-        event_of(op, hlc).into_iter().for_each(|name| add(key, name));
+        let has_expired = ops.get(at + 1).is_some_and(|next| crate::field_expiry::removes_expired(op, next));
+        has_expired.then_some((b'h', "hexpired")).or_else(|| event_of(op, hlc)).into_iter().for_each(|it| add(key, it));
         if let Op::Put { expires_ms: Some(_), .. } | Op::PutOver { expires_ms: Some(_), .. } = op {
             add(key, EXPIRE);
         }
@@ -159,6 +160,10 @@ fn events_of_ops(ops: &[Op], hlc: Hlc, exists: &dyn Fn(&[u8]) -> bool) -> Vec<Ev
 /// The letter of an op's kind, and the name that Redis has for the change.
 fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
     Some(match op {
+        _ if crate::is_bookkeeping(op) => return None,
+        Op::Put { at, value, .. } if at.kind == Kind::FieldExpiry && crate::field_expiry::time_of(value).is_none() => {
+            (b'h', "hpersist")
+        }
         Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } => match at.kind {
             Kind::String => (b'$', "set"),
             Kind::Hash => (b'h', "hset"),
@@ -186,7 +191,6 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
         },
         Op::RemoveSpan { kind: Kind::List, .. } => (b'l', "ltrim"),
         Op::RemoveSpan { kind: Kind::Stream, .. } => (b't', "xtrim"),
-        Op::Expire { at_ms, .. } if lc_crdt::FieldTimer::decode(*at_ms).is_some() => return None,
         Op::Expire { at_ms: Some(_), .. } => EXPIRE,
         Op::Expire { at_ms: None, .. } => (b'g', "persist"),
         Op::RemoveSpan { .. }

@@ -19,12 +19,15 @@ use crate::view::text_of;
 use crate::{AttemptId, Bounds, Error, Lookups, Message, Reply, Room, View};
 
 mod events;
+mod field_expiry;
 mod global_copies;
 mod lists;
 mod parts;
+mod patches;
 mod rewriting;
 mod streams;
 
+pub use field_expiry::Removable;
 pub use parts::Part;
 pub(crate) use streams::Kept;
 
@@ -342,6 +345,9 @@ impl<'a> Txn<'a> {
         }
         self.check_key(key)?;
         let stored = self.prepare(key)?;
+        if stored.head.has_patches() {
+            return self.add_as_value(key, amount);
+        }
         let added = self.added(Kind::String, &stored.head.string, amount)?;
         self.emit_on(stored, Op::Add { at: Address::string(Bytes::copy_from_slice(key)), added })
     }
@@ -376,7 +382,10 @@ impl<'a> Txn<'a> {
         check("value", value.len(), self.bounds.value_bytes_max)?;
         self.check_keeps_types(key)?;
         self.check_known(kind)?;
-        let cell = self.prepare_element(key, kind, field)?;
+        let (cell, may_expire) = self.prepare_element(key, kind, field)?;
+        if may_expire {
+            self.clear_field_expiry(key, field)?;
+        }
         let at = address(key, kind, field);
         self.emit(Op::Put { at, value: Bytes::copy_from_slice(value), expires_ms: None, resets: cell.resets() })?;
         Ok(cell.is_empty())
@@ -390,7 +399,7 @@ impl<'a> Txn<'a> {
     /// Adds to a hash field or a score. The caller has checked the value.
     pub fn add_element(&mut self, key: &[u8], kind: Kind, field: &[u8], amount: Number) -> Result<(), Error> {
         self.check_keeps_types(key)?;
-        let cell = self.prepare_element(key, kind, field)?;
+        let (cell, _) = self.prepare_element(key, kind, field)?;
         if *self.merge_of(key) == Merge::Lww {
             return self.add_element_as_value(key, kind, field, &cell, amount);
         }
@@ -402,7 +411,9 @@ impl<'a> Txn<'a> {
     /// Removes an element. Returns whether it existed. Removing the last element deletes the key with its expiry.
     pub fn remove_element(&mut self, key: &[u8], kind: Kind, field: &[u8]) -> Result<bool, Error> {
         let Some(cell) = self.view().element(key, kind, field)? else { return Ok(false) };
-        self.prepare(key)?;
+        if self.prepare(key)?.head.length(Kind::FieldExpiry) > 0 && kind == Kind::Hash {
+            self.clear_field_expiry(key, field)?;
+        }
         self.emit(Op::Remove { at: address(key, kind, field), resets: cell.resets() })?;
         self.end_empty(key)?;
         Ok(true)
@@ -454,7 +465,8 @@ impl<'a> Txn<'a> {
 
     /// Removes a key that has expired, or a choice of expiry that is left without a key.
     pub fn remove_due(&mut self, key: &[u8]) -> Result<(), Error> {
-        let due = self.view().stored_head(key)?.and_then(|head| head.due_ms());
+        // The due time of a hash may be that of a field.
+        let due = self.view().stored_head(key)?.and_then(|it| if it.exists() { it.expires_ms() } else { it.due_ms() });
         if due.is_some_and(|due_ms| due_ms <= self.now_ms) { self.emit_delete(key) } else { Ok(()) }
     }
 
@@ -502,7 +514,9 @@ impl<'a> Txn<'a> {
         check("key", key.len(), KEY_BYTES_MAX)?;
         let stored = StoredHead::read(self.rows, key)?;
         // A key that is hidden while its parts arrive is about to be shown, so it keeps them.
-        let ended = stored.head.expired(self.now_ms) && !stored.head.is_hidden();
+        let is_emptied =
+            stored.head.has_due_fields(self.now_ms) && self.view().has_only_expired_fields(key, &stored.head)?;
+        let ended = (is_emptied || stored.head.expired(self.now_ms)) && !stored.head.is_hidden();
         if stored.is_stored() && (!stored.head.exists() || ended) {
             self.emit_delete(key)?;
             return Ok(StoredHead::read(self.rows, key)?);
@@ -523,7 +537,7 @@ impl<'a> Txn<'a> {
         }
         let current = self.number(cell.visible().map(text_of))?;
         let sum = text_of(Visible::Number(current.plus(amount)));
-        self.put_element(key, kind, field, &sum).map(drop)
+        self.put_field_keeping_expiry(key, field, &sum)
     }
 
     fn check_keeps_types(&self, key: &[u8]) -> Result<(), Error> {
@@ -543,14 +557,18 @@ impl<'a> Txn<'a> {
         check("key", key.len(), self.bounds.key_bytes_max)
     }
 
-    fn prepare_element(&mut self, key: &[u8], kind: Kind, field: &[u8]) -> Result<Cell, Error> {
+    /// Returns the element's cell, and whether it may have an expiry.
+    fn prepare_element(&mut self, key: &[u8], kind: Kind, field: &[u8]) -> Result<(Cell, bool), Error> {
         self.check_key(key)?;
         check("field or member", field.len(), self.bounds.field_bytes_max)?;
         let stored = self.prepare(key)?;
         match stored.head.kind() {
             Some(other) if !other.is_shown_as(kind) => Err(Error::WrongType),
-            Some(_) => Ok(self.view().element_unchecked(key, kind, field)?.unwrap_or_default()),
-            None => Ok(Cell::default()),
+            Some(Kind::Hash) if stored.head.length(Kind::FieldExpiry) > 0 => {
+                Ok((self.prepare_field(key, &stored.head, field)?, true))
+            }
+            Some(_) => Ok((self.view().element_unchecked(key, kind, field)?.unwrap_or_default(), false)),
+            None => Ok((Cell::default(), false)),
         }
     }
 

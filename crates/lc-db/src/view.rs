@@ -15,8 +15,10 @@ use lc_policy::{Tables, is_mark};
 use crate::{AttemptId, Error, Room};
 
 mod budget;
+mod field_expiry;
 pub(crate) mod global_copies;
 mod lists;
+pub(crate) mod patches;
 mod streams;
 mod usage;
 
@@ -230,7 +232,10 @@ impl<'a> View<'a> {
 
     /// The head of a key that exists and has not expired.
     pub fn head(&self, key: &[u8]) -> Result<Option<Head>, Error> {
-        let head = self.stored_head(key)?.filter(|head| head.exists() && !head.expired(self.now_ms));
+        let head = match self.stored_head(key)?.filter(|head| head.exists() && !head.expired(self.now_ms)) {
+            Some(head) if self.has_only_expired_fields(key, &head)? => None,
+            head => head,
+        };
         self.note_lookup(key, head.is_some());
         Ok(head)
     }
@@ -277,18 +282,22 @@ impl<'a> View<'a> {
             self.note_lookup(key, true);
             return Ok(Some(value));
         }
-        let merge = self.merge_of(key);
-        Ok(self.head_of_kind(key, Kind::String)?.and_then(|head| head.string.visible_under(merge)).map(text_of))
+        match self.head_of_kind(key, Kind::String)? {
+            Some(head) if head.has_patches() => self.patched_string(key, &head).map(Some),
+            head => Ok(head.and_then(|head| self.unpatched(key, &head))),
+        }
     }
 
     /// The number of elements in a collection; 0 if the key does not exist.
     pub fn length(&self, key: &[u8], kind: Kind) -> Result<u64, Error> {
-        Ok(self.head_of_kind(key, kind)?.map_or(0, |head| head.length(kind)))
+        let Some(head) = self.head_of_kind(key, kind)? else { return Ok(0) };
+        Ok(head.length(kind).saturating_sub(self.expired_fields(key, kind, &head)?.len() as u64))
     }
 
     /// The cell of an element, checking the key's kind and expiry.
     pub fn element(&self, key: &[u8], kind: Kind, field: &[u8]) -> Result<Option<Cell>, Error> {
         match self.head_of_kind(key, kind)? {
+            Some(head) if kind == Kind::Hash && self.has_field_expired(key, &head, field)? => Ok(None),
             Some(_) => self.element_unchecked(key, kind, field),
             None => Ok(None),
         }
@@ -332,10 +341,8 @@ impl<'a> View<'a> {
         cursor: u32,
         visit: &mut dyn FnMut(u32, &[u8], Cell) -> bool,
     ) -> Result<(), Error> {
-        if self.head_of_kind(key, kind)?.is_none() {
-            return Ok(());
-        }
-        let prefix = element_prefix(key, kind);
+        let Some(head) = self.head_of_kind(key, kind)? else { return Ok(()) };
+        let (prefix, expired) = (element_prefix(key, kind), self.expired_fields(key, kind, &head)?);
         let mut from = prefix.clone();
         if !kind.is_ordered() {
             from.extend_from_slice(&cursor.to_be_bytes());
@@ -350,7 +357,7 @@ impl<'a> View<'a> {
                 }
             }
             match Cell::decode(bytes.clone()) {
-                Ok(cell) => visit(place, field, cell),
+                Ok(cell) => expired.contains(field) || visit(place, field, cell),
                 Err(malformed) => {
                     bad = Some(malformed);
                     false
@@ -526,6 +533,7 @@ impl<'a> View<'a> {
         let is_hidden = |key: &[u8]| is_hidden(key) || shard.is_some_and(|shard| !shard.owns(key));
         let mut bad = None;
         self.rows.scan(&from, &to, &mut |row, bytes| match Head::decode(bytes.clone()) {
+            Ok(head) if matches!(self.has_only_expired_fields(head_of(row), &head), Ok(true)) => true,
             Ok(head) if head.exists() && !head.expired(self.now_ms) && !is_hidden(head_of(row)) => {
                 let hash = row.get(1..5).and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_be_bytes);
                 visit(hash, head_of(row), &head)

@@ -14,6 +14,8 @@ pub(crate) struct Habits {
     pub flushes: bool,
     /// Whether there are lists and streams among the records.
     pub lists: bool,
+    /// Whether there are bitmaps, HyperLogLog values and fields that expire.
+    pub patches: bool,
 }
 
 /// One to three commands; more than one is a transaction.
@@ -75,6 +77,9 @@ fn plain(rng: &Rng, habits: Habits, serial: u64, now_ms: u64) -> String {
     if habits.lists && rng.chance(35.0) {
         return of_lists(rng, serial);
     }
+    if habits.patches && rng.chance(35.0) {
+        return of_patches(rng, serial);
+    }
     match rng.below(100) {
         0..12 => format!("SET {} v{serial}", key(rng, "s")),
         12..15 => format!("SET {} v{serial} PX {}", key(rng, "s"), 200 + rng.below(4000)),
@@ -102,6 +107,22 @@ fn plain(rng: &Rng, habits: Habits, serial: u64, now_ms: u64) -> String {
         92 if habits.flushes && rng.chance(20.0) => "FLUSHALL".to_owned(),
         92..96 => format!("GET {}", key(rng, "count:")),
         _ => format!("GET {}", key(rng, "n")),
+    }
+}
+
+/// One bitmap gets most writes, so that its patches are compacted. The other keys also get ordinary commands.
+fn of_patches(rng: &Rng, serial: u64) -> String {
+    let (string, hash, ms) = (key(rng, "s"), key(rng, "h"), 100 + rng.below(4000));
+    match rng.below(100) {
+        0..35 => format!("SETBIT bits {} {}", rng.below(200), rng.below(2)),
+        35..40 => format!("BITFIELD {string} INCRBY u12 {} 7", 4090 * rng.below(2)),
+        40..55 => format!("PFADD visitors a{serial} b{serial} c{serial} d{serial}"),
+        55..58 => format!("PFMERGE {string} visitors"),
+        58..60 => format!("GEOADD {} {} 45 {}", key(rng, "z"), rng.below(180), field(rng)),
+        60..75 => format!("HPEXPIRE {hash} {ms} FIELDS 2 {} {}", field(rng), number_field(rng)),
+        75..90 => format!("HSETEX {hash} PX {ms} FIELDS 1 {} v{serial}", field(rng)),
+        90..95 => format!("HPERSIST {hash} FIELDS 1 {}", field(rng)),
+        _ => format!("HGETALL {hash}"),
     }
 }
 

@@ -2,8 +2,10 @@
 
 pub(crate) mod hdel;
 pub(crate) mod hexists;
+pub(crate) mod hexpire;
 pub(crate) mod hget;
 pub(crate) mod hgetall;
+pub(crate) mod hgetex;
 pub(crate) mod hincrby;
 pub(crate) mod hincrbyfloat;
 pub(crate) mod hkeys;

@@ -4,7 +4,7 @@ use crate::arguments::{Args, is};
 use crate::commands::{NOT_OFFERED, find, subcommands_of};
 use crate::{Command, Group, Run};
 
-/// Every category. Lightcone has no commands of `bitmap`, `hyperloglog` and `geo`, but rules may name them.
+/// Every category.
 pub(crate) const ALL: [&str; 22] = [
     "@keyspace",
     "@read",
@@ -50,6 +50,9 @@ pub(crate) fn contains(category: &str, command: &Command, sub: &[u8]) -> bool {
         "set" => group == Group::Sets || is_sort,
         "sortedset" => group == Group::SortedSets || name.starts_with("bz") || is_sort,
         "stream" => group == Group::Streams,
+        "bitmap" => group == Group::Bitmaps,
+        "hyperloglog" => group == Group::HyperLogLog,
+        "geo" => group == Group::Geo,
         "blocking" => group == Group::Blocking || command.reads_streams(),
         "pubsub" => group == Group::Messages && !is_any(&["help"]),
         "transaction" => group == Group::Transactions,
@@ -106,4 +109,5 @@ const FAST: &str = "append asking auth bzpopmax bzpopmin dbsize decr decrby disc
     incrbyfloat lastsave role lolwut llen lpop lpush lpushx mget move multi persist pexpire pexpireat pexpiretime ping pttl publish quit readonly \
     readwrite renamenx reset rpop rpush rpushx sadd scard select setnx sismember smismember smove spop spublish srem strlen \
     time touch ttl type unlink unwatch watch xack xadd xautoclaim xclaim xdel xlen xsetid zadd zcard zcount zincrby \
-    zlexcount zmscore zpopmax zpopmin zrank zrem zrevrank zscore";
+    zlexcount zmscore zpopmax zpopmin zrank zrem zrevrank zscore bitfield_ro getbit pfadd hexpire hexpireat \
+    hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl";

@@ -34,6 +34,7 @@ impl Need {
 pub(crate) fn has_only_first(command: &Command) -> bool {
     command.keys == KeySpec::FIRST
         && !matches!(command.name, "sort" | "sort_ro" | "move" | "zunionstore" | "zinterstore" | "zdiffstore")
+        && !matches!(command.name, "georadius" | "georadiusbymember")
 }
 
 /// Visits the keys that a command names, each with its number and as database 0 shows it.
@@ -67,7 +68,11 @@ pub(crate) fn needed(command: &Command, args: Args<'_>, at: usize) -> Need {
         _ if command.group == Group::Scripts => Need::Both,
         "set" if has(2, &["get", "ifeq", "ifne"]) => Need::Both,
         "zadd" if has(1, &["incr"]) => Need::Both,
-        "copy" | "sort" => by_position(Need::Read, Need::Write),
+        "bitop" | "geosearchstore" => by_position(Need::Write, Need::Read),
+        "pfmerge" => by_position(Need::Both, Need::Read),
+        "pfadd" | "geoadd" | "hsetex" => Need::Write,
+        "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hpersist" => Need::Write,
+        "copy" | "sort" | "georadius" | "georadiusbymember" => by_position(Need::Read, Need::Write),
         "sdiffstore" | "sinterstore" | "sunionstore" | "zdiffstore" | "zinterstore" | "zunionstore" | "zrangestore" => {
             by_position(Need::Write, Need::Read)
         }

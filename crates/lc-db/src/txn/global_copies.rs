@@ -53,6 +53,7 @@ impl Txn<'_> {
             Op::Put { at, expires_ms, .. } | Op::PutOver { at, expires_ms, .. } if at.kind == Kind::String => {
                 self.emit(Op::Expire { key: copy, at_ms: *expires_ms })
             }
+            Op::Expire { .. } if crate::is_bookkeeping(op) => Ok(()),
             Op::Expire { at_ms, .. } => self.emit(Op::Expire { key: copy, at_ms: *at_ms }),
             _ => Ok(()),
         }

@@ -46,6 +46,10 @@ impl Txn<'_> {
         let Some(cell) = self.view().element(key, kind, field)? else { return Ok(false) };
         match kind {
             Kind::Sorted => drop(self.set_score(key, field, cell.score().unwrap_or(0.0))?),
+            Kind::Hash => {
+                self.put_field_keeping_expiry(key, field, &cell.visible().map(text_of).unwrap_or_default())?
+            }
+            _ if kind.combines_values() => return Ok(false),
             _ => drop(self.put_element(key, kind, field, &cell.visible().map(text_of).unwrap_or_default())?),
         }
         Ok(true)

@@ -2,7 +2,10 @@
 
 mod ahead;
 mod digest_scan;
+mod field_expiry;
+mod geo;
 mod golden;
 mod laws;
 mod merge_rules;
+mod patches;
 mod truth_tables;

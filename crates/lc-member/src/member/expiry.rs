@@ -4,6 +4,8 @@
 //! be on its way. So the rows wait until every replica has reported that it knows the end and that the end has passed there, and until everything that
 //! the replica had decided before is applied here. A region that is away holds that up, for `journal_retain_s` at most and while the disk has room.
 
+mod fields;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
@@ -60,6 +62,8 @@ struct Due {
     early: bool,
     /// The work of removing it, counted in rows.
     rows: u64,
+    /// Whether only fields of the key are due.
+    is_for_fields: bool,
 }
 
 impl Member {
@@ -91,6 +95,8 @@ impl Member {
             self.upkeep.expiring.rest = Rest::default();
         }
         self.upkeep.expiring.hurry = due.iter().map(|due| due.rows).sum::<u64>() >= REMOVED_AT_ONCE;
+        let (hashes, due): (Vec<Due>, Vec<Due>) = due.into_iter().partition(|due| due.is_for_fields);
+        self.upkeep.expiring.hurry |= self.remove_expired_fields(wall_ms, &hashes, bounds);
         if due.is_empty() || self.health.writable().is_err() {
             return;
         }
@@ -189,6 +195,9 @@ impl Member {
     /// `None`: the key has to wait, or another replica removes it.
     fn due_key(&self, end_ms: u64, key: &[u8], bounds: Bounds) -> Option<Due> {
         let head = lc_crdt::Head::decode(self.records.get(&lc_crdt::head_row(key)).ok()??).ok()?;
+        if head.exists() && head.expires_ms() != Some(end_ms) {
+            return self.due_hash(key, &head, bounds);
+        }
         let early = !self.records.ended.is_settled(&head);
         let is_own = expiry_owner(&head) == Some(self.me);
         let rows = ROWS_OF_A_KEY + head.lengths.iter().sum::<u64>();
@@ -201,6 +210,7 @@ impl Member {
             key: Bytes::copy_from_slice(key),
             early,
             rows,
+            is_for_fields: false,
         })
     }
 }

@@ -263,7 +263,7 @@ impl Cluster {
         self.members.iter().map(|member| member.hlc().ms()).max().unwrap()
     }
 
-    fn write(
+    pub fn write(
         &mut self,
         index: usize,
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<(), lc_db::Error>,

@@ -11,6 +11,7 @@ mod companions;
 mod departed;
 mod ending_keys;
 mod far_future;
+mod field_expiry;
 mod forwarding;
 mod full_inbox;
 mod golden;

@@ -131,7 +131,7 @@ impl<'a> Replay<'a> {
 
     fn meet(&mut self, cell: &Cell, standing: &[Sibling]) {
         // The progress of a stream's groups is no client's write, so the ledger must not have it.
-        if standing.len() < 2 || cell.1 == Kind::Group {
+        if standing.len() < 2 || cell.1 == Kind::Group || cell.1.combines_values() {
             return;
         }
         for one in standing {

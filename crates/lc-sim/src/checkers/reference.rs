@@ -106,13 +106,18 @@ impl Act<'_> {
         }
     }
 
-    /// Whether this op takes away the choices of expiry that its write saw for a key.
-    fn removes_expiry(&self, of: &Bytes) -> bool {
+    fn is_field_timer(&self) -> bool {
+        matches!(self.op, Op::Expire { at_ms, .. } if lc_crdt::FieldTimer::decode(*at_ms).is_some())
+    }
+
+    /// Whether this op takes away a choice of expiry or a field timer of a key, if its write saw it.
+    fn removes_expiry(&self, of: &Bytes, target: &Act<'_>) -> bool {
         match self.op {
             Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } => {
                 at.kind == Kind::String && at.key == *of
             }
-            Op::Delete { key, .. } | Op::Expire { key, .. } => key == of,
+            Op::Delete { key, .. } => key == of,
+            Op::Expire { key, .. } => key == of && self.is_field_timer() == target.is_field_timer(),
             Op::Clear { .. } => true,
             Op::Add { .. }
             | Op::Remove { .. }
@@ -146,7 +151,7 @@ impl Expected {
                 {
                     self.add_standing(act, at, acts)
                 }
-                Op::Expire { at_ms, .. } if !gone(act, acts, |other| other.removes_expiry(key)) => {
+                Op::Expire { at_ms, .. } if !gone(act, acts, |other| other.removes_expiry(key, act)) => {
                     self.expiry.entry(key.clone()).or_default().insert(act.entry.dot, *at_ms);
                 }
                 _ => {}
@@ -161,7 +166,9 @@ impl Expected {
             | Op::PutOver { value, expires_ms, .. }
             | Op::Collapse { value, expires_ms, .. } => {
                 let replaced = at.kind == Kind::String
-                    && acts.iter().any(|other| matches!(other.op, Op::Expire { .. }) && other.saw(act));
+                    && acts.iter().any(|other| {
+                        matches!(other.op, Op::Expire { .. }) && !other.is_field_timer() && other.saw(act)
+                    });
                 let expires = if replaced || at.kind != Kind::String { None } else { *expires_ms };
                 contents.values.insert(act.entry.dot, (value.clone(), expires, replaced));
             }

@@ -21,6 +21,9 @@ pub(crate) fn check(_regions: &[Region], history: &History) -> Vec<Violation> {
     // A disk that loses data may take a prolongation along of which nobody was told.
     let acknowledged: BTreeSet<Dot> = history.acknowledged.iter().copied().collect();
     let removals = history.removals.iter().filter_map(|dot| history.entries.get(dot));
+    // An entry that removes expired fields removes no expired key.
+    let is_of_fields = |op: &Op| matches!(op, Op::Remove { at, .. } if at.kind == lc_crdt::Kind::FieldExpiry);
+    let removals = removals.filter(|removal| !removal.ops.iter().any(|op| is_of_fields(op) || is_timer(op)));
     let keys = removals.flat_map(|removal| removal.ops.iter().filter_map(Op::key).map(move |key| (removal, key)));
     keys.filter_map(|(removal, key)| undone(removal, key, of_key.get(key)?, &clears, &acknowledged)).collect()
 }
@@ -36,7 +39,10 @@ fn undone(
     // An end that has passed by the time of the removal does not prolong the key any more.
     let lasts = |at_ms: Option<u64>| at_ms.is_none_or(|at_ms| at_ms > removal.hlc.ms());
     let prolongs = |entry: &&&Entry| {
-        entry.ops.iter().any(|op| matches!(op, Op::Expire { key: of, at_ms } if of == key && lasts(*at_ms)))
+        entry
+            .ops
+            .iter()
+            .any(|op| matches!(op, Op::Expire { key: of, at_ms } if of == key && lasts(*at_ms) && !is_timer(op)))
     };
     let unknown = |entry: &&&Entry| !removal.stamp().saw(entry.dot) && !entry.stamp().saw(removal.dot);
     let told = |entry: &&&Entry| acknowledged.contains(&entry.dot);
@@ -69,7 +75,7 @@ fn undone(
 fn had_ended(written: &Entry, key: &Bytes, prolonged: &Entry, entries: &[&Entry]) -> bool {
     let end_in = |entry: &Entry| {
         entry.ops.iter().find_map(|op| match op {
-            Op::Expire { key: of, at_ms } if of == key => Some(*at_ms),
+            Op::Expire { key: of, at_ms } if of == key && !is_timer(op) => Some(*at_ms),
             _ => None,
         })
     };
@@ -82,6 +88,10 @@ fn had_ended(written: &Entry, key: &Bytes, prolonged: &Entry, entries: &[&Entry]
         };
         (written.hlc.ms()..prolonged.hlc.ms()).contains(&end_ms) && !known.iter().any(|later| renewed(&later))
     })
+}
+
+fn is_timer(op: &Op) -> bool {
+    matches!(op, Op::Expire { at_ms, .. } if lc_crdt::FieldTimer::decode(*at_ms).is_some())
 }
 
 fn replaces(op: &Op, key: &Bytes, written: &Address) -> bool {

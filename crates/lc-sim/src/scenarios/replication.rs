@@ -253,6 +253,7 @@ impl ReplicationScenario {
                 tables: plan.has_tables(),
                 flushes,
                 lists: options.bug.is_none() && seed.is_multiple_of(3),
+                patches: options.bug.is_none() && seed % 3 == 1,
             },
             restless: plan.has_tables() && rng.chance(60.0),
             plan,

@@ -1,7 +1,7 @@
 //! `RESOLVE`: replaces the concurrent values that the client has read by one value.
 
 use lc_core::Dot;
-use lc_crdt::{Kind, Merge};
+use lc_crdt::Merge;
 
 use crate::arguments::Args;
 use crate::context::dot_text;
@@ -25,7 +25,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let (key, context, value) = (args[0], Context::parse(args[1])?, args[2]);
     let expiry = expiry_alone(&args[3..], txn.now_ms())?;
     check_seen(txn, &context)?;
-    let head = txn.view().head_of_kind(key, Kind::String)?.unwrap_or_default();
+    let head = txn.view().head_for_context(key)?;
     let now = Context::of(&head);
     let is_named = |dot: &Dot| context.dots().binary_search(dot).is_ok();
     if head.string.counts.is_empty() {
@@ -68,7 +68,7 @@ fn check_seen(txn: &Txn<'_>, context: &Context) -> Result<(), Error> {
 
 /// Sets a string over all its current values, for a client that was shown all of them.
 pub(crate) fn over_all(txn: &mut Txn<'_>, key: &[u8], value: &[u8], expiry: Expiry) -> Result<(), Error> {
-    let head = txn.view().head_of_kind(key, Kind::String)?.unwrap_or_default();
+    let head = txn.view().head_for_context(key)?;
     let counted = !head.string.counts.is_empty();
     if *txn.merge_of(key) == Merge::Siblings && !counted {
         return txn.resolve(key, Context::of(&head).dots(), value, expiry);

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use lc_core::Dot;
-use lc_crdt::{Head, Kind, Sibling};
+use lc_crdt::{Head, Sibling};
 
 use crate::arguments::Args;
 use crate::context::dot_text;
@@ -47,7 +47,7 @@ pub(crate) static CONTEXT: Command = Command {
 
 fn siblings(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let key = args[0];
-    let head = view.head_of_kind(key, Kind::String)?.unwrap_or_default();
+    let head = view.head_for_context(key)?;
     let leader = view.merge_of(key).of(&head.string.siblings).map(|merged| merged.winner);
     let mut values = Vec::new();
     if !head.string.counts.is_empty() {

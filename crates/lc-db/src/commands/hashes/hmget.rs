@@ -19,10 +19,13 @@ pub(crate) static COMMAND: Command = Command {
 
 fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let (key, fields) = (args[0], &args[1..]);
-    if view.head_of_kind(key, Kind::Hash)?.is_none() {
+    let Some(head) = view.head_of_kind(key, Kind::Hash)? else {
         return Ok(Reply::Array(vec![Reply::Nil; fields.len()]));
-    }
+    };
     let value = |field: &&[u8]| {
+        if view.has_field_expired(key, &head, field)? {
+            return Ok(Reply::Nil);
+        }
         let value = view.element_text(key, Kind::Hash, field)?;
         view.take(value.as_ref().map_or(0, Bytes::len))?;
         Ok(Reply::bulk_or_nil(value))

@@ -2,20 +2,35 @@
 
 use lc_crdt::{Cell, Kind};
 
+use crate::arguments::{Args, is};
 use crate::commands::element_scan;
 use crate::view::text_of;
-use crate::{Arity, Command, Group, KeySpec, Reply, Run};
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, View};
 
 pub(crate) static COMMAND: Command = Command {
     name: "hscan",
     arity: Arity::AtLeast(2),
     group: Group::Hashes,
     keys: KeySpec::FIRST,
-    syntax: "key cursor [MATCH pattern] [COUNT count]",
+    syntax: "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
     summary: "Iterates over the fields and values of a hash.",
     concurrent: "",
-    run: Run::Read(|view, args| element_scan::run(view, args, Kind::Hash, show)),
+    run: Run::Read(run),
 };
+
+fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
+    let mut others = Vec::with_capacity(args.len());
+    for (at, word) in args.iter().enumerate() {
+        // The other options are pairs, and a pattern may be this word too.
+        if at < 2 || others.len() % 2 == 1 || !is(word, "novalues") {
+            others.push(*word);
+        }
+    }
+    match others.len() == args.len() {
+        true => element_scan::run(view, args, Kind::Hash, show),
+        false => element_scan::run(view, &others, Kind::Hash, |field, _, found| found.push(Reply::bulk(field))),
+    }
+}
 
 fn show(field: &[u8], cell: &Cell, found: &mut Vec<Reply>) {
     found.extend([Reply::bulk(field), Reply::bulk_or_nil(cell.visible().map(text_of))]);

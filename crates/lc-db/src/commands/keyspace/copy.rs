@@ -100,7 +100,7 @@ impl Transfer<'_> {
         if page.next.is_none() && page.bytes + 2 * deletions <= txn.bounds().copy_entry_bytes {
             txn.delete(self.destination)?;
             txn.check_elements(self.destination, kind, [])?;
-            page.put(txn, self.destination, kind)?;
+            self.put_page(txn, kind, page)?;
             self.put_groups(txn, kind)?;
             if expires_ms.is_some() {
                 txn.expire(self.destination, expires_ms)?;
@@ -130,8 +130,24 @@ impl Transfer<'_> {
         let length = if kind.is_ordered() { txn.view().length(self.source, kind)? as usize } else { 0 };
         let page = self.page(txn, kind, hash, txn.part_length_max().max(length / ORDERED_PARTS))?;
         let next = page.next.map_or(Part::Last, Part::From);
-        page.put(txn, self.destination, kind)?;
+        self.put_page(txn, kind, page)?;
         txn.go_on_with(next)
+    }
+
+    /// Writes elements, and the expiry times of those that are fields.
+    fn put_page(&self, txn: &mut Txn<'_>, kind: Kind, page: Page) -> Result<(), Error> {
+        let mut expiring = Vec::new();
+        if self.has_field_expiry(txn, kind)? {
+            for (field, _) in &page.elements {
+                expiring.extend(txn.view().field_expiry(self.source, field)?.map(|at_ms| (field.clone(), at_ms)));
+            }
+        }
+        page.put(txn, self.destination, kind)?;
+        expiring.into_iter().try_for_each(|(field, at_ms)| txn.expire_field(self.destination, &field, Some(at_ms)))
+    }
+
+    fn has_field_expiry(&self, txn: &Txn<'_>, kind: Kind) -> Result<bool, Error> {
+        Ok(kind == Kind::Hash && txn.view().length(self.source, Kind::FieldExpiry)? > 0)
     }
 
     /// Copies the state of a stream's consumer groups.
@@ -149,7 +165,8 @@ impl Transfer<'_> {
 
     /// The elements of the source, from this hash on, that fit into one entry of the destination.
     fn page(&self, txn: &Txn<'_>, kind: Kind, from: u32, length_max: usize) -> Result<Page, Error> {
-        let room = txn.bounds().copy_entry_bytes;
+        // An expiry takes two more ops, each with the key and the field.
+        let room = txn.bounds().copy_entry_bytes / if self.has_field_expiry(txn, kind)? { 5 } else { 1 };
         Page::read(&txn.view(), self.source, kind, from, (self.destination.len() + ELEMENT_BYTES, room, length_max))
     }
 

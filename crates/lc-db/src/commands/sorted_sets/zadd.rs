@@ -18,7 +18,7 @@ pub(crate) static COMMAND: Command = Command {
     run: Run::Write(run),
 };
 
-fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+pub(crate) fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let key = args[0];
     let (options, words) = Options::parse(&args[1..])?;
     let (pairs, []) = words.as_chunks::<2>() else { return Err(Error::Syntax) };

@@ -18,7 +18,7 @@ pub(crate) static XREAD: Command = Command {
     syntax: "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
     summary: "Returns the entries after the given ids, and optionally blocks until there are some. Within one region, \
         a client that continues from the last entry it received gets every entry, including entries that arrive late \
-        from other regions.",
+        from other regions. The id + returns the last entry.",
     concurrent: "",
     run: Run::Read(read),
 };
@@ -108,25 +108,31 @@ fn read(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     for (key, id) in streams(&options, args) {
         view.head_of_kind(key, Kind::Stream)?;
         let id = match id {
-            b"$" => view.last_arrived(key)?,
+            b"$" => Some(view.last_arrived(key)?),
+            b"+" => None,
             b">" => {
                 return Err(Error::caller(
                     "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
                 ));
             }
-            id => Id::parse(id, 0)?,
+            id => Some(Id::parse(id, 0)?),
         };
         asked.push((key, id));
     }
     let mut found = Vec::new();
     for (key, id) in asked {
         let (mut entries, mut full) = (Vec::new(), Ok(()));
-        view.each_arrived(key, id, &mut |id, cell| {
+        let count = if id.is_some() { options.count } else { Some(1) };
+        let mut take = |id, cell: lc_crdt::Cell| {
             let value = cell.visible().map(text_of).unwrap_or_default();
             full = view.take(value.len());
             entries.push(entry(id, value));
-            full.is_ok() && options.count.is_none_or(|count| entries.len() < count)
-        })?;
+            full.is_ok() && count.is_none_or(|count| entries.len() < count)
+        };
+        match id {
+            Some(id) => view.each_arrived(key, id, &mut take)?,
+            None => view.each_entry(key, (Id::default(), Id::MAX), true, &mut take)?,
+        }
         full?;
         if !entries.is_empty() {
             found.push((Reply::bulk(key), Reply::Array(entries)));
@@ -140,7 +146,7 @@ pub(crate) fn with_last_ids(view: &View<'_>, args: Args<'_>) -> Result<Vec<Bytes
     let mut words: Vec<Bytes> = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
     let (first, count) = parse(&XREAD, args)?.keys;
     for at in first..first + count {
-        if args[at + count] == b"$" {
+        if args[at + count] == b"$" || args[at + count] == b"+" && view.length(args[at], Kind::Stream)? == 0 {
             words[at + count] = view.last_arrived(args[at])?.to_string().into();
         }
     }

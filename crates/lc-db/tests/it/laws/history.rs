@@ -90,6 +90,8 @@ fn carry(to: &mut Replica, entries: &[Entry], pick: impl FnOnce(usize) -> usize)
 fn sweep(replica: &mut Replica) {
     let swept = replica.write(&mut |txn| {
         KEYS.iter().try_for_each(|key| txn.remove_due(key.as_bytes()))?;
+        let removable = lc_db::Removable { until_ms: txn.now_ms(), is_final: &|_, _| true };
+        KEYS.iter().try_for_each(|key| txn.remove_due_fields(key.as_bytes(), &removable, 2).map(drop))?;
         Ok(Reply::OK)
     });
     swept.expect("removing what is due cannot be refused");
@@ -108,7 +110,7 @@ pub fn steps(commands: BoxedStrategy<Vec<String>>) -> impl Strategy<Value = Vec<
 
 /// Any writing command, now and then a whole transaction. There are few keys and fields, so that writes conflict.
 pub fn commands() -> BoxedStrategy<Vec<String>> {
-    let line = || prop_oneof![3 => line(STRINGS), 3 => line(HASHES), 3 => line(SETS), 4 => line(SORTED_SETS), 3 => line(KEY_LEVEL)];
+    let line = || prop_oneof![3 => line(STRINGS), 3 => line(HASHES), 3 => line(SETS), 4 => line(SORTED_SETS), 3 => line(KEY_LEVEL), 3 => line(PATCHES)];
     prop_oneof![
         9 => line().prop_map(|line| vec![line]),
         1 => vec(line(), 1..5).prop_map(|lines| [vec!["MULTI".to_owned()], lines, vec!["EXEC".to_owned()]].concat()),
@@ -159,6 +161,17 @@ const HASHES: &[&str] = &[
     "HINCRBY KEY FIELD AMOUNT",
     "HINCRBYFLOAT KEY FIELD FRACTION",
     "HSETNX KEY FIELD NUMBER",
+];
+const PATCHES: &[&str] = &[
+    "SETBIT KEY 6 1",
+    "SETBIT KEY 6 0",
+    "BITFIELD KEY INCRBY i8 4090 NUMBER",
+    "BITOP XOR KEY OTHER KEY",
+    "PFADD KEY FIELD NUMBER",
+    "PFMERGE KEY OTHER",
+    "HPEXPIRE KEY 1000 FIELDS 2 FIELD SECOND",
+    "HSETEX KEY PX 2500 FIELDS 1 FIELD NUMBER",
+    "HPERSIST KEY FIELDS 1 FIELD",
 ];
 /// Commands on lists, and on keys as a whole.
 pub fn of_lists() -> BoxedStrategy<Vec<String>> {

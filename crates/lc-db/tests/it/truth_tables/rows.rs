@@ -33,6 +33,7 @@ const fn row(
 
 const GROUP: &[&str] = &["XADD x 1-0 f v", "XGROUP CREATE x g 0"];
 const DELIVERED: &[&str] = &["XADD x 1-0 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g a STREAMS x >"];
+const EXPIRING: &str = "HSETEX h EX 100 FIELDS 1 f 1";
 const COUNTS: &str = r#"EVAL "return redis.call('INCR', 'n')" 0"#;
 const TAKES_ONE: &str = r#"EVAL "if redis.call('GET', 'n') ~= '0' then redis.call('DECR', 'n') end" 0"#;
 const RELEASES: &str = r#"EVAL "if redis.call('GET', 'lock') == 'a' then redis.call('DEL', 'lock') end" 0"#;
@@ -97,6 +98,54 @@ pub const TABLES: &[Table] = &[
             row(&["HSET h f 1 g 2"], &["HSET h f 9"], &["DEL h"], &["HGETALL h"]),
             row(&["HSET h f 1 g 2"], &["HINCRBY h f 1"], &["DEL h"], &["HGETALL h"]),
             row(&[], &["HSETNX h f a"], &["HSETNX h f b"], &["HGETALL h"]),
+        ],
+    },
+    Table {
+        name: "Expiry of hash fields",
+        about: "The latest of concurrent expiry times wins. `HSET` and `HPERSIST` count as \"never\", so a value that an `HEXPIRE` had\nnot seen does not expire. Increments expire with their field.",
+        rows: &[
+            row(&["HSET h f 1"], &["HEXPIRE h 100 FIELDS 1 f"], &["HEXPIRE h 200 FIELDS 1 f"], &["HTTL h FIELDS 1 f"]),
+            row(&[EXPIRING], &["HEXPIRE h 50 FIELDS 1 f"], &["HPERSIST h FIELDS 1 f"], &["HTTL h FIELDS 1 f"]),
+            row(&["HSET h f 1"], &["HEXPIRE h 100 FIELDS 1 f"], &["HSET h f 2"], &["HGET h f", "HTTL h FIELDS 1 f"]),
+            row(&["HSET h f 1"], &["HEXPIRE h 100 FIELDS 1 f"], &["HINCRBY h f 2"], &["HGET h f", "HTTL h FIELDS 1 f"]),
+            row(&["HSET h f 1"], &["HEXPIRE h 100 FIELDS 1 f"], &["HDEL h f"], &["EXISTS h"]),
+            row(&[], &[EXPIRING], &["HSETEX h EX 200 FIELDS 1 f 2"], &["HGET h f", "HTTL h FIELDS 1 f"]),
+            row(&["HSET h g 1"], &[EXPIRING], &["DEL h"], &["HGETALL h", "HTTL h FIELDS 1 f"]),
+            row(&["HSET h f 1"], &["HEXPIRE h 100 FIELDS 1 f"], &["EXPIRE h 200"], &["HTTL h FIELDS 1 f", "TTL h"]),
+        ],
+    },
+    Table {
+        name: "Bitmaps",
+        about: "Bits merge independently, and lie over the string. Of concurrent writes to one bit or one `BITFIELD` field, the write\nthat saw more changes wins, and then that of the higher replica. A command that changes no bit writes nothing. `SET`\nand `DEL` remove the bits that they saw, with [one exception](../guides/data-types.md#compaction).",
+        rows: &[
+            row(&[], &["SETBIT b 1 1"], &["SETBIT b 7 1"], &["GET b", "BITCOUNT b"]),
+            row(&["SETBIT b 1 1"], &["SETBIT b 1 0"], &["SETBIT b 2 1"], &["GETBIT b 1", "GETBIT b 2"]),
+            row(&[], &["SETBIT b 1 1", "SETBIT b 1 0"], &["SETBIT b 1 1"], &["GETBIT b 1"]),
+            row(&["SETBIT b 1 1"], &["DEL b"], &["SETBIT b 2 1"], &["GETBIT b 1", "GETBIT b 2"]),
+            row(&["SETBIT b 1 1"], &["SET b a"], &["SETBIT b 6 1"], &["GET b"]),
+            row(&[], &["BITFIELD b SET u8 0 3"], &["BITFIELD b SET u8 0 4"], &["BITFIELD b GET u8 0"]),
+            row(&[], &["BITFIELD b SET u4 0 3"], &["BITFIELD b SET u4 4 4"], &["BITFIELD b GET u4 0 GET u4 4"]),
+            row(&[], &["BITFIELD b INCRBY u8 0 1"], &["BITFIELD b INCRBY u8 0 1"], &["BITFIELD b GET u8 0"]),
+            row(&[], &["SETBIT b 1 1"], &["HSET b f 1"], &["TYPE b"]),
+        ],
+    },
+    Table {
+        name: "HyperLogLog",
+        about: "Each register merges to its maximum, so the result counts the union of all regions' elements.",
+        rows: &[
+            row(&[], &["PFADD p a b"], &["PFADD p b c"], &["PFCOUNT p"]),
+            row(&["PFADD q a b"], &["PFMERGE p q"], &["PFADD p c"], &["PFCOUNT p"]),
+            row(&["PFADD p a b"], &["DEL p"], &["PFADD p c"], &["PFCOUNT p"]),
+            row(&["PFADD p a"], &["SET p text"], &["PFADD p b"], &["GET p"]),
+        ],
+    },
+    Table {
+        name: "Geo",
+        about: "A position is the score of a sorted-set member, and merges as with `ZADD`. Coordinates of two writes never mix.",
+        rows: &[
+            row(&[], &["GEOADD g 13.4 52.5 a"], &["GEOADD g 2.35 48.85 b"], &["GEODIST g a b KM"]),
+            row(&[], &["GEOADD g 13.4 52.5 a"], &["GEOADD g 2.35 48.85 a"], &["GEOHASH g a"]),
+            row(&["GEOADD g 13.4 52.5 a"], &["ZREM g a"], &["GEOADD g 2.35 48.85 a"], &["GEOHASH g a"]),
         ],
     },
     Table {

@@ -20,6 +20,10 @@ impl Member {
         match op {
             // Increments add up, so they never overwrite later writes.
             Op::Add { .. } => Ok(false),
+            // Registers only rise.
+            Op::Put { at, .. } if at.kind == Kind::Registers => Ok(false),
+            // Later bits are in other cells, and so is a later value of a field.
+            Op::Put { at, .. } if at.kind.combines_values() => self.has_cell(&at.key, &is_later),
             Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Remove { at, .. }
                 if at.kind != Kind::String =>
             {

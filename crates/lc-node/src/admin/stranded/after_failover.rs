@@ -24,7 +24,7 @@ impl Node {
         let entry = self.stranded_write(table, id).await?;
         let over = body["over"].as_bool().unwrap_or(false);
         let (mut commands, mut left_out, mut client_id) = (Vec::new(), Vec::new(), None);
-        for op in &entry.ops {
+        for op in entry.ops.iter().filter(|op| !lc_db::is_bookkeeping(op)) {
             if let Some((mark, given)) = op.key().and_then(|key| Some((key, lc_policy::id_of_mark(key)?))) {
                 // The client's own id goes with the write: if the client repeats the request as well, it counts once.
                 let marked_key = mark.slice(..mark.len() - lc_policy::mark_of(b"", given).len());
@@ -171,7 +171,8 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
             },
             Kind::Stream => entry_command(at, value),
             // Entries that a group has given out are not given out anew.
-            Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry => None,
+            Kind::Group => None,
+            Kind::Bits | Kind::Registers | Kind::FieldExpiry => lc_db::command_of_patch(op),
             Kind::Set => words(&[b"SADD", &at.key, &at.field]),
             Kind::Sorted => {
                 let score = score_of_value(value);

@@ -120,7 +120,13 @@ pub(crate) fn line(op: &Op) -> Option<Value> {
     };
     let of_key = |key: &Bytes, operation: &str| json!({ "key": text_or_base64(key), "operation": operation });
     let mut line;
+    if let Some(words) = lc_db::command_of_patch(op).filter(|_| !lc_db::is_bookkeeping(op)) {
+        line = of_key(&words[1], "command");
+        line["words"] = words.iter().map(|word| text_or_base64(word)).collect();
+        return Some(line);
+    }
     match op {
+        _ if lc_db::is_bookkeeping(op) => return None,
         Op::Put { at, value, expires_ms, .. }
         | Op::PutOver { at, value, expires_ms, .. }
         | Op::Collapse { at, value, expires_ms, .. } => {

@@ -2,6 +2,7 @@
 
 use crate::arguments::int;
 use crate::command_spec::Command;
+use crate::commands::geo::geosearch;
 use crate::commands::lists::sort;
 use crate::commands::streams::xread;
 use crate::{Error, Group, KeySpec};
@@ -21,6 +22,9 @@ pub(crate) fn positions(command: &Command, args: &[&[u8]]) -> Result<Vec<usize>,
     let mut keys: Vec<usize> = command.key_positions(args.len()).collect();
     if command.name == "sort" {
         keys.extend(sort::destination_at(args));
+    }
+    if command.group == Group::Geo {
+        keys.extend(geosearch::destination_at(command, args));
     }
     if command.reads_streams() {
         let (first, count) = xread::parse(command, args)?.keys;

@@ -19,6 +19,9 @@ pub(super) fn commands(ops: &[&Op], hlc: Hlc) -> Vec<String> {
 
 /// `None`: the operation is internal bookkeeping.
 pub(in crate::admin) fn command(op: &Op, hlc: Hlc) -> Option<String> {
+    if lc_db::is_bookkeeping(op) {
+        return None;
+    }
     let joined = |words: Vec<Bytes>| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
     // The journal names a list's element by an internal position, which is neither its index nor its value.
     lc_db::readable_stream_op(op).or_else(|| command_of(op, hlc)).map(joined).or_else(|| match op {

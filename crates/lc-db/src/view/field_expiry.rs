@@ -1,0 +1,80 @@
+//! Hides the expired fields of a hash until their rows are removed.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use lc_crdt::{Cell, Head, Kind, element_of, element_prefix};
+
+use super::{View, past};
+use crate::Error;
+use crate::field_expiry::{choice_name, index_name, merged, parse_index_name};
+
+impl View<'_> {
+    /// When a field expires, Unix ms; `None` if it has no expiry or no row. The time may have passed.
+    pub fn field_expiry(&self, key: &[u8], field: &[u8]) -> Result<Option<u64>, Error> {
+        let Some(choices) = self.expiry_choices(key, field)? else { return Ok(None) };
+        Ok(self.element_unchecked(key, Kind::Hash, field)?.and_then(|cell| merged(&cell, &choices)))
+    }
+
+    pub(crate) fn expiry_choices(&self, key: &[u8], field: &[u8]) -> Result<Option<Cell>, Error> {
+        self.element_unchecked(key, Kind::FieldExpiry, &choice_name(field))
+    }
+
+    /// Whether a field of the hash with this head has expired.
+    #[inline]
+    pub(crate) fn has_field_expired(&self, key: &[u8], head: &Head, field: &[u8]) -> Result<bool, Error> {
+        Ok(head.has_due_fields(self.now_ms) && self.field_expiry(key, field)?.is_some_and(|ms| ms <= self.now_ms))
+    }
+
+    /// Visits (time, field) in the hash's index by time. A field may have a later expiry than its entry says.
+    pub(crate) fn each_timed_field(
+        &self,
+        key: &[u8],
+        head: &Head,
+        visit: &mut dyn FnMut(u64, &[u8]) -> bool,
+    ) -> Result<(), Error> {
+        // Starting at the timer skips the tombstones of earlier entries.
+        let Some((from_ms, _)) = head.field_timer() else { return Ok(()) };
+        let (from, to) = (index_name(from_ms, b""), index_name(u64::MAX, b""));
+        self.each_cell((key, Kind::FieldExpiry), &from[..]..&to[..], false, &mut |name, _| {
+            parse_index_name(name).is_none_or(|(at_ms, field)| visit(at_ms, field))
+        })
+    }
+
+    /// The elements that have expired and still have rows. Only hashes have any.
+    pub(super) fn expired_fields(&self, key: &[u8], kind: Kind, head: &Head) -> Result<BTreeSet<Bytes>, Error> {
+        let (mut due, mut expired) = (Vec::new(), BTreeSet::new());
+        if kind == Kind::Hash && head.has_due_fields(self.now_ms) {
+            self.each_timed_field(key, head, &mut |at_ms, field| {
+                due.extend((at_ms <= self.now_ms).then(|| Bytes::copy_from_slice(field)));
+                at_ms <= self.now_ms
+            })?;
+        }
+        for field in due {
+            if self.has_field_expired(key, head, &field)? {
+                expired.insert(field);
+            }
+        }
+        Ok(expired)
+    }
+
+    /// Whether a key holds nothing but expired fields, so that it does not exist for clients.
+    #[inline]
+    pub(crate) fn has_only_expired_fields(&self, key: &[u8], head: &Head) -> Result<bool, Error> {
+        if head.has_due_fields(self.now_ms) { self.lacks_live_field(key, head) } else { Ok(false) }
+    }
+
+    #[cold]
+    fn lacks_live_field(&self, key: &[u8], head: &Head) -> Result<bool, Error> {
+        let of_hash = head.length(Kind::Hash) + head.length(Kind::FieldExpiry);
+        if !head.string.is_empty() || head.lengths.iter().sum::<u64>() > of_hash {
+            return Ok(false);
+        }
+        let (prefix, mut expired) = (element_prefix(key, Kind::Hash), Ok(true));
+        self.rows.scan(&prefix, &past(&prefix), &mut |row, _| {
+            expired = self.has_field_expired(key, head, element_of(row, prefix.len()).1);
+            matches!(expired, Ok(true))
+        })?;
+        expired
+    }
+}

@@ -38,7 +38,7 @@ says 5 dbsize
 says 1 del greeting
 says "" get greeting
 says "ERR unknown command 'nonsense'*" nonsense
-says "ERR command 'setbit' is not supported*" setbit bits 1 1
+says "ERR command 'pfselftest' is not supported*" pfselftest
 says "ERR wrong number of arguments for 'get' command*" get
 says "WRONGTYPE*" get user
 # RESP3, a transaction over standard input, and the commands behind redis-cli's own switches.

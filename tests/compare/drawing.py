@@ -8,11 +8,14 @@ from values import Values
 from wire import Words
 
 # How often a command is drawn; all others 1.
-SHARES = {"SET": 5, "HSET": 4, "SADD": 4, "ZADD": 6, "RPUSH": 4, "LPUSH": 3, "XADD": 5, "XREADGROUP": 3, "EXPIRE": 2, "FLUSHALL": 0.3, "FLUSHDB": 0.3, "RESET": 0.2, "HELLO": 0.2}
+SHARES = {"SET": 5, "HSET": 4, "SADD": 4, "ZADD": 6, "RPUSH": 4, "LPUSH": 3, "XADD": 5, "GEOADD": 5, "XREADGROUP": 3, "EXPIRE": 2, "FLUSHALL": 0.3, "FLUSHDB": 0.3, "RESET": 0.2, "HELLO": 0.2}
 # Written by these a key depends on chance, and is removed.
 BY_CHANCE = {b"SPOP"}
 # They are drawn in their places, not anywhere.
 OF_TRANSACTIONS = {"MULTI", "EXEC", "DISCARD", "WATCH", "UNWATCH"}
+
+# Redis 7.0 lacks them. tests/redis/test_data_types_compared.py compares them with Redis 8.
+NEWER = {"HEXPIRE", "HPEXPIRE", "HEXPIREAT", "HPEXPIREAT", "HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME", "HPERSIST", "HGETEX", "HSETEX", "HGETDEL"}
 
 # Where these say how long they wait, if there is nothing to take.
 TIMEOUT_AT = {b"BLMPOP": 1, b"BZMPOP": 1} | dict.fromkeys([b"BLPOP", b"BRPOP", b"BLMOVE", b"BRPOPLPUSH", b"BZPOPMIN", b"BZPOPMAX"], -1)
@@ -35,7 +38,7 @@ class Drawing:
         # A monitor gets more than replies, and Redis 7.0 has no WAITAOF. tests/redis/test_monitoring.py covers both.
         drawn = [one for one in drawn if one.name not in ("MONITOR", "WAITAOF")]
         # Random ACL rules would lock the clients out. tests/residency/test_users.py compares permissions.
-        self.commands = [one for one in drawn if one.name not in OF_TRANSACTIONS and one.name != "ACL"]
+        self.commands = [one for one in drawn if one.name not in OF_TRANSACTIONS | NEWER and one.name != "ACL"]
         self.shares = [SHARES.get(command.name, 1) for command in self.commands]
         self.dice = dice
         self.values = Values(dice, self.commands)

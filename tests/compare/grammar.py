@@ -24,6 +24,8 @@ class Optional:
     """One of several sequences, or nothing."""
 
     choices: "list[list[Part | Optional | Repeated]]"
+    # In angle brackets: one of them must be there.
+    is_required: bool = False
 
     @property
     def is_option(self) -> bool:
@@ -64,7 +66,7 @@ def expanded(sequence: Sequence, dice: random.Random) -> Iterator[Part]:
             case Repeated():
                 for _ in range(dice.choice([1, 1, 2, 3])):
                     yield from part.parts
-            case Optional() if dice.random() < OPTION_CHANCE:
+            case Optional() if part.is_required or dice.random() < OPTION_CHANCE:
                 yield from expanded(dice.choice(part.choices), dice)
 
 
@@ -81,10 +83,10 @@ def shuffled(sequence: Sequence, dice: random.Random) -> Sequence:
 def parsed(tokens: list[str]) -> list[Sequence]:
     """The alternatives up to a closing bracket, which is taken from the tokens too."""
     choices: list[Sequence] = [[]]
-    while tokens and (token := tokens.pop(0)) != "]":
-        if token == "[":
+    while tokens and (token := tokens.pop(0)) not in ("]", ">"):
+        if token in ("[", "<"):
             offered = [choice for choice in parsed(tokens) if choice[0] not in OWN_OPTIONS]
-            choices[-1].append(Optional(offered))
+            choices[-1].append(Optional(offered, token == "<"))
         elif token == "|":
             choices.append([])
         elif token == "...":
@@ -111,6 +113,7 @@ def commands(page: Path) -> list[Command]:
         elif (row := COMMAND_ROW.match(line)) and group != "Unsupported commands":
             # Without blanks around it a bar parts words, not whole sequences.
             syntax = (row["syntax"] or "").replace(" \\| ", " | ").replace("\\|", "/").replace("[", " [ ").replace("]", " ] ")
+            syntax = re.sub(r"<([A-Z].*?)>", r" < \1 > ", syntax)
             found.append(Command(row["name"], group, parsed(syntax.split())))
     return found
 

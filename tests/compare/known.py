@@ -28,6 +28,10 @@ def later_versions(words: Words, theirs: Reply, _ours: Reply) -> bool:
         return theirs[0] == "-" and "number of arguments" in theirs[1]
     if words[0] == b"CLIENT":
         return words[1] in (b"SETINFO", b"NO-TOUCH") and theirs[1].startswith("unknown subcommand", 4)
+    if words[0] == b"HSCAN" and b"NOVALUES" in words or words[0] == b"XREAD" and b"+" in words:
+        return theirs[0] == "-"
+    if words[0] == b"BITOP":
+        return words[1] in (b"DIFF", b"DIFF1", b"ANDOR", b"ONE") and theirs[0] == "-"
     if words[0].startswith(b"XREAD"):
         return theirs[0] == "-" and theirs[1].startswith("ERR Unbalanced")
     return words[0] in (b"ZRANK", b"ZREVRANK") and len(words) > 3 and "wrong number of arguments" in str(theirs[1])
@@ -81,7 +85,7 @@ def near(one: bytes, other: bytes) -> bool:
 
 
 def score_digits(words: Words, theirs: Reply, ours: Reply) -> bool:
-    return words[0].removeprefix(b"B").startswith(b"Z") and alike(words, read_as_floats(theirs), read_as_floats(ours))
+    return words[0].removeprefix(b"B").startswith((b"Z", b"GEO")) and alike(words, read_as_floats(theirs), read_as_floats(ours))
 
 
 def read_as_floats(reply: Reply) -> Reply:
@@ -117,6 +121,7 @@ DIFFERENCES: dict[str, Looks] = {
     "malformed decimal numbers": numbers,
     "several errors in one command": two_mistakes,
     "digits of scores": score_digits,
+    "bytes of a HyperLogLog": lambda _words, theirs, ours: "HYLL" in repr(theirs) and "HYLL" in repr(ours),
     "sums of decimals": sums,
     "cursors": cursors,
     "encodings": encodings,

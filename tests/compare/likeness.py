@@ -26,6 +26,11 @@ def alike(words: Words, theirs: Reply, ours: Reply) -> bool:
         return code != "ERR" and code == ours[1].split(" ", 1)[0]
     if name in PICKED_AT_RANDOM:
         return shape(theirs) == shape(ours)
+    if name.startswith((b"GEOSEARCH", b"GEORADIUS")) and theirs[0] == "*":
+        options = {word.upper() for word in words}
+        if b"ANY" in options:
+            return shape(theirs) == shape(ours)
+        return not options & {b"ASC", b"DESC", b"COUNT"} and in_any_order(theirs, ours, False)
     if name in CLOCKS and theirs[0] == ":":
         return theirs[1] > 0 and ours[1] > 0 and abs(theirs[1] - ours[1]) <= CLOCKS[name]
     if name == b"XPENDING" and theirs[0] == "*":

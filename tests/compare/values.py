@@ -138,18 +138,46 @@ class Values:
     def key(self, place: "Place") -> str:
         if place.level:
             return self.dice.choice(LEVEL)
+        # Other commands would show the bytes of a HyperLogLog, or store scores that are no positions.
+        if place.command.group in ("HyperLogLog", "Geo"):
+            return place.command.name[0].lower() + self.one("1", "1", "2")
         if self.chance(0.08):
             return self.one("s1", "h1", "q1", "t1", "z1", "none", "", "x1", "x2")
         if place.command.name.startswith("SORT"):
             return self.one("q", "q", "t", "z") + self.one("1", "2", "3")
         if place.command.group == "Blocking commands":
             return ("z" if place.command.name.startswith("BZ") else "q") + self.one("1", "2", "3")
-        family = KEYS.get(place.command.group) or self.one(*KEYS.values())
+        family = KEYS.get(place.command.group.replace("Bitmaps", "Strings")) or self.one(*KEYS.values())
         if place.command.group == "Sorted sets" and self.chance(0.05):
             family = "t"
         return family + self.one("1", "2", "3")
 
-    source = destination = newkey = key
+    source = newkey = key
+
+    def destination(self, place: "Place") -> str:
+        return "found" if place.command.group == "Geo" else self.key(place)
+
+    def bit(self, _place: "Place") -> str:
+        return self.one("0", "1") if self.chance(0.95) else self.one("2", "-1", "x")
+
+    def encoding(self, _place: "Place") -> str:
+        return self.one("u1", "u8", "i5", "i16", "u63", "i64") if self.chance(0.95) else self.one("u64", "i0", "x", "")
+
+    def number(self, _place: "Place") -> str:
+        return self.one(*WHOLE, "255", "x")
+
+    def longitude(self, _place: "Place") -> str:
+        return str(self.dice.uniform(10, 12)) if self.chance(0.97) else self.one("181", "-200", "x")
+
+    latitude = longitude
+
+    def radius(self, _place: "Place") -> str:
+        return self.one("0", "50", "150", "200000") if self.chance(0.95) else self.one("-1", "x")
+
+    width = height = radius
+
+    def unit(self, _place: "Place") -> str:
+        return self.one("m", "km", "KM", "mi", "ft") if self.chance(0.95) else "yd"
 
     def numkeys(self, place: "Place") -> str:
         return str(place.keys) if self.chance(0.95) else self.one("0", "-1", "5", "x", "1")
@@ -196,6 +224,8 @@ class Values:
     weight = score
 
     def increment(self, place: "Place") -> str:
+        if place.command.name == "BITFIELD":
+            return self.number(place)
         return self.decimal_number() if "FLOAT" in place.command.name or place.command.name == "ZINCRBY" else self.whole_number()
 
     def decrement(self, _place: "Place") -> str:

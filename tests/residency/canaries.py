@@ -34,6 +34,8 @@ FIXED_WORDS = {
     "unix-time-milliseconds": "4000000000000",
     "timeout": "0.01",
     "type": "hash",
+    "encoding": "u8",
+    "unit": "km",
 }
 SCRIPT = "redis.call('HSET', KEYS[1], ARGV[1], ARGV[1]) redis.call('INCR', KEYS[2]) return redis.call('HGETALL', KEYS[1])"
 LIBRARY = "#!lua name=canary\nredis.register_function('put', function(k, a) return redis.call('SET', k[1], a[1]) end)"
@@ -110,7 +112,7 @@ class Scene:
             if command.group in NOT_GENERATED_GROUPS or command.name in NOT_GENERATED:
                 continue
             shortest = [
-                list(grammar.expanded([it for it in choice if not isinstance(it, grammar.Optional)], self.dice))
+                list(grammar.expanded([it for it in choice if not isinstance(it, grammar.Optional) or it.is_required], self.dice))
                 for choice in command.choices
             ]
             for parts in (*shortest, command.draw(self.dice)):
@@ -200,7 +202,9 @@ def seed(command: grammar.Command, key: str, text: str) -> Iterator[list[str]]:
     """Creates the key that a command works on."""
     if command.group == "Streams":
         yield from (["XADD", key, "5-1", text, text], ["XGROUP", "CREATE", key, text, "0"])
-    elif command.group == "Sorted sets" or command.name.startswith("BZ"):
+    elif command.group == "HyperLogLog":
+        yield ["PFADD", key, text]
+    elif command.group in ("Sorted sets", "Geo") or command.name.startswith("BZ"):
         yield ["ZADD", key, "1", text]
     elif command.group in ("Lists", "Blocking commands"):
         yield ["RPUSH", key, *(["1"] if command.name.startswith("SORT") else [text, text])]
@@ -220,6 +224,8 @@ def fill(command: grammar.Command, part: grammar.Part, parts: list[grammar.Part]
         return f"{key}0" if word in ("destination", "newkey") else key
     if word in TEXT_WORDS or word == "pattern":
         return text
+    if word == "numfields":
+        return str(sum(other.word == "field" for other in parts))
     if word == "numkeys":
         return str(sum(other.word == "key" for other in parts))
     if word in ("min", "max") and "LEX" in command.name:

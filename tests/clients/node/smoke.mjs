@@ -48,7 +48,7 @@ async function ioredis() {
   });
   await shows("ioredis: errors are errors", async () => {
     await assert.rejects(client.get("h"), /WRONGTYPE/);
-    await assert.rejects(client.setbit("b", 1, 1), /not supported/);
+    await assert.rejects(client.call("PFSELFTEST"), /not supported/);
   });
   client.disconnect();
 }

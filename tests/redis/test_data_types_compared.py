@@ -4,6 +4,7 @@
 
 import os
 import random
+import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -100,7 +101,7 @@ def comparable(reply: Any) -> Any:
         return kind, value.split()[0]
     if isinstance(value, list):
         return kind, [comparable(part) if isinstance(part[0], str) else [comparable(it) for it in part] for part in value]
-    if isinstance(value, bytes) and b"." in value and value.lstrip(b"-").replace(b".", b"", 1).isdigit():
+    if isinstance(value, bytes) and re.fullmatch(rb"-?\d+\.\d+(e[-+]\d+)?", value):
         return kind, f"{float(value):.12g}"
     return reply
 

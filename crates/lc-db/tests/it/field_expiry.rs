@@ -23,10 +23,10 @@ fn an_expired_field_is_gone_for_every_command() {
     replica.now_ms += 10;
     let lines = [
         ("HGET h f", "nil"),
-        ("HMGET h f stays", "[nil, 1]"),
+        ("HMGET h f stays", "[nil 1]"),
         ("HLEN h", "1"),
         ("HKEYS h", "[stays]"),
-        ("HSCAN h 0 NOVALUES", "[0, [stays]]"),
+        ("HSCAN h 0 NOVALUES", "[0 [stays]]"),
         ("HRANDFIELD h 9", "[stays]"),
         ("HTTL h FIELDS 1 f", "[-2]"),
         ("HPERSIST h FIELDS 1 f", "[-2]"),
@@ -34,7 +34,7 @@ fn an_expired_field_is_gone_for_every_command() {
         ("HINCRBY h f 1", "1"),
         ("HSET h g 1", "1"),
         ("HSETEX h KEEPTTL FIELDS 1 i 1", "1"),
-        ("HTTL h FIELDS 3 f g i", "[-1, -1, -1]"),
+        ("HTTL h FIELDS 3 f g i", "[-1 -1 -1]"),
     ];
     expect(&mut replica, &lines);
 }
@@ -63,7 +63,7 @@ fn increments_and_copies_keep_the_expiry_and_hset_removes_it() {
         replica.run(&format!("HINCRBY {key} f 1"));
         replica.run(&format!("HSET {key} g 2"));
         replica.run(&format!("RENAME {key} h"));
-        expect(&mut replica, &[("HTTL h FIELDS 2 f g", "[100, -1]"), ("TTL h", "-1"), ("PERSIST h", "0")]);
+        expect(&mut replica, &[("HTTL h FIELDS 2 f g", "[100 -1]"), ("TTL h", "-1"), ("PERSIST h", "0")]);
         replica.now_ms += 100_000;
         remove_due(&mut replica, true);
         assert_eq!((replica.run("HKEYS h").as_str(), replica.rows.len()), ("[g]", 2));

@@ -156,13 +156,14 @@ impl Member {
             let part = self.write_path.part;
             let must_not_wait =
                 self.records.is_remote && (self.records.budget.is_limited() || self.upkeep.remote.can_repeat);
-            let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables);
+            let has_notices = self.notices().tell_anything();
+            let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables).with_events(has_notices);
             let mut txn = txn.in_region(&self.settings.region).resume(part);
             let (mut outcome, fetches) = lc_store::without_waiting_if(must_not_wait, || run(&mut txn));
             if !fetches.is_empty() {
                 (outcome, self.upkeep.remote.of_write) = (Err(lc_crdt::RowError::cold().into()), fetches);
             }
-            let (next, ops) = (txn.next_part(), txn.into_ops());
+            let (next, events, ops) = (txn.next_part(), txn.take_events(), txn.into_ops());
             let is_over_budget = self.records.budget.is_exceeded();
             let outcome = if is_over_budget { Err(lc_crdt::RowError::over_budget().into()) } else { outcome };
             // The member's own reads of rows are not part of the command's work.
@@ -190,7 +191,10 @@ impl Member {
                 return Err(error);
             }
             let entry = Entry { dot, prev_seq: self.write_path.last_seq, hlc, deps, ops };
-            return self.append_own(&entry).map(|end| (reply, Some(end)));
+            self.exchange.notifier.events = events;
+            let appended = self.append_own(&entry);
+            self.exchange.notifier.events = None;
+            return appended.map(|end| (reply, Some(end)));
         }
         unreachable!("the last attempt claims the least of all and is kept")
     }

@@ -55,9 +55,19 @@ impl Entry {
 
     /// Appends its bytes, `docs/formats/entry.md`.
     pub fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_header(out);
+        Entry::encode_ops(&self.ops, out);
+    }
+
+    /// Appends the bytes that precede those of [`Entry::encode_ops`].
+    pub fn encode_header(&self, out: &mut Vec<u8>) {
         EntryHeader { dot: self.dot, prev_seq: self.prev_seq, hlc: self.hlc, deps: &self.deps }.encode(out);
-        put_varint(out, self.ops.len() as u64);
-        for op in &self.ops {
+    }
+
+    /// Appends the rest of an entry with these ops.
+    pub fn encode_ops(ops: &[Op], out: &mut Vec<u8>) {
+        put_varint(out, ops.len() as u64);
+        for op in ops {
             op.encode(out);
         }
     }

@@ -206,12 +206,17 @@ impl Member {
 
     /// Records the keys of guarded tables that an applied entry has changed.
     pub(super) fn note_uncommitted(&mut self, entry: &Entry) {
+        self.note_uncommitted_by(entry, &entry.ops);
+    }
+
+    /// The same, by one op for each key, or for each table if the keys are many.
+    pub(super) fn note_uncommitted_by(&mut self, entry: &Entry, samples: &[Op]) {
         if self.commits.guards.is_empty() {
             return;
         }
         let (has_many_keys, commits) = (self.has_many_keys(&entry.ops), &mut self.commits);
         let (mut previous, mut previous_table) = (None, None);
-        for key in entry.ops.iter().filter(|op| !matches!(op, Op::Answered { .. })).filter_map(Op::key) {
+        for key in samples.iter().filter(|op| !matches!(op, Op::Answered { .. })).filter_map(Op::key) {
             if previous.replace(key) == Some(key) || is_stranded(key) {
                 continue;
             }

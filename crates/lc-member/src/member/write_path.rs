@@ -228,6 +228,12 @@ impl Member {
     pub(super) fn append_entry(&mut self, entry: &Entry) -> Result<Position, lc_db::Error> {
         self.write_path.scratch.clear();
         entry.encode(&mut self.write_path.scratch);
+        self.append_encoded(entry, &entry.ops)
+    }
+
+    /// The same, for an entry whose bytes are in `scratch`. `samples` has an op for each key, or for each table if the
+    /// keys are many.
+    pub(super) fn append_encoded(&mut self, entry: &Entry, samples: &[lc_crdt::Op]) -> Result<Position, lc_db::Error> {
         let bytes = self.write_path.scratch.len();
         let appended = match bytes > limits::ENTRY_BYTES_MAX {
             true => Err(lc_db::Error::TooLarge { what: "transaction", bytes, max: limits::ENTRY_BYTES_MAX }),
@@ -253,7 +259,7 @@ impl Member {
                 }
             }
         }
-        self.note_uncommitted(entry);
+        self.note_uncommitted_by(entry, samples);
         self.call_waiters();
         self.note_conflicts();
         self.state_transfer.ranges.applied(entry, bytes);
@@ -265,7 +271,7 @@ impl Member {
         self.counters.entries_decided += 1;
         self.counters.entry_bytes_decided += bytes as u64;
         self.write_path.traffic.note(&self.tables, &entry.ops, bytes);
-        self.count_own_write(&entry.ops, self.exchange.notifier.removes_ended);
+        self.count_own_write(samples, self.exchange.notifier.removes_ended);
         self.note_traced(entry.dot, entry.hlc, bytes);
         self.replicator.decided(entry.dot);
         Ok(end)

@@ -13,7 +13,7 @@ use lc_crdt::{Entry, Op, RowError, Rows, remove_slice, rows_changed_by};
 use lc_repl::Time;
 
 use super::clearing::Clearing;
-use super::key_set::Keys;
+use super::key_set::{EntryKeys, Keys};
 use crate::member::Member;
 use crate::member::storage::disk_repair::apply_ops_readable;
 use crate::member::storage::remote_rows::PREFETCHED_MAX;
@@ -132,11 +132,15 @@ impl Member {
 
     /// Takes an entry that has been appended to the journal.
     pub(in crate::member) fn add_to_backlog(&mut self, entry: Entry, bytes: usize) {
-        self.records.locked.entry_added(&entry.ops);
+        self.add_to_backlog_with(EntryKeys::of(&entry.ops), entry, bytes);
+    }
+
+    /// The same, for an entry whose keys are known already.
+    pub(super) fn add_to_backlog_with(&mut self, EntryKeys { hashes, clears }: EntryKeys, entry: Entry, bytes: usize) {
+        self.records.locked.entry_added(hashes, !clears.is_empty());
         let backlog = &mut self.slices.backlog;
         backlog.bytes += bytes;
         backlog.own += usize::from(entry.dot.replica.node() == self.settings.node);
-        let clears = (0..entry.ops.len()).filter(|index| matches!(entry.ops[*index], Op::Clear { .. })).collect();
         let pending = Pending { entry, bytes, next: 0, cursor: None, clearing: None, clears, expired: None };
         backlog.entries.push_back(pending);
     }

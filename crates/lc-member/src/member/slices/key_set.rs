@@ -43,6 +43,29 @@ pub(crate) fn first_of_each_key(ops: &[Op]) -> impl Iterator<Item = &Op> {
     ops.iter().filter(move |op| op.key().is_none() || std::mem::replace(&mut last, op.key()) != op.key())
 }
 
+/// The keys that an entry changes.
+pub(crate) struct EntryKeys {
+    /// Sorted.
+    pub hashes: Vec<u64>,
+    /// The indexes of the ops that change all keys.
+    pub clears: Vec<usize>,
+}
+
+impl EntryKeys {
+    pub(crate) fn of(ops: &[Op]) -> EntryKeys {
+        let (mut hashes, mut clears, mut last) = (Vec::new(), Vec::new(), None);
+        for (index, op) in ops.iter().enumerate() {
+            match op.key() {
+                Some(key) if last.replace(key) != Some(key) => hashes.push(key_hash(key)),
+                None if matches!(op, Op::Clear { .. }) => clears.push(index),
+                _ => {}
+            }
+        }
+        hashes.sort_unstable();
+        EntryKeys { hashes, clears }
+    }
+}
+
 /// Keys by their hashes. A collision only makes a command wait for another key.
 #[derive(Clone, Default)]
 pub(crate) struct KeySet {

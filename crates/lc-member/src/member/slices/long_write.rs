@@ -18,7 +18,7 @@ use lc_policy::Tables;
 use lc_repl::Time;
 
 use super::SliceSettings;
-use super::key_set::{KeySet, Keys, first_of_each_key};
+use super::key_set::{EntryKeys, KeySet, Keys, first_of_each_key};
 use super::overlay::Overlay;
 use crate::member::Member;
 use crate::member::state_transfer::claims::Claims;
@@ -59,6 +59,9 @@ struct Executed {
     /// primary.
     samples: Vec<Op>,
     has_many_keys: bool,
+    keys: EntryKeys,
+    /// The bytes of the ops, unless the commit has to change some of them.
+    encoded: Option<Vec<u8>>,
     next: Option<Part>,
 }
 
@@ -116,16 +119,26 @@ impl LongWrite {
         };
     }
 
-    fn executed(&self, reply: Reply, ops: Vec<Op>, next: Option<Part>) -> Executed {
+    /// Does the part of the commit's work that needs no member.
+    fn executed(&self, reply: Reply, mut ops: Vec<Op>, next: Option<Part>) -> Executed {
         // The keys of a part stay locked one by one.
         let has_many_keys = next.is_none() && self.slices.has_many_keys(&ops);
         let samples = {
             let mut is_sample = self.tables.sample_filter();
-            let samples =
-                first_of_each_key(&ops).filter(|op| !has_many_keys || op.key().is_none_or(|key| is_sample(key)));
+            let samples = first_of_each_key(&ops).filter(|op| {
+                !has_many_keys || matches!(op, Op::Answered { .. }) || op.key().is_none_or(|key| is_sample(key))
+            });
             samples.cloned().collect()
         };
-        Executed { reply, ops, samples, has_many_keys, next }
+        let keys = EntryKeys::of(&ops);
+        let mut is_final = keys.clears.is_empty();
+        ops.iter_mut().for_each(|op| each_own_seq(op, self.dot, |_| is_final = false));
+        let encoded = is_final.then(|| {
+            let mut bytes = Vec::new();
+            Entry::encode_ops(&ops, &mut bytes);
+            bytes
+        });
+        Executed { reply, ops, samples, has_many_keys, keys, encoded, next }
     }
 
     /// Whether the part that has run is not the last one. It goes to [`Member::commit_part`] then.
@@ -300,14 +313,16 @@ impl Member {
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
             self.check_write_locks(Some(write.id), &executed.ops)?;
         }
-        let Executed { reply, mut ops, samples, has_many_keys, next } =
+        let Executed { reply, mut ops, samples, has_many_keys, keys, encoded, next } =
             std::mem::replace(&mut write.outcome, Err(RowError::locked().into()))?;
         if ops.is_empty() {
             return Ok((reply, None));
         }
         let dot = Dot::new(self.me, self.write_path.next_seq);
-        ops.iter_mut().for_each(|op| renumber(op, write.dot, dot.seq));
-        self.reset_later_increments(write.id, &mut ops)?;
+        if encoded.is_none() {
+            ops.iter_mut().for_each(|op| each_own_seq(op, write.dot, |seq| *seq = dot.seq));
+            self.reset_later_increments(write.id, &mut ops)?;
+        }
         let entry = Entry { dot, prev_seq: self.write_path.last_seq, hlc: write.hlc, deps: write.deps.clone(), ops };
         self.write_path.clock.recover(entry.hlc);
         self.records.begin();
@@ -317,14 +332,21 @@ impl Member {
             self.records.touched(None);
         }
         self.write_path.part = write.part;
-        let appended = self.append_entry(&entry);
+        let scratch = &mut self.write_path.scratch;
+        scratch.clear();
+        entry.encode_header(scratch);
+        match encoded {
+            Some(bytes) => scratch.extend_from_slice(&bytes),
+            None => Entry::encode_ops(&entry.ops, scratch),
+        }
+        let appended = self.append_encoded(&entry, &samples);
         self.write_path.part = None;
         let end = appended?;
         if next.is_some() {
             let databases = Keys::Databases(write.rows.locked_databases());
             self.records.locked.part_added(write.id, [databases].into_iter().chain(Keys::of_ops(&samples)));
         }
-        self.add_to_backlog(entry, self.write_path.scratch.len());
+        self.add_to_backlog_with(keys, entry, self.write_path.scratch.len());
         Ok((reply, Some(end)))
     }
 
@@ -343,11 +365,11 @@ impl Member {
     }
 }
 
-/// Gives the entry's sequence number to an op that refers to an earlier op of the same entry.
-fn renumber(op: &mut Op, tentative: Dot, seq: u64) {
-    let of_reset = |reset: &mut Reset| {
+/// Visits the sequence numbers by which an op refers to earlier ops of the same entry.
+fn each_own_seq(op: &mut Op, tentative: Dot, mut visit: impl FnMut(&mut u64)) {
+    let mut of_reset = |reset: &mut Reset| {
         if Dot::new(reset.replica, reset.seq) == tentative {
-            reset.seq = seq;
+            visit(&mut reset.seq);
         }
     };
     match op {
@@ -357,8 +379,10 @@ fn renumber(op: &mut Op, tentative: Dot, seq: u64) {
         Op::Delete { resets, .. } | Op::Clear { resets } => {
             resets.iter_mut().for_each(|cell| of_reset(&mut cell.reset))
         }
-        Op::Add { added, .. } if added.before_seq == tentative.seq => added.before_seq = seq,
-        Op::PutOver { over, .. } => over.iter_mut().filter(|dot| **dot == tentative).for_each(|dot| dot.seq = seq),
+        Op::Add { added, .. } if added.before_seq == tentative.seq => visit(&mut added.before_seq),
+        Op::PutOver { over, .. } => {
+            over.iter_mut().filter(|dot| **dot == tentative).for_each(|dot| visit(&mut dot.seq));
+        }
         _ => {}
     }
 }

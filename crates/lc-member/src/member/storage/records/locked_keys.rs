@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
-use lc_crdt::Op;
 use parking_lot::Mutex;
 
 use crate::member::slices::key_set::{KeySet, Keys};
@@ -102,22 +101,15 @@ impl LockedKeys {
         self.added > self.applied && is_in_backlog() || self.unfinished.iter().any(|(_, set)| set.overlaps(keys))
     }
 
-    /// Locks the keys of an entry that joins the backlog.
-    pub(crate) fn entry_added(&mut self, ops: &[Op]) {
+    /// Locks the keys of an entry that joins the backlog. Their hashes must be sorted.
+    pub(crate) fn entry_added(&mut self, hashes: Vec<u64>, has_clear: bool) {
         self.added += 1;
-        let mut hashes = Vec::new();
-        for keys in Keys::of_ops(ops) {
-            match keys {
-                Keys::One(key) => hashes.push(key_hash(key)),
-                Keys::Databases(_) => {
-                    (self.last_of_all, self.cleared, self.cleared_bytes) = (self.added, Arc::default(), 0);
-                }
-            }
+        if has_clear {
+            (self.last_of_all, self.cleared, self.cleared_bytes) = (self.added, Arc::default(), 0);
         }
         if hashes.len() < LARGE_KEYS_MIN {
             self.last_of_key.extend(hashes.into_iter().map(|hash| (hash, self.added)));
         } else {
-            hashes.sort_unstable();
             self.large.push((self.added, Arc::new(hashes)));
         }
     }
@@ -159,13 +151,14 @@ mod tests {
     use lc_crdt::Op;
 
     use super::{Keys, LARGE_KEYS_MIN, LockedKeys};
+    use crate::member::slices::key_set::EntryKeys;
 
     #[test]
     fn a_key_stays_locked_until_its_last_entry_is_applied() {
         let delete = |n: usize| Op::Delete { key: n.to_string().into(), resets: Vec::new() };
         let mut locked = LockedKeys::default();
-        locked.entry_added(&(1..=LARGE_KEYS_MIN).map(delete).collect::<Vec<_>>());
-        locked.entry_added(&[delete(2)]);
+        locked.entry_added(EntryKeys::of(&(1..=LARGE_KEYS_MIN).map(delete).collect::<Vec<_>>()).hashes, false);
+        locked.entry_added(EntryKeys::of(&[delete(2)]).hashes, false);
         let of = |locked: &LockedKeys| [b"0", b"1", b"2"].map(|key| locked.has_any(Keys::One(key)));
         assert_eq!(of(&locked), [false, true, true]);
         locked.entry_applied();

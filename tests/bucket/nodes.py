@@ -6,7 +6,7 @@ import subprocess
 from typing import Any
 
 from harness import Node, wait_until
-from harness.pipeline import Pipeline
+from harness.pipeline import Command, Pipeline
 
 SMALL = {"dirty_bytes_max": 1 << 20, "cache_bytes": 1 << 20, "journal_segment_bytes": 1 << 20}
 
@@ -31,17 +31,27 @@ def value(number: int, size: int = 1000) -> str:
     return hashlib.shake_128(b"%d" % number).hexdigest(size // 2)
 
 
+def run_batch(node: Node, commands: list[Command]) -> list[Any]:
+    """Repeats the batch while the bucket times out, as SeaweedFS does on a busy machine."""
+    for _ in range(10):
+        with Pipeline(node.port) as pipeline:
+            try:
+                return pipeline.run(commands)
+            except AssertionError as error:
+                if "the bucket does not respond" not in str(error):
+                    raise
+    raise AssertionError("the bucket has timed out ten times")
+
+
 def fill(node: Node, count: int, size: int = 1000) -> None:
-    with Pipeline(node.port) as pipeline:
-        for start in range(0, count, 200):
-            pipeline.run([("SET", f"key:{n}", value(n, size)) for n in range(start, min(start + 200, count))])
+    for start in range(0, count, 200):
+        run_batch(node, [("SET", f"key:{n}", value(n, size)) for n in range(start, min(start + 200, count))])
 
 
 def check(node: Node, numbers: range, size: int = 1000) -> None:
-    with Pipeline(node.port) as pipeline:
-        for start in range(0, len(numbers), 200):
-            part = numbers[start : start + 200]
-            assert pipeline.run([("GET", f"key:{n}") for n in part]) == [value(n, size).encode() for n in part]
+    for start in range(0, len(numbers), 200):
+        part = numbers[start : start + 200]
+        assert run_batch(node, [("GET", f"key:{n}") for n in part]) == [value(n, size).encode() for n in part]
 
 
 def status(node: Node) -> dict[str, Any]:

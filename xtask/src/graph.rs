@@ -40,7 +40,11 @@ const ROOMS: &[Room] = &[
     Room { name: "lc-api", ring: Ring::Decide, below: &[] },
     Room { name: "lc-watch", ring: Ring::Decide, below: &[] },
     Room { name: "lc-rdb", ring: Ring::Decide, below: &[] },
-    Room { name: "lc-db", ring: Ring::Decide, below: &["lc-acl", "lc-core", "lc-crdt", "lc-policy", "lc-rdb", "lc-script"] },
+    Room {
+        name: "lc-db",
+        ring: Ring::Decide,
+        below: &["lc-acl", "lc-core", "lc-crdt", "lc-policy", "lc-rdb", "lc-script"],
+    },
     Room { name: "lc-env", ring: Ring::Engine, below: &["lc-core"] },
     Room { name: "lc-audit", ring: Ring::Engine, below: &["lc-api", "lc-env"] },
     Room { name: "lc-journal", ring: Ring::Engine, below: &["lc-core", "lc-env"] },

@@ -55,9 +55,9 @@ const DEPENDENCY_BYTES: f64 = 5.0;
 const PEER_BYTES_PER_S: f64 = 1400.0;
 /// Ten version vectors a second, before compression.
 const PEER_BYTES_PER_S_AND_REGION: f64 = 10.0 * DEPENDENCY_BYTES;
-const IDLE_CORE_PERCENT: f64 = 3.9;
+const IDLE_CORE_PERCENT: f64 = 3.2;
 /// From the runs with three and five regions.
-const PEER_CORE_PERCENT: f64 = 0.1;
+const PEER_CORE_PERCENT: f64 = 0.42;
 
 #[cfg(test)]
 mod tests {

@@ -31,7 +31,7 @@ impl Node {
                 client_id = Some((Bytes::copy_from_slice(given), marked_key));
                 continue;
             }
-            let later = self.member.read().has_later(op, &entry);
+            let later = self.read_records(|member| member.has_later(op, &entry));
             if !over && later.map_err(|error| Refusal::unavailable(error.to_string()))? {
                 left_out.extend(line(op));
             } else if changes_place(op, entry.hlc) {
@@ -95,7 +95,7 @@ impl Node {
             Reply::Bulk(bytes) => {
                 let entry = Entry::decode(bytes).map_err(|error| Refusal::unavailable(error.to_string()))?;
                 let is_hidden = !listing::may_show(&self.tables(), &self.config.region, &entry);
-                match is_hidden || self.member.read().counts_after_all(&entry) {
+                match is_hidden || self.read_records(|member| member.counts_after_all(&entry)) {
                     true => Err(no_such_write(table, id)),
                     false => Ok(entry),
                 }

@@ -141,6 +141,7 @@ fn summary(view: &View<'_>, key: &[u8], names: &GroupNames) -> Result<Reply, Err
 struct Claim {
     given_ms: Option<u64>,
     count: Option<u64>,
+    last_id: Id,
     forces: bool,
     ids_only: bool,
 }
@@ -184,12 +185,13 @@ fn claim(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
                 rest
             }
             [id, rest @ ..] if is(word, "lastid") => {
-                Id::parse(id, 0)?;
+                options.last_id = Id::parse(id, 0)?;
                 rest
             }
             _ => return Err(Error::caller(format!("Unrecognized XCLAIM option '{}'", String::from_utf8_lossy(word)))),
         };
     }
+    advance_group(txn, args[0], &names, options.last_id)?;
     let mut found = Vec::new();
     for id in ids {
         let open = txn.view().of_group(args[0], &names.pending(id))?.map(Pending::decode);
@@ -203,6 +205,17 @@ fn claim(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         txn.see_consumer(args[0], &names, args[2])?;
     }
     Ok(Reply::Array(found))
+}
+
+/// `LASTID`, with which Redis replicates deliveries: entries up to this id count as delivered.
+fn advance_group(txn: &mut Txn<'_>, key: &[u8], names: &GroupNames, last: Id) -> Result<(), Error> {
+    if last > Id::of(&txn.view().of_group(key, &names.group())?.unwrap_or_default()) {
+        txn.put_of_group(key, &names.group(), &last.bytes())?;
+        if txn.view().of_group(key, &names.entries_read())?.is_none() {
+            txn.put_of_group(key, &names.entries_read(), b"0")?;
+        }
+    }
+    Ok(())
 }
 
 /// Gives an open entry to a consumer. An entry that is removed by now is not open any more.

@@ -34,7 +34,7 @@ pub(crate) fn put_value(out: &mut Vec<u8>, value: &Value, dialect: Dialect) {
             }
         }
         Value::Hash(fields) => put_hash(out, fields, dialect),
-        Value::Stream(stream) => put_stream(out, stream),
+        Value::Stream(stream) => put_stream(out, stream, dialect),
     }
 }
 

@@ -1,6 +1,6 @@
 //! The compact encodings of small collections: listpack, its predecessors ziplist and zipmap, and intset.
 
-use crate::Error;
+use crate::{Dialect, Error};
 
 /// Receives each element; numbers arrive as decimal text.
 pub(crate) type Visit<'a> = dyn FnMut(&[u8]) -> Result<(), Error> + 'a;
@@ -80,13 +80,15 @@ fn listpack_element<'a>(bytes: &mut &'a [u8]) -> Result<Element<'a>, Error> {
         _ => return Err(Error::Corrupt("a listpack element has an unknown encoding")),
     };
     let size = before - bytes.len();
-    take(bytes, trailer_width(size))?;
+    take(bytes, trailer_width(size, bytes.first() == Some(&0)))?;
     Ok(element)
 }
 
-/// The number of bytes in which a listpack element repeats its size, for readers that go backwards.
-fn trailer_width(size: usize) -> usize {
-    1 + [128, 16_383, 2_097_151, 268_435_455].into_iter().filter(|&least| size >= least).count()
+/// The number of bytes in which a listpack element repeats its size, for readers that go backwards. At three sizes
+/// Redis 7 pads it with a zero byte, and Valkey 9.1 and Redis 8.8 do not.
+fn trailer_width(size: usize, is_padded: bool) -> usize {
+    let padding = usize::from(is_padded && size > 127);
+    1 + [7, 14, 21, 28].into_iter().filter(|bits| size + padding >= 1 << bits).count()
 }
 
 pub(crate) fn ziplist(bytes: &[u8], visit: &mut Visit<'_>) -> Result<(), Error> {
@@ -141,13 +143,17 @@ pub(crate) fn intset(mut bytes: &[u8], visit: &mut Visit<'_>) -> Result<(), Erro
 }
 
 /// Builds a listpack.
-#[derive(Default)]
 pub(crate) struct ListpackWriter {
+    dialect: Dialect,
     elements: Vec<u8>,
     count: usize,
 }
 
 impl ListpackWriter {
+    pub(crate) fn new(dialect: Dialect) -> ListpackWriter {
+        ListpackWriter { dialect, elements: Vec::new(), count: 0 }
+    }
+
     pub(crate) fn number(&mut self, number: i64) {
         match number {
             0..128 => self.push(&[number as u8], b""),
@@ -169,7 +175,7 @@ impl ListpackWriter {
         let size = header.len() + content.len();
         self.elements.extend_from_slice(header);
         self.elements.extend_from_slice(content);
-        let width = trailer_width(size);
+        let width = trailer_width(size, self.dialect == Dialect::Redis);
         let digit = |at: usize| ((size >> (7 * (width - 1 - at))) as u8 & 0x7f) | if at > 0 { 0x80 } else { 0 };
         self.elements.extend((0..width).map(digit));
         self.count += 1;

@@ -15,7 +15,7 @@ use crate::decode::{STREAM, STREAM_WITH_ACTIVE_TIMES, number};
 use crate::encode::{put_length, put_string};
 use crate::input::Input;
 use crate::packed::{ListpackWriter, listpack};
-use crate::{Consumer, Error, Group, PendingEntry, Stream, StreamId};
+use crate::{Consumer, Dialect, Error, Group, PendingEntry, Stream, StreamId};
 
 type Entry = (StreamId, Vec<Vec<u8>>);
 
@@ -113,9 +113,9 @@ impl Node {
 }
 
 /// Writes the type `STREAM_WITH_COUNTERS`.
-pub(crate) fn put_stream(out: &mut Vec<u8>, stream: &Stream) {
+pub(crate) fn put_stream(out: &mut Vec<u8>, stream: &Stream, dialect: Dialect) {
     put_length(out, stream.entries.len().div_ceil(NODE_ENTRIES) as u64);
-    stream.entries.chunks(NODE_ENTRIES).for_each(|entries| put_node(out, entries));
+    stream.entries.chunks(NODE_ENTRIES).for_each(|entries| put_node(out, entries, dialect));
     put_length(out, stream.entries.len() as u64);
     let first_id = stream.entries.first().map_or_else(StreamId::default, |(id, _)| *id);
     [stream.last_id, first_id, stream.deleted_max].into_iter().for_each(|id| put_id(out, id));
@@ -129,9 +129,9 @@ fn put_id(out: &mut Vec<u8>, id: StreamId) {
     put_length(out, id.1);
 }
 
-fn put_node(out: &mut Vec<u8>, entries: &[Entry]) {
+fn put_node(out: &mut Vec<u8>, entries: &[Entry], dialect: Dialect) {
     let (base, first) = &entries[0];
-    let mut node = ListpackWriter::default();
+    let mut node = ListpackWriter::new(dialect);
     [entries.len(), 0, first.len() / 2].into_iter().for_each(|count| node.number(count as i64));
     first.iter().step_by(2).for_each(|field| node.text(field));
     node.number(0);

@@ -85,6 +85,7 @@ pub struct PendingEntry {
 }
 
 /// Redis and Valkey encode the expiry of hash fields differently, and neither reads the other's encoding.
+/// They also differ in stream fields and values of exactly 16,378 or 2,097,146 bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Dialect {
     /// RDB versions up to 12.

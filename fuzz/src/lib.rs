@@ -24,6 +24,7 @@ pub mod member_frames;
 pub mod merge_rules;
 pub mod policies;
 pub mod raft_bytes;
+pub mod rdb;
 pub mod resp_commands;
 pub mod resp_requests;
 pub mod script_libraries;

@@ -65,6 +65,8 @@ def cursors(words: Words, theirs: Reply, ours: Reply) -> bool:
 
 
 def encodings(words: Words, theirs: Reply, ours: Reply) -> bool:
+    if words[0] == b"DUMP":
+        return theirs[0] == ours[0] == "$" and None not in (theirs[1], ours[1])
     return words[0] == b"OBJECT" and (theirs[0] == ours[0] != "-" or words[1] == b"FREQ")
 
 

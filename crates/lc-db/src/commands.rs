@@ -16,7 +16,8 @@ use hashes::{
     hsetnx, hstrlen, hvals,
 };
 use keyspace::{
-    copy, dbsize, del, exists, expire, flushall, key_type, keys, object, persist, randomkey, rename, scan, ttl,
+    copy, dbsize, del, dump, exists, expire, flushall, key_type, keys, object, persist, randomkey, rename, restore,
+    scan, ttl,
 };
 use lists::{lmove, lmpop, lpop, lpos, lpush, lrange, lset, sort};
 use pubsub::{publish, subscribe};
@@ -230,6 +231,8 @@ pub static COMMANDS: &[&Command] = &[
     &copy::COMMAND,
     &dbsize::COMMAND,
     &del::DEL,
+    &dump::DUMP,
+    &dump::DUMP_PART,
     &exists::EXISTS,
     &expire::EXPIRE,
     &expire::EXPIREAT,
@@ -247,6 +250,9 @@ pub static COMMANDS: &[&Command] = &[
     &randomkey::COMMAND,
     &rename::RENAME,
     &rename::RENAMENX,
+    &restore::RESTORE,
+    &restore::RESTORE_ASKING,
+    &restore::RESTORE_PART,
     &scan::COMMAND,
     &exists::TOUCH,
     &ttl::TTL,
@@ -389,7 +395,6 @@ static INDEX: std::sync::LazyLock<Index> = std::sync::LazyLock::new(|| {
 /// Redis commands that are not offered, with the reason; also printed on the compatibility page.
 pub static NOT_OFFERED: &[(&[&str], &str)] = &[
     (&["pfdebug", "pfselftest"], "they test the internals of Redis; GET returns the registers of a HyperLogLog"),
-    (&["dump", "restore"], "values cannot be serialized in the format of Redis yet"),
     (&["swapdb"], "each database is a table with its own dials"),
     (
         &["save", "bgsave", "bgrewriteaof"],

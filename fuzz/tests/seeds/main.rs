@@ -4,6 +4,7 @@
 mod bytes_of_raft;
 mod entries;
 mod frames;
+mod rdb;
 mod stories;
 mod texts;
 
@@ -27,6 +28,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("merge_rules", lc_fuzz::merge_rules::run),
     ("policies", lc_fuzz::policies::run),
     ("raft_bytes", lc_fuzz::raft_bytes::run),
+    ("rdb", lc_fuzz::rdb::run),
     ("resp_commands", lc_fuzz::resp_commands::run),
     ("resp_requests", lc_fuzz::resp_requests::run),
     ("script_libraries", lc_fuzz::script_libraries::run),
@@ -34,7 +36,7 @@ const TARGETS: &[(&str, Target)] = &[
 ];
 
 fn seeds() -> Vec<Seed> {
-    [texts::seeds(), stories::seeds(), entries::seeds(), frames::seeds(), bytes_of_raft::seeds()].concat()
+    [texts::seeds(), stories::seeds(), entries::seeds(), frames::seeds(), bytes_of_raft::seeds(), rdb::seeds()].concat()
 }
 
 #[test]

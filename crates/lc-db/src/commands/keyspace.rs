@@ -3,6 +3,7 @@
 pub(crate) mod copy;
 pub(crate) mod dbsize;
 pub(crate) mod del;
+pub(crate) mod dump;
 pub(crate) mod exists;
 pub(crate) mod expire;
 pub(crate) mod flushall;
@@ -12,5 +13,6 @@ pub(crate) mod object;
 pub(crate) mod persist;
 pub(crate) mod randomkey;
 pub(crate) mod rename;
+pub(crate) mod restore;
 pub(crate) mod scan;
 pub(crate) mod ttl;

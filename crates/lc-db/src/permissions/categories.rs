@@ -39,7 +39,8 @@ pub(crate) fn contains(category: &str, command: &Command, sub: &[u8]) -> bool {
         "all" => true,
         "read" if name == "memory" => is_any(&["usage"]),
         "read" => {
-            matches!(command.run, Run::Read(_)) && group != Group::Scripts && !is_any(&["help"]) || name == "dbsize"
+            matches!(command.run, Run::Read(_)) && group != Group::Scripts && !is_any(&["help"])
+                || matches!(name, "dbsize" | "lolwut")
         }
         "write" if name == "function" => is_any(&["load", "delete", "flush", "restore"]),
         "write" => command.run.writes() && group != Group::Scripts && !is_any(&["help"]),
@@ -67,7 +68,10 @@ pub(crate) fn contains(category: &str, command: &Command, sub: &[u8]) -> bool {
             _ => false,
         },
         "dangerous" => {
-            is_sort || matches!(name, "flushall" | "flushdb" | "keys" | "info") || contains("admin", command, sub)
+            is_sort
+                || name.starts_with("restore")
+                || matches!(name, "flushall" | "flushdb" | "keys" | "info")
+                || contains("admin", command, sub)
         }
         "fast" => FAST.split_ascii_whitespace().any(|fast| fast == name),
         "slow" => !contains("fast", command, sub),

@@ -81,6 +81,7 @@ pub(crate) fn needed(command: &Command, args: Args<'_>, at: usize) -> Need {
         }
         "set" | "setex" | "psetex" | "setnx" | "mset" | "msetnx" | "append" | "setrange" => Need::Write,
         "del" | "unlink" | "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" => Need::Write,
+        "restore" | "restore-asking" | "restorepart" => Need::Write,
         "hset" | "hmset" | "hsetnx" | "hdel" | "sadd" | "srem" => Need::Write,
         "lpush" | "lpushx" | "rpush" | "rpushx" | "linsert" | "lset" | "lrem" | "ltrim" => Need::Write,
         "zadd" | "zrem" | "zremrangebylex" | "zremrangebyrank" | "zremrangebyscore" => Need::Write,

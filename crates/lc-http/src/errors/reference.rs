@@ -184,6 +184,8 @@ fn redis_errors() -> Vec<RespError> {
         row(raised("NOTBUSY"), "There is no running script or function to kill.", "no", "None."),
         row(raised("NOGROUP"), "The stream or its consumer group does not exist.", "no", "Run `XGROUP CREATE` first."),
         row(raised("BUSYGROUP"), "The consumer group already exists.", "no", "Use the existing group."),
+        row(raised("BUSYKEY"), "`RESTORE` names a key that exists.", "no", "Pass `REPLACE`."),
+        row(raised("INVALIDOBJ"), "The string is a corrupt HyperLogLog value.", "no", "Delete or replace the key."),
         row(raised("UNBLOCKED"), "`CLIENT UNBLOCK` ended a blocking command.", "no", "Retry if needed."),
     ]
 }

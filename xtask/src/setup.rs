@@ -7,6 +7,7 @@ pub mod kubernetes;
 pub mod mdbook;
 pub mod node;
 pub mod python;
+pub mod redis_versions;
 pub mod seaweedfs;
 
 use crate::failure::Failure;

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use crate::failure::{Failure, While};
 use crate::form::Form;
-use crate::setup::{debian, node, python, seaweedfs};
+use crate::setup::{debian, node, python, redis_versions, seaweedfs};
 use crate::tally::{Tally, counted};
 use crate::world::{DEFAULT_REGIONS, World};
 use crate::{process, workspace};
@@ -143,7 +143,7 @@ pub const STORIES: &[Story] = &[
         name: "redis",
         usage: "test import and export, cache tables, data types and monitoring with Redis' tools; -k NAME selects tests",
         is_pytest: true,
-        prepare: |_, _| debian::redis_tools(),
+        prepare: |_, command| debian::redis_tools().and_then(|()| redis_versions::provide(command)),
         ..PLAIN
     },
     Story {

@@ -142,6 +142,10 @@ pub enum Command {
     Restore(RestoreOptions),
     /// Create a backup's tables in a running cluster that lacks them. A restored cluster does not need this.
     RestoreTables(RestoreTablesOptions),
+    /// Copy the keys of an RDB file or of a running Redis or Valkey, follow its writes until the cut-over, and verify them.
+    Import(Box<crate::commands::migration::options::ImportOptions>),
+    /// Copy all keys to an RDB file or to a running Redis or Valkey.
+    Export(Box<crate::commands::migration::options::ExportOptions>),
     /// Validate node.toml, or print an example or the reference of its settings.
     Config(ConfigOptions),
     /// Print a shell's completion script.

@@ -18,6 +18,7 @@ pub(crate) mod gateway;
 pub(crate) mod home;
 pub(crate) mod join;
 pub(crate) mod keys;
+pub(crate) mod migration;
 pub(crate) mod monitoring_options;
 pub(crate) mod new_node;
 pub(crate) mod plan;

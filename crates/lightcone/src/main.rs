@@ -88,6 +88,8 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Archive(options) => on(Builder::new_current_thread(), commands::archive::run(options)),
         Command::Restore(options) => on(Builder::new_multi_thread(), restore::run(options)),
         Command::RestoreTables(options) => on(Builder::new_current_thread(), restore::tables::declare_tables(options)),
+        Command::Import(options) => on(Builder::new_multi_thread(), commands::migration::import::run(*options)),
+        Command::Export(options) => on(Builder::new_current_thread(), commands::migration::export::run(*options)),
         Command::Join(options) => on(Builder::new_current_thread(), join::run(options)),
         Command::Config(options) => config_action(&options.action),
         Command::Completions(options) => shell_help::completions(&options),

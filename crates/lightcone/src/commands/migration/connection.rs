@@ -1,0 +1,270 @@
+//! A connection to a Redis, Valkey or Lightcone server that reconnects and retries.
+
+use std::path::Path;
+use std::time::Duration;
+use std::{fmt, io};
+
+use lc_env::{Clock, RealClock};
+use lc_net::VisitorTls;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use super::resp::{Parser, Pipeline, Reply};
+use super::{BATCH_BYTES, BATCH_LENGTH, Key, fatal, is_fatal};
+use crate::Error;
+
+/// TCP, with or without TLS.
+pub(super) trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
+
+/// A server, and how to sign in to it.
+#[derive(Clone)]
+pub(super) struct Server {
+    pub host: String,
+    pub port: u16,
+    user: Option<String>,
+    password: Option<String>,
+    tls: Option<VisitorTls>,
+    retry_for: Duration,
+}
+
+impl Server {
+    /// `option` is `--from` or `--to`.
+    pub(super) fn parse(
+        (option, url): (&str, &str),
+        password_file: Option<&Path>,
+        authority: Option<&Path>,
+        retry_for_ms: u64,
+    ) -> Result<Server, Error> {
+        let usage = |why: String| Error::Usage(format!("{option}: {why}"));
+        let shape = || usage("expected redis://[USER@]HOST:PORT or rediss://[USER@]HOST:PORT".to_owned());
+        let (tls, rest) = match (url.split_once("://"), authority) {
+            (Some(("redis", rest)), None) => (None, rest),
+            (Some(("rediss", rest)), Some(authority)) => (Some(VisitorTls::load(authority)?), rest),
+            (Some(("redis" | "rediss", _)), _) => {
+                return Err(usage(format!("rediss:// and {option}-authority need each other")));
+            }
+            _ => return Err(shape()),
+        };
+        let (user, address) = rest.rsplit_once('@').map_or((None, rest), |(user, address)| (Some(user), address));
+        if user.is_some_and(|user| user.contains(':') || password_file.is_none()) {
+            return Err(usage(format!("give the password with {option}-password-file")));
+        }
+        let (host, port) = address.trim_end_matches('/').rsplit_once(':').ok_or_else(shape)?;
+        let read = |path| lc_env::read_first_line(path).map_err(Error::system(format!("read {option}-password-file")));
+        Ok(Server {
+            host: Some(host.trim_matches(['[', ']'])).filter(|host| !host.is_empty()).ok_or_else(shape)?.to_owned(),
+            port: port.parse().map_err(|_| shape())?,
+            user: user.map(str::to_owned),
+            password: password_file.map(read).transpose()?,
+            tls,
+            retry_for: Duration::from_millis(retry_for_ms),
+        })
+    }
+
+    /// Opens a connection and signs in.
+    pub(super) async fn open(&self) -> io::Result<Box<dyn Socket>> {
+        let connect = async {
+            let tcp = TcpStream::connect((self.host.as_str(), self.port)).await?;
+            tcp.set_nodelay(true)?;
+            io::Result::<Box<dyn Socket>>::Ok(match &self.tls {
+                None => Box::new(tcp),
+                Some(tls) => Box::new(tls.connect(&self.host, tcp).await?),
+            })
+        };
+        let mut socket = tokio::time::timeout(CONNECT_TIMEOUT, connect).await??;
+        let greeting = match (&self.user, &self.password) {
+            (Some(user), Some(password)) => Pipeline::of(&[b"AUTH", user.as_bytes(), password.as_bytes()]),
+            (None, Some(password)) => Pipeline::of(&[b"AUTH", password.as_bytes()]),
+            (_, None) => Pipeline::of(&[b"PING"]),
+        };
+        match exchange(&mut socket, &greeting).await?.pop() {
+            Some(reply) if reply.is_temporary() => Err(io::Error::other(reply.error().unwrap_or_default())),
+            Some(Reply::Error(error)) => Err(fatal(format!("{error} (check the user and the password file)"))),
+            _ => Ok(socket),
+        }
+    }
+
+    pub(super) fn retries(&self) -> Retries {
+        Retries { clock: RealClock::default(), first_failure: None, limit: self.retry_for }
+    }
+
+    /// Adds the server's address to an error.
+    pub(super) fn failure(&self, error: &dyn fmt::Display) -> io::Error {
+        fatal(format!("{self}: {error}"))
+    }
+}
+
+impl fmt::Display for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host, self.port)
+    }
+}
+
+/// The time for which an operation is retried.
+pub(super) struct Retries {
+    clock: RealClock,
+    first_failure: Option<Duration>,
+    limit: Duration,
+}
+
+impl Retries {
+    /// Waits before the next attempt, or returns the error if there is to be none.
+    pub(super) async fn after(&mut self, server: &Server, error: io::Error) -> io::Result<()> {
+        let now = self.clock.monotonic();
+        if is_fatal(&error) {
+            return Err(server.failure(&error));
+        }
+        if self.first_failure.is_none() {
+            eprintln!("{server}: {error}; retrying");
+        }
+        if now - *self.first_failure.get_or_insert(now) >= self.limit {
+            return Err(server.failure(&format_args!("{error}; gave up after {} s", self.limit.as_secs())));
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+        Ok(())
+    }
+}
+
+/// Sends a pipeline while it reads the replies, because a server stops reading once its replies back up.
+pub(super) async fn exchange(socket: &mut Box<dyn Socket>, pipeline: &Pipeline) -> io::Result<Vec<Reply>> {
+    let (mut reader, mut writer) = tokio::io::split(socket);
+    let write = async {
+        writer.write_all(&pipeline.bytes).await?;
+        writer.flush().await
+    };
+    let read = async {
+        let (mut parser, mut replies) = (Parser::default(), Vec::new());
+        for &is_select in &pipeline.is_select {
+            let reply = loop {
+                match parser.next_reply()? {
+                    Some(reply) => break reply,
+                    None => receive(&mut reader, parser.buffer()).await?,
+                }
+            };
+            match reply.error().filter(|_| is_select) {
+                Some(error) if reply.is_temporary() => return Err(io::Error::other(error)),
+                Some(error) => return Err(fatal(format!("SELECT: {error}"))),
+                None => replies.extend((!is_select).then_some(reply)),
+            }
+        }
+        Ok(replies)
+    };
+    tokio::try_join!(write, read).map(|((), replies)| replies)
+}
+
+/// Appends at least one byte to the buffer.
+pub(super) async fn receive(reader: &mut (impl AsyncRead + Unpin), buffer: &mut Vec<u8>) -> io::Result<()> {
+    match tokio::time::timeout(SILENCE_MAX, reader.read_buf(buffer)).await {
+        Ok(Ok(0)) => Err(io::Error::other("the server closed the connection")),
+        Ok(outcome) => outcome.map(drop),
+        Err(_) => Err(io::Error::other("the server does not respond")),
+    }
+}
+
+/// A connection that is opened when it is needed. A call whose future is dropped closes it.
+pub(super) struct Connection {
+    pub server: Server,
+    socket: Option<Box<dyn Socket>>,
+    /// The bytes of replies since the last page of a scan.
+    received: usize,
+}
+
+impl Connection {
+    pub(super) fn to(server: &Server) -> Connection {
+        Connection { server: server.clone(), socket: None, received: 0 }
+    }
+
+    /// Sends a pipeline once.
+    pub(super) async fn try_send(&mut self, pipeline: &Pipeline) -> io::Result<Vec<Reply>> {
+        let mut socket = match self.socket.take() {
+            Some(socket) => socket,
+            None => self.server.open().await?,
+        };
+        let replies = exchange(&mut socket, pipeline).await?;
+        self.socket = Some(socket);
+        self.received += replies.iter().map(Reply::bytes).sum::<usize>();
+        Ok(replies)
+    }
+
+    /// Sends a pipeline that is safe to repeat, until no reply is a temporary error.
+    pub(super) async fn send(&mut self, pipeline: &Pipeline) -> io::Result<Vec<Reply>> {
+        let mut retries = self.server.retries();
+        loop {
+            let error = match self.try_send(pipeline).await {
+                Ok(replies) => match replies.iter().find(|reply| reply.is_temporary()).and_then(Reply::error) {
+                    Some(error) => io::Error::other(error),
+                    None => return Ok(replies),
+                },
+                Err(error) => error,
+            };
+            retries.after(&self.server, error).await?;
+        }
+    }
+
+    /// Sends one command; the reply may be an error.
+    pub(super) async fn ask(&mut self, words: &[&[u8]]) -> io::Result<Reply> {
+        Ok(self.send(&Pipeline::of(words)).await?.pop().unwrap_or(Reply::Nil))
+    }
+
+    /// Sends one command that must succeed.
+    pub(super) async fn call(&mut self, words: &[&[u8]]) -> io::Result<Reply> {
+        match self.ask(words).await? {
+            Reply::Error(error) => Err(self.server.failure(&format_args!("{}: {error}", words[0].escape_ascii()))),
+            reply => Ok(reply),
+        }
+    }
+
+    /// The fields of a section of `INFO`.
+    pub(super) async fn info(&mut self, section: &str) -> io::Result<Vec<(String, String)>> {
+        let reply = self.call(&[b"INFO", section.as_bytes()]).await?;
+        let text = String::from_utf8_lossy(reply.text());
+        Ok(text.lines().filter_map(|line| line.split_once(':')).map(|(a, b)| (a.to_owned(), b.to_owned())).collect())
+    }
+
+    /// The next keys of a scan; `None` at its end. Pages shrink if the values that were read of the last one were large.
+    pub(super) async fn scan(&mut self, scan: &mut Scan) -> io::Result<Option<Vec<Key>>> {
+        let Some(&database) = scan.databases.last() else { return Ok(None) };
+        let fitting = scan.count * BATCH_BYTES / std::mem::take(&mut self.received).max(1);
+        scan.count = fitting.clamp(1, BATCH_LENGTH.min(2 * scan.count));
+        let (cursor, count, mut pipeline) = (scan.cursor.to_string(), scan.count.to_string(), Pipeline::default());
+        pipeline.select(database).push(&[b"SCAN", cursor.as_bytes(), b"COUNT", count.as_bytes()]);
+        let reply = self.send(&pipeline).await?.pop().unwrap_or(Reply::Nil);
+        let failure = || self.server.failure(&format_args!("SCAN: {}", reply.error().unwrap_or("unexpected reply")));
+        let [cursor, keys] = reply.items() else { return Err(failure()) };
+        scan.cursor = String::from_utf8_lossy(cursor.text()).parse().map_err(|_| failure())?;
+        if scan.cursor == 0 {
+            scan.databases.pop();
+        }
+        Ok(Some(keys.items().iter().map(|name| Key { database, name: name.text().to_vec() }).collect()))
+    }
+
+    /// The code of each function library; none if the server has no functions.
+    pub(super) async fn libraries(&mut self) -> io::Result<Vec<Vec<u8>>> {
+        let reply = self.ask(&[b"FUNCTION", b"LIST", b"WITHCODE"]).await?;
+        if let Some(error) = reply.error().filter(|error| !error.contains("unknown command")) {
+            return Err(self.server.failure(&format_args!("FUNCTION LIST: {error}")));
+        }
+        let fields = reply.items().iter().flat_map(|library| library.items().as_chunks().0);
+        Ok(fields.filter(|[name, _]| name.text() == b"library_code").map(|[_, code]| code.text().to_vec()).collect())
+    }
+}
+
+/// The position of a scan over several databases.
+pub(super) struct Scan {
+    databases: Vec<u64>,
+    cursor: u64,
+    count: usize,
+}
+
+impl Scan {
+    pub(super) fn of(databases: impl DoubleEndedIterator<Item = u64>) -> Scan {
+        Scan { databases: databases.rev().collect(), cursor: 0, count: 4 }
+    }
+}
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Redis' default for `repl-timeout`. A master sends a `PING` every 10 s.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);

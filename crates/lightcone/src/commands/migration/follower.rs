@@ -1,0 +1,228 @@
+//! Applies the replication stream of one master to Lightcone.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use super::checkpoint::Position;
+use super::import::Import;
+use super::replay::{Diverged, Write};
+use super::replication::Feed;
+use super::resp::{Pipeline, Reply};
+use super::source::Redis;
+use super::target::{Batch, Lightcone};
+use super::{BATCH_BYTES, BATCH_LENGTH, Key, fatal};
+
+/// One replication session. After an error, a new one resumes from the last checkpoint.
+pub(super) struct Follower<'a> {
+    pub import: &'a Import,
+    pub source: &'a mut Redis,
+    pub target: Lightcone,
+    pub diverged: Diverged,
+    /// The keys that writes have named since the verification last cleared the set; `None` outside a verification.
+    pub written: Option<BTreeSet<Key>>,
+    /// The number of writes other than deletions, which a source also makes by itself when keys expire.
+    pub client_writes: u64,
+    pub position: Position,
+    number: usize,
+    feed: Feed,
+    /// An earlier session may have sent the writes up to this offset.
+    uncertain_to: u64,
+    saved_at: Duration,
+}
+
+impl<'a> Follower<'a> {
+    pub(super) fn new(
+        (import, number): (&'a Import, usize),
+        source: &'a mut Redis,
+        (feed, position): (Feed, Position),
+        uncertain_to: u64,
+    ) -> Follower<'a> {
+        let (target, diverged, saved_at) = (Lightcone::at(&import.target), Diverged::default(), Duration::ZERO);
+        Follower {
+            import,
+            source,
+            target,
+            diverged,
+            written: None,
+            client_writes: 0,
+            position,
+            number,
+            feed,
+            uncertain_to,
+            saved_at,
+        }
+    }
+
+    /// Applies all writes that the source has executed by now.
+    pub(super) async fn catch_up(&mut self) -> io::Result<()> {
+        let asked_at = self.import.report.elapsed();
+        let offset = self.source.offset().await?;
+        if offset < self.position.offset {
+            return Err(io::Error::other("the source has restarted"));
+        }
+        self.advance_to(offset).await?;
+        self.import.report.counts().sources[self.number].complete_at = Some(asked_at);
+        Ok(())
+    }
+
+    /// Waits briefly for further writes. Fails once the source has closed the stream.
+    pub(super) async fn idle(&mut self) -> io::Result<()> {
+        tokio::time::timeout(IDLE_MAX, self.feed.wait()).await.unwrap_or(Ok(()))
+    }
+
+    /// Applies the writes up to an offset, and none after it.
+    pub(super) async fn advance_to(&mut self, offset: u64) -> io::Result<()> {
+        loop {
+            let before = self.position.offset;
+            self.import.report.counts().sources[self.number].lag_bytes = Some(offset.saturating_sub(before));
+            let writes = self.next_writes(offset).await?;
+            self.send(&writes).await?;
+            self.copy_pending().await?;
+            self.feed.acknowledge(self.position.offset);
+            if self.import.report.elapsed() >= self.saved_at + SAVE_EVERY {
+                self.save()?;
+            }
+            if self.position.offset >= offset {
+                self.import.report.counts().sources[self.number].lag_bytes = Some(0);
+                return Ok(());
+            }
+            if self.position.offset == before {
+                self.feed.wait().await?;
+            }
+        }
+    }
+
+    /// Records the position. No key may be pending.
+    pub(super) fn save(&mut self) -> io::Result<()> {
+        self.saved_at = self.import.report.elapsed();
+        self.diverged.reach(self.position.offset);
+        self.import.checkpoints.save(&self.source.connection.server.to_string(), Some(self.position.clone()))
+    }
+
+    /// The next writes that have arrived and are to be sent.
+    async fn next_writes(&mut self, offset_max: u64) -> io::Result<Vec<Write>> {
+        let (mut writes, end) = (Vec::new(), offset_max.min(self.position.offset + BATCH_BYTES as u64));
+        while self.position.offset < end && writes.len() + self.diverged.pending.len() < BATCH_LENGTH {
+            let Some((mut words, offset)) = self.feed.try_next()? else { break };
+            self.position.offset = offset;
+            let Some(name) = words.first_mut() else { continue };
+            name.make_ascii_lowercase();
+            if self.handle_keyless(&words).await? {
+                continue;
+            }
+            let mut write = Write::new(words, self.position.database, offset);
+            let is_known = !write.keys.is_empty();
+            if !is_known {
+                write.keys = self.keys_by_source(&write).await?;
+            }
+            self.client_writes += u64::from(!matches!(&write.words[0][..], b"del" | b"unlink" | b"hdel"));
+            if !write.keys.iter().any(|key| self.selects(key)) {
+                continue;
+            }
+            self.written.iter_mut().for_each(|written| written.extend(write.keys.iter().cloned()));
+            let is_usual =
+                |key: &Key| self.selects(key) && key.problem().is_none() && !self.import.report.has_failed(key);
+            let is_allowed = is_known && offset > self.uncertain_to && write.keys.iter().all(is_usual);
+            if self.diverged.admits(&write, is_allowed) {
+                writes.push(write);
+            }
+        }
+        Ok(writes)
+    }
+
+    pub(super) fn selects(&self, key: &Key) -> bool {
+        self.import.options.transfer.selects(&key.name)
+    }
+
+    /// Handles a command that is no write of keys. False for any other.
+    async fn handle_keyless(&mut self, words: &[Vec<u8>]) -> io::Result<bool> {
+        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        match words[..] {
+            [b"select", number] => {
+                let number = String::from_utf8_lossy(number).parse();
+                self.position.database = number.map_err(|_| fatal("the stream selects an invalid database"))?;
+            }
+            [b"ping" | b"replconf" | b"multi" | b"exec" | b"publish" | b"spublish" | b"script", ..] => {}
+            [b"function", action, ..] => {
+                if action.eq_ignore_ascii_case(b"delete") || action.eq_ignore_ascii_case(b"flush") {
+                    self.target.connection.ask(&words).await?;
+                }
+                for code in self.source.connection.libraries().await? {
+                    self.import.report.load_library(&mut self.target.connection, &code).await?;
+                }
+            }
+            [name @ (b"flushall" | b"flushdb" | b"swapdb"), ..] => {
+                // Lightcone may have keys from elsewhere, so only a comparison with the source finds those to delete.
+                self.import.checkpoints.save(&self.source.connection.server.to_string(), None)?;
+                let event = format!("the source has executed {}", name.to_ascii_uppercase().escape_ascii());
+                return Err(match self.import.options.delete_extra {
+                    true => io::Error::other(event),
+                    false => {
+                        fatal(format!("{event}; to delete the same keys in Lightcone, repeat with --delete-extra"))
+                    }
+                });
+            }
+            [b"restore-asking", ..] => return Err(fatal("slots are being migrated; repeat the import afterwards")),
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Asks the source for the keys of a command that Lightcone does not know.
+    async fn keys_by_source(&mut self, write: &Write) -> io::Result<Vec<Key>> {
+        let words = [&b"COMMAND"[..], b"GETKEYS"].into_iter().chain(write.words.iter().map(Vec::as_slice));
+        let names = self.source.connection.ask(&words.collect::<Vec<_>>()).await?.into_texts();
+        let problem = format!("the source's command {} cannot be imported", write.words[0].escape_ascii());
+        if names.is_empty() && !self.import.report.counts().problems.contains(&problem) {
+            eprintln!("{problem}");
+            self.import.report.counts().problems.push(problem);
+        }
+        Ok(names.into_iter().map(|name| Key { database: write.database, name }).collect())
+    }
+
+    /// Sends each write at most once. The keys of one whose outcome is unknown are copied instead.
+    async fn send(&mut self, writes: &[Write]) -> io::Result<()> {
+        let mut pipeline = Pipeline::default();
+        for write in writes {
+            pipeline.select(write.database);
+            if write.changes_expiry() {
+                pipeline.push(&[b"PTTL", &write.words[1]]);
+            }
+            pipeline.push(&write.words.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        }
+        let mut replies = self.target.connection.try_send(&pipeline).await.unwrap_or_default().into_iter();
+        self.diverged.sent(writes.iter().map(|write| {
+            let was_intact = !write.changes_expiry() || matches!(replies.next(), Some(Reply::Int(0..)));
+            (write, replies.next().is_some_and(|reply| write.is_confirmed_by(&reply)) && was_intact)
+        }));
+        self.import.report.counts().replayed += writes.len() as u64;
+        Ok(())
+    }
+
+    /// Copies the current state of the pending keys.
+    pub(super) async fn copy_pending(&mut self) -> io::Result<()> {
+        let (pending, report) = (std::mem::take(&mut self.diverged.pending), &self.import.report);
+        let keys: Vec<Key> = pending.into_iter().filter(|key| self.selects(key)).collect();
+        for keys in keys.chunks(COPIED_AT_ONCE) {
+            let mut batch = Batch::default();
+            for (key, (lookup, offset)) in keys.iter().zip(self.source.read_with_offsets(keys).await?) {
+                self.diverged.copied(key.clone(), offset);
+                match (lookup, key.problem()) {
+                    (Ok(content), None) => batch.push(key.clone(), content),
+                    (Ok(content), Some(problem)) => report.record(key, content.map(|_| problem.to_owned()))?,
+                    (Err(cause), _) => report.record(key, Some(cause))?,
+                }
+            }
+            for (key, failure) in self.target.write(batch).await? {
+                report.counts().recopied += u64::from(failure.is_none());
+                report.record(&key, failure)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+const COPIED_AT_ONCE: usize = 32;
+const IDLE_MAX: Duration = Duration::from_millis(100);
+const SAVE_EVERY: Duration = Duration::from_secs(1);

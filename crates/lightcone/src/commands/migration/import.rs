@@ -1,0 +1,172 @@
+//! `lightcone import`: the steps for a file, and for each master of a running source.
+
+use std::fs::File;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+
+use super::checkpoint::Checkpoints;
+use super::connection::Server;
+use super::follower::Follower;
+use super::options::{ImportOptions, TransferOptions};
+use super::replication::{self, Started};
+use super::report::{Phase, Report, SourceState};
+use super::snapshot::{self, Snapshot};
+use super::source::Redis;
+use super::target::Lightcone;
+use super::{fatal, is_fatal};
+use crate::Error;
+use crate::server::stop_signal;
+
+/// The state that all parts of an import share.
+pub(super) struct Import {
+    pub options: ImportOptions,
+    pub target: Server,
+    pub report: Report,
+    pub checkpoints: Checkpoints,
+    is_cutting_over: AtomicBool,
+}
+
+impl TransferOptions {
+    pub(super) fn origin(&self, url: &str) -> Result<Server, Error> {
+        let (password, authority) = (self.from_password_file.as_deref(), self.from_authority.as_deref());
+        Server::parse(("--from", url), password, authority, self.retry_for)
+    }
+
+    pub(super) fn destination(&self, url: &str) -> Result<Server, Error> {
+        Server::parse(("--to", url), self.to_password_file.as_deref(), self.to_authority.as_deref(), self.retry_for)
+    }
+}
+
+/// If the future is dropped, the import can be repeated or resumed.
+pub async fn run(options: ImportOptions) -> Result<(), Error> {
+    let transfer = &options.transfer;
+    let source = options.from.contains("://").then(|| transfer.origin(&options.from)).transpose()?;
+    if source.is_none() && (options.follow || options.delete_extra || options.state.is_some()) {
+        return Err(Error::Usage("--follow, --state and --delete-extra need a running source, not a file".to_owned()));
+    }
+    let (target, report) = (transfer.destination(&options.to)?, Report::new(transfer.json));
+    let scope = format!("to {target} with --match {:?} and --exclude {:?}", transfer.patterns, transfer.exclude);
+    let checkpoints = Checkpoints::open(options.state.as_deref(), scope).map_err(|it| Error::Usage(it.to_string()))?;
+    let import = Import { options, target, report, checkpoints, is_cutting_over: AtomicBool::new(false) };
+    let stop = stop_signal::of_node(false)?;
+    let work = async {
+        Lightcone::at(&import.target).check().await?;
+        match &source {
+            Some(source) => import.copy_servers(source).await,
+            None => import.copy_file().await,
+        }
+    };
+    let interruption = async {
+        stop.await;
+        let is_ready = import.report.counts().sources.iter().all(|source| source.phase == Phase::Following);
+        if is_ready {
+            import.is_cutting_over.store(true, Ordering::Relaxed);
+            stop_signal::of_node(false).map_err(|error| fatal(error.to_string()))?.await;
+        }
+        Err(fatal("interrupted before the import was complete; run the same command again"))
+    };
+    let work = async {
+        tokio::select! {
+            outcome = work => outcome,
+            outcome = interruption => outcome,
+        }
+    };
+    import.report.during(work).await
+}
+
+/// What the sessions with one master have achieved.
+struct Progress {
+    /// Whether an earlier attempt may have imported keys that the source has deleted since.
+    is_repeated: bool,
+    is_verified: bool,
+    /// Whether the latest session got as far as the stream.
+    has_started: bool,
+}
+
+impl Import {
+    async fn copy_file(&self) -> io::Result<()> {
+        let path = &self.options.from;
+        let file = File::open(path).map_err(|error| fatal(format!("{path}: {error}")))?;
+        self.report.counts().sources[0].snapshot.1 = file.metadata()?.len();
+        snapshot::check(&file).await.map_err(|error| fatal(format!("{path}: {error}; nothing was imported")))?;
+        Snapshot::open(self, &file, 0)?.copy().await?;
+        Snapshot::open(self, &file, 0)?.verify().await
+    }
+
+    async fn copy_servers(&self, server: &Server) -> io::Result<()> {
+        let layout = |masters: &[Redis]| {
+            masters.iter().map(|it| (it.connection.server.to_string(), it.slots.clone())).collect::<Vec<_>>()
+        };
+        let (mut masters, is_repeated) = (Redis::masters(server).await?, self.checkpoints.has_begun());
+        self.report.counts().sources = vec![SourceState::default(); masters.len()];
+        let each = masters.iter_mut().enumerate().map(|(number, master)| self.copy_master(number, master, is_repeated));
+        try_join_all(each).await?;
+        if masters.len() > 1 && layout(&masters) != layout(&Redis::masters(server).await?) {
+            return Err(fatal("the cluster's masters or slots have changed; repeat the import with --delete-extra"));
+        }
+        Ok(())
+    }
+
+    /// Starts a new session whenever the stream breaks.
+    async fn copy_master(&self, number: usize, master: &mut Redis, is_repeated: bool) -> io::Result<()> {
+        let server = master.connection.server.clone();
+        let (mut progress, mut retries) =
+            (Progress { is_repeated, is_verified: false, has_started: false }, server.retries());
+        loop {
+            let error = match self.session(number, master, &mut progress).await {
+                Err(error) if !is_fatal(&error) => error,
+                outcome => return outcome,
+            };
+            self.report.counts().sources[number].lag_bytes = None;
+            if std::mem::take(&mut progress.has_started) {
+                (retries, progress.is_repeated) = (server.retries(), true);
+            }
+            retries.after(&server, error).await?;
+        }
+    }
+
+    async fn session(&self, number: usize, master: &mut Redis, progress: &mut Progress) -> io::Result<()> {
+        let server = master.connection.server.clone();
+        let (name, directory) = (server.to_string(), self.options.spool.clone().unwrap_or_else(std::env::temp_dir));
+        let enter = |phase| self.report.counts().sources[number].phase = phase;
+        let show =
+            |bytes| self.report.counts().sources[number] = SourceState { snapshot: (0, bytes), ..Default::default() };
+        let Started { mut position, snapshot, feed } =
+            replication::start(&server, self.checkpoints.position(&name), &directory, &show).await?;
+        let (mut uncertain_to, may_have_extra) = (0, progress.is_repeated);
+        if let Some(file) = snapshot {
+            position.database = snapshot::check(&file).await.map_err(|error| server.failure(&error))?;
+            progress.is_verified = false;
+            self.checkpoints.save(&name, None)?;
+            Snapshot::open(self, &file, number)?.copy().await?;
+        } else {
+            uncertain_to = master.offset().await?;
+        }
+        progress.has_started = true;
+        let mut follower = Follower::new((self, number), master, (feed, position), uncertain_to);
+        follower.save()?;
+        if !progress.is_verified {
+            enter(Phase::Verifying);
+            follower.verify(may_have_extra).await?;
+            progress.is_verified = true;
+        }
+        follower.catch_up().await?;
+        enter(Phase::Following);
+        while self.options.follow && !self.is_cutting_over.load(Ordering::Relaxed) {
+            follower.idle().await?;
+            follower.catch_up().await?;
+        }
+        follower.catch_up().await?;
+        let writes = follower.client_writes;
+        tokio::time::sleep(QUIET_TIME).await;
+        follower.catch_up().await?;
+        self.report.counts().source_is_active |= follower.client_writes > writes;
+        follower.save()
+    }
+}
+
+/// A source that executes a write this long after the cut-over still has clients.
+const QUIET_TIME: Duration = Duration::from_millis(200);

@@ -1,0 +1,159 @@
+//! Chooses for each command of a replication stream whether it is sent on, or its keys are copied again instead.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Key;
+use super::resp::Reply;
+
+/// A write of the source.
+#[derive(Debug)]
+pub(super) struct Write {
+    /// The command's name in lower case, and its arguments.
+    pub words: Vec<Vec<u8>>,
+    pub database: u64,
+    pub keys: Vec<Key>,
+    /// The offset of its end in the stream.
+    pub offset: u64,
+}
+
+impl Write {
+    /// The write has no keys if Lightcone does not know the command.
+    pub(super) fn new(words: Vec<Vec<u8>>, database: u64, offset: u64) -> Write {
+        let key = |database, name: &[u8]| Key { database, name: name.to_vec() };
+        let number = |text: &[u8]| String::from_utf8_lossy(text).parse().unwrap_or(database);
+        let texts: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        let keys = match texts[..] {
+            [b"move", name, to] => vec![key(database, name), key(number(to), name)],
+            [b"copy", from, to, ref options @ ..] => {
+                let option = options.windows(2).rfind(|pair| pair[0].eq_ignore_ascii_case(b"db"));
+                vec![key(database, from), key(option.map_or(database, |pair| number(pair[1])), to)]
+            }
+            _ => lc_db::Access::of(&texts, 0).keys.iter().map(|name| key(database, name)).collect(),
+        };
+        Write { words, database, keys, offset }
+    }
+
+    fn is_any(&self, names: &str) -> bool {
+        names.split(' ').any(|name| name.as_bytes() == self.words[0])
+    }
+
+    /// Whether the command has the same effect in Lightcone, even if it is sent later. Those that compute a value from
+    /// other keys do not, because such a key may have expired meanwhile. Nor do the relative expiries and scripts that
+    /// Redis replicated before 7.0.
+    fn is_repeatable(&self) -> bool {
+        let is_relative = |option: &Vec<u8>| option.eq_ignore_ascii_case(b"ex") || option.eq_ignore_ascii_case(b"px");
+        !(self.stores()
+            || self.is_any("sort georadius georadiusbymember eval evalsha expire pexpire setex psetex restore")
+            || self.is_any("set") && self.words.iter().skip(3).any(is_relative))
+    }
+
+    /// Whether it changes only its first key, from the others.
+    fn stores(&self) -> bool {
+        self.words[0].ends_with(b"store") || self.is_any("bitop pfmerge")
+    }
+
+    /// Whether it may extend a key's life. The key may have expired in Lightcone before, and then have been created
+    /// again by other commands, with only a part of its value. It is intact if it still has an expiry.
+    pub(super) fn changes_expiry(&self) -> bool {
+        self.is_any("pexpireat expireat persist")
+    }
+
+    /// Whether the reply shows that the command had its effect. The source replicates only commands that had one.
+    pub(super) fn is_confirmed_by(&self, reply: &Reply) -> bool {
+        match reply {
+            Reply::Error(_) => false,
+            Reply::Nil | Reply::Int(0) => {
+                !self.changes_expiry() && !self.is_any("lmove rpoplpush smove move copy renamenx setnx msetnx")
+            }
+            Reply::Array(fields) if self.is_any("hpexpireat hpersist") => {
+                fields.iter().all(|field| matches!(field, Reply::Int(1..)))
+            }
+            _ => true,
+        }
+    }
+}
+
+/// The keys whose state in Lightcone is not the source's state at the current offset.
+#[derive(Default)]
+pub(super) struct Diverged {
+    /// Keys that must be copied.
+    pub pending: BTreeSet<Key>,
+    /// Keys that were copied at a later offset, so they already have the writes up to it.
+    ahead: BTreeMap<Key, u64>,
+}
+
+impl Diverged {
+    /// Whether a write is to be sent. If not, its keys are covered by a copy. `is_allowed` is false for a write that may
+    /// have been sent before.
+    pub(super) fn admits(&mut self, write: &Write, is_allowed: bool) -> bool {
+        let is_clean = |key: &Key| !self.pending.contains(key) && !self.has_from(key, write.offset);
+        if is_allowed && write.is_repeatable() && write.keys.iter().all(is_clean) {
+            return true;
+        }
+        for key in write.keys.iter().take(if write.stores() { 1 } else { usize::MAX }) {
+            if !self.has_from(key, write.offset) {
+                self.pending.insert(key.clone());
+            }
+        }
+        false
+    }
+
+    /// Records the outcomes of writes that were sent together. A failure spreads to all keys of later writes that use
+    /// one of its keys.
+    pub(super) fn sent<'a>(&mut self, outcomes: impl Iterator<Item = (&'a Write, bool)>) {
+        let mut wrong = BTreeSet::new();
+        for (write, is_confirmed) in outcomes {
+            if !is_confirmed || write.keys.iter().any(|key| wrong.contains(key)) {
+                wrong.extend(&write.keys);
+            }
+        }
+        self.pending.extend(wrong.into_iter().cloned());
+    }
+
+    pub(super) fn copied(&mut self, key: Key, offset: u64) {
+        self.ahead.insert(key, offset);
+    }
+
+    /// Whether a key's copy includes the write that ends at this offset.
+    pub(super) fn has_from(&self, key: &Key, offset: u64) -> bool {
+        self.ahead.get(key).is_some_and(|&copied_at| copied_at >= offset)
+    }
+
+    /// Forgets the copies that the stream has reached.
+    pub(super) fn reach(&mut self, offset: u64) {
+        self.ahead.retain(|_, copied_at| *copied_at > offset);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Diverged, Key, Write};
+
+    fn write(line: &str, offset: u64) -> Write {
+        Write::new(line.split(' ').map(Vec::from).collect(), 0, offset)
+    }
+
+    fn pending(diverged: &mut Diverged) -> Vec<String> {
+        let keys = std::mem::take(&mut diverged.pending).into_iter();
+        keys.map(|key| format!("{}/{}", key.database, key.name.escape_ascii())).collect()
+    }
+
+    #[test]
+    fn a_copy_covers_the_writes_up_to_its_offset() {
+        let mut diverged = Diverged::default();
+        assert!(!diverged.admits(&write("incr a", 10), false) && !diverged.admits(&write("incr a", 20), true));
+        assert_eq!(pending(&mut diverged), ["0/a"]);
+        diverged.copied(Key { database: 0, name: b"a".to_vec() }, 40);
+        assert!(!diverged.admits(&write("incr a", 30), true) && !diverged.admits(&write("move a 3", 40), true));
+        assert!(diverged.admits(&write("incr a", 50), true) && !diverged.admits(&write("sunionstore u v w", 60), true));
+        assert_eq!(pending(&mut diverged), ["0/u", "3/a"]);
+    }
+
+    #[test]
+    fn a_failure_spreads_only_to_later_writes() {
+        let writes = ["lmove early a left left", "rpush a x", "rename a b", "copy b c db 2", "incr other"];
+        let (writes, mut diverged) = (writes.map(|line| write(line, 1)), Diverged::default());
+        diverged.sent(writes.iter().zip([true, false, true, true, true]));
+        assert_eq!(pending(&mut diverged), ["0/a", "0/b", "2/c"]);
+    }
+}

@@ -1,0 +1,151 @@
+//! Reads and writes whole keys of a Lightcone node, in parts if they are large.
+
+use std::io;
+
+use lc_core::limits::VALUE_BYTES_MAX as ARGUMENT_BYTES_MAX;
+use lc_env::{Clock, RealClock};
+use lc_rdb::{Dialect, Value};
+
+use super::connection::{Connection, Server};
+use super::resp::{Pipeline, Reply};
+use super::{Content, Key, Lookup, VALUE_BYTES_MAX};
+
+/// Writes that replace whole keys, so that they are safe to repeat.
+#[derive(Default)]
+pub(super) struct Batch {
+    pipeline: Pipeline,
+    /// Each key with its number of requests.
+    keys: Vec<(Key, usize)>,
+    /// The outcomes of keys that are not sent.
+    refused: Vec<(Key, Option<String>)>,
+}
+
+impl Batch {
+    /// Sets a key, or deletes it.
+    pub(super) fn push(&mut self, key: Key, content: Option<Content>) {
+        let before = self.pipeline.select(key.database).is_select.len();
+        match content.and_then(|content| content.at(RealClock::default().wall_ms())) {
+            None => _ = self.pipeline.push(&[b"DEL", &key.name]),
+            Some(content) => {
+                if let Err(bytes) = self.push_content(&key.name, content) {
+                    let cause =
+                        format!("TOOLARGE a value of {bytes} bytes is above the limit of {ARGUMENT_BYTES_MAX} bytes");
+                    return self.refused.push((key, Some(cause)));
+                }
+            }
+        }
+        self.keys.push((key, self.pipeline.is_select.len() - before));
+    }
+
+    /// Fails with the size of an argument for which the node would close the connection.
+    fn push_content(&mut self, key: &[u8], Content { value, expires_ms }: Content) -> Result<(), usize> {
+        let expiry = expires_ms.unwrap_or(0).to_string();
+        let is_whole = match value {
+            Value::String(text) if text.len() > ARGUMENT_BYTES_MAX => return Err(text.len()),
+            // The payload of the longest strings would exceed the limit.
+            Value::String(text) if text.len() > PART_BYTES => {
+                self.pipeline.push(&[b"SET", key, &text]);
+                false
+            }
+            value => {
+                let parts = value.split(PART_BYTES, key.len() + ELEMENT_BYTES).into_iter();
+                let payloads: Vec<Vec<u8>> = parts.map(|part| lc_rdb::dump(&part, Dialect::Redis)).collect();
+                payloads.iter().map(Vec::len).find(|&bytes| bytes > ARGUMENT_BYTES_MAX).map_or(Ok(()), Err)?;
+                // A key must not expire between its parts.
+                let ttl = if payloads.len() == 1 { expiry.as_bytes() } else { b"0" };
+                self.pipeline.push(&[b"RESTORE", key, ttl, &payloads[0], b"REPLACE", b"ABSTTL"]);
+                payloads[1..].iter().for_each(|payload| _ = self.pipeline.push(&[b"RESTOREPART", key, payload]));
+                payloads.len() == 1
+            }
+        };
+        if !is_whole && expires_ms.is_some() {
+            self.pipeline.push(&[b"PEXPIREAT", key, expiry.as_bytes()]);
+        }
+        Ok(())
+    }
+}
+
+impl Content {
+    /// What is left of the key at this time.
+    pub(super) fn at(mut self, now_ms: u64) -> Option<Content> {
+        self.value.remove_expired(now_ms);
+        (!self.value.is_void() && self.expires_ms.is_none_or(|at_ms| at_ms > now_ms)).then_some(self)
+    }
+}
+
+/// The Redis listener of a node.
+pub(super) struct Lightcone {
+    pub connection: Connection,
+}
+
+impl Lightcone {
+    pub(super) fn at(server: &Server) -> Lightcone {
+        Lightcone { connection: Connection::to(server) }
+    }
+
+    /// Fails unless the server is a node of this release or a later one.
+    pub(super) async fn check(&mut self) -> io::Result<()> {
+        let reply = self.connection.ask(&[b"DUMPPART", b"", b""]).await?;
+        match reply.error().is_some_and(|error| error.contains("unknown command")) {
+            true => {
+                Err(self.connection.server.failure(&"this is not a Lightcone node that supports import and export"))
+            }
+            false => Ok(()),
+        }
+    }
+
+    /// Returns each key with the reason why it was refused, if it was. No part of a refused value stays.
+    pub(super) async fn write(&mut self, batch: Batch) -> io::Result<Vec<(Key, Option<String>)>> {
+        let mut replies = self.connection.send(&batch.pipeline).await?.into_iter();
+        let (mut outcomes, mut cleanup) = (batch.refused, Pipeline::default());
+        for (key, requests) in batch.keys {
+            let own = replies.by_ref().take(requests);
+            let error =
+                own.fold(None, |first: Option<String>, reply| first.or_else(|| reply.error().map(str::to_owned)));
+            if error.is_some() && requests > 1 {
+                cleanup.select(key.database).push(&[b"DEL", &key.name]);
+            }
+            outcomes.push((key, error));
+        }
+        self.connection.send(&cleanup).await?;
+        Ok(outcomes)
+    }
+
+    pub(super) async fn read(&mut self, keys: &[Key]) -> io::Result<Vec<Lookup>> {
+        let mut pipeline = Pipeline::default();
+        keys.iter().for_each(|key| _ = pipeline.select(key.database).push(&[b"DUMPPART", &key.name, b""]));
+        let mut lookups = Vec::new();
+        for (key, first) in keys.iter().zip(self.connection.send(&pipeline).await?) {
+            lookups.push(self.read_rest(key, first).await?);
+        }
+        Ok(lookups)
+    }
+
+    async fn read_rest(&mut self, key: &Key, mut reply: Reply) -> io::Result<Lookup> {
+        let mut whole: Option<Value> = None;
+        loop {
+            let [cursor, payload, Reply::Int(expiry)] = reply.items() else {
+                return Ok(reply.error().map_or(Ok(None), |error| Err(error.to_owned())));
+            };
+            let value = match (lc_rdb::restore(payload.text(), VALUE_BYTES_MAX), whole.take()) {
+                (Err(error), _) => return Ok(Err(error.to_string())),
+                (Ok(part), None) => part,
+                (Ok(part), Some(mut value)) => match value.append(part) {
+                    true => value,
+                    false => return Ok(Err("its type changed while it was read".to_owned())),
+                },
+            };
+            if cursor.text().is_empty() {
+                return Ok(Ok(Some(Content { value, expires_ms: u64::try_from(*expiry).ok() })));
+            }
+            whole = Some(value);
+            let mut next = Pipeline::default();
+            next.select(key.database).push(&[b"DUMPPART", &key.name, cursor.text()]);
+            reply = self.connection.send(&next).await?.pop().unwrap_or(Reply::Nil);
+        }
+    }
+}
+
+const PART_BYTES: usize = 512 << 10;
+/// Limits a part to 2,048 elements, which a node writes without a snapshot.
+const ELEMENT_BYTES: usize = 256;

@@ -1,0 +1,129 @@
+//! Compares Lightcone with a source that keeps taking writes. The follower stops at the offset at which a key was read,
+//! so both sides must be equal.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use lc_env::{Clock, RealClock};
+
+use super::connection::Scan;
+use super::follower::Follower;
+use super::resp::{Pipeline, Reply};
+use super::{Key, Lookup};
+
+/// Why a copy is not like its original. Keys and fields that expire about now are left out, because the two are read at
+/// different times and by different clocks.
+pub(super) fn difference(original: Lookup, copy: Lookup, has_exact_expiry: bool) -> Option<String> {
+    let horizon_ms = RealClock::default().wall_ms() + CLOCK_ERROR_MS;
+    let [original, copy] = [original, copy].map(|it| it.map(|it| it.and_then(|content| content.at(horizon_ms))));
+    let error_ms = if has_exact_expiry { 0 } else { CLOCK_ERROR_MS };
+    let difference = match (original, copy) {
+        (Err(cause), _) | (_, Err(cause)) => return Some(cause),
+        (Ok(None), Ok(None)) => None,
+        (Ok(Some(_)), Ok(None)) => Some("the copy is missing"),
+        (Ok(None), Ok(Some(_))) => Some("only the copy exists"),
+        (Ok(Some(original)), Ok(Some(copy))) => {
+            let apart_ms = original.expires_ms.unwrap_or(0).abs_diff(copy.expires_ms.unwrap_or(0));
+            original.value.difference(&copy.value).or((apart_ms > error_ms).then_some("the expiry times differ"))
+        }
+    };
+    difference.map(|difference| format!("verification failed: {difference}"))
+}
+
+impl Follower<'_> {
+    /// Compares every key, and finds those that only Lightcone has. With `is_repeated` these are failures, because an
+    /// earlier attempt may have imported them before the source deleted them.
+    pub(super) async fn verify(&mut self, is_repeated: bool) -> io::Result<()> {
+        self.catch_up().await?;
+        let mut scan = self.source.begin_scan().await?;
+        while let Some(mut keys) = self.source.connection.scan(&mut scan).await? {
+            keys.retain(|key| self.selects(key) && !self.import.report.has_failed(key));
+            let (unfit, keys): (Vec<Key>, _) = keys.into_iter().partition(|key| key.problem().is_some());
+            self.diverged.pending.extend(unfit);
+            self.verify_page(keys).await?;
+        }
+        let mut scan = Scan::of(0..self.source.database_count().await?);
+        while let Some(mut keys) = self.target.connection.scan(&mut scan).await? {
+            keys.retain(|key| !key.is_alias() && self.selects(key) && self.source.serves(key));
+            for key in self.find_extra(keys).await? {
+                if self.import.options.delete_extra {
+                    self.import.report.counts().deleted += 1;
+                    self.diverged.pending.insert(key);
+                } else {
+                    self.import.report.counts().extra += 1;
+                    self.import.report.record(&key, is_repeated.then(|| EXTRA.to_owned()))?;
+                }
+            }
+            self.copy_pending().await?;
+        }
+        Ok(())
+    }
+
+    /// Catches up, and returns the keys that writes have named meanwhile.
+    async fn written_until_now(&mut self) -> io::Result<BTreeSet<Key>> {
+        self.written = Some(BTreeSet::new());
+        self.catch_up().await?;
+        Ok(self.written.take().unwrap_or_default())
+    }
+
+    async fn verify_page(&mut self, keys: Vec<Key>) -> io::Result<()> {
+        let originals = self.source.read(&keys).await?;
+        let written = self.written_until_now().await?;
+        let copies = self.target.read(&keys).await?;
+        for ((key, original), copy) in keys.into_iter().zip(originals).zip(copies) {
+            let is_same = difference(original, copy, self.source.has_exact_expiry).is_none();
+            if is_same && !written.contains(&key) {
+                self.import.report.counts().verified += 1;
+            } else {
+                self.verify_key(key).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares one key at one offset, and repairs it once.
+    async fn verify_key(&mut self, key: Key) -> io::Result<()> {
+        let (keys, report, mut is_repaired) = ([key.clone()], &self.import.report, false);
+        for _ in 0..ATTEMPTS_MAX {
+            let Some((original, offset)) = self.source.read_with_offsets(&keys).await?.pop() else { break };
+            self.advance_to(offset).await?;
+            if report.has_failed(&key) {
+                break;
+            }
+            // A copy from a later offset cannot be compared.
+            if self.diverged.has_from(&key, offset + 1) {
+                continue;
+            }
+            let copy = self.target.read(&keys).await?.pop().unwrap_or(Ok(None));
+            match difference(original, copy, self.source.has_exact_expiry) {
+                None => {
+                    let mut counts = report.counts();
+                    counts.verified += 1;
+                    counts.repaired += u64::from(is_repaired);
+                    break;
+                }
+                failure if is_repaired => return report.record(&key, failure),
+                Some(difference) => eprintln!("{key}: {difference}; copying it again"),
+            }
+            is_repaired = true;
+            self.diverged.pending.insert(key.clone());
+            self.copy_pending().await?;
+        }
+        Ok(())
+    }
+
+    /// Those of Lightcone's keys that the source lacks, unless it has just deleted them.
+    async fn find_extra(&mut self, keys: Vec<Key>) -> io::Result<Vec<Key>> {
+        let mut pipeline = Pipeline::default();
+        keys.iter().for_each(|key| _ = pipeline.select(key.database).push(&[b"EXISTS", &key.name]));
+        let replies = self.source.connection.send(&pipeline).await?;
+        let written = self.written_until_now().await?;
+        let missing = keys.into_iter().zip(replies).filter(|(_, reply)| *reply == Reply::Int(0)).map(|(key, _)| key);
+        Ok(missing.filter(|key| !written.contains(key) && !self.diverged.has_from(key, 0)).collect())
+    }
+}
+
+const CLOCK_ERROR_MS: u64 = 2000;
+/// A key that is copied again at every attempt needs no comparison.
+const ATTEMPTS_MAX: usize = 4;
+const EXTRA: &str = "the source lacks it, and may have deleted it after an earlier attempt; repeat with --delete-extra";

@@ -1,0 +1,348 @@
+"""`lightcone import` and `export`, `DUMP`, `RESTORE` and `MIGRATE`, with real Redis and Valkey servers."""
+
+import random
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+import redis
+from harness import Cluster, Node, wait_until
+from harness.ports import port_block
+from migration import (
+    FAR_MS,
+    LIBRARY,
+    Following,
+    assert_same,
+    client,
+    contents,
+    failures,
+    fill,
+    running_redis,
+    transfer,
+    url,
+)
+
+Start = Callable[..., int]
+
+
+@pytest.fixture
+def stack() -> Iterator[ExitStack]:
+    with ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture
+def start_redis(stack: ExitStack, tmp_path: Path) -> Start:
+    """Starts servers, each in the directory named after its port. `file` is an RDB file to load."""
+    first = stack.enter_context(port_block())
+    ports = iter(range(first, first + 100))
+
+    def start(*options: str, variable: str | None = None, file: Path | None = None) -> int:
+        port = next(ports)
+        if file:
+            (tmp_path / str(port)).mkdir()
+            file.rename(tmp_path / str(port) / "dump.rdb")
+        if "--cluster-enabled" in options:
+            options += ("--cluster-port", str(port + 100))
+        stack.enter_context(running_redis(tmp_path / str(port), port, *options, variable=variable))
+        return port
+
+    return start
+
+
+@pytest.fixture
+def target(server: Node) -> int:
+    wait_until(lambda: server.redis().rpush("ready", 1), "the node has the newest format level")
+    server.redis().delete("ready")
+    return server.port
+
+
+def saved(tmp_path: Path, port: int) -> Path:
+    client(port).execute_command("SAVE")
+    return tmp_path / str(port) / "dump.rdb"
+
+
+def random_write(dice: random.Random) -> list[object]:
+    n, m, v = dice.randrange(8), dice.randrange(8), dice.randrange(50)
+    return dice.choice([
+        ["INCR", f"n:{n}"], ["APPEND", f"a:{n}", v], ["SET", f"s:{n}", v, "EX", 9999], ["DEL", f"s:{n}", f"a:{m}"],
+        ["RPUSH", f"l:{n}", v, v], ["LMOVE", f"l:{n}", f"l:{m}", "LEFT", "RIGHT"], ["RENAME", f"l:{n}", f"l:{m}"],
+        ["SADD", f"t:{n}", v], ["SPOP", f"t:{n}"], ["SUNIONSTORE", f"t:{n}", f"t:{m}", "t:0"],
+        ["HINCRBY", f"h:{n}", v, 2], ["EXPIRE", f"h:{n}", 9999], ["PERSIST", f"h:{n}"], ["MOVE", f"n:{n}", 3],
+        ["ZINCRBY", f"z:{n}", 0.5, v], ["ZPOPMIN", f"z:{n}"], ["COPY", f"z:{n}", f"z:{m}", "DB", 3, "REPLACE"],
+        ["XADD", f"x:{n}", "MAXLEN", "~", 20, "*", "f", v], ["XGROUP", "CREATE", f"x:{n}", "g", 0, "MKSTREAM"],
+        ["XREADGROUP", "GROUP", "g", f"c{m}", "COUNT", 2, "STREAMS", f"x:{n}", ">"], ["SETBIT", f"b:{n}", v, v % 2],
+        ["PFADD", f"visitors:{n}", v], ["PUBLISH", "news", v], ["INCRBYFLOAT", f"f:{n}", 0.1],
+        ["EVAL", "redis.call('incr', KEYS[1]) redis.call('lpush', KEYS[2], 1)", 2, f"n:{n}", f"l:{m}"],
+    ])  # fmt: skip
+
+
+@contextmanager
+def writing(port: int) -> Iterator[None]:
+    """Random writes, few of which are safe to repeat."""
+    stop = threading.Event()
+
+    def write() -> None:
+        dice, clients = random.Random(1), [client(port), client(port, 3)]
+        for _ in range(200_000):
+            if stop.wait(0.002):
+                return
+            pipeline = dice.choice(clients).pipeline(transaction=dice.random() < 0.3)
+            for _ in range(2):
+                pipeline.execute_command(*random_write(dice))
+            pipeline.execute(raise_on_error=False)
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+@pytest.mark.parametrize("variable", [None, "REDIS_7_4", "VALKEY_9"])
+def test_every_type_goes_in_and_out_by_file_and_live(start_redis: Start, target: int, tmp_path: Path, variable: str):
+    source = start_redis("--repl-diskless-sync", "yes" if variable else "no", variable=variable)
+    fill(source)
+    client(source).execute_command("FUNCTION", "LOAD", LIBRARY)
+    expected = contents(source)
+    for origin in (saved(tmp_path, source), url(source)):
+        client(target).execute_command("FLUSHALL")
+        counts = transfer("import", "--from", origin, "--to", url(target))["counts"]
+        assert (counts["copied"], counts["verified"], counts["repaired"]) == (len(expected), len(expected), 0)
+        assert_same(expected, contents(target))
+    transfer("export", "--from", url(target), "--to", tmp_path / "out.rdb", *(["--format", "valkey-9"] * (variable == "VALKEY_9")))
+    strict = ("--sanitize-dump-payload", "yes")
+    loaded, live = start_redis(*strict, variable=variable, file=tmp_path / "out.rdb"), start_redis(*strict, variable=variable)
+    transfer("export", "--from", url(target), "--to", url(live))
+    for port in (target, loaded, live):
+        assert_same(expected, contents(port))
+        assert client(port).execute_command("FCALL", "answer", 0) == 42
+
+
+@pytest.mark.parametrize(("variable", "version"), [("REDIS_7_4", "redis-7.4"), ("VALKEY_9", "valkey-9")])
+def test_field_expiry_survives(start_redis: Start, target: int, stack: ExitStack, tmp_path: Path, variable: str, version: str):
+    source = start_redis(variable=variable)
+    run = client(source).execute_command
+    for key, size in (("small", 1), ("large", 200)):
+        run("HSET", key, "a", "x" * size, "b", 2, "c", 3, "d", 4)
+        run("HPEXPIREAT", key, FAR_MS + size, "FIELDS", 2, "a", "d")
+    following = Following(stack, source, target)
+    following.wait_ready()
+    run("HEXPIRE", "small", 9999, "FIELDS", 1, "b")
+    run("HPERSIST", "large", "FIELDS", 1, "d")
+    assert following.cut_over()["counts"]["repaired"] == 0
+    old = transfer("export", "--from", url(target), "--to", tmp_path / "old.rdb", status=1)
+    assert "--format" in failures(old)["small"]
+    transfer("export", "--from", url(target), "--to", tmp_path / "new.rdb", "--format", version)
+    loaded, live = start_redis(variable=variable, file=tmp_path / "new.rdb"), start_redis(variable=variable)
+    transfer("export", "--from", url(target), "--to", url(live))
+    for port in (target, loaded, live):
+        for key in ("small", "large"):
+            question = ("HPEXPIRETIME", key, "FIELDS", 4, *"abcd")
+            assert client(port).execute_command(*question) == run(*question)
+
+
+def test_redis_6_is_followed(start_redis: Start, target: int, stack: ExitStack):
+    source, newer = start_redis(variable="REDIS_6_2"), start_redis()
+    fill(source)
+    client(newer).execute_command("REPLICAOF", "127.0.0.1", source)
+    with writing(source):
+        following = Following(stack, source, target)
+        following.wait_ready()
+    assert following.cut_over()["counts"]["repaired"] == 0
+    client(source).set("last", 1)
+    wait_until(lambda: client(newer).get("last"), "the newer Redis has every write")
+    # Redis 6 replicates relative expiry times, and does not count a stream's entries.
+    ours, theirs = ({key: it for key, (it, _) in contents(port).items() if not isinstance(it, tuple)} for port in (target, newer))
+    assert_same(ours | {(0, b"last"): b"1"}, theirs)
+
+
+def test_migrate_and_dump_work_with_redis(start_redis: Start, target: int):
+    source, back = start_redis(), start_redis("--sanitize-dump-payload", "yes")
+    fill(source)
+    run = client(source).execute_command
+    keys = run("KEYS", "*")
+    for key in keys:
+        run("PERSIST", key)
+    expected = contents(source, databases=(0,))
+    run("MIGRATE", "127.0.0.1", target, "", 0, 60_000, "KEYS", *keys)
+    assert_same(expected, contents(target))
+    for key in keys:
+        client(back).execute_command("RESTORE", key, 0, client(target).execute_command("DUMP", key))
+    assert_same(expected, contents(back))
+    run("SET", "bits", "new", "EX", 9999)
+    with pytest.raises(redis.ResponseError, match="BUSYKEY"):
+        run("MIGRATE", "127.0.0.1", target, "bits", 0, 60_000)
+    run("MIGRATE", "127.0.0.1", target, "bits", 0, 60_000, "REPLACE")
+    assert 9000 < client(target).ttl("bits") <= 9999
+
+
+def test_writes_count_once_through_kills_of_both_sides(start_redis: Start, server: Node, target: int, stack: ExitStack, tmp_path: Path):
+    source, state = start_redis("--repl-backlog-size", "64mb"), ("--state", tmp_path / "state")
+    with writing(source):
+        first = Following(stack, source, target, *state)
+        assert first.wait_ready()["counts"]["repaired"] == 0
+        time.sleep(0.7)
+        first.process.kill()
+        second = Following(stack, source, target, *state)
+        assert second.wait_ready()["lag_ms"] is not None
+        client(source).execute_command("CLIENT", "KILL", "TYPE", "replica")
+        time.sleep(1)
+        server.process.kill()
+        server.process.wait()
+        server.start()
+        time.sleep(1)
+    client(source).execute_command("FUNCTION", "LOAD", LIBRARY)
+    counts = second.cut_over()["counts"]
+    assert (counts["snapshots"], counts["repaired"], counts["source_is_active"]) == (0, 0, False)
+    assert counts["replayed"] > 0 and counts["recopied"] > 0
+    assert_same(contents(source), contents(target))
+    assert client(target).execute_command("FCALL", "answer", 0) == 42
+
+
+def test_a_key_that_expires_while_the_import_lags_is_renewed_whole(start_redis: Start, target: int, stack: ExitStack):
+    source = start_redis()
+    run, following = client(source).execute_command, Following(stack, source, target)
+    following.wait_ready()
+    run("EVAL", "redis.call('hset', 'session', 'user', 'ann') redis.call('pexpire', 'session', 3000)", 0)
+    wait_until(lambda: client(target).pttl("session") > 0, "the key arrives")
+    following.process.send_signal(signal.SIGSTOP)
+    run("HSET", "session", "page", 2)
+    assert run("PEXPIREAT", "session", FAR_MS) == 1
+    wait_until(lambda: not client(target).exists("session"), "the key expires in Lightcone")
+    following.process.send_signal(signal.SIGCONT)
+    following.cut_over()
+    assert_same(contents(source), contents(target))
+
+
+def test_keys_are_deleted_only_on_request(start_redis: Start, target: int, stack: ExitStack, tmp_path: Path):
+    source, state = start_redis(), ("--state", tmp_path / "state")
+    client(source).mset({"a": 1, "b": 2})
+    client(target).set("own", 1)
+    following = Following(stack, source, target, *state)
+    assert following.wait_ready()["counts"]["extra"] == 1
+    client(source).execute_command("FLUSHALL")
+    assert "FLUSHALL" in following.result(1)["errors"][0]
+    client(source).set("b", 3)
+    assert set(failures(transfer("import", "--from", url(source), "--to", url(target), *state, status=1))) == {"a", "own"}
+    following = Following(stack, source, target, "--delete-extra", "--exclude", "own")
+    assert following.wait_ready()["counts"]["deleted"] == 1
+    client(source).pipeline().flushdb().set("c", 4).execute()
+    following.wait_ready(snapshots=2)
+    following.cut_over()
+    assert sorted(client(target).keys()) == [b"c", b"own"]
+
+
+def test_verification_repairs_a_changed_key(start_redis: Start, target: int, tmp_path: Path):
+    source = start_redis()
+    client(source).mset({"a": 1, "b": 2, "c": 3})
+    command = ("import", "--from", url(source), "--to", url(target), "--state", tmp_path / "state")
+    transfer(*command)
+    client(target).pipeline().set("a", 9).expire("b", 9999).execute()
+    counts = transfer(*command)["counts"]
+    assert (counts["snapshots"], counts["verified"], counts["repaired"]) == (0, 3, 2)
+    assert_same(contents(source), contents(target))
+
+
+def test_a_cluster_is_imported_into_shards_and_exported(start_redis: Start, start_cluster: Callable[..., Cluster], stack: ExitStack):
+    ports = [start_redis("--cluster-enabled", "yes") for _ in range(3)]
+    create = ["redis-cli", "--cluster", "create", *(f"127.0.0.1:{port}" for port in ports), "--cluster-yes"]
+    subprocess.run(create, stdout=subprocess.DEVNULL, timeout=60, check=True)
+    wait_until(lambda: all(b"state:ok" in client(port).execute_command("CLUSTER", "INFO") for port in ports), "it forms")
+    target = start_cluster(regions=["us-east"], options=["--shards", "2"]).resp_port("us-east")
+    source = redis.RedisCluster(host="127.0.0.1", port=ports[0])
+    for number in range(200):
+        source.rpush(f"list:{number}", number)
+    following = Following(stack, ports[1], target)
+    assert following.wait_ready()["counts"]["verified"] == 200
+    for number in range(100, 300):
+        source.rpush(f"list:{number}", "more")
+    following.cut_over()
+    expected = contents(*ports, databases=(0,))
+    assert_same(expected, contents(target, databases=(0,)))
+    source.flushall()
+    transfer("export", "--from", url(target), "--to", url(ports[2]))
+    assert_same(expected, contents(*ports, databases=(0,)))
+
+
+def test_a_value_larger_than_an_entry_is_moved_in_parts(start_redis: Start, target: int):
+    source, back = start_redis(), start_redis()
+    client(source).rpush("list", *(random.randbytes(100_000) for _ in range(150)))
+    client(source).pexpireat("list", FAR_MS)
+    client(source).set("longest", random.randbytes(8 << 20), pxat=FAR_MS)
+    with pytest.raises(redis.ResponseError, match="invalid bulk length"):
+        client(source).execute_command("MIGRATE", "127.0.0.1", target, "list", 0, 60_000, "COPY")
+    transfer("import", "--from", url(source), "--to", url(target))
+    transfer("export", "--from", url(target), "--to", url(back))
+    assert_same(contents(source), contents(back))
+
+
+def test_nothing_of_a_bad_file_is_imported(start_redis: Start, target: int, tmp_path: Path):
+    source, newer = start_redis("--rdbcompression", "no"), start_redis(variable="REDIS_8_8")
+    client(source).mset({"first": "x" * 100, "second": "y" * 100})
+    good = saved(tmp_path, source).read_bytes()
+    for data, cause in [
+        (good[: good.index(b"yyy") + 50], 'in key "second": the data is truncated'),
+        (good.replace(b"xxx", b"xzx", 1), "its checksum is wrong"),
+        (saved(tmp_path, newer).read_bytes(), "RDB version 14 is not supported"),
+        (b"*1\r\n$4\r\nPING\r\n", "does not begin like an RDB file"),
+    ]:
+        (tmp_path / "bad.rdb").write_bytes(data)
+        assert cause in transfer("import", "--from", tmp_path / "bad.rdb", "--to", url(target), status=1)["errors"][0]
+    assert client(target).dbsize() == 0
+
+
+def test_keys_that_cannot_be_stored_are_named(start_redis: Start, start_cluster: Callable[..., Cluster], tmp_path: Path):
+    cluster, source = start_cluster(regions=["us-east", "eu-west"], options=["--rtt-scale", "0.1"]), start_redis("--databases", "20", "--rdbchecksum", "no")
+    cluster.create_table("eu", "--placement", "eu-west")
+    cluster.create_table("homed", "--home", "eu-west")
+    client(source).mset({"good": 1, "homed:1": 1, "eu:1": 1, "db1:x": 1, "huge": "x" * (9 << 20)})
+    client(source).rpush("half", *range(3000), "x" * (9 << 20))
+    client(source, 17).set("far", 1)
+    module = b"\xfe\0\x07\x03doc\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03\x05\x02{}\0"
+    data = saved(tmp_path, source).read_bytes()
+    (tmp_path / "all.rdb").write_bytes(data[:-9] + module + data[-9:])
+    us, eu = (url(cluster.resp_port(region)) for region in cluster.regions)
+    causes = {"eu:1": "ELSEWHERE", "db1:x": "reserves", "huge": "TOOLARGE", "half": "TOOLARGE", "far": "0 to 15"}
+    for origin, more in ((tmp_path / "all.rdb", {"doc": "ReJSON-RL"}), (url(source), {})):
+        found = failures(transfer("import", "--from", origin, "--to", us, status=1))
+        assert found.keys() == (causes | more).keys() and all(word in found[key] for key, word in (causes | more).items())
+        assert sorted(cluster.redis("us-east").keys()) == ["good", "homed:1"]
+    assert transfer("import", "--from", url(source), "--to", eu, "--match", "eu:*")["counts"]["verified"] == 1
+    assert "table eu" in transfer("export", "--from", us, "--to", tmp_path / "out.rdb", status=1)["errors"][0]
+    assert transfer("export", "--from", us, "--to", tmp_path / "out.rdb", "--exclude", "eu:*")["counts"]["copied"] == 2
+
+
+def test_a_source_that_disappears_ends_the_import(start_redis: Start, target: int, stack: ExitStack):
+    source = start_redis()
+    following = Following(stack, source, target, "--retry-for", "1s")
+    following.wait_ready()
+    subprocess.run(["redis-cli", "-p", str(source), "SHUTDOWN", "NOSAVE", "NOW"], timeout=30, check=False)
+    (error,) = following.result(1)["errors"]
+    assert f"127.0.0.1:{source}" in error and "gave up" in error
+
+
+def test_a_user_signs_in_over_tls(start_redis: Start, target: int, stack: ExitStack, tmp_path: Path):
+    key, certificate, password = tmp_path / "key.pem", tmp_path / "cert.pem", tmp_path / "password"
+    create = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate]
+    create += ["-subj", "/CN=source", "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"]
+    subprocess.run(create, capture_output=True, check=True)
+    port = stack.enter_context(port_block())
+    tls = ["--tls-port", port, "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-auth-clients", "no"]
+    source = start_redis(*map(str, tls))
+    rules = "on >secret ~* +@read +@connection +@transaction +psync +replconf +role +info +cluster|slots +function|list"
+    client(source).execute_command("ACL", "SETUSER", "mover", *rules.split())
+    client(source).set("a", 1)
+    command = ["import", "--from", f"rediss://mover@127.0.0.1:{port}", "--to", url(target)]
+    command += ["--from-authority", certificate, "--from-password-file", password]
+    password.write_text("wrong\n")
+    assert "WRONGPASS" in transfer(*command, status=1)["errors"][0]
+    password.write_text("secret\n")
+    assert transfer(*command)["counts"]["verified"] == 1

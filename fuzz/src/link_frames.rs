@@ -31,6 +31,7 @@ fn written(frame: Frame) -> Option<Bytes> {
         Frame::UnknownAsk { .. } => return None,
         Frame::Answer { id, answer } => wire::encode_answer(id, &answer),
         Frame::Lease(pulse) => wire::encode_lease(&pulse),
+        Frame::Cache(report) => wire::encode_cache(&report),
         Frame::Commit(report) => wire::encode_commit(&report),
         Frame::Ranges(message) => wire::encode_ranges(&message),
         Frame::Forwarding(message) => wire::encode_forwarding(&message),

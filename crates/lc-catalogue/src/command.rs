@@ -283,12 +283,15 @@ impl Change {
         match self {
             _ if self.concerns_residency() => Level::CONSENSUS,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
-                if policy.rehome.window().is_some() || policy.consensus || policy.ack == Ack::Leases =>
+                if policy.rehome.window().is_some()
+                    || policy.cache.bytes_max().is_some()
+                    || policy.consensus
+                    || policy.ack == Ack::Leases =>
             {
                 Level::CONSENSUS
             }
             Change::AlterTable { alteration: Alteration::Change(change), .. }
-                if change.consensus || change.rehome.is_some() =>
+                if change.consensus || change.rehome.is_some() || change.cache.is_some() =>
             {
                 Level::CONSENSUS
             }

@@ -35,6 +35,7 @@ mod row;
 mod slicing;
 mod span_rows;
 mod tail;
+mod usage;
 
 pub use apply::{StoredHead, apply, apply_op};
 pub use bulk::{BulkRows, RowRange, count_rows};
@@ -64,3 +65,4 @@ pub use row::{
 pub use slicing::{keys_slice, remove_slice, rows_changed_by};
 pub use span_rows::{DigestScan, FINGERPRINT_BYTES, Known, Room, SpanRows, SpanWriter, fingerprints};
 pub use tail::{Tail, Touched};
+pub use usage::KeyUsage;

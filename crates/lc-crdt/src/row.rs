@@ -151,6 +151,11 @@ pub trait Rows {
         false
     }
 
+    /// Where commands report the keys that they use; `None` unless there are cache tables.
+    fn key_usage(&self) -> Option<&dyn crate::KeyUsage> {
+        None
+    }
+
     /// Declares that the following accesses depend only on the keys of these databases (one bit each), whichever rows
     /// they visit. `None` ends the declaration. A write that runs on a snapshot locks these databases instead of keys.
     fn declare_scope(&mut self, _databases: Option<u16>) {}

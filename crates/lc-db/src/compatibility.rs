@@ -199,7 +199,7 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     (
         "encodings",
-        "`OBJECT ENCODING` depends only on the size of the value, `REFCOUNT` is 1, and `FREQ` reports that accesses are not counted.",
+        "`OBJECT ENCODING` depends only on the size of the value, `REFCOUNT` is 1, and `FREQ` works only in cache tables. `DUMP` uses the plain encodings, so its bytes differ.",
     ),
     (
         "streams",

@@ -89,6 +89,13 @@ impl Notices {
         messages
     }
 
+    /// The messages about keys that were evicted from a cache table.
+    pub fn of_evicted(self, keys: &[Bytes]) -> Vec<Message> {
+        let mut messages = Vec::new();
+        keys.iter().for_each(|key| self.add(key, (b'e', "evicted"), &mut messages));
+        messages
+    }
+
     /// The messages about an entry that was applied. `events` are those of its commands, if they are known.
     pub fn of_entry(self, entry: &Entry, events: Option<Vec<Event>>, keys: &dyn Keys) -> Vec<Message> {
         let (mut expired, mut created, mut messages) = (BTreeSet::new(), BTreeSet::new(), Vec::new());

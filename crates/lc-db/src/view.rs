@@ -206,10 +206,18 @@ impl<'a> View<'a> {
         self.lookups.set(lookups);
     }
 
+    /// When a key of a cache table was last used, Unix ms, and its access counter.
+    pub(crate) fn usage_of(&self, key: &[u8]) -> Option<(u64, u8)> {
+        self.rows.key_usage()?.of_key(key, self.now_ms)
+    }
+
     fn note_lookup(&self, key: &[u8], found: bool) {
         let (place, mut looked_up) = (key.as_ptr() as usize, self.looked_up.get());
         if looked_up.contains(&place) {
             return;
+        }
+        if found && let Some(usage) = self.rows.key_usage() {
+            usage.accessed(key, self.now_ms);
         }
         looked_up.rotate_right(1);
         looked_up[0] = place;

@@ -256,6 +256,7 @@ fn dials() -> Value {
         "global_fields": text("Comma-separated hash fields that are copied to every region, or `none`."),
         "outside": text("`refuse` or `forward`: what a region outside the placement does with other commands."),
         "key_names": text("`opaque` or `any`: whether global fields are copied only for numeric and hexadecimal ids."),
+        "cache": text("`off`, `lru(512MiB)` or `lfu(512MiB)`: the size above which the least used keys are evicted."),
         "ack_timeout_ms": { "type": "integer", "description": "How long a write may wait for acknowledgements from other regions." },
         "wait_ms": { "type": "integer", "description": "How long a read may wait to meet its consistency level." },
         "ledger_bytes_max": { "type": "integer", "description": "The size limit of the conflict ledger, in bytes." },

@@ -31,6 +31,7 @@ pub use member::archiving::{entry_for_archive, is_row_for_archive};
 pub use member::clock_watch::{Apart, ClockWatch};
 pub use member::cloning::adopt_clone;
 pub use member::commit::{CommitState, Dependency};
+pub use member::eviction::CacheSize;
 pub use member::failover::heartbeats::Heartbeats;
 pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;

@@ -37,6 +37,7 @@ pub(crate) mod cloning;
 pub(crate) mod commit;
 mod conflicts;
 mod erasure;
+pub(crate) mod eviction;
 mod expiry;
 pub(crate) mod failover;
 pub(crate) mod forwarding;
@@ -141,6 +142,7 @@ struct Exchange {
 struct Upkeep {
     retention: Retention,
     expiring: Expiring,
+    eviction: eviction::Eviction,
     scrub: Scrub,
     disk_repair: DiskRepair,
     room: Room,
@@ -425,6 +427,7 @@ impl Member {
                 self.entries(now, wall_ms, peer, EntryBatch::decode(entries, urgent)?, out);
             }
             wire::Frame::Lease(pulse) => self.on_lease(now, peer, &pulse),
+            wire::Frame::Cache(report) => self.on_cache_report((now, wall_ms), peer, report),
             wire::Frame::Commit(report) => self.on_commit_report(now, peer, report, out),
             // The sender may have completed a split, and have removed or written records since.
             wire::Frame::Ranges(_) if self.is_at_cut() => {}
@@ -533,6 +536,7 @@ impl Member {
         if self.counters.entries_decided == decided && is_unlocked {
             self.remove_expired(now, wall_ms);
         }
+        self.tick_caches((now, wall_ms), self.counters.entries_decided == decided, out);
         self.forget_old_conflicts(right_ms);
         if self.has_exact_rows() {
             self.records.enable_bulk_removal(self.settings.bulk_removal_rows_min, self.replicator.applied());
@@ -552,7 +556,7 @@ impl Member {
         let waits = waits || self.replicator.has_ready() || self.has_slice_ticks() || self.has_long_requests();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
-        let goes_through_rows = goes_through_rows || self.records.is_searching_increments();
+        let goes_through_rows = goes_through_rows || self.records.is_searching_increments() || self.has_cache_work();
         let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_deferred();
         let waits = waits || self.exchange.forwarding.has_transactions();
         waits || gives_out || goes_through_rows || self.is_transferring() || self.is_rebuilding()

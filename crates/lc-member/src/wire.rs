@@ -7,6 +7,7 @@
 //!       | 4  a message of state transfer; only to a peer that has told of its journal
 //! ```
 
+mod cache_wire;
 mod commit_wire;
 mod decide_wire;
 mod forwarding_wire;
@@ -26,6 +27,7 @@ use prost::Message as _;
 
 use crate::{Label, LeaseHeartbeat, UnheldTable};
 
+pub use cache_wire::CacheReport;
 pub use commit_wire::{CommitReport, CommitRule, ReadGrant};
 pub use forwarding_wire::{Forwarding, Target};
 
@@ -76,6 +78,8 @@ pub enum Frame {
     Forwarding(Forwarding),
     /// Commit points and read leases. Supported from [`lc_core::Level::CONSENSUS`] on.
     Commit(CommitReport),
+    /// The use of a cache table's keys. Supported from [`lc_core::Level::CONSENSUS`] on.
+    Cache(CacheReport),
     /// A message of state transfer.
     Ranges(RangeMessage),
     /// A peer answers.
@@ -349,6 +353,11 @@ pub fn encode_commit(report: &CommitReport) -> Bytes {
     Control { commit: Some(commit_wire::of(report)), ..Control::default() }.frame()
 }
 
+/// The bytes of a cache report.
+pub fn encode_cache(report: &CacheReport) -> Bytes {
+    Control { cache: Some(report.clone()), ..Control::default() }.frame()
+}
+
 /// The bytes of a message of state transfer.
 pub fn encode_ranges(message: &RangeMessage) -> Bytes {
     let mut out = vec![RANGES];
@@ -429,6 +438,9 @@ fn decode_control(bytes: Bytes) -> Result<Frame, FrameError> {
     }
     if let Some(report) = control.commit {
         return commit_wire::decoded(report).map(Frame::Commit);
+    }
+    if let Some(report) = control.cache {
+        return Ok(Frame::Cache(report));
     }
     if let Some(hello) = control.hello {
         return Ok(Frame::Control(Message::Hello {
@@ -580,6 +592,8 @@ struct Control {
     forwarding: Option<forwarding_wire::ForwardingMessage>,
     #[prost(message, optional, tag = "12")]
     commit: Option<commit_wire::CommitMessage>,
+    #[prost(message, optional, tag = "15")]
+    cache: Option<CacheReport>,
 }
 
 /// A question of another region. Earlier releases pass over `kind`, so one other than [`BY_WORDS`] may only be sent to nodes

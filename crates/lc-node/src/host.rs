@@ -54,8 +54,8 @@ impl Host for Node {
             ("databases", "16".to_owned()),
             ("lua-time-limit", config.script_time.as_millis().to_string()),
             ("maxclients", config.clients_max.to_string()),
-            ("maxmemory", "0".to_owned()),
-            ("maxmemory-policy", "noeviction".to_owned()),
+            ("maxmemory", self.default_cache().bytes_max().unwrap_or(0).to_string()),
+            ("maxmemory-policy", self.default_cache().redis_policy().to_owned()),
             ("maxmemory-clients", config.client_buffers_bytes_max.to_string()),
             (NOTICES, self.member.read().notices().letters()),
             ("proto-max-bulk-len", config.bounds.value_bytes_max.to_string()),
@@ -89,6 +89,9 @@ impl Host for Node {
             let enabled = yes_or_no(value).ok_or_else(|| refused("argument must be 'yes' or 'no'"))?;
             self.clients.cluster_enabled.store(enabled, Ordering::Relaxed);
             return Ok(());
+        }
+        if matches!(name, "maxmemory" | "maxmemory-policy") {
+            return Err(refused("limits belong to tables: use `lightcone table alter NAME --cache 'lru(1GiB)'`"));
         }
         if name == NOTICES {
             self.member.write().set_notices(Notices::parse(value).map_err(refused)?);

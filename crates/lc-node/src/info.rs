@@ -6,6 +6,7 @@ use lc_db::Topic;
 
 use crate::{Node, Status};
 
+mod caches;
 mod routing;
 
 /// A section's name, and its fields in order.
@@ -26,7 +27,7 @@ impl Node {
                     ("tracking_clients", self.tracking.tracker.client_count().to_string()),
                 ],
             ),
-            ("Memory", memory(&status)),
+            ("Memory", memory(&status, self.default_cache())),
             (
                 "Persistence",
                 vec![
@@ -89,8 +90,7 @@ impl Node {
             ("total_net_output_bytes", count(&clients.written_bytes)),
             ("rejected_connections", count(&clients.refused)),
             ("expired_keys", status.counters.keys_expired.to_string()),
-            // Keys are removed when they expire or are deleted, never to free memory.
-            ("evicted_keys", "0".to_owned()),
+            ("evicted_keys", self.member.read().evicted_keys().to_string()),
             ("keyspace_hits", count(&clients.hits)),
             ("keyspace_misses", count(&clients.misses)),
             ("pubsub_channels", subscribed(Topic::Channel)),
@@ -138,7 +138,7 @@ fn replication(status: &Status, journal_position: u64) -> Vec<(&'static str, Str
     ]
 }
 
-fn memory(status: &Status) -> Vec<(&'static str, String)> {
+fn memory(status: &Status, cache: lc_policy::Cache) -> Vec<(&'static str, String)> {
     let memory = &status.memory;
     let mut fields = Vec::new();
     if let Some(resident) = memory.resident_bytes {
@@ -156,10 +156,9 @@ fn memory(status: &Status) -> Vec<(&'static str, String)> {
         fields.extend([("total_system_memory", there_is.to_string()), ("total_system_memory_human", human(there_is))]);
     }
     fields.extend([
-        // Records lie on disk, and the cached part is bounded by two settings of its own, so there is no limit in Redis' sense.
-        ("maxmemory", "0".to_owned()),
-        ("maxmemory_human", human(0)),
-        ("maxmemory_policy", "noeviction".to_owned()),
+        ("maxmemory", cache.bytes_max().unwrap_or(0).to_string()),
+        ("maxmemory_human", human(cache.bytes_max().unwrap_or(0))),
+        ("maxmemory_policy", cache.redis_policy().to_owned()),
         ("mem_clients_normal", memory.client_buffers_bytes.to_string()),
         ("maxmemory_clients", memory.client_buffers_bytes_max.to_string()),
         ("clean_rows_bytes", memory.clean_rows_bytes.to_string()),

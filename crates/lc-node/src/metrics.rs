@@ -1,5 +1,6 @@
 //! A node's metrics: one list, from which the page for Prometheus, alert rules and dashboards are made.
 
+mod caches;
 mod of_others;
 mod own;
 mod routing;
@@ -115,7 +116,7 @@ pub enum SampleKind {
 /// Every metric of a node.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
     let of_node = own::METRICS.iter().chain(transactions::METRICS).chain(routing::METRICS).chain(shards::METRICS);
-    of_node.chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
+    of_node.chain(caches::METRICS).chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
 }
 
 impl Node {

@@ -10,8 +10,8 @@ use toml::Spanned;
 
 use crate::given::Given;
 use crate::{
-    Ack, Dial, Drain, Error, Failback, Failover, Home, Placement, Policy, Read, Rehome, ResidencyChange, Writers,
-    hash_tags, merge_text,
+    Ack, Cache, Dial, Drain, Error, Failback, Failover, Home, Placement, Policy, Read, Rehome, ResidencyChange,
+    Writers, hash_tags, merge_text,
 };
 
 /// The dials to turn; `None` leaves one as it is. As JSON or TOML: an object of the dials that it names.
@@ -47,6 +47,8 @@ pub struct PolicyChange {
     pub rehome: Option<Rehome>,
     /// The residency dials.
     pub residency: ResidencyChange,
+    /// The size above which the least used keys are evicted.
+    pub cache: Option<Cache>,
 }
 
 impl PolicyChange {
@@ -110,6 +112,7 @@ impl PolicyChange {
             failover: self.failover.clone().unwrap_or_else(kept),
             failback: self.failback.unwrap_or(if has_home { to.failback } else { Failback::Manual }),
             hash_tags: self.hash_tags.unwrap_or(to.hash_tags),
+            cache: self.cache.unwrap_or(to.cache),
             residency: self.residency.apply(&to.residency),
             writers,
             consensus,
@@ -161,6 +164,7 @@ impl PolicyChange {
             Dial::Failback => self.failback.is_some(),
             Dial::HashTags => self.hash_tags.is_some(),
             Dial::Rehome => self.rehome.is_some(),
+            Dial::Cache => self.cache.is_some(),
             Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
                 self.residency.names(dial)
             }
@@ -195,6 +199,7 @@ impl PolicyChange {
             Dial::Failover => self.failover = Some(given.text(dial)?.parse()?),
             Dial::Failback => self.failback = Some(given.text(dial)?.parse()?),
             Dial::Rehome => self.rehome = Some(given.text(dial)?.parse()?),
+            Dial::Cache => self.cache = Some(given.text(dial)?.parse()?),
             Dial::HashTags => self.hash_tags = Some(hash_tags::parse(given.text(dial)?)?),
             Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
                 self.residency.give(dial, given)?
@@ -252,6 +257,7 @@ pub(crate) fn bounds(dial: Dial) -> (u64, u64) {
         | Dial::Failover
         | Dial::Failback
         | Dial::Rehome
+        | Dial::Cache
         | Dial::HashTags
         | Dial::Within
         | Dial::Partitioned

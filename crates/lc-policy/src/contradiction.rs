@@ -166,6 +166,7 @@ fn a_bound_is_in_range(policy: &Policy, _: &Topology) -> Option<Problem> {
         | Dial::Failover
         | Dial::Failback
         | Dial::Rehome
+        | Dial::Cache
         | Dial::HashTags
         | Dial::Within
         | Dial::Partitioned

@@ -48,11 +48,13 @@ pub enum Dial {
     Outside,
     /// Which keys may have their global fields copied.
     KeyNames,
+    /// The size above which the least used keys are evicted.
+    Cache,
 }
 
 impl Dial {
     /// The five dials, then what goes with them.
-    pub const ALL: [Dial; 18] = [
+    pub const ALL: [Dial; 19] = [
         Dial::Writers,
         Dial::Ack,
         Dial::Merge,
@@ -71,6 +73,7 @@ impl Dial {
         Dial::GlobalFields,
         Dial::Outside,
         Dial::KeyNames,
+        Dial::Cache,
     ];
 
     /// The name as it is written in a policy.
@@ -94,6 +97,7 @@ impl Dial {
             Dial::GlobalFields => "global_fields",
             Dial::Outside => "outside",
             Dial::KeyNames => "key_names",
+            Dial::Cache => "cache",
         }
     }
 
@@ -145,7 +149,7 @@ mod tests {
             error,
             "unknown dial 'wirters'; did you mean 'writers'? dials: writers, ack, merge, placement, read, \
              ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback, hash_tags, rehome, \
-             within, partitioned, global_fields, outside, key_names"
+             within, partitioned, global_fields, outside, key_names, cache"
         );
         let error = "shards".parse::<Dial>().expect_err("unknown").to_string();
         assert!(error.starts_with("unknown dial 'shards'; dials: writers, "), "{error}");

@@ -7,6 +7,7 @@
 //! Start: [`Policy`] in policy.rs, [`Policy::check`] in refusal.rs, then [`Tables`] in tables.rs for the data path.
 
 mod ack;
+mod cache;
 mod change;
 mod consensus;
 mod contradiction;
@@ -43,6 +44,7 @@ mod votes;
 mod writers;
 
 pub use ack::{Ack, Copies};
+pub use cache::Cache;
 pub use change::PolicyChange;
 pub use contradiction::REGIONS_FOR_FAILOVER;
 pub use dial::Dial;

@@ -7,7 +7,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    Ack, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_FOR_FAILOVER, Read, Region, Rehome,
+    Ack, Cache, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_FOR_FAILOVER, Read, Region, Rehome,
     Residency, Topology, Writers, hash_tags, merge_text,
 };
 
@@ -44,6 +44,8 @@ pub struct Policy {
     pub rehome: Rehome,
     /// The jurisdiction that the table must stay in, and what other regions may do with its records.
     pub residency: Residency,
+    /// The size above which the least used keys are evicted.
+    pub cache: Cache,
 }
 
 impl Default for Policy {
@@ -64,6 +66,7 @@ impl Default for Policy {
             hash_tags: false,
             rehome: Rehome::default(),
             residency: Residency::default(),
+            cache: Cache::Off,
         }
     }
 }
@@ -109,6 +112,7 @@ impl Policy {
             Dial::Failover => self.failover.to_string(),
             Dial::Failback => self.failback.to_string(),
             Dial::Rehome => self.rehome.to_string(),
+            Dial::Cache => self.cache.to_string(),
             Dial::HashTags => hash_tags::print(self.hash_tags).to_owned(),
             Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
                 self.residency.setting(dial)
@@ -123,6 +127,7 @@ impl Policy {
             Dial::Failback => self.failback != Failback::Manual,
             Dial::HashTags => self.hash_tags,
             Dial::Rehome => self.rehome != Rehome::Manual,
+            Dial::Cache => self.cache != Cache::Off,
             Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
                 self.residency.setting(dial) != Residency::default().setting(dial)
             }
@@ -196,6 +201,7 @@ impl Policy {
             | Dial::Failover
             | Dial::Failback
             | Dial::Rehome
+            | Dial::Cache
             | Dial::HashTags
             | Dial::Within
             | Dial::Partitioned

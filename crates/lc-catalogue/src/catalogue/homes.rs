@@ -179,6 +179,7 @@ impl Catalogue {
         let (level, dial) = match &policy.writers {
             _ if policy.consensus => (Level::CONSENSUS, "writers=consensus".to_owned()),
             _ if policy.rehome.window().is_some() => (Level::CONSENSUS, format!("rehome={}", policy.rehome)),
+            _ if policy.cache.bytes_max().is_some() => (Level::CONSENSUS, format!("cache={}", policy.cache)),
             _ if policy.hash_tags => (Level::HANDOVER, "hash_tags=on".to_owned()),
             _ if policy.failback != Failback::Manual => (Level::HANDOVER, format!("failback={}", policy.failback)),
             Writers::Home(_) if needs_lease && policy.read == Read::Strong => {

@@ -67,6 +67,10 @@ impl Rows for Budgeted<'_> {
         self.visit(from..to, true, visit)
     }
 
+    fn key_usage(&self) -> Option<&dyn lc_crdt::KeyUsage> {
+        self.rows.key_usage()
+    }
+
     fn range_counts(&self) -> Option<&lc_crdt::RangeCounts> {
         self.rows.range_counts()
     }

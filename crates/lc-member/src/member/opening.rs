@@ -157,6 +157,7 @@ fn upkeep(retention: super::Retention, disk_repair: super::DiskRepair) -> super:
         rollback: Rollback::default(),
         remote: Default::default(),
         evicted_ms: 0,
+        eviction: super::eviction::Eviction::default(),
     }
 }
 

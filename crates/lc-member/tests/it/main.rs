@@ -10,6 +10,7 @@ mod commit_point;
 mod companions;
 mod departed;
 mod ending_keys;
+mod eviction;
 mod far_future;
 mod field_expiry;
 mod forwarding;

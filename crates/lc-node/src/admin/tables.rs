@@ -480,12 +480,18 @@ impl Body {
     }
 }
 
-/// A preset's dials for an existing table: it keeps its `hash_tags` and residency dials, and its home if a consensus preset names none.
+/// A preset's dials for an existing table: it keeps its `hash_tags`, `cache` and residency dials, and its home if a consensus preset names none.
 fn with_kept_dials(preset: Policy, current: &Policy) -> Policy {
     let keeps_home =
         preset.consensus && preset.writers == Writers::Home(Home::Unsaid) && current.writers != Writers::Any;
     let writers = if keeps_home { current.writers.clone() } else { preset.writers.clone() };
-    Policy { writers, hash_tags: current.hash_tags, residency: current.residency.clone(), ..preset }
+    Policy {
+        writers,
+        hash_tags: current.hash_tags,
+        cache: current.cache,
+        residency: current.residency.clone(),
+        ..preset
+    }
 }
 
 fn version(version: &Version) -> Value {

@@ -18,6 +18,7 @@ impl Node {
                 lines.extend(lag_ms.map(|lag_ms| format!("lag_ms:{lag_ms}")));
                 lines
             }
+            "caches" => return Some(format!("# Caches\r\n{}", self.cache_lines())),
             "tables" => vec!["# Tables".to_owned()],
             _ => return None,
         };

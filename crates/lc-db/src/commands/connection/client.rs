@@ -148,7 +148,7 @@ fn reply(session: &mut Session, [mode]: [&[u8]; 1]) -> Result<Reply, Error> {
     Ok(Reply::OK)
 }
 
-/// Nothing is evicted and no access times are kept, so both settings hold in any case.
+/// Both settings have no effect: no client is evicted, and every read counts as a use in a cache table.
 fn on_or_off([choice]: [&[u8]; 1]) -> Result<Reply, Error> {
     if is(choice, "on") || is(choice, "off") { Ok(Reply::OK) } else { Err(Error::Syntax) }
 }

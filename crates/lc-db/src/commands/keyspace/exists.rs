@@ -20,8 +20,7 @@ pub(crate) static TOUCH: Command = Command {
     group: Group::Keys,
     keys: KeySpec::ALL,
     syntax: "key [key ...]",
-    summary: "Returns the number of given keys that exist. Has no other effect: keys are never evicted, so access \
-        times are not tracked.",
+    summary: "Returns the number of given keys that exist. In a cache table this counts as a use, like any read.",
     concurrent: "",
     run: Run::Read(run),
 };

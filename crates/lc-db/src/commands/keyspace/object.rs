@@ -15,8 +15,8 @@ pub(crate) static COMMAND: Command = Command {
     keys: KeySpec { first: 2, last: 2, step: 1 },
     syntax: "ENCODING key | REFCOUNT key | IDLETIME key | FREQ key | HELP",
     summary: "ENCODING returns the encoding that Redis would use for a value of this size. REFCOUNT returns 1. \
-        IDLETIME returns the seconds since the last visible write. FREQ returns an error: keys are never evicted, so \
-        accesses are not counted.",
+        IDLETIME returns the seconds since the last access in a cache table, and since the last visible write in any \
+        other. FREQ returns the logarithmic access counter of a key in a cache table.",
     concurrent: "",
     run: Run::Read(run),
 };
@@ -39,11 +39,21 @@ fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
         "encoding" => |view, key, head| encoding(view, key, head).map(Reply::bulk),
         "refcount" => |_, _, _| Ok(Reply::Int(1)),
         "idletime" => idle_time,
-        "freq" => |_, _, _| Err(Error::caller("accesses are not counted: no key is ever evicted")),
+        "freq" => |_, _, _| Err(Error::caller("accesses are counted only in cache tables")),
         "help" => return Ok(help(HELP)),
         _ => return Err(sub.unknown()),
     };
     let [key] = sub.exactly()?;
+    // Asking for a key's use must not count as a use.
+    if let Some((used_ms, frequency)) = view.usage_of(key)
+        && view.stored_head(key)?.is_some_and(|head| head.exists() && !head.expired(view.now_ms()))
+    {
+        match sub.lower().as_str() {
+            "freq" => return Ok(Reply::Int(frequency.into())),
+            "idletime" if used_ms > 0 => return Ok(Reply::Int((view.now_ms().saturating_sub(used_ms) / 1000) as i64)),
+            _ => {}
+        }
+    }
     match view.head(key)? {
         Some(head) => answer(view, key, &head),
         None => Ok(Reply::Nil),
@@ -121,8 +131,8 @@ const HELP: &[&str] = &[
     "OBJECT subcommand key:",
     "ENCODING key -- the encoding that Redis would use for a value of this size",
     "REFCOUNT key -- always 1",
-    "IDLETIME key -- seconds since the last write that is still visible",
-    "FREQ key -- returns an error, because accesses are not counted",
+    "IDLETIME key -- seconds since the last write, or in a cache table since the last access",
+    "FREQ key -- the access counter of a key in a cache table",
     "HELP -- this text",
 ];
 
@@ -162,7 +172,7 @@ mod tests {
         paris.now_ms += 2_000;
         assert_eq!(paris.run("OBJECT REFCOUNT a"), "1");
         assert_eq!((paris.run("OBJECT IDLETIME a"), paris.run("OBJECT IDLETIME s")), ("5".into(), "2".into()));
-        assert_eq!(paris.run("OBJECT FREQ a"), "ERR accesses are not counted: no key is ever evicted");
+        assert_eq!(paris.run("OBJECT FREQ a"), "ERR accesses are counted only in cache tables");
         assert_eq!(paris.run("OBJECT FREQ none"), "nil");
         assert_eq!(paris.run("OBJECT ENCODING none"), "nil");
         assert_eq!(paris.run("OBJECT ENCODING"), "ERR wrong number of arguments for 'object|encoding' command");

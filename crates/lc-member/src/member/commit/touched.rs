@@ -94,6 +94,10 @@ impl Rows for ObservedRows<'_> {
         self.records.scan_within(range, down, dead_rows_left, visit)
     }
 
+    fn key_usage(&self) -> Option<&dyn lc_crdt::KeyUsage> {
+        self.records.key_usage()
+    }
+
     fn range_counts(&self) -> Option<&RangeCounts> {
         self.records.range_counts()
     }

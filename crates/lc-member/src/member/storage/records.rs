@@ -24,6 +24,7 @@ use crate::watches::{Change, Watches};
 
 mod budget;
 mod bulk_removal;
+pub(crate) mod cache_index;
 mod databases;
 mod ended;
 mod ends;
@@ -34,6 +35,7 @@ mod tracking;
 
 use budget::Budget;
 use bulk_removal::BulkRemoval;
+use cache_index::CacheIndex;
 use databases::{Databases, StoredCounts};
 pub(crate) use ended::life_of;
 use ended::{Ended, general_head, has_parts, life};
@@ -103,6 +105,7 @@ pub(crate) struct Records {
     pub watches: Watches,
     tracking: Option<tracking::Tracking>,
     range_counts: RangeCounts,
+    pub cache_index: Option<CacheIndex>,
     /// Set at every use of a row, so that a long command keeps the node's lease.
     pub progress: Progress,
     /// The tables, whose merge rules determine which of several values lost.
@@ -223,6 +226,7 @@ impl Records {
             ends: Ends::default(),
             watches: Watches::default(),
             tracking: None,
+            cache_index: CacheIndex::of(&tables, region, None),
             range_counts: RangeCounts::default(),
             progress: Progress::default(),
             shares: Shares::new(region, &tables),
@@ -253,6 +257,7 @@ impl Records {
             self.shares = Shares::new(region, &tables);
         }
         self.invalidate_if_changed(&tables);
+        self.cache_index = CacheIndex::of(&tables, region, self.cache_index.take());
         self.tables = tables;
         self.may_have_locks = true;
     }
@@ -276,6 +281,7 @@ impl Records {
     pub(crate) fn miss(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         self.missing.add(missing);
         self.misses += 1;
+        self.cache_index.iter_mut().for_each(CacheIndex::reset);
         self.invalidate_all();
         self.may_have_locks = true;
         self.range_counts = RangeCounts::default();
@@ -293,6 +299,7 @@ impl Records {
     /// The store was rebuilt. `was` and `is` are the digest and key count of all its rows before and after.
     pub(crate) fn rebuilt(&mut self, region: &str, was: (Digest, u64), is: (Digest, u64)) {
         self.table.forget_clean();
+        self.cache_index.iter_mut().for_each(CacheIndex::reset);
         self.invalidate_all();
         self.range_counts = RangeCounts::default();
         self.digest.0 = self.digest.0.wrapping_sub(was.0.0).wrapping_add(is.0.0);
@@ -524,6 +531,9 @@ impl Records {
         let (old_bytes, new_bytes) = (old.map(Bytes::as_ref), new.map(Bytes::as_ref));
         if matches!(kind, RowKind::Head | RowKind::Element) {
             self.digest.replace(row, old_bytes, new_bytes);
+            if let Some(index) = &self.cache_index {
+                index.changed(lc_crdt::key_of_row(row).unwrap_or_default());
+            }
             self.shares.replace(&self.tables, row, old_bytes, new_bytes);
             if let Some(value) = new {
                 self.bulk.written(kind, row);
@@ -622,6 +632,10 @@ impl Rows for Records {
         if self.undoable {
             self.undo.rows.push((row, old.cloned()));
         }
+    }
+
+    fn key_usage(&self) -> Option<&dyn lc_crdt::KeyUsage> {
+        self.cache_index.as_ref().map(|index| index as &dyn lc_crdt::KeyUsage)
     }
 
     fn range_counts(&self) -> Option<&RangeCounts> {

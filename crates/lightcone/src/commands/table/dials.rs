@@ -13,8 +13,18 @@ use crate::server::config::syntax_error;
 /// The five dials, in the order in which they are explained.
 pub const DIALS: [&str; 5] = ["writers", "ack", "merge", "placement", "read"];
 /// Dials that a table shows only if they differ from the default.
-pub const OPTIONAL: [&str; 9] =
-    ["failover", "failback", "rehome", "hash_tags", "within", "partitioned", "global_fields", "outside", "key_names"];
+pub const OPTIONAL: [&str; 10] = [
+    "failover",
+    "failback",
+    "rehome",
+    "hash_tags",
+    "within",
+    "partitioned",
+    "global_fields",
+    "outside",
+    "key_names",
+    "cache",
+];
 /// Bounds that accompany the dials.
 pub const BOUNDS: [&str; 4] = ["ledger_bytes_max", "ledger_age_max_s", "ack_timeout_ms", "wait_ms"];
 
@@ -41,6 +51,7 @@ impl Policy {
             ("global_fields", &options.global_fields),
             ("outside", &options.outside),
             ("key_names", &options.key_names),
+            ("cache", &options.cache),
         ];
         for (name, text) in texts {
             if let Some(text) = text {

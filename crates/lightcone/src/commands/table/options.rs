@@ -135,6 +135,10 @@ pub struct DialOptions {
     /// any.
     #[arg(long, value_name = "WHICH")]
     pub key_names: Option<String>,
+    /// Make the table a cache that deletes keys above a size: 'lru(512MiB)' evicts the least recently used ones,
+    /// 'lfu(512MiB)' the least frequently used ones. off, the default, evicts nothing.
+    #[arg(long, value_name = "HOW")]
+    pub cache: Option<String>,
     /// The tables that `lightcone home move` moves together with this one.
     #[arg(skip)]
     pub with: Vec<String>,

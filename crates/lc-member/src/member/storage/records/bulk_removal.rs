@@ -142,6 +142,7 @@ impl BulkRows for Records {
         }
         self.remove_from_table(&ranges);
         self.invalidate_all();
+        self.cache_index.iter_mut().for_each(super::CacheIndex::reset);
         (self.keys, self.ended.keys) = (0, 0);
         self.ends.put_back((0, 0));
         self.databases.clear();

@@ -90,7 +90,8 @@ def test_a_global_field_cannot_expire_and_other_fields_leave_its_copy_alone(clus
     assert eu.httl("c:1", "code") == [-1]
     assert eu.hpexpire("c:1", 50, "code") == [1]
     wait_until(lambda: eu.hlen("c:1") == 1, "the field expires")
-    cluster.wait_converged()
+    eu.set("barrier", 1)
+    wait_until(lambda: us.get("barrier"), "the writes arrive")
     assert wait_until(lambda: us.hget("c:1", "plan"), "the copy is readable") == "pro"
     assert us.ttl("c:1") == -1
 
@@ -135,3 +136,35 @@ def test_bitmapist_counts_the_users_of_all_regions(cluster: Cluster) -> None:
     assert sorted(bitmapist.get_event_names("us-east")) == ["active", "paid"]
     bitmapist.delete_all_events("us-east")
     assert not active.has_events_marked()
+
+
+def test_destinations_belong_to_the_selected_database_and_need_permission(server: Node) -> None:
+    client = redis.Redis(host="127.0.0.1", port=server.port, db=1, decode_responses=True)
+    client.geoadd("g", (13, 52, "a"))
+    client.setbit("b", 1, 1)
+    assert (client.georadius("g", 13, 52, 1, "km", store="near"), client.bitop("NOT", "inverse", "b")) == (1, 1)
+    assert sorted(client.keys()) == ["b", "g", "inverse", "near"]
+    admin = server.redis()
+    admin.execute_command("ACL", "SETUSER", "ann", "on", ">secret-of-ann", "~g", "+@geo", "+@bitmap")
+    for words in ("GEORADIUS g 13 52 1 km STORE other", "GEOSEARCHSTORE other g FROMMEMBER a BYRADIUS 1 m", "BITOP NOT g other"):
+        assert "no permissions" in admin.execute_command("ACL", "DRYRUN", "ann", *words.split()).lower(), words
+    assert admin.execute_command("ACL", "DRYRUN", "ann", "GEORADIUS", "g", 13, 52, 1, "km", "STORE", "g") == "OK"
+
+
+def test_events_have_the_names_that_redis_gives_them(server: Node) -> None:
+    client = server.redis()
+    client.config_set("notify-keyspace-events", "KA")
+    listener = client.pubsub()
+    listener.subscribe("__keyspace@0__:k")
+    assert listener.get_message(timeout=30)["type"] == "subscribe"
+    for line, events in [
+        ("SETBIT k 1 1", "setbit"),
+        ("DEL k", "del"),
+        ("HSETEX k EX 100 FIELDS 2 f 1 g 1", "hset hexpire"),
+        ("HPERSIST k FIELDS 1 f", "hpersist"),
+        ("HDEL k g", "hdel"),
+        ("HPEXPIRE k 50 FIELDS 1 f", "hexpire hexpired del"),
+        ("PFADD k a", "pfadd"),
+    ]:
+        client.execute_command(*line.split())
+        assert [listener.get_message(timeout=30)["data"] for _ in events.split()] == events.split(), line

@@ -67,7 +67,9 @@ impl View<'_> {
     #[cold]
     fn lacks_live_field(&self, key: &[u8], head: &Head) -> Result<bool, Error> {
         let of_hash = head.length(Kind::Hash) + head.length(Kind::FieldExpiry);
-        if !head.string.is_empty() || head.lengths.iter().sum::<u64>() > of_hash {
+        // A field with an expiry has two cells of that kind.
+        let some_never_expire = 2 * head.length(Kind::Hash) > head.length(Kind::FieldExpiry);
+        if some_never_expire || !head.string.is_empty() || head.lengths.iter().sum::<u64>() > of_hash {
             return Ok(false);
         }
         let (prefix, mut expired) = (element_prefix(key, Kind::Hash), Ok(true));

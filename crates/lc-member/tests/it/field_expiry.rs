@@ -1,9 +1,19 @@
 //! The removal of expired hash fields, with partitions and restarts.
 
+use std::sync::Arc;
+
+use lc_core::Level;
 use lc_crdt::{Kind, RowKind};
 use lc_db::Reply;
+use lc_policy::Tables;
 
 use crate::cluster::Cluster;
+
+fn cluster_of(count: usize) -> Cluster {
+    let (mut cluster, tables) = (Cluster::of(count), Arc::new(Tables::default().at_level(Level::NEWEST)));
+    cluster.members.iter_mut().for_each(|member| member.set_tables(tables.clone()));
+    cluster
+}
 
 fn set(cluster: &mut Cluster, at: usize, fields: std::ops::Range<u32>, after_ms: u64) {
     let written = cluster.write(at, &mut |txn| {
@@ -28,7 +38,7 @@ fn stored_rows(cluster: &Cluster, at: usize) -> usize {
 
 #[test]
 fn a_renewal_survives_although_an_isolated_region_sees_the_field_expire() {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = cluster_of(3);
     cluster.pass(1000);
     set(&mut cluster, 0, 0..2, 3000);
     cluster.pass(1000);
@@ -48,7 +58,7 @@ fn a_renewal_survives_although_an_isolated_region_sees_the_field_expire() {
 
 #[test]
 fn many_fields_are_removed_after_a_restart_without_any_command() {
-    let mut cluster = Cluster::of(2);
+    let mut cluster = cluster_of(2);
     cluster.pass(1000);
     set(&mut cluster, 0, 0..600, 2000);
     cluster.pass(500);

@@ -1,4 +1,7 @@
-"""Imports 1,000,000 keys of all types while the source takes 1,000 writes a second. `KEYS` sets another number."""
+"""Imports 1,000,000 keys of all types while the source takes 1,000 writes a second.
+
+`KEYS` and `RATE` set other numbers; an unoptimised build needs both lower.
+"""
 
 import os
 import re
@@ -12,6 +15,7 @@ from harness.ports import port_block
 from migration import Following, client, running_redis
 
 KEYS = int(os.environ.get("KEYS", "1000000"))
+RATE = int(os.environ.get("RATE", "1000"))
 # Of ten keys, four are strings of 100 bytes, one of them with an expiry, and six are collections of five elements.
 FILL = """
 for n = tonumber(ARGV[1]), tonumber(ARGV[2]) do
@@ -36,7 +40,7 @@ def write(port: int, stop: threading.Event) -> None:
             base = (step * 5 + at) * 7919 % (KEYS // 10) * 10
             pipeline.hincrby(f"key:{base + 4}", "count").rpush(f"key:{base + 6}", step)
         pipeline.execute()
-        if stop.wait(max(0, began + step / 100 - time.monotonic())):
+        if stop.wait(max(0, began + step * 10 / RATE - time.monotonic())):
             return
 
 

@@ -142,6 +142,34 @@ def test_a_new_node_clones_its_neighbour_and_another_region_copies_from_it(
     assert status(abroad)["counters"]["catch_ups"] > 0 and first.metric(BLOCKING) == clone.metric(BLOCKING) == 0
 
 
+def test_a_clone_of_another_shard_is_stopped_before_it_harms_its_peers(
+    new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
+) -> None:
+    first = new_node()
+    configure(first, bucket=s3.settings(f"{prefix}/first"))
+    first.start()
+    second = new_node("us-east", first)
+    shutil.copy(first.directory / "authority.key", second.directory)
+    second.config.write_text(second.config.read_text().replace("[link]\n", '[link]\nauthority_key_file = "authority.key"\n'))
+    second.start()
+    wait_until(lambda: first.run("shard", "enable").returncode == 0, "shards are enabled")
+    fill(first, 400)
+    wait_until(lambda: first.run("shard", "split").returncode == 0, "the shard is split")
+    fill(first, 600)
+    restart(first)
+    source = {"clone_from": s3.settings(f"{prefix}/first")["url"]}
+    wrong, right = new_node("us-east", second), new_node("us-east", first)
+    configure(wrong, bucket={**s3.settings(f"{prefix}/wrong"), **source})
+    configure(right, bucket={**s3.settings(f"{prefix}/right"), **source})
+    wrong.start(healthy=False)
+    wait_until(lambda: "names a node of shard 0, but" in json.dumps(status(wrong)), "the clone says why it has stopped")
+    right.start()
+    wait_equal(first, right)
+    time.sleep(5)
+    assert status(second)["counters"]["catch_ups"] == 0
+    check(second, range(600))
+
+
 def test_a_replacement_clones_the_prefix_of_its_predecessor(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
 ) -> None:

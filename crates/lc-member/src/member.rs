@@ -590,6 +590,7 @@ impl Member {
                 self.prefetch(&mut [&output].into_iter().chain(outputs.as_slice()).map_while(first_key));
             }
             match output {
+                Output::Send { .. } if self.is_unconfirmed_clone() => {}
                 Output::Send { to, mut message } => {
                     self.limit_acknowledgement(to, &mut message);
                     let label =

@@ -14,12 +14,14 @@ use super::storage::records::Records;
 pub(super) struct ForeignRows {
     /// The version of the last split whose foreign rows are all removed.
     removed_for: u64,
+    pub(super) shard: super::cloning::StoredShard,
 }
 
 impl ForeignRows {
     pub(super) fn open(records: &Records) -> Result<ForeignRows, lc_store::Error> {
         let stored = records.table.get(SPLIT_ROW)?.and_then(|bytes| bytes.as_ref().try_into().ok());
-        Ok(ForeignRows { removed_for: stored.map_or(0, u64::from_le_bytes) })
+        let shard = super::cloning::StoredShard::open(records)?;
+        Ok(ForeignRows { removed_for: stored.map_or(0, u64::from_le_bytes), shard })
     }
 }
 
@@ -95,6 +97,7 @@ impl Member {
 
     /// Call after the tables have changed.
     pub(super) fn follow_split(&mut self, before: &Tables) {
+        self.follow_shard();
         let (old, new) = (before.splits(), self.tables.splits());
         if old.last_version != new.last_version {
             self.records.shares.walk_all();
@@ -110,6 +113,7 @@ impl Member {
 
     /// Starts the walk over all rows, if foreign rows are left and no walk is running.
     pub(super) fn look_for_foreign_rows(&mut self) {
+        self.follow_shard();
         if self.has_foreign_rows() && self.records.shares.walk_from().is_none() {
             self.records.shares.walk_all();
         }

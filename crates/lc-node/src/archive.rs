@@ -40,6 +40,9 @@ pub struct Continuity {
     pub instance: u64,
     /// The number of state transfers and repairs so far.
     pub transfers: u64,
+    /// The catalogue version of the last split, which removes rows without an entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split: Option<u64>,
     /// The region in which the archive is stored.
     pub location: String,
     /// The tables that the archive lacks, because of their placements.
@@ -188,6 +191,7 @@ impl Node {
         let continuity = Continuity {
             instance: self.control_plane.instance(),
             transfers: member.transfers_begun().map_err(unavailable)?,
+            split: Some(tables.splits().last_version).filter(|version| *version > 0),
             location: location.to_owned(),
             left_out: names(&|_| true),
             tagged: names(&|table| table.policy.hash_tags),

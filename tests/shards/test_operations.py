@@ -165,8 +165,9 @@ def test_a_failover_in_one_shard_stays_until_the_operator_moves_the_home(cluster
     assert client.incr(key) == 2 and policy(cluster, "money", FIRST)["writers"] == "home(eu-west)"
     alarms = lambda: {it["id"] for it in cluster.http("GET", "/v1/alarms", node=FIRST)[1]["alarms"]}
     wait_until(lambda: "region-lost:eu-west@shard-1" in alarms(), "shard 0 shows the alarm of shard 1", 60)
-    cluster.fault("start", "eu-west/s1")
     cluster.cli("table", "alter", "money", "--read", "session")
+    assert policy(cluster, "money", SECOND)["read"] == "session"
+    cluster.fault("start", "eu-west/s1")
     assert policy(cluster, "money", SECOND)["writers"] != "home(eu-west)"
     wait_until(lambda: cluster.run("home", "move", "money", "--to", "eu-west").returncode == 0, "the home returns")
     assert policy(cluster, "money", SECOND)["writers"] == "home(eu-west)" and client.incr(key) == 3

@@ -57,6 +57,7 @@ impl Node {
         let what = match change.level() {
             // The level proves it, even if a node is down now.
             level if self.tables().level() >= level => None,
+            _ if matches!(change, Change::Shard(_)) => Some("shards can be enabled"),
             Level::CONSENSUS => {
                 Some("residency rules can be set, and tables can have writers=consensus or rehome=auto")
             }

@@ -202,8 +202,11 @@ fn on_beginning(node: &Node, from: u16, beginning: Bytes) {
         }
         let region = node.region_of(from);
         let settings = control_plane.settings();
+        let is_new = control_plane.catalogue().cluster().is_none();
         let follow = Group::follow(&settings, control_plane.disk.clone(), beginning);
         match control_plane.change_group(follow).await {
+            // The group began again before this node existed, as after a split.
+            Ok(()) if is_new => tracing::info!(region, "this new node follows the control plane of its peer"),
             Ok(()) => tracing::warn!(
                 region,
                 "a peer reinitialized the control plane after a majority of nodes failed; this node follows it"

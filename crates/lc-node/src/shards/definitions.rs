@@ -137,8 +137,8 @@ impl Node {
             return Ok(());
         };
         let text = format!(
-            "shard 0 has the change, but shard {number} does not ({refusal}); it keeps trying, and `lightcone shard \
-             list` shows when it has succeeded"
+            "shard 0 has the change, but shard {number} has not copied this or an earlier one ({refusal}); it keeps \
+             trying, and `lightcone shard list` shows when it has succeeded"
         );
         Err(Refusal::new(RefusalKind::Unknown, text))
     }

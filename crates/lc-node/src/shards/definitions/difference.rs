@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_catalogue::{Access, Alteration, Catalogue, Change, SessionKeys, ShardChange, Traffic, TrafficChange};
-use lc_policy::{Home, Policy, Writers};
+use lc_policy::{Dial, Home, Policy, PolicyChange, Writers};
 use serde::{Deserialize, Serialize};
 
 /// What all shards have in common. It contains secrets, and goes only to nodes of the cluster.
@@ -70,7 +70,8 @@ impl Definitions {
                 policy.writers = present.writers.clone();
             }
             if policy != *present || is_named {
-                let alteration = Alteration::Replace(policy);
+                let change = change_of_dials(present, &policy).filter(|_| !is_named);
+                let alteration = change.map_or(Alteration::Replace(policy), Alteration::Change);
                 let change =
                     Change::AlterTable { name, alteration, expect_version: None, collapse: true, note: note() };
                 changes.push((subject, change));
@@ -80,6 +81,16 @@ impl Definitions {
         changes.extend(routing.map(|change| ("the routing".to_owned(), Change::Traffic(change))));
         changes
     }
+}
+
+/// The change of single dials that leads to `new`, unless it would name the home. That would end a failover, and so
+/// needs every region.
+fn change_of_dials(old: &Policy, new: &Policy) -> Option<PolicyChange> {
+    let mut change = PolicyChange::default();
+    for dial in old.differences(new).into_iter().filter(|dial| *dial != Dial::Writers) {
+        change.set(dial, &new.setting(dial)).ok()?;
+    }
+    (change.apply(old) == *new).then_some(change)
 }
 
 /// The tables as the operator wants them: with their target placements, and without temporary primaries.

@@ -16,6 +16,8 @@ OF_TRANSACTIONS = {"MULTI", "EXEC", "DISCARD", "WATCH", "UNWATCH"}
 
 # Redis 7.0 lacks them. tests/redis/test_data_types_compared.py compares them with Redis 8.
 NEWER = {"HEXPIRE", "HPEXPIRE", "HEXPIREAT", "HPEXPIREAT", "HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME", "HPERSIST", "HGETEX", "HSETEX", "HGETDEL"}
+# Equal values have different payloads. tests/redis restores each server's payloads in the other.
+SERIALIZING = {"DUMP", "DUMPPART", "RESTORE", "RESTOREPART"}
 
 # Where these say how long they wait, if there is nothing to take.
 TIMEOUT_AT = {b"BLMPOP": 1, b"BZMPOP": 1} | dict.fromkeys([b"BLPOP", b"BRPOP", b"BLMOVE", b"BRPOPLPUSH", b"BZPOPMIN", b"BZPOPMAX"], -1)
@@ -38,7 +40,7 @@ class Drawing:
         # A monitor gets more than replies, and Redis 7.0 has no WAITAOF. tests/redis/test_monitoring.py covers both.
         drawn = [one for one in drawn if one.name not in ("MONITOR", "WAITAOF")]
         # Random ACL rules would lock the clients out. tests/residency/test_users.py compares permissions.
-        self.commands = [one for one in drawn if one.name not in OF_TRANSACTIONS | NEWER and one.name != "ACL"]
+        self.commands = [one for one in drawn if one.name not in OF_TRANSACTIONS | NEWER | SERIALIZING and one.name != "ACL"]
         self.shares = [SHARES.get(command.name, 1) for command in self.commands]
         self.dice = dice
         self.values = Values(dice, self.commands)

@@ -214,7 +214,7 @@ class Values:
     def field(self, _place: "Place") -> str:
         return self.one("a", "b", "c", "d", "foo", "aa", "", "1", "2", "é")
 
-    member = field
+    member = prefix = field
 
     def score(self, place: "Place") -> str:
         if not place.level and self.chance(0.1):

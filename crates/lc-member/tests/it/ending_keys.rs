@@ -51,3 +51,35 @@ fn keys_with_an_end_are_counted_through_writes_a_refusal_and_a_restart() {
     drop(member);
     assert_eq!(opened(&disk.reopen(), &store).expiries_by_database(WALL_MS).map(|all| all[0]), Some((2, 4_000)));
 }
+
+#[test]
+fn a_store_without_counts_is_counted_while_its_keys_change() {
+    let (disk, store) = (MemoryDisk::new(), MemoryStore::new());
+    let mut member = opened(&disk, &store);
+    let set_all = |txn: &mut Txn<'_>, prefix: &str, count: usize| {
+        (0..count).try_for_each(|number| txn.set_string(format!("{prefix}{number}").as_bytes(), b"1", Expiry::Never))
+    };
+    let fill = &mut |txn: &mut Txn<'_>| set_all(txn, "db1:", 9000).and(set_all(txn, "", 10)).map(|()| Reply::OK);
+    member.write(WALL_MS, 1, fill).0.unwrap();
+    let job = member.begin_sync().expect("something was written");
+    member.finish_sync(Duration::ZERO, job.run(), &mut Vec::new()).unwrap();
+    let (job, _) = member.begin_flush(true).expect("rows have changed");
+    member.finish_flush(job.run()).unwrap();
+    drop(member);
+
+    // At the first format level, the checkpoint has no counts.
+    let mut member = opened(&disk.reopen(), &store);
+    member.tick(Duration::ZERO, WALL_MS, &mut Vec::new());
+    assert_eq!(member.keys_by_database(), None);
+    let change = &mut |txn: &mut Txn<'_>| {
+        (0..100).try_for_each(|number| txn.delete(format!("db1:{number}").as_bytes()).map(drop))?;
+        set_all(txn, "db2:", 50).map(|()| Reply::OK)
+    };
+    member.write(WALL_MS, 1, change).0.unwrap();
+    assert_eq!(
+        member.read(WALL_MS, 1, &[], &mut |view| Ok(Reply::Int(view.key_count(1)? as i64))).0,
+        Ok(Reply::Int(8900))
+    );
+    (1..5).for_each(|second| member.tick(Duration::from_secs(second), WALL_MS, &mut Vec::new()));
+    assert_eq!(member.keys_by_database().map(|keys| keys[..4].to_vec()), Some(vec![10, 8900, 50, 0]));
+}

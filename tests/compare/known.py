@@ -20,6 +20,9 @@ def server_facts(words: Words, theirs: Reply, ours: Reply) -> bool:
     about = words[0] in (b"INFO", b"HELLO", b"TIME") or words[0] == b"COMMAND" and words[1:2] != [b"GETKEYS"]
     about |= words[:2] in ([b"FUNCTION", b"DUMP"], [b"FUNCTION", b"STATS"], [b"CLIENT", b"LIST"], [b"CLIENT", b"INFO"], [b"CLIENT", b"ID"], [b"CONFIG", b"GET"])
     about |= words[0] in (b"ROLE", b"LASTSAVE", b"LOLWUT", b"MEMORY", b"SLOWLOG", b"LATENCY")
+    if words[:2] == [b"SCRIPT", b"DEBUG"]:
+        # Redis refuses to switch its debugger while replies are pending. Lightcone has no debugger to switch.
+        return theirs[0] == "-" and "outside a pipeline" in theirs[1]
     return (about or words[1:] == [b"HELP"]) and theirs[0] == ours[0] != "-"
 
 

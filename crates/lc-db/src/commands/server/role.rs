@@ -1,6 +1,7 @@
 //! `ROLE`, `LASTSAVE`, `MODULE` and `LOLWUT`: questions that tools ask of any Redis server.
 
 use super::info::fields;
+use crate::arguments::{int, is};
 use crate::commands::subcommand::{Subcommands, help};
 use crate::{Arity, Command, Group, Host, KeySpec, Reply, Run};
 
@@ -30,7 +31,10 @@ pub(crate) static LOLWUT: Command = Command {
     arity: Arity::AtLeast(0),
     syntax: "[VERSION version]",
     summary: "Returns the versions of Lightcone and of the Redis commands that it follows.",
-    run: Run::Session(|_, _, _| {
+    run: Run::Session(|_, _, args| {
+        if args.len() >= 2 && is(args[0], "version") {
+            int(args[1])?;
+        }
         Ok(Reply::Text(format!("Lightcone {}, compatible with Redis ver. 7.0.15\n", env!("CARGO_PKG_VERSION"))))
     }),
     ..ROLE

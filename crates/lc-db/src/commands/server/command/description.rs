@@ -64,7 +64,8 @@ fn flags(command: &Command) -> Vec<&'static str> {
         Run::Session(_) => vec!["fast"],
         Run::Transaction(_) => vec!["fast", "no_multi"],
     };
-    if counted_at(command).is_some() || command.reads_streams() {
+    let may_store = matches!(command.name, "sort" | "georadius" | "georadiusbymember");
+    if counted_at(command).is_some() || command.reads_streams() || may_store {
         flags.push("movablekeys");
     }
     match command.group {

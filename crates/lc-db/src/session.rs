@@ -297,11 +297,7 @@ impl Session {
                 run(self, engine.host(), args)
             }
             _ if self.queue.is_some() => self.enqueue(command, args),
-            // The count may depend on uncommitted writes.
-            Run::Session(_)
-                if command.name == "dbsize"
-                    && (engine.tables().has_primaries() || engine.host().key_count().is_none()) =>
-            {
+            Run::Session(_) if command.name == "dbsize" && counts_keys_by_reading(engine) => {
                 engine.read(&[], &mut |view| view.key_count(0).map(|count| Reply::Int(count as i64)))
             }
             Run::Session(run) => run(self, engine.host(), args),
@@ -766,3 +762,8 @@ pub(crate) const FORWARDED: Bounds = Bounds {
     reply_bytes_max: ENTRY_BYTES_MAX - (2 << 20),
     copy_entry_bytes: COPY_ENTRY_BYTES,
 };
+
+/// Whether `DBSIZE` must be a read: the count may depend on uncommitted writes, or is not known yet.
+fn counts_keys_by_reading(engine: &mut dyn Engine) -> bool {
+    engine.tables().has_primaries() || engine.host().key_count().is_none()
+}

@@ -16,8 +16,8 @@ OF_TRANSACTIONS = {"MULTI", "EXEC", "DISCARD", "WATCH", "UNWATCH"}
 
 # Redis 7.0 lacks them. tests/redis/test_data_types_compared.py compares them with Redis 8.
 NEWER = {"HEXPIRE", "HPEXPIRE", "HEXPIREAT", "HPEXPIREAT", "HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME", "HPERSIST", "HGETEX", "HSETEX", "HGETDEL"}
-# Equal values have different payloads. tests/redis restores each server's payloads in the other.
-SERIALIZING = {"DUMP", "DUMPPART", "RESTORE", "RESTOREPART"}
+# Redis lacks these.
+SERIALIZING = {"DUMPPART", "RESTOREPART"}
 
 # Where these say how long they wait, if there is nothing to take.
 TIMEOUT_AT = {b"BLMPOP": 1, b"BZMPOP": 1} | dict.fromkeys([b"BLPOP", b"BRPOP", b"BLMOVE", b"BRPOPLPUSH", b"BZPOPMIN", b"BZPOPMAX"], -1)
@@ -36,7 +36,7 @@ class Drawing:
 
     def __init__(self, dice: random.Random, commands: list[Command]) -> None:
         # Redis has none of the commands about tables and sessions. A subscription is answered several times, see `cargo xtask clients`.
-        drawn = [one for one in commands if one.group != "Tables and sessions" and not one.name.endswith(("SUBSCRIBE", "PART"))]
+        drawn = [one for one in commands if one.group != "Tables and sessions" and not one.name.endswith("SUBSCRIBE")]
         # A monitor gets more than replies, and Redis 7.0 has no WAITAOF. tests/redis/test_monitoring.py covers both.
         drawn = [one for one in drawn if one.name not in ("MONITOR", "WAITAOF")]
         # Random ACL rules would lock the clients out. tests/residency/test_users.py compares permissions.

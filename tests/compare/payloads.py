@@ -13,6 +13,6 @@ def sealed(body: bytes, version: int = 9) -> bytes:
 
 PAYLOADS = [
     *map(sealed, (b"\0\x03foo", b"\0\xc0\x07", b"\x01\x02\x01a\x01b", b"\x02\x01\x01a", b"\x04\x01\x01a\x011")),
-    *map(sealed, (b"\x05\x01\x01a" + bytes(8), b"\x01\0", b"\0\x09ab", b"\x63\0")),
+    *map(sealed, (b"\x05\x01\x01a" + bytes(8), b"\x01\0", b"\0\x30ab", b"\x63\0")),
     *(sealed(b"\0\x01a")[:-1] + b"?", b"", b"foo"),
 ]

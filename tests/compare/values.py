@@ -5,6 +5,7 @@ import random
 import time
 
 from grammar import Command, Part
+from payloads import PAYLOADS
 from wire import Words
 
 KEYS = {"Strings": "s", "Counters": "c", "Hashes": "h", "Lists": "q", "Sets": "t", "Sorted sets": "z", "Streams": "e"}
@@ -357,6 +358,15 @@ class Values:
 
     def dump(self, _place: "Place") -> str:
         return self.one("", "x")
+
+    def ttl(self, _: "Place") -> str:
+        return self.one("0", "0", "100000000", "-1", "x")
+
+    def serialized_value(self, _: "Place") -> bytes:
+        return self.dice.choice(PAYLOADS)
+
+    def frequency(self, _: "Place") -> str:
+        return self.one("0", "5", "255", "256", "-1", "x")
 
     def sha(self, _place: "Place") -> str:
         known = hashlib.sha1(self.dice.choice(SCRIPTS).encode()).hexdigest()

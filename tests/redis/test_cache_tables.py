@@ -1,5 +1,6 @@
 """Cache tables on real processes. lc-member/tests/it/eviction.rs checks which keys are chosen."""
 
+import subprocess
 import time
 from collections.abc import Callable
 
@@ -100,3 +101,14 @@ def test_a_large_collection_is_evicted_after_a_restart(server: Node):
     assert events.get_message(timeout=30)["data"] == "pages:ranks"
     wait_until(lambda: client.info("stats")["evicted_keys"] > 0, "a key is evicted")
     assert client.dbsize() == 100
+
+
+def test_info_reports_evictions_while_clients_write(server: Node):
+    load = ["redis-benchmark", "-q", "-p", str(server.port), "-c", "4", "-P", "8", "-n", "20000", "SET", "key", "value"]
+    client = server.redis()
+    with subprocess.Popen(load, stdout=subprocess.DEVNULL) as writers:
+        try:
+            while writers.poll() is None:
+                assert client.info("stats")["evicted_keys"] == 0
+        finally:
+            writers.kill()

@@ -71,6 +71,8 @@ impl Node {
     }
 
     fn statistics(&self, status: &Status) -> Vec<(&'static str, String)> {
+        // A guard in the list below would still be held when a later field takes the lock again.
+        let evicted_keys = self.member.read().evicted_keys();
         let clients = &self.clients;
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed).to_string();
         let subscribed = |topic| self.messages.subscriptions.read().of(topic).count().to_string();
@@ -90,7 +92,7 @@ impl Node {
             ("total_net_output_bytes", count(&clients.written_bytes)),
             ("rejected_connections", count(&clients.refused)),
             ("expired_keys", status.counters.keys_expired.to_string()),
-            ("evicted_keys", self.member.read().evicted_keys().to_string()),
+            ("evicted_keys", evicted_keys.to_string()),
             ("keyspace_hits", count(&clients.hits)),
             ("keyspace_misses", count(&clients.misses)),
             ("pubsub_channels", subscribed(Topic::Channel)),

@@ -894,7 +894,7 @@ fn a_journal_that_rotted_beyond_the_rows_says_so_at_the_next_start_and_what_to_d
 }
 
 mod long_form {
-    use super::*;
+    use super::{Outcomes, Scene, aside, copied, largest_table, open_store, other_files};
 
     #[test]
     fn wherever_a_bit_of_a_table_flips_the_node_mends_itself() {

@@ -168,7 +168,7 @@ fn damaged_messages_are_refused_or_read() {
 }
 
 mod long_form {
-    use super::*;
+    use super::{MerkleTree, Mode, Node, RECEIVER, SENDER, run, value};
 
     #[test]
     fn a_thousand_of_a_million_records_cross_with_at_most_twice_their_bytes_and_64_kib() {

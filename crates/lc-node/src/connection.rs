@@ -429,6 +429,9 @@ impl Engine for Connection {
     }
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
+        if keys.len() > long_commands::UNSAMPLED_KEYS_MAX {
+            return self.check_primary_of_many(keys);
+        }
         let now = self.node.now();
         self.node.member.write().check_is_primary(now, keys)
     }

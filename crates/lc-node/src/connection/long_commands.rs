@@ -72,6 +72,17 @@ impl Connection {
         outcome
     }
 
+    /// Checks one key for each table and primary. The write itself checks the locks of all its keys.
+    #[cold]
+    pub(super) fn check_primary_of_many(&self, keys: &[&[u8]]) -> Result<(), Error> {
+        let tables = self.node.tables();
+        let mut is_sample = tables.sample_filter();
+        let samples: Vec<&[u8]> = keys.iter().copied().filter(|key| is_sample(key)).collect();
+        let mut member = self.node.member.write();
+        let keys = if member.tables_version() == tables.version { &samples } else { keys };
+        member.check_is_primary(self.node.now(), keys)
+    }
+
     /// Makes a command that has met a locked key wait, and run again.
     #[inline]
     pub(super) fn wait_if_locked<T>(&mut self, outcome: Result<T, Error>) -> Result<T, Error> {
@@ -129,4 +140,6 @@ impl Connection {
     }
 }
 
+/// Checking so many keys takes about 3 ms.
+pub(super) const UNSAMPLED_KEYS_MAX: usize = 16_384;
 const RETRY_AFTER: Duration = Duration::from_millis(100);

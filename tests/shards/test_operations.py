@@ -179,7 +179,7 @@ def test_a_shard_that_was_down_raises_an_alarm_and_catches_up(cluster: Sharded) 
     refused = cluster.run("table", "create", "late")
     assert "nothing was changed" in refused.stderr and policy(cluster, "late", FIRST) == {}
     status, problem = cluster.http("PUT", "/v1/users/bob", {"rules": ["on", ">a-long-password-2", "+@all", "~*"]})
-    assert status == 503 and "shard 0 has the change, but shard 1 does not" in problem["detail"]
+    assert status == 503 and "shard 0 has the change, but shard 1 has not copied" in problem["detail"]
     alarms = lambda: {it["id"] for it in cluster.json("alarms")["alarms"]}
     wait_until(lambda: "shard:1@shard-0" in alarms(), "the alarm begins")
     assert cluster.run("shard", "list").returncode == 1

@@ -16,6 +16,8 @@ def test_each_half_is_restored_from_its_archive(tmp_path: Path) -> None:
         second = nodes.join(first, "us-east").archive_to(url=archives[1], location="us-east").start()
         keys = [f"key:{number}" for number in range(600)]
         first.redis.mset(dict.fromkeys(keys[:500], "old"))
+        second.wait_archived(1)
+        wait_until(lambda: second.redis.dbsize() == 500, "the keys are replicated")
         before = moment()
         for node in (first, second):
             node.wait_archived(before)

@@ -93,7 +93,7 @@ fn every_seeded_bug_of_the_control_plane_is_found() {
 
 /// Minutes each: see tests/README.md.
 mod long_form {
-    use super::{Bug, ReplicationOptions, ReplicationScenario, find, first_seed, found};
+    use super::{Bug, ReplicationOptions, ReplicationScenario, SEEDS, SOONEST, find, first_seed, found};
 
     #[test]
     fn every_seeded_bug_is_found_in_what_crashes_and_disks_leave() {

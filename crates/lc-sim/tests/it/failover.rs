@@ -66,7 +66,7 @@ fn discarded_writes_that_still_count_are_found() {
 
 /// Minutes: see tests/README.md.
 mod long_form {
-    use super::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, RangeInclusive};
+    use super::{FailoverBug, assert_found};
 
     #[test]
     fn a_hundred_seeds_are_clean() {

@@ -122,7 +122,7 @@ pub(crate) fn line(op: &Op) -> Option<Value> {
     let mut line;
     if let Some(words) = lc_db::command_of_patch(op).filter(|_| !lc_db::is_bookkeeping(op)) {
         line = of_key(&words[1], "command");
-        line["words"] = words.iter().map(|word| text_or_base64(word)).collect();
+        line["words"] = words.iter().map(text_or_base64).collect();
         return Some(line);
     }
     match op {

@@ -346,3 +346,24 @@ def test_a_user_signs_in_over_tls(start_redis: Start, target: int, stack: ExitSt
     assert "WRONGPASS" in transfer(*command, status=1)["errors"][0]
     password.write_text("secret\n")
     assert transfer(*command)["counts"]["verified"] == 1
+
+
+def test_a_failover_discards_no_imported_write(start_redis: Start, cluster: Cluster, stack: ExitStack):
+    cluster.create_table("orders", "--home", "eu-west")
+    source = start_redis()
+    client(source).set("orders:a", "old")
+    following = Following(stack, source, cluster.resp_port("eu-west"))
+    following.wait_ready()
+    cluster.fault("cut", "eu-west")
+    client(source).set("orders:a", "new")
+    wait_until(lambda: cluster.redis("us-east").set("orders:probe", 1), "the table fails over")
+    cluster.fault("heal")
+    following.cut_over()
+    wait_until(lambda: client(cluster.resp_port("us-east")).get("orders:a") == b"new", "the write is in the table")
+
+
+def test_a_hash_is_not_exported_without_the_expiry_of_its_fields(start_redis: Start, target: int):
+    old = start_redis()
+    client(target).execute_command("HSETEX", "seats", "EX", 500, "FIELDS", 1, "a", 1)
+    result = transfer("export", "--from", url(target), "--to", url(old), status=1)
+    assert "needs Redis 7.4" in failures(result)["seats"] and client(old).dbsize() == 0

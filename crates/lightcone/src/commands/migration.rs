@@ -41,7 +41,9 @@ type Lookup = Result<Option<Content>, String>;
 
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "key \"{}\" of database {}", self.name.escape_ascii(), self.database)
+        let (shown, rest) = self.name.split_at(self.name.len().min(SHOWN_BYTES_MAX));
+        let more = if rest.is_empty() { "" } else { "..." };
+        write!(f, "key \"{}{more}\" of database {}", shown.escape_ascii(), self.database)
     }
 }
 
@@ -71,6 +73,7 @@ fn is_fatal(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::InvalidInput
 }
 
+const SHOWN_BYTES_MAX: usize = 100;
 const DATABASES: u64 = 16;
 /// Keys or commands in one pipeline.
 const BATCH_LENGTH: usize = 1000;

@@ -1,6 +1,8 @@
 //! A connection to a Redis, Valkey or Lightcone server that reconnects and retries.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -27,6 +29,8 @@ pub(super) struct Server {
     password: Option<String>,
     tls: Option<VisitorTls>,
     retry_for: Duration,
+    /// Whether writes to this Lightcone node wait for a majority of the regions. Clones share it.
+    pub waits_for_majority: Arc<AtomicBool>,
 }
 
 impl Server {
@@ -60,6 +64,7 @@ impl Server {
             password: password_file.map(read).transpose()?,
             tls,
             retry_for: Duration::from_millis(retry_for_ms),
+            waits_for_majority: Arc::default(),
         })
     }
 
@@ -80,10 +85,17 @@ impl Server {
             (_, None) => Pipeline::of(&[b"PING"]),
         };
         match exchange(&mut socket, &greeting).await?.pop() {
-            Some(reply) if reply.is_temporary() => Err(io::Error::other(reply.error().unwrap_or_default())),
-            Some(Reply::Error(error)) => Err(fatal(format!("{error} (check the user and the password file)"))),
-            _ => Ok(socket),
+            Some(reply) if reply.is_temporary() => return Err(io::Error::other(reply.error().unwrap_or_default())),
+            Some(Reply::Error(error)) => return Err(fatal(format!("{error} (check the user and the password file)"))),
+            _ => {}
         }
+        if self.waits_for_majority.load(Ordering::Relaxed)
+            && let Some(Reply::Error(error)) =
+                exchange(&mut socket, &Pipeline::of(&[b"SESSION", b"ACK", b"majority"])).await?.pop()
+        {
+            return Err(fatal(error));
+        }
+        Ok(socket)
     }
 
     pub(super) fn retries(&self) -> Retries {

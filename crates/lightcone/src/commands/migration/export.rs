@@ -152,16 +152,22 @@ impl Export<'_> {
         let requests: Vec<usize> =
             keys.iter().zip(&contents).map(|(key, it)| push_write(&mut pipeline, key, it, dialect)).collect();
         let mut replies = master.connection.send(&pipeline).await?.into_iter();
-        let copies = master.read(&keys).await?;
+        let (copies, mut cleanup) = (master.read(&keys).await?, Pipeline::default());
         for (((key, content), copy), requests) in keys.iter().zip(contents).zip(copies).zip(requests) {
             let own = replies.by_ref().take(requests);
             let refusal = own.fold(None, |first: Option<String>, it| first.or_else(|| it.error().map(str::to_owned)));
+            let lacks_field_expiry = refusal.as_ref().is_some_and(|error| error.to_uppercase().contains("HPEXPIREAT"));
+            if lacks_field_expiry {
+                // Its fields would stay for ever.
+                cleanup.select(key.database).push(&[b"DEL", &key.name]);
+            }
+            let refusal = if lacks_field_expiry { Some(NEEDS_NEWER_SERVER.to_owned()) } else { refusal };
             self.report.counts().copied += u64::from(refusal.is_none());
             let failure = refusal.or_else(|| difference(Ok(Some(content)), copy, master.has_exact_expiry));
             self.report.counts().verified += u64::from(failure.is_none());
             self.report.record(key, failure)?;
         }
-        Ok(())
+        master.connection.send(&cleanup).await.map(drop)
     }
 }
 
@@ -182,3 +188,4 @@ fn push_write(pipeline: &mut Pipeline, key: &Key, content: &Content, dialect: Di
 }
 
 const NEEDS_NEWER_FORMAT: &str = "its fields expire, which needs --format redis-7.4 or --format valkey-9";
+const NEEDS_NEWER_SERVER: &str = "its fields expire, which needs Redis 7.4 or Valkey 9, and the right to HPEXPIREAT";

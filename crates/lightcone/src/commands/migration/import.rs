@@ -53,7 +53,9 @@ pub async fn run(options: ImportOptions) -> Result<(), Error> {
     let import = Import { options, target, report, checkpoints, is_cutting_over: AtomicBool::new(false) };
     let stop = stop_signal::of_node(false)?;
     let work = async {
-        Lightcone::at(&import.target).check().await?;
+        let mut node = Lightcone::at(&import.target);
+        node.check().await?;
+        import.target.waits_for_majority.store(node.may_discard_writes().await?, Ordering::Relaxed);
         match &source {
             Some(source) => import.copy_servers(source).await,
             None => import.copy_file().await,

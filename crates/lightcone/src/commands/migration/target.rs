@@ -94,6 +94,15 @@ impl Lightcone {
         }
     }
 
+    /// Whether a failover can discard acknowledged writes of some table.
+    pub(super) async fn may_discard_writes(&mut self) -> io::Result<bool> {
+        let may_discard = |table: &str| {
+            let has = |wanted: &str| table.split(',').any(|field| field == wanted);
+            has("primary=1") && !["ack=majority", "ack=all", "ack=leases"].into_iter().any(has)
+        };
+        Ok(self.connection.info("tables").await?.iter().any(|(_, table)| may_discard(table)))
+    }
+
     /// Returns each key with the reason why it was refused, if it was. No part of a refused value stays.
     pub(super) async fn write(&mut self, batch: Batch) -> io::Result<Vec<(Key, Option<String>)>> {
         let mut replies = self.connection.send(&batch.pipeline).await?.into_iter();

@@ -90,7 +90,8 @@ impl Host for Node {
             self.clients.cluster_enabled.store(enabled, Ordering::Relaxed);
             return Ok(());
         }
-        if matches!(name, "maxmemory" | "maxmemory-policy") {
+        let is_current = || Host::config(self).iter().any(|(known, current)| known == name && current == value);
+        if matches!(name, "maxmemory" | "maxmemory-policy") && !is_current() {
             return Err(refused("limits belong to tables: use `lightcone table alter NAME --cache 'lru(1GiB)'`"));
         }
         if name == NOTICES {

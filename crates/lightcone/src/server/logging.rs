@@ -43,13 +43,13 @@ fn without_foreign_chatter(filter: Targets) -> Targets {
         std::iter::once((*library, least.min(LevelFilter::WARN))).chain(repeated)
     });
     let is_named = named.iter().any(|name| name.starts_with("openraft"));
-    filter.with_targets(quiet.chain((!is_named).then_some((STOPPED_RAFT, LevelFilter::OFF))))
+    filter.with_targets(quiet.chain(STOPPED_RAFT.into_iter().filter(|_| !is_named).map(|it| (it, LevelFilter::OFF))))
 }
 
 /// Libraries that log each of their steps.
 const LIBRARIES: [&str; 7] = ["openraft", "reqwest", "quinn", "rustls", "hyper", "fjall", "lsm_tree"];
-/// This target logs an error for each request that an orderly stop interrupts. The node reports any other stop itself.
-const STOPPED_RAFT: &str = "openraft::raft::raft_inner";
+/// These targets log an error for each request that an orderly stop interrupts. The node reports any other stop itself.
+const STOPPED_RAFT: [&str; 2] = ["openraft::raft::raft_inner", "openraft::core::heartbeat::worker"];
 /// These targets warn each second while a node is unreachable, which "link down" has reported already.
 const REPEATED: [&str; 3] =
     ["openraft::core::heartbeat", "openraft::replication", "openraft::engine::handler::replication_handler"];
@@ -83,7 +83,8 @@ mod tests {
         assert!(shows("info", "openraft::core", Level::WARN) && !shows("error", "openraft::core", Level::WARN));
         assert!(!shows("info", "openraft::raft::raft_inner", Level::ERROR));
         let heartbeat = "openraft::core::heartbeat::worker";
-        assert!(shows("info", heartbeat, Level::ERROR) && !shows("info", heartbeat, Level::WARN));
+        assert!(!shows("info", heartbeat, Level::ERROR) && !shows("info", "openraft::replication", Level::WARN));
+        assert!(shows("info", "openraft::replication", Level::ERROR));
         assert!(shows("info,openraft=debug", heartbeat, Level::DEBUG));
         assert!(shows("info,openraft::core=debug", "openraft::core", Level::DEBUG));
         assert!(!shows("lc_node=debug", "openraft::core", Level::WARN));

@@ -9,7 +9,9 @@ from cluster import Node
 def contents(node: Node) -> dict[str, Any]:
     """All of it, by key."""
     client = redis.Redis(port=node.region.resp_port, socket_timeout=20, decode_responses=True)
-    return {key: value_of(client, key) for key in client.scan_iter(count=500)}
+    # Database 0 lists the keys of other databases, and the functions, only if the pattern names them.
+    patterns = ["*", "lightcone:functions", *(f"db{number}:*" for number in range(1, 16))]
+    return {key: value_of(client, key) for pattern in patterns for key in client.scan_iter(pattern, count=500)}
 
 
 def value_of(client: redis.Redis, key: str) -> Any:

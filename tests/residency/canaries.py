@@ -10,6 +10,7 @@ from typing import Any
 import grammar
 import redis
 from harness import Cluster, wait_until
+from payloads import sealed
 
 INSIDE, ALSO_INSIDE, OUTSIDE = REGIONS = ("eu-west", "eu-central", "us-east")
 # Every canary starts with this. It has no repeated part, so a compressed block still contains it at least once.
@@ -90,7 +91,7 @@ class Scene:
         succeeded: set[str] = set()
         errors: dict[str, str] = {}
         for table in TABLES:
-            commands = [*self.generated_commands(table), *self.other_commands(table)]
+            commands = [*self.generated_commands(table), *self.other_commands(table), *self.restores(table)]
             # A pipeline shares its disk syncs and round trips.
             connection.send_packed_command(connection.pack_commands(commands))
             for words in commands:
@@ -105,6 +106,12 @@ class Scene:
         connection.disconnect()
         failing = [error for name, error in errors.items() if name not in succeeded]
         assert region == OUTSIDE or not failing, f"these commands never succeeded: {failing}"
+
+    def restores(self, table: str) -> list[list[Any]]:
+        """The commands that need a valid payload: here a set with one canary."""
+        key, members = self.key(table), [self.canary().encode() for _ in range(2)]
+        first, second = (sealed(bytes([2, 1, len(member)]) + member) for member in members)
+        return [["RESTORE", key, "0", first], ["RESTOREPART", key, second]]
 
     def generated_commands(self, table: str) -> Iterator[list[str]]:
         """Each command in its shortest form and with random options, on keys that exist."""

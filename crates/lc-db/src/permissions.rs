@@ -2,6 +2,7 @@
 //! it is forwarded ahead of its turn, and when a script calls it.
 
 pub(crate) mod categories;
+mod change_feed;
 pub(crate) mod keys;
 mod observing;
 mod policy;

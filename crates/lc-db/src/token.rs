@@ -16,6 +16,7 @@ use sha2::Sha256;
 use crate::Error;
 
 mod base64url;
+mod cursor;
 
 /// The key that signs the session tokens of a cluster. Every node has it, no client does.
 #[derive(Clone)]

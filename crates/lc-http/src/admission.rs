@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
@@ -111,6 +111,23 @@ impl Admission {
     }
 }
 
+/// The credential of a request whose response is a stream. The stream ends once the credential is revoked.
+#[derive(Clone)]
+pub(crate) struct Readmission {
+    admission: Admission,
+    headers: HeaderMap,
+}
+
+impl Readmission {
+    /// Fails if the same request would be refused now.
+    pub(crate) fn check(&self) -> Result<(), Problem> {
+        let mut request = Request::default();
+        *request.headers_mut() = self.headers.clone();
+        let outcome = self.admission.check(&request);
+        self.admission.sign_in(&request, outcome.is_ok()).map_or(outcome.map(drop), |user| user.map(drop))
+    }
+}
+
 /// Checks a request without the node's token. Joining nodes are never web pages.
 fn check_stranger(request: &Request, knocks: &RateLimit) -> Result<(), Problem> {
     if request.headers().contains_key(header::ORIGIN) {
@@ -121,6 +138,10 @@ fn check_stranger(request: &Request, knocks: &RateLimit) -> Result<(), Problem> 
 
 /// Passes a request on, or answers with the reason for refusing it.
 pub(crate) async fn admit(State(admission): State<Admission>, mut request: Request, next: Next) -> Response {
+    if request.uri().path().ends_with("/changes") {
+        let readmission = Readmission { admission: admission.clone(), headers: request.headers().clone() };
+        request.extensions_mut().insert(readmission);
+    }
     let outcome = admission.check(&request);
     match admission.sign_in(&request, outcome.is_ok()) {
         // The route checks the user's rights.

@@ -73,6 +73,7 @@ fn answer(status: u16, body: Body) -> String {
         Body::Json(schema) => format!("{status} `{schema}`"),
         Body::JsonOrBytes(schema) => format!("{status} `{schema}` or bytes"),
         Body::Bytes => format!("{status} bytes"),
+        Body::Events => format!("{status} server-sent events"),
         Body::Text => format!("{status} text"),
     }
 }

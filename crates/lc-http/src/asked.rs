@@ -47,6 +47,8 @@ pub(crate) struct Asked {
     pub uri: axum::http::Uri,
     /// Present if a node of another shard has relayed the request.
     pub relayed: Option<crate::shard_scope::Relayed>,
+    /// Present if the response may outlive the request's credential.
+    pub readmission: Option<crate::admission::Readmission>,
     places: Vec<(&'static str, Vec<u8>)>,
     query: Vec<(String, String)>,
     body: Option<Body>,
@@ -74,6 +76,7 @@ impl Asked {
             path: parts.uri.path().to_owned(),
             uri: parts.uri.clone(),
             relayed: parts.extensions.get().copied(),
+            readmission: parts.extensions.get().cloned(),
             places: places.ok_or_else(undecodable)?,
             query: query(known, parts.uri.query().unwrap_or_default())?,
             body: Some(body),

@@ -157,6 +157,7 @@ fn responses(route: &Route) -> Value {
                 response["content"] = json!({ "application/json": json_of(schema), OCTETS: {} });
             }
             Body::Bytes => response["content"] = json!({ OCTETS: {} }),
+            Body::Events => response["content"] = json!({ "text/event-stream": { "schema": { "type": "string" } } }),
             Body::Text => response["content"] = json!({ "text/plain": { "schema": { "type": "string" } } }),
         }
         if route.group.of_records() {

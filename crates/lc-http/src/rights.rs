@@ -14,6 +14,7 @@ pub(crate) fn needed(route: &Route) -> Option<Right> {
     let is_below = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
     match path {
         _ if is_record_route(route) => None,
+        crate::routes::changes::PATH => None,
         "/v1/commands" | "/v1/sessions" | "/v1/sessions/wait" | "/v1/openapi.json" => None,
         "/v1/audit" | "/v1/audit/report" if is_get => Some(Right::Audit),
         "/v1/audit/search" => Some(Right::Audit),

@@ -100,6 +100,8 @@ pub(crate) enum Body {
     JsonOrBytes(&'static str),
     Bytes,
     Text,
+    /// Server-sent events.
+    Events,
 }
 
 impl Verb {

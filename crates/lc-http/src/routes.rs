@@ -16,6 +16,7 @@ use crate::route::{self, Guard, Route};
 mod actions;
 mod backups;
 mod bdbs;
+pub(crate) mod changes;
 mod collections;
 mod conflicts;
 mod erasures;
@@ -54,6 +55,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         scores::ROUTES,
         sessions::ROUTES,
         tables::ROUTES,
+        changes::ROUTES,
         residency::ROUTES,
         conflicts::ROUTES,
         stamps::ROUTES,

@@ -31,6 +31,7 @@ pub(crate) mod archiving;
 mod backup;
 pub(crate) mod blocking;
 mod census;
+pub mod changes;
 pub(crate) mod clock_watch;
 mod clocks;
 pub(crate) mod cloning;

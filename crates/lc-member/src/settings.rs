@@ -94,6 +94,8 @@ pub struct DiskBounds {
     pub journal_retain_bytes: u64,
     /// How long journal is kept for peers that lack it, ms.
     pub journal_retain_ms: u64,
+    /// How long journal is kept for consumers of change feeds, ms.
+    pub changes_retain_ms: u64,
     /// How many rows scrubbing reads in a second; 0: none.
     pub recount_rows_per_second: u64,
 }
@@ -106,6 +108,7 @@ impl Default for DiskBounds {
             journal_truncate: true,
             journal_retain_bytes: 4 << 30,
             journal_retain_ms: 7 * day_ms,
+            changes_retain_ms: day_ms / 24,
             recount_rows_per_second: 2000,
         }
     }

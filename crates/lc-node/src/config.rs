@@ -44,6 +44,8 @@ pub struct Config {
     pub journal_retain_bytes: u64,
     /// How long journal is kept for nodes that lack it, seconds.
     pub journal_retain_s: u64,
+    /// How long journal is kept for consumers of change feeds, seconds.
+    pub changes_retain_s: u64,
     /// CPU time after which a script is stopped. It holds for the whole process.
     pub script_time: Duration,
     /// Rows scrubbed per second: read again and compared with what was written; 0: none.

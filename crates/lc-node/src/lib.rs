@@ -16,6 +16,7 @@ mod audit;
 mod blocking;
 mod bucket;
 mod call;
+pub mod changes;
 mod clients;
 mod config;
 mod connection;

@@ -57,6 +57,7 @@ pub struct Node {
     pub(crate) told: crate::admin::Told,
     pub(crate) drills: crate::drill::Drills,
     pub(crate) erasing: crate::erasure::Erasing,
+    pub(crate) feeds: crate::changes::Feeds,
     pub(crate) messages: crate::messages::Messages,
     pub(crate) tracking: crate::tracking::Tracking,
     pub(crate) latencies: crate::latencies::Latencies,
@@ -137,6 +138,7 @@ impl Node {
             told: crate::admin::Told::default(),
             drills: crate::drill::Drills::default(),
             erasing: crate::erasure::Erasing::default(),
+            feeds: crate::changes::Feeds::default(),
             messages: crate::messages::Messages::default(),
             tracking: crate::tracking::Tracking::default(),
             latencies: crate::latencies::Latencies::default(),
@@ -421,6 +423,7 @@ fn settings(config: &Config, known: &Known) -> Settings {
             journal_truncate: config.journal_truncate,
             journal_retain_bytes: config.journal_retain_bytes,
             journal_retain_ms: config.journal_retain_s.saturating_mul(1000),
+            changes_retain_ms: config.changes_retain_s.saturating_mul(1000),
             recount_rows_per_second: config.recount_rows_per_second,
         },
         // The caches of a bucket get the other half.

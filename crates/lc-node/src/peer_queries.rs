@@ -72,6 +72,11 @@ impl Node {
         self.query_peers(LOAD_TOPIC, b"").await
     }
 
+    /// Tells every peer that this node has a consumer of a change feed. Safe to cancel.
+    pub(crate) async fn report_feed_use(&self) {
+        self.query_peers::<Value>(FEED_TOPIC, b"").await;
+    }
+
     /// The [`Node::session_progress`] of these peers. Safe to cancel.
     pub(crate) async fn query_session_progress(
         &self,
@@ -150,6 +155,10 @@ pub(crate) fn on_frame(node: &std::sync::Arc<Node>, peer: u16, frame: &Bytes) {
     let response = match body.split_first() {
         Some((&COUNTS_TOPIC, _)) => serde_json::to_value(node.command_counts()).ok(),
         Some((&ERASURE_TOPIC, _)) => serde_json::to_value(node.erasing.delays()).ok(),
+        Some((&FEED_TOPIC, _)) => {
+            node.note_feed_use();
+            None
+        }
         Some((&LOAD_TOPIC, _)) => serde_json::to_value(node.load()).ok(),
         Some((&SESSION_TOPIC, query)) => serde_json::to_value(node.session_progress(query)).ok(),
         Some((&MONITOR_TOPIC, query)) => {
@@ -174,5 +183,6 @@ const MONITOR_TOPIC: u8 = 1;
 const LOAD_TOPIC: u8 = 2;
 const ERASURE_TOPIC: u8 = 3;
 const SESSION_TOPIC: u8 = 4;
+const FEED_TOPIC: u8 = 16;
 /// Several of the longest round trips.
 const TIMEOUT: Duration = Duration::from_secs(2);

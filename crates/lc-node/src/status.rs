@@ -407,6 +407,7 @@ impl Node {
             Kept::Newcomers => "all nodes (journal_truncate is off)".to_owned(),
             Kept::Unflushed => "records that are not flushed yet".to_owned(),
             Kept::Unarchived => "the archive".to_owned(),
+            Kept::ChangeFeeds => "consumers of change feeds".to_owned(),
             Kept::Peer { node, origin, has, needs } => {
                 let region = self.region_of(node.0);
                 format!("{region} (node {}), which has {origin} up to {has} and needs {needs}", node.0)

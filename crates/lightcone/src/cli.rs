@@ -120,6 +120,8 @@ pub enum Command {
     Erase(EraseOptions),
     /// Count records across regions. Only rounded figures of large groups leave a region.
     Report(ReportOptions),
+    /// Print a table's changes as JSON lines, optionally after a snapshot.
+    Changes(crate::commands::changes::options::ChangesOptions),
     /// List, create, change and delete users.
     User(crate::commands::user::options::UserOptions),
     /// List, create, change and delete roles: sets of permissions that users share.

@@ -7,6 +7,7 @@ pub(crate) mod availability;
 pub(crate) mod backup;
 pub(crate) mod canary;
 pub(crate) mod certificate;
+pub(crate) mod changes;
 pub(crate) mod cluster;
 pub(crate) mod conflicts;
 pub(crate) mod cost;

@@ -78,6 +78,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Stranded(options) => on(Builder::new_current_thread(), stranded::run(options)),
         Command::Erase(options) => on(Builder::new_current_thread(), commands::erase::run(options)),
         Command::Report(options) => on(Builder::new_current_thread(), commands::report::run(options)),
+        Command::Changes(options) => on(Builder::new_current_thread(), commands::changes::run(options)),
         Command::User(options) => on(Builder::new_current_thread(), commands::user::run(options)),
         Command::Role(options) => on(Builder::new_current_thread(), commands::user::run_role(options)),
         Command::Audit(options) => on(Builder::new_current_thread(), commands::audit::run(options)),

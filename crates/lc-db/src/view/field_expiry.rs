@@ -16,6 +16,11 @@ impl View<'_> {
         Ok(self.element_unchecked(key, Kind::Hash, field)?.and_then(|cell| merged(&cell, &choices)))
     }
 
+    /// The field whose expiry time a cell of [`Kind::FieldExpiry`] holds; `None` for a cell of the index by time.
+    pub fn field_of_expiry(name: &[u8]) -> Option<&[u8]> {
+        crate::field_expiry::field_of(name)
+    }
+
     pub(crate) fn expiry_choices(&self, key: &[u8], field: &[u8]) -> Result<Option<Cell>, Error> {
         self.element_unchecked(key, Kind::FieldExpiry, &choice_name(field))
     }

@@ -37,6 +37,12 @@ impl Kind {
         "Token not accepted",
         "The session or invitation token is forged, already used, from another cluster or from the future. Get a new token.",
     );
+    pub const BAD_CURSOR: Kind = kind(
+        StatusCode::BAD_REQUEST,
+        "bad_cursor",
+        "Cursor not accepted",
+        "The cursor of a change feed is damaged or forged, or belongs to another table, shard or cluster.",
+    );
     pub const UNAUTHORIZED: Kind = kind(
         StatusCode::UNAUTHORIZED,
         "unauthorized",
@@ -106,6 +112,12 @@ impl Kind {
         "catching_up",
         "Catching up",
         "This node is already receiving records from other regions. That transfer includes the records that differ.",
+    );
+    pub const CURSOR_EXPIRED: Kind = kind(
+        StatusCode::GONE,
+        "cursor_expired",
+        "Cursor expired",
+        "This node does not have all changes after the cursor. Try another node, or start again with a snapshot.",
     );
     pub const CHANGED: Kind = kind(
         StatusCode::PRECONDITION_FAILED,
@@ -231,6 +243,7 @@ impl Kind {
     pub const ALL: &[Kind] = &[
         Kind::INVALID,
         Kind::BAD_TOKEN,
+        Kind::BAD_CURSOR,
         Kind::UNAUTHORIZED,
         Kind::FORBIDDEN,
         Kind::READ_ONLY,
@@ -246,6 +259,7 @@ impl Kind {
         Kind::ALREADY_EXISTS,
         Kind::REPAIR_UNDER_WAY,
         Kind::CATCHING_UP,
+        Kind::CURSOR_EXPIRED,
         Kind::CHANGED,
         Kind::TOO_LARGE,
         Kind::NOT_JSON,

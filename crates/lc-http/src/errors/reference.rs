@@ -198,7 +198,7 @@ fn http_outcome(kind: Kind) -> (&'static str, &'static str) {
         Kind::CONFLICT | Kind::CHANGED => ("no", "after reading the current state"),
         Kind::REPAIR_UNDER_WAY | Kind::CATCHING_UP => ("no", "after the transfer, if still needed"),
         Kind::ELSEWHERE => ("no", "in another region"),
-        Kind::STOPPED => ("no", "at another node"),
+        Kind::STOPPED | Kind::CURSOR_EXPIRED => ("no", "at another node"),
         Kind::UNAVAILABLE => ("no, unless `detail` says otherwise", LATER),
         Kind::INTERNAL | Kind::TIMEOUT | Kind::UNKNOWN => ("perhaps", IF_SAFE),
         Kind::NO_ACK => ("yes", IF_SAFE),

@@ -30,6 +30,7 @@ impl Scope {
         match path {
             "/v1/commands" | "/v1/plan" | "/v1/world" | "/v1/world/orders" | "/v1/shards" => Scope::Cluster,
             "/health" | "/v1/join" | "/emulation" => Scope::Direct,
+            crate::routes::changes::PATH => Scope::Direct,
             "/v1/invitations" if !is_get => Scope::Direct,
             "/v1/record-moves" => Scope::Refused(RECORD_MOVES),
             "/v1/drill" if route.verb == Verb::Post => Scope::Refused(DRILLS),

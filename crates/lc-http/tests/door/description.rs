@@ -146,6 +146,7 @@ async fn every_described_route_is_there() {
             let answer = match schema.and_then(|schema| schema.rsplit('/').next()) {
                 Some("Join") => client.json(&method, path, &newcomer(&made.token)).await,
                 Some(schema) => client.json(&method, &filled(path, &made), &body(schema)).await,
+                None if path.ends_with("/changes") => client.get(&(filled(path, &made) + "?follow=false")).await,
                 None => client.ask(&method, &filled(path, &made), &[], b"").await,
             };
             let operation = format!("{method} {path}");

@@ -81,6 +81,7 @@ fn config(directory: &Path) -> Config {
         journal_truncate: true,
         journal_retain_bytes: 1 << 20,
         journal_retain_s: 60,
+        changes_retain_s: 60,
         script_time: std::time::Duration::from_secs(5),
         recount_rows_per_second: 0,
         catch_up_bytes_per_second: 0,

@@ -120,6 +120,7 @@ impl Member {
     pub fn end_journal_segment(&mut self, wall_ms: u64) -> Result<Position, Error> {
         self.check_may_write()?;
         let end = self.write_path.journal.end_segment();
+        self.upkeep.retention.feeds.purged_before = end;
         let entry = Entry {
             dot: Dot::new(self.me, self.write_path.next_seq),
             prev_seq: self.write_path.last_seq,

@@ -61,7 +61,7 @@ fn journal_delay(node: &Node, end: Position) -> Option<String> {
         Some(Kept::Newcomers) => "the journal is never truncated; set storage.journal_truncate = true".to_owned(),
         Some(Kept::Unarchived) => "the journal is kept until the archive has it".to_owned(),
         Some(Kept::Peer { node: peer, .. }) => format!("the journal is kept until {} has it", node.region_of(peer.0)),
-        Some(Kept::Unflushed) | None => "truncating the journal".to_owned(),
+        Some(Kept::Unflushed | Kept::ChangeFeeds) | None => "truncating the journal".to_owned(),
     })
 }
 

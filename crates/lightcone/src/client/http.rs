@@ -1,5 +1,7 @@
 //! The HTTP client for nodes and the dev cluster: one request per connection.
 
+pub(crate) mod stream;
+
 use std::path::Path;
 use std::time::Duration;
 

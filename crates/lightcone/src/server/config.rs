@@ -223,6 +223,7 @@ fn node(
         journal_truncate: storage.flag("journal_truncate")?,
         journal_retain_bytes: storage.whole("journal_retain_bytes")?,
         journal_retain_s: storage.whole("journal_retain_s")?,
+        changes_retain_s: storage.whole("changes_retain_s")?,
         recount_rows_per_second: storage.whole("recount_rows_per_second")?,
         catch_up_bytes_per_second: storage.whole("catch_up_bytes_per_second")?,
         queues: queues(&storage)?,

@@ -90,6 +90,11 @@ impl Member {
         }
     }
 
+    /// The sequence number up to which every write of a replica to a table is committed or known to be discarded.
+    pub(crate) fn committed_upto(&self, table: &str, replica: lc_core::ReplicaId) -> u64 {
+        self.commits.reached(&self.tables, table, replica)
+    }
+
     pub(super) fn is_reached(&self, table: &str, dot: Dot) -> bool {
         dot.seq <= self.commits.reached(&self.tables, table, dot.replica)
     }

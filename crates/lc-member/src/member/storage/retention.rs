@@ -9,6 +9,7 @@ use lc_journal::{Position, Span, TruncateDone, TruncateJob};
 use lc_repl::{PeerView, Time};
 
 use crate::member::Member;
+use crate::member::changes::FeedRetention;
 use crate::settings::DiskBounds;
 
 /// A member's state of journal retention.
@@ -28,6 +29,7 @@ pub(crate) struct Retention {
     begun_ms: BTreeMap<Position, u64>,
     /// The node's archive has everything before this position; `None` without continuous backup.
     pub(crate) archived: Option<Position>,
+    pub(in crate::member) feeds: FeedRetention,
 }
 
 /// Why the oldest part of the journal is still there.
@@ -39,6 +41,8 @@ pub enum Kept {
     Unflushed,
     /// The node's archive does not have this part yet.
     Unarchived,
+    /// A consumer of a change feed may resume in this part.
+    ChangeFeeds,
     /// A node has not reported that it has every entry of this part.
     Peer {
         /// The node.
@@ -153,6 +157,7 @@ impl Member {
         }
         let spans: Vec<Span> = self.write_path.journal.spans().collect();
         self.note_ages(&spans, wall_ms);
+        let for_feeds = self.kept_for_feeds(wall_ms);
         let heard: BTreeMap<NodeId, VersionVector> =
             self.replicator.peers().map(|(node, peer)| (node, peer.have)).collect();
         let here = self.replicator.durable();
@@ -164,6 +169,7 @@ impl Member {
         let facts = Facts {
             flushed: self.upkeep.retention.flushed,
             archived: self.upkeep.retention.archived,
+            for_feeds,
             appended: self.write_path.journal.appended(),
             peers: peers.collect(),
             begun_ms: &self.upkeep.retention.begun_ms,
@@ -252,6 +258,8 @@ fn bounds_with(bounds: DiskBounds, is_low: bool) -> DiskBounds {
 struct Facts<'a> {
     flushed: Position,
     archived: Option<Position>,
+    /// Recent entries from this position on are kept for change feeds.
+    for_feeds: Option<Position>,
     appended: Position,
     /// Every other node of the cluster.
     peers: Vec<PeerFacts<'a>>,
@@ -282,6 +290,10 @@ impl Facts<'_> {
             if self.archived.is_some_and(|archived| span.end > archived) && !self.is_past_retention(span) {
                 return (before, Some(Kept::Unarchived));
             }
+            let is_recent = self.age_ms(span) < self.bounds.changes_retain_ms && !self.is_past_retention(span);
+            if is_recent && self.for_feeds.is_some_and(|from| span.end > from) {
+                return (before, Some(Kept::ChangeFeeds));
+            }
             before = span.end;
         }
         (before, None)
@@ -306,9 +318,12 @@ impl Facts<'_> {
 
     fn is_past_retention(&self, span: &Span) -> bool {
         let bytes = self.appended.0 - span.first.0;
+        bytes > self.bounds.journal_retain_bytes || self.age_ms(span) > self.bounds.journal_retain_ms
+    }
+
+    fn age_ms(&self, span: &Span) -> u64 {
         // The next segment's first entry came after this segment's last one.
-        let age_ms = self.begun_ms.get(&span.end).map_or(0, |begun| self.wall_ms.saturating_sub(*begun));
-        bytes > self.bounds.journal_retain_bytes || age_ms > self.bounds.journal_retain_ms
+        self.begun_ms.get(&span.end).map_or(0, |begun| self.wall_ms.saturating_sub(*begun))
     }
 }
 
@@ -347,6 +362,7 @@ mod tests {
         Facts {
             flushed: Position(1000),
             archived: None,
+            for_feeds: None,
             appended: Position(1050),
             peers: peers
                 .iter()
@@ -387,6 +403,18 @@ mod tests {
         let kept = |archived| Facts { archived: Some(Position(archived)), ..facts(&none, &[]) }.decide(&spans());
         assert_eq!(kept(850), (Position(800), Some(Kept::Unarchived)));
         assert_eq!(kept(0), (Position(700), Some(Kept::Unarchived)));
+    }
+
+    #[test]
+    fn change_feeds_keep_recent_entries_within_the_retention_unless_an_erasure_purges_them() {
+        let begun = (0..=10).map(|number| (Position(number * 100), 999_000 + number * 100)).collect();
+        let kept = |from, changes_retain_ms| {
+            let bounds = DiskBounds { changes_retain_ms, ..facts(&begun, &[]).bounds };
+            Facts { for_feeds: Some(Position(from)), bounds, ..facts(&begun, &[]) }.decide(&spans())
+        };
+        assert_eq!(kept(0, 5000), (Position(700), Some(Kept::ChangeFeeds)));
+        assert_eq!(kept(0, 150), (Position(800), Some(Kept::ChangeFeeds)));
+        assert_eq!(kept(1000, 5000), (Position(1000), None));
     }
 
     #[test]

@@ -585,7 +585,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, u64::MAX >> 1),
         absent: Absent::Default("4294967296"),
         example: "4294967296",
-        text: "Maximum size of the journal retained for nodes that have not received it yet. Nodes that fall further behind catch up by state transfer. Entries that all nodes have are deleted immediately.",
+        text: "Maximum size of the journal retained for nodes that have not received it yet. Nodes that fall further behind catch up by state transfer. Entries that all nodes have are deleted immediately, unless change feeds are in use.",
     },
     Setting {
         section: "storage",
@@ -594,6 +594,14 @@ pub const SETTINGS: &[Setting] = &[
         absent: Absent::Default("604800"),
         example: "604800",
         text: "Maximum age of the journal retained for nodes that have not received it yet, in seconds. Nodes that fall further behind catch up by state transfer.",
+    },
+    Setting {
+        section: "storage",
+        name: "changes_retain_s",
+        kind: Kind::Whole(0, 365 * DAY_MS / 1000),
+        absent: Absent::Default("3600"),
+        example: "3600",
+        text: "How long the journal is retained for consumers of change feeds, in seconds, within the two limits above. Applies only if the cluster has had a consumer in that time.",
     },
     Setting {
         section: "storage",

@@ -1,0 +1,186 @@
+//! A table's change feed, as server-sent events.
+
+mod events;
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use hyper::body::Frame;
+use lc_node::Node;
+use lc_node::changes::{ChangeFeed, Delivery, FeedError, FeedRequest};
+use tokio::sync::mpsc;
+
+use crate::Problem;
+use crate::admission::Readmission;
+use crate::asked::Asked;
+use crate::errors::Kind;
+use crate::parameter::{Parameter, ParameterKind};
+use crate::room::{Room, Share};
+use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+
+/// The route's path. The feed checks a user's permissions itself, and no other shard relays it.
+pub(crate) const PATH: &str = "/v1/tables/{table}/changes";
+
+pub(super) static ROUTES: &[Route] = &[Route {
+    verb: Verb::Get,
+    path: PATH,
+    group: Group::Tables,
+    summary: "Streams the table's changes in causal order. The id of each event is a cursor, which is valid in every region that holds the table.",
+    query: &[
+        Parameter { name: "cursor", kind: ParameterKind::Text, meaning: "Resume after the event with this id." },
+        Parameter {
+            name: "records",
+            kind: ParameterKind::Flag,
+            meaning: "Also send the merged state of everything that has changed.",
+        },
+        Parameter {
+            name: "snapshot",
+            kind: ParameterKind::Flag,
+            meaning: "Without a cursor, begin with all records of the table. Implies `records`.",
+        },
+        Parameter {
+            name: "follow",
+            kind: ParameterKind::Flag,
+            meaning: "`false`: end the stream after the event `caught_up`.",
+        },
+        Parameter {
+            name: "shard",
+            kind: ParameterKind::Whole,
+            meaning: "The node's shard. Required to start a feed in a cluster with several shards.",
+        },
+    ],
+    headers: &[Parameter {
+        name: "Last-Event-ID",
+        kind: ParameterKind::Text,
+        meaning: "The cursor of a client that reconnects. Takes precedence over `cursor`.",
+    }],
+    takes: Takes::Nothing,
+    gives: &[Gives { status: 200, meaning: "The events. An error ends them with `problem`.", body: Body::Events }],
+    problems: &[Kind::NO_SUCH_TABLE, Kind::BAD_CURSOR, Kind::CURSOR_EXPIRED, Kind::ELSEWHERE],
+    answer: |asked| Box::pin(open(asked)),
+}];
+
+async fn open(asked: &mut Asked) -> Result<Response, Problem> {
+    let node = asked.exchange.node()?;
+    let last_id = asked.headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
+    let request = FeedRequest {
+        table: asked.place_text("table")?,
+        cursor: last_id.or_else(|| asked.parameter("cursor").map(str::to_owned)),
+        records: asked.flag("records")?,
+        snapshot: asked.flag("snapshot")?,
+        user: asked.exchange.user.clone(),
+    };
+    let follows = asked.parameter("follow").is_none() || asked.flag("follow")?;
+    check_shard(asked, &node, request.cursor.is_some())?;
+    let mut feed = node.open_change_feed(request)?;
+    let first = feed.next().await?;
+    let (sender, receiver) = mpsc::channel(1);
+    let stream = Stream { feed, follows, room: asked.behind.room.clone(), readmission: asked.readmission.take() };
+    tokio::spawn(stream.run(first, sender));
+    let headers = [
+        (header::CONTENT_TYPE, "text/event-stream"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+        // Without it, nginx holds events back until its buffer is full.
+        (header::HeaderName::from_static("x-accel-buffering"), "no"),
+    ];
+    Ok((StatusCode::OK, headers, axum::body::Body::new(Chunks { receiver, _share: None })).into_response())
+}
+
+/// Refuses a request that would take the feed of one shard for that of the whole table. A cursor names its shard.
+fn check_shard(asked: &Asked, node: &Node, has_cursor: bool) -> Result<(), Problem> {
+    let own = node.shard().map_or(0, |shard| shard.number);
+    match asked.number("shard", 0, u16::MAX)? {
+        Some(shard) if shard != own => Err(Problem::invalid(format!(
+            "this node belongs to shard {own}; send this request directly to a node of shard {shard}"
+        ))),
+        None if node.has_other_shards() && !has_cursor && !asked.headers.contains_key("lightcone-shard") => {
+            Err(Problem::invalid(format!(
+                "each of the shards {:?} has its own change feed; read this node's with --shard {own} or shard={own}, \
+                 and the others from their own nodes",
+                node.shard_numbers()
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Encoded events, with the memory that they occupy.
+type Chunk = (Bytes, Share);
+
+struct Stream {
+    feed: ChangeFeed,
+    follows: bool,
+    room: Room,
+    readmission: Option<Readmission>,
+}
+
+impl Stream {
+    /// Sends events until the client disconnects. It reads the next ones only when the connection has taken the last
+    /// ones, so a slow client costs no memory.
+    async fn run(mut self, first: Delivery, sender: mpsc::Sender<Chunk>) {
+        let mut first = Some(first);
+        while let Ok(permit) = sender.reserve().await {
+            let delivery = match first.take() {
+                Some(first) => Ok(first),
+                None => self.feed.next().await,
+            };
+            match delivery.map_err(Problem::from).and_then(|delivery| self.encode(&delivery)) {
+                Ok((chunk, is_last)) => {
+                    permit.send(chunk);
+                    if is_last {
+                        return;
+                    }
+                }
+                Err(problem) => return permit.send((events::of_problem(&problem), self.room.share())),
+            }
+        }
+    }
+
+    /// Returns whether the stream ends with this chunk.
+    fn encode(&self, delivery: &Delivery) -> Result<(Chunk, bool), Problem> {
+        self.readmission.as_ref().map_or(Ok(()), Readmission::check)?;
+        let (bytes, mut share) = (lc_node::run_blocking(|| events::of_delivery(delivery)), self.room.share());
+        share.grow(bytes.len())?;
+        Ok(((bytes, share), delivery.has_caught_up && !self.follows))
+    }
+}
+
+/// The response's body.
+struct Chunks {
+    receiver: mpsc::Receiver<Chunk>,
+    /// The memory of the chunk that the connection is sending.
+    _share: Option<Share>,
+}
+
+impl hyper::body::Body for Chunks {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        self._share = None;
+        let Some((bytes, share)) = std::task::ready!(self.receiver.poll_recv(context)) else {
+            return Poll::Ready(None);
+        };
+        self._share = Some(share);
+        Poll::Ready(Some(Ok(Frame::data(bytes))))
+    }
+}
+
+impl From<FeedError> for Problem {
+    fn from(error: FeedError) -> Problem {
+        match error {
+            FeedError::NoSuchTable(name) => Problem::no_such_table(&name),
+            FeedError::BadCursor(_) => Problem::new(Kind::BAD_CURSOR, error.to_string()),
+            FeedError::Expired(_) => Problem::new(Kind::CURSOR_EXPIRED, error.to_string()),
+            FeedError::Refused(error) => error.into(),
+        }
+    }
+}

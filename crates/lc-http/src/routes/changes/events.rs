@@ -1,0 +1,135 @@
+//! The text of a change feed: server-sent events with one JSON object each.
+
+use std::fmt::Write;
+
+use bytes::Bytes;
+use lc_node::changes::{Change, Delivery, Element, Event, Kind, Record, Value};
+use serde_json::{Value as Json, json};
+
+use crate::Problem;
+use crate::json_bytes::{show, show_number, show_score};
+
+/// The events of a delivery. An event without an `id` has that of the event before.
+pub(super) fn of_delivery(delivery: &Delivery) -> Bytes {
+    let mut text = String::new();
+    for (at, event) in delivery.events.iter().enumerate() {
+        let is_last = at + 1 == delivery.events.len();
+        let id = if is_last { Some(&delivery.complete) } else { (at == 0).then_some(&delivery.partial) };
+        let (name, fields) = fields_of(event);
+        put(&mut text, name, id.map(String::as_str), fields);
+    }
+    if delivery.events.is_empty() {
+        let name = if delivery.has_caught_up { "caught_up" } else { "checkpoint" };
+        put(&mut text, name, Some(&delivery.complete), Vec::new());
+    }
+    text.into()
+}
+
+/// The event that ends a stream with an error.
+pub(super) fn of_problem(problem: &Problem) -> Bytes {
+    let fields =
+        vec![("status", json!(problem.status)), ("code", json!(problem.code)), ("detail", json!(problem.detail))];
+    let mut text = String::new();
+    put(&mut text, "problem", None, fields);
+    text.into()
+}
+
+/// The members of an object, in the order in which people read them.
+type Fields = Vec<(&'static str, Json)>;
+
+fn put(text: &mut String, name: &str, id: Option<&str>, fields: Fields) {
+    // Writing to a string cannot fail.
+    let _ = writeln!(text, "event: {name}");
+    text.extend(id.into_iter().flat_map(|id| ["id: ", id, "\n"]));
+    let _ = write!(text, "data: {{\"event\":\"{name}\"");
+    for (name, value) in fields {
+        let _ = write!(text, ",\"{name}\":{value}");
+    }
+    text.push_str("}\n\n");
+}
+
+fn fields_of(event: &Event) -> (&'static str, Fields) {
+    match event {
+        Event::Change(change) => ("change", of_change(change)),
+        Event::Record(record) => ("record", of_record(record)),
+        Event::Erased(hash) => ("erased", vec![("key_hash", hex(hash))]),
+        Event::SnapshotBegins => ("snapshot_begin", Vec::new()),
+        Event::SnapshotEnds => ("snapshot_end", Vec::new()),
+        Event::Discarded { replica, after, upto } => {
+            ("discarded", vec![("replica", json!(replica.0)), ("after", json!(after)), ("upto", json!(upto))])
+        }
+        Event::Redefined => ("redefined", Vec::new()),
+    }
+}
+
+fn of_change(change: &Change) -> Fields {
+    let (replica, seq) = (change.dot.replica.0, change.dot.seq);
+    let mut fields = vec![("id", json!(format!("{replica}-{seq}-{}", change.index))), ("op", json!(change.op))];
+    fields.extend(change.key.as_ref().map(|key| ("key", show(key))));
+    if let Some(kind) = change.kind {
+        let name = change.element.as_deref().unwrap_or_default();
+        fields.push(("type", json!(kind.name())));
+        fields.extend(change.element.is_some().then(|| ("element", of_name(kind, name))));
+        fields.extend(change.value.as_ref().map(|value| ("value", of_value(kind, name, value))));
+    }
+    fields.extend(change.range.as_ref().map(of_range));
+    if change.expires_ms.is_some() || change.op == "expire" {
+        fields.push(("expires_ms", json!(change.expires_ms)));
+    }
+    fields.extend([("region", json!(change.region)), ("time_ms", json!(change.time_ms))]);
+    fields
+}
+
+fn of_record(record: &Record) -> Fields {
+    let mut fields = vec![
+        ("key", show(&record.key)),
+        ("type", json!(record.kind.map_or("none", Kind::name))),
+        ("replace", json!(record.replaces)),
+    ];
+    fields.extend(record.expires_ms.map(|ms| ("expires_ms", json!(ms))));
+    fields.extend(record.range.as_ref().map(of_range));
+    fields.extend(record.value.as_ref().map(|value| ("value", show(value))));
+    if let Some(kind) = record.kind.filter(|kind| *kind != Kind::String) {
+        fields.push(("elements", record.elements.iter().map(|element| of_element(kind, element)).collect()));
+    }
+    fields
+}
+
+fn of_element(kind: Kind, Element { name, value, expires_ms }: &Element) -> Json {
+    let value = value.as_ref().map(|value| of_value(kind, name, value));
+    let mut element = json!({ "name": of_name(kind, name), "value": value });
+    if let Some(ms) = expires_ms {
+        element["expires_ms"] = json!(ms);
+    }
+    element
+}
+
+/// Positions are hexadecimal, so that their texts sort as their bytes do.
+fn of_name(kind: Kind, name: &[u8]) -> Json {
+    if kind.is_ordered() { hex(name) } else { show(name) }
+}
+
+fn of_range((from, to): &(Bytes, Bytes)) -> (&'static str, Json) {
+    ("range", json!([hex(from), hex(to)]))
+}
+
+fn of_value(kind: Kind, name: &[u8], value: &Value) -> Json {
+    match value {
+        Value::Text(bytes) => show(bytes),
+        Value::Number(digits) => show_number(digits),
+        Value::Member => json!(true),
+        Value::Score(score) => show_score(*score),
+        Value::Words(words) => {
+            let words: Json = words.iter().map(|word| show(word)).collect();
+            let Some(id) = name.try_into().ok().filter(|_| kind == Kind::Stream).map(u128::from_be_bytes) else {
+                return words;
+            };
+            json!({ "id": format!("{}-{}", id >> 64, id as u64), "fields": words })
+        }
+    }
+}
+
+fn hex(bytes: &[u8]) -> Json {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    Json::String(digits.filter_map(|digit| char::from_digit(u32::from(digit), 16)).collect())
+}

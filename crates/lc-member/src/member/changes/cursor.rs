@@ -1,0 +1,144 @@
+//! A consumer's place in a feed. It names writes and no journal position, so it is valid on every node.
+
+use bytes::Bytes;
+use lc_core::VersionVector;
+use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
+use lc_policy::{Shard, SlotRange, Table};
+
+use super::{notices, shard_of};
+use crate::Member;
+
+/// What a consumer has received. docs/formats/change-cursor.md has its bytes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Cursor {
+    pub(super) table: String,
+    pub(super) shard: Shard,
+    /// See [`notices::definition`].
+    pub(super) definition: u32,
+    /// The table's placement version when the consumer last had all changes.
+    pub(super) placement: u64,
+    /// How many of the table's ranges of discarded writes have been taken into account.
+    pub(super) discards: usize,
+    pub(super) mode: Mode,
+    /// The entries whose events have all been delivered.
+    pub(super) passed: VersionVector,
+    /// Covers every write that an event may have shown.
+    pub(super) shown: VersionVector,
+}
+
+/// What a feed sends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Mode {
+    Changes,
+    /// Changes and records.
+    Records,
+    /// The start of a snapshot.
+    SnapshotDue,
+    /// The records whose keys have this hash or a higher one.
+    Snapshot(u32),
+    /// The end of a snapshot.
+    SnapshotSent,
+}
+
+impl Cursor {
+    /// The cursor after everything that a member has applied.
+    pub(super) fn now(member: &Member, table: &Table, mode: Mode) -> Cursor {
+        Cursor {
+            table: table.name.clone(),
+            shard: shard_of(&member.tables),
+            definition: notices::definition(&member.tables, table),
+            placement: table.placement_version,
+            discards: notices::discards(&member.tables, &table.name).len(),
+            mode,
+            passed: member.replicator.applied().clone(),
+            shown: VersionVector::new(),
+        }
+    }
+
+    /// Whether the feed sends records.
+    pub fn has_records(&self) -> bool {
+        self.mode != Mode::Changes
+    }
+
+    /// The entries whose events have all been delivered, or that are older than the feed.
+    pub fn passed(&self) -> &VersionVector {
+        &self.passed
+    }
+
+    /// The cursor's bytes, without a signature.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = vec![VERSION];
+        put_bytes(&mut out, self.table.as_bytes());
+        put_varint(&mut out, u64::from(self.shard.number));
+        put_bytes(&mut out, self.shard.slots.to_string().as_bytes());
+        let mode = match self.mode {
+            Mode::Changes => 0,
+            Mode::Records => 1,
+            Mode::SnapshotDue => 2,
+            Mode::SnapshotSent => 3,
+            Mode::Snapshot(hash) => FIRST_HASH + u64::from(hash),
+        };
+        for number in [u64::from(self.definition), self.placement, self.discards as u64, mode] {
+            put_varint(&mut out, number);
+        }
+        self.passed.encode(&mut out);
+        self.shown.encode(&mut out);
+        out
+    }
+
+    /// Reads the output of [`Cursor::encode`].
+    pub fn decode(bytes: Bytes) -> Result<Cursor, Malformed> {
+        let mut reader = Reader::new(bytes);
+        reader.version(VERSION, "cursor version")?;
+        let table = String::from_utf8_lossy(&reader.bytes(TEXT_BYTES_MAX, "table")?).into_owned();
+        let number = reader.bounded(u64::from(u16::MAX), "shard")? as u16;
+        let slots = String::from_utf8_lossy(&reader.bytes(TEXT_BYTES_MAX, "slots")?).parse::<SlotRange>();
+        let shard = Shard { number, slots: slots.map_err(|_| Malformed::OutOfBounds("slots"))? };
+        let definition = reader.bounded(u64::from(u32::MAX), "definition")? as u32;
+        let placement = reader.varint("placement version")?;
+        let discards = reader.bounded(u64::from(u32::MAX), "discards")? as usize;
+        let mode = match reader.bounded(FIRST_HASH + u64::from(u32::MAX), "mode")? {
+            0 => Mode::Changes,
+            1 => Mode::Records,
+            2 => Mode::SnapshotDue,
+            3 => Mode::SnapshotSent,
+            number => Mode::Snapshot((number - FIRST_HASH) as u32),
+        };
+        let (passed, shown) = (VersionVector::decode(&mut reader)?, VersionVector::decode(&mut reader)?);
+        reader.end("cursor")?;
+        Ok(Cursor { table, shard, definition, placement, discards, mode, passed, shown })
+    }
+}
+
+const VERSION: u8 = 1;
+const FIRST_HASH: u64 = 4;
+const TEXT_BYTES_MAX: usize = 1024;
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use lc_core::ReplicaId;
+    use lc_policy::Shard;
+
+    use super::{Cursor, Mode};
+
+    /// Consumers store cursors, so every later release has to read these bytes.
+    const VERSION_1: &[u8] = b"\x01\x05users\x00\x070-16383\x07\x03\x01\x0d\x02\x01\x05\x02\x06\x01\x01\x04";
+
+    #[test]
+    fn the_bytes_of_version_1_stay_readable_and_no_part_of_them_is_a_cursor() {
+        let cursor = Cursor {
+            table: "users".to_owned(),
+            shard: Shard::WHOLE,
+            definition: 7,
+            placement: 3,
+            discards: 1,
+            mode: Mode::Snapshot(9),
+            passed: [(ReplicaId(1), 5), (ReplicaId(2), 6)].into_iter().collect(),
+            shown: [(ReplicaId(1), 4)].into_iter().collect(),
+        };
+        assert_eq!(cursor.encode(), VERSION_1);
+        assert_eq!(Cursor::decode(Bytes::from_static(VERSION_1)), Ok(cursor));
+        assert!((0..VERSION_1.len()).all(|end| Cursor::decode(Bytes::from_static(&VERSION_1[..end])).is_err()));
+    }
+}

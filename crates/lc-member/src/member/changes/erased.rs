@@ -1,0 +1,85 @@
+//! Finds the changes of erased keys, which stay in the journal until the erasure's purge.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use lc_core::{Dot, VersionVector};
+use lc_crdt::{Entry, Kind};
+use lc_db::erasure::{KeyHash, hash_of};
+use lc_db::{Error, View};
+use lc_policy::erasure_list_key;
+
+use crate::Member;
+
+/// The erasures of a table whose keys a feed may still meet.
+#[derive(Default)]
+pub(super) struct Erased {
+    /// The erasures that the catalogue knows as not purged, each with a vector that covers its keys' old writes.
+    pub unpurged: Vec<(u64, VersionVector)>,
+    /// The number of fields in the table's list when it was read.
+    length: u64,
+    listed: BTreeSet<u64>,
+    erasures: Vec<Erasure>,
+}
+
+#[derive(Default)]
+struct Erasure {
+    /// The request time and the hashes, as the list has them.
+    stored: Bytes,
+    /// Sorted.
+    hashes: Vec<KeyHash>,
+    /// The writes by which nodes have marked the keys as deleted. A write that has seen one of them is new data.
+    marks: Vec<Dot>,
+}
+
+/// A key whose write an erasure has removed.
+pub(super) struct ErasedKey {
+    pub hash: KeyHash,
+    /// Whether the erased values are gone, so that any value of the key is new data.
+    pub accepts_writes: bool,
+}
+
+impl Erased {
+    /// Reads the table's list again if it has changed. `passed` are the entries that the feed does not read any more.
+    pub(super) fn refresh(&mut self, member: &Member, table: &str, passed: &VersionVector) -> Result<(), Error> {
+        let (view, list) = (View::new(&member.records, 0, 0), erasure_list_key(table));
+        let length = view.stored_head(&list)?.map_or(0, |head| head.length(Kind::Hash));
+        if length == self.length {
+            return Ok(());
+        }
+        let mut found = BTreeMap::<u64, Erasure>::new();
+        view.each_element(&list, Kind::Hash, 0, &mut |_, field, cell| {
+            if let (Some((id, node)), Some(winner)) = (field.split_first_chunk(), cell.winner()) {
+                let erasure = found.entry(u64::from_be_bytes(*id)).or_default();
+                match node.is_empty() {
+                    true => erasure.stored = winner.value.clone(),
+                    false => erasure.marks.push(winner.dot),
+                }
+            }
+            true
+        })?;
+        (self.length, self.listed) = (length, found.keys().copied().collect());
+        let is_ahead = |it: &Erasure| it.marks.is_empty() || !it.marks.iter().all(|mark| passed.covers(*mark));
+        self.erasures = found.into_values().filter(is_ahead).collect();
+        for erasure in &mut self.erasures {
+            erasure.hashes = erasure.stored.get(8..).unwrap_or_default().as_chunks().0.to_vec();
+            erasure.hashes.sort_unstable();
+        }
+        Ok(())
+    }
+
+    /// `Some` if an entry's write of this key has been erased.
+    pub(super) fn find(&self, key: &[u8], entry: &Entry) -> Option<ErasedKey> {
+        let hash = (!self.erasures.is_empty()).then(|| hash_of(key))?;
+        let is_later = |erasure: &&Erasure| !erasure.marks.iter().any(|mark| entry.stamp().saw(*mark));
+        let mut later =
+            self.erasures.iter().filter(|it| it.hashes.binary_search(&hash).is_ok()).filter(is_later).peekable();
+        later.peek()?;
+        Some(ErasedKey { hash, accepts_writes: later.all(|erasure| !erasure.marks.is_empty()) })
+    }
+
+    /// Whether a write may have keys of an erasure that a `FLUSHALL` has removed from the list.
+    pub(super) fn cannot_filter(&self, dot: Dot) -> bool {
+        self.unpurged.iter().any(|(id, old_writes)| !self.listed.contains(id) && old_writes.covers(dot))
+    }
+}

@@ -1,0 +1,183 @@
+//! Reads a table's ops from the journal, without the member. A large entry is decoded a slice at a time.
+
+use std::collections::VecDeque;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_core::wire::{Malformed, Reader};
+use lc_core::{Dot, Fault, ReplicaId, VersionVector};
+use lc_crdt::{Entry, Op};
+use lc_journal::{Position, ReadJob};
+use lc_policy::Tables;
+
+use super::records::Part;
+use super::{Change, FeedError, Step, is_in_feed};
+use crate::Member;
+
+/// A feed's place in one node's journal.
+pub(super) struct JournalReader {
+    /// Where the next read begins.
+    position: Position,
+    job: Option<ReadJob>,
+    tables: Option<Arc<Tables>>,
+    /// Entries that were read and not decoded.
+    payloads: VecDeque<Bytes>,
+    open: Option<OpenEntry>,
+    /// Decoded ops, in the journal's order.
+    pub slices: VecDeque<Slice>,
+}
+
+/// Consecutive ops of one entry on the table. An entry without such ops has one empty slice.
+pub(super) struct Slice {
+    /// The entry, with only the ops that have no key.
+    pub entry: Arc<Entry>,
+    pub ops: Vec<TableOp>,
+    pub is_last: bool,
+}
+
+/// What an op means for a feed.
+pub(super) struct TableOp {
+    /// `None` for a flush.
+    pub key: Option<Bytes>,
+    pub change: Option<Box<Change>>,
+    /// The part of the key that may have changed.
+    pub part: Option<Part>,
+}
+
+/// An entry whose ops are being decoded.
+struct OpenEntry {
+    entry: Arc<Entry>,
+    reader: Reader,
+    ops_left: u64,
+    /// The number of its ops on the table so far.
+    index: u32,
+}
+
+impl JournalReader {
+    /// A reader that begins before every entry that `passed` does not cover.
+    pub(super) fn after(member: &Member, passed: &VersionVector) -> JournalReader {
+        let journal = &member.write_path.journal;
+        let ahead = member.replicator.applied().iter().filter(|&(replica, seq)| seq > passed.get(replica));
+        let position = ahead.map(|(replica, _)| journal.seek(replica.0, passed.get(replica) + 1)).min();
+        JournalReader {
+            position: position.unwrap_or(journal.appended()),
+            job: None,
+            tables: None,
+            payloads: VecDeque::new(),
+            open: None,
+            slices: VecDeque::new(),
+        }
+    }
+
+    /// Whether every entry before a position has been taken.
+    pub(super) fn has_passed(&self, position: Position) -> bool {
+        self.position >= position && self.payloads.is_empty() && self.open.is_none() && self.slices.is_empty()
+    }
+
+    /// Prepares [`JournalReader::read`]. The caller has checked that it needs no truncated entry.
+    pub(super) fn prepare(&mut self, member: &Member) -> Step {
+        let journal = &member.write_path.journal;
+        self.tables = Some(member.tables.clone());
+        if self.open.is_some() || !self.payloads.is_empty() {
+            return Step::Read;
+        }
+        self.position = self.position.max(journal.first());
+        if self.position >= journal.durable() {
+            return Step::Idle;
+        }
+        match journal.prepare_read(self.position, READ_BYTES) {
+            Ok(job) => {
+                self.job = Some(job);
+                Step::Read
+            }
+            Err(error) => Step::Waiting(error.to_string()),
+        }
+    }
+
+    /// Decodes the next ops on a table, in entries that `passed` does not cover.
+    pub(super) fn read(&mut self, table: &str, passed: &VersionVector) -> Result<(), FeedError> {
+        if let Some(job) = self.job.take() {
+            let read = job.run(|record| {
+                if !passed.covers(Dot::new(ReplicaId(record.replica), record.seq)) {
+                    self.payloads.push_back(record.payload);
+                }
+                ControlFlow::Continue(())
+            });
+            self.position = read.map_err(|error| match error.fault() {
+                Fault::Stop => FeedError::Expired(CORRUPT),
+                _ => lc_db::Error::Unavailable(error.to_string()).into(),
+            })?;
+        }
+        let Some(tables) = self.tables.take() else { return Ok(()) };
+        self.decode(&|key| is_in_feed(&tables, table, key)).map_err(|_| FeedError::Expired(CORRUPT))
+    }
+
+    fn decode(&mut self, is_wanted: &dyn Fn(&[u8]) -> bool) -> Result<(), Malformed> {
+        let mut room = OPS_MAX;
+        while room > 0 {
+            let mut open = match self.open.take() {
+                Some(open) => open,
+                None => match self.payloads.pop_front() {
+                    Some(payload) => OpenEntry::of(&payload, is_wanted)?,
+                    None => break,
+                },
+            };
+            let ops = open.next_ops(room, is_wanted)?;
+            room -= ops.len();
+            self.slices.push_back(Slice { entry: open.entry.clone(), ops, is_last: open.ops_left == 0 });
+            self.open = Some(open).filter(|open| open.ops_left > 0);
+        }
+        Ok(())
+    }
+}
+
+impl OpenEntry {
+    fn of(payload: &Bytes, is_wanted: &dyn Fn(&[u8]) -> bool) -> Result<OpenEntry, Malformed> {
+        let mut has_wanted = false;
+        let entry = Entry::decode_where(payload.clone(), |key| {
+            has_wanted = has_wanted || is_wanted(key);
+            false
+        })?;
+        let mut header = Vec::new();
+        entry.encode_header(&mut header);
+        let mut reader = Reader::new(payload.clone());
+        reader.take(header.len(), "header")?;
+        let ops_left = if has_wanted || has_flush(&entry) { reader.varint("ops")? } else { 0 };
+        Ok(OpenEntry { entry: Arc::new(entry), reader, ops_left, index: 0 })
+    }
+
+    fn next_ops(&mut self, count_max: usize, is_wanted: &dyn Fn(&[u8]) -> bool) -> Result<Vec<TableOp>, Malformed> {
+        let mut ops = Vec::new();
+        while self.ops_left > 0 && ops.len() < count_max {
+            let op = Op::decode(&mut self.reader)?;
+            self.ops_left -= 1;
+            // Other regions have other ops on other tables, so these must not count towards a change's id.
+            if op.key().map_or(matches!(op, Op::Clear { .. }), |key| is_wanted(key)) {
+                let change = Change::of(&self.entry, self.index, &op);
+                ops.push(TableOp { key: op.key().cloned(), change, part: Part::changed_by(&op) });
+                self.index += 1;
+            }
+        }
+        Ok(ops)
+    }
+}
+
+impl Slice {
+    /// The tables whose ops this node's copy of the entry lacks.
+    pub(super) fn withheld(&self) -> impl Iterator<Item = &str> {
+        self.entry.ops.iter().filter_map(|op| match op {
+            Op::Withheld { table, .. } => std::str::from_utf8(table).ok(),
+            _ => None,
+        })
+    }
+}
+
+pub(super) fn has_flush(entry: &Entry) -> bool {
+    entry.ops.iter().any(|op| matches!(op, Op::Clear { .. }))
+}
+
+/// A read takes at least one entry, however large it is.
+const READ_BYTES: usize = 256 << 10;
+const OPS_MAX: usize = 512;
+const CORRUPT: &str = "the journal is corrupt where it has later changes";

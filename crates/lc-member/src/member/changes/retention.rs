@@ -1,0 +1,47 @@
+//! Keeps the journal for consumers that will resume. A cluster without consumers keeps nothing for them.
+
+use bytes::Bytes;
+use lc_core::Level;
+use lc_journal::Position;
+
+use crate::Member;
+
+/// When the cluster last had a consumer.
+#[derive(Debug, Default)]
+pub(in crate::member) struct FeedRetention {
+    /// Unix ms, 0 for never; `None` until the stored time has been read.
+    used_ms: Option<u64>,
+    /// The time in [`USED_ROW`].
+    stored_ms: u64,
+    /// An erasure needs the journal before this position dropped.
+    pub purged_before: Position,
+}
+
+impl Member {
+    /// Records that some node of the cluster has a consumer now.
+    pub fn note_feed_use(&mut self, wall_ms: u64) {
+        let (now_ms, feeds) = (self.clocks.right(wall_ms), &mut self.upkeep.retention.feeds);
+        feeds.used_ms = Some(now_ms);
+        if now_ms.abs_diff(feeds.stored_ms) >= STORE_EVERY_MS && self.tables.level() >= Level::CONSENSUS {
+            feeds.stored_ms = now_ms;
+            self.records.table.put(Bytes::from_static(USED_ROW), Some(Bytes::copy_from_slice(&now_ms.to_le_bytes())));
+        }
+    }
+
+    /// The position from which the journal is kept for consumers; `None` if there has been none for too long.
+    pub(in crate::member) fn kept_for_feeds(&mut self, now_ms: u64) -> Option<Position> {
+        let feeds = &mut self.upkeep.retention.feeds;
+        let used_ms = *feeds.used_ms.get_or_insert_with(|| {
+            let stored = self.records.table.get(USED_ROW).ok().flatten();
+            stored
+                .and_then(|bytes| bytes.first_chunk().copied())
+                .map_or(0, |ms| u64::from_le_bytes(ms) + STORE_EVERY_MS)
+        });
+        let is_in_use = used_ms > 0 && now_ms.saturating_sub(used_ms) < self.settings.disk.changes_retain_ms;
+        is_in_use.then_some(feeds.purged_before)
+    }
+}
+
+/// Lets a restarted node keep its journal before it hears from a consumer.
+const USED_ROW: &[u8] = b"m\0changes";
+const STORE_EVERY_MS: u64 = 60_000;

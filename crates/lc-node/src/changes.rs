@@ -1,0 +1,228 @@
+//! Runs change feeds: the member's lock, the waits, the user's permissions and the signatures of cursors.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use lc_catalogue::ErasureStage;
+use lc_core::{ReplicaId, VersionVector};
+use lc_db::Principal;
+use lc_member::changes::{Cursor, Feed, Start, Step};
+use tokio::sync::watch;
+
+pub use lc_crdt::Kind;
+pub use lc_member::changes::{Change, Element, Event, FeedError, Record, Value};
+
+use crate::durable::Durable;
+use crate::{Node, OPERATOR};
+
+/// The node's open feeds.
+#[derive(Default)]
+pub(crate) struct Feeds {
+    open: AtomicUsize,
+    /// When the other nodes are next told that there is a consumer, ms since the start.
+    announce_at_ms: AtomicU64,
+}
+
+/// A consumer's request.
+#[derive(Clone, Debug, Default)]
+pub struct FeedRequest {
+    /// The table.
+    pub table: String,
+    /// The cursor at which to resume. It determines whether records are sent.
+    pub cursor: Option<String>,
+    /// Whether a new feed sends records.
+    pub records: bool,
+    /// Whether a new feed begins with a snapshot.
+    pub snapshot: bool,
+    /// The signed-in user; `None` for a caller with a token.
+    pub user: Option<String>,
+}
+
+/// Events with their signed cursors. Without events, it only shows that the feed is alive.
+#[derive(Debug)]
+pub struct Delivery {
+    /// The events.
+    pub events: Vec<Event>,
+    /// The cursor of every event but the last.
+    pub partial: String,
+    /// The cursor of the last event.
+    pub complete: String,
+    /// True once: the consumer now has every write that the node had when the feed was opened.
+    pub has_caught_up: bool,
+}
+
+/// An open feed.
+pub struct ChangeFeed {
+    node: Arc<Node>,
+    feed: Feed,
+    table: String,
+    user: Option<String>,
+    durable: watch::Receiver<Durable>,
+    /// When a delivery is due even without events.
+    checkpoint_at: Duration,
+    waits_since: Option<Duration>,
+    has_caught_up: bool,
+}
+
+impl Node {
+    /// Opens the change feed of a table.
+    pub fn open_change_feed(self: &Arc<Node>, request: FeedRequest) -> Result<ChangeFeed, FeedError> {
+        let FeedRequest { table, cursor, records, snapshot, user } = request;
+        self.feed_reader(user.as_deref(), &table)?;
+        let start = match cursor.map(|text| self.open_cursor(&text)).transpose()? {
+            Some(cursor) if (records || snapshot) && !cursor.has_records() => {
+                return Err(FeedError::BadCursor("its feed was started without records".to_owned()));
+            }
+            Some(cursor) => Start::At(cursor),
+            None if snapshot => Start::Snapshot,
+            None => Start::Now { records },
+        };
+        let feed = Feed::open(&self.member.read(), &table, start)?;
+        let open = self.feeds.open.fetch_add(1, Ordering::Relaxed);
+        let (node, durable, checkpoint_at) = (self.clone(), self.durable.subscribe(), Duration::ZERO);
+        let feed =
+            ChangeFeed { node, feed, table, user, durable, checkpoint_at, waits_since: None, has_caught_up: false };
+        if open >= FEEDS_MAX {
+            return Err(unavailable(format!("this node already serves {FEEDS_MAX} change feeds")));
+        }
+        Ok(feed)
+    }
+
+    /// Another node has a consumer, which may resume here.
+    pub(crate) fn note_feed_use(&self) {
+        self.member.write().note_feed_use(self.wall_ms());
+    }
+
+    /// Makes all nodes keep their journals. Does nothing if it was done in the last seconds.
+    fn announce_feed_use(self: &Arc<Node>) {
+        let now_ms = self.now().as_millis() as u64;
+        let postponed = |at_ms| (at_ms <= now_ms).then_some(now_ms + ANNOUNCE_EVERY_MS);
+        if self.feeds.announce_at_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok() {
+            self.note_feed_use();
+            let node = self.clone();
+            tokio::spawn(async move { node.report_feed_use().await });
+        }
+    }
+
+    /// The permissions of a user who may read a table's feed.
+    fn feed_reader(&self, user: Option<&str>, table: &str) -> Result<Option<Arc<Principal>>, lc_db::Error> {
+        let Some(user) = user else { return Ok(None) };
+        let principal = self.access.policy().principal(user);
+        principal
+            .check_change_feed(table)
+            .inspect_err(|error| self.audit_refusal(user, "change feed", error.code()))?;
+        Ok(Some(principal))
+    }
+
+    fn seal_cursor(&self, cursor: &Cursor) -> Result<String, lc_db::Error> {
+        let known = self.known();
+        Ok(known.session_keys.first().ok_or_else(crate::node::no_session_key)?.seal_cursor(&cursor.encode()))
+    }
+
+    fn open_cursor(&self, text: &str) -> Result<Cursor, FeedError> {
+        let known = self.known();
+        if known.session_keys.is_empty() {
+            return Err(crate::node::no_session_key().into());
+        }
+        let Some(content) = known.session_keys.iter().find_map(|key| key.open_cursor(text)) else {
+            return Err(FeedError::BadCursor(UNSIGNED.to_owned()));
+        };
+        Cursor::decode(content.into()).map_err(|error| FeedError::BadCursor(error.to_string()))
+    }
+
+    fn unpurged_erasures(&self, table: &str) -> Vec<(u64, VersionVector)> {
+        let catalogue = self.control_plane.catalogue();
+        let erasures =
+            catalogue.erasures().iter().filter(|it| it.stage == ErasureStage::Purging && it.tables.contains(table));
+        erasures.map(|it| (it.id, it.after.iter().map(|&(replica, seq)| (ReplicaId(replica), seq)).collect())).collect()
+    }
+}
+
+impl ChangeFeed {
+    /// The next events, or a delivery without events after two seconds. The first call returns at once. After an error,
+    /// or if the future is dropped, the feed must be dropped too.
+    pub async fn next(&mut self) -> Result<Delivery, FeedError> {
+        loop {
+            self.node.announce_feed_use();
+            let is_news = self.feed.has_caught_up() && !self.has_caught_up;
+            if is_news || self.node.now() >= self.checkpoint_at {
+                self.has_caught_up |= is_news;
+                let cursor = self.feed.cursor().clone();
+                return self.delivery(Vec::new(), (&cursor, &cursor), is_news);
+            }
+            self.durable.mark_unchanged();
+            let step = self.poll()?;
+            let waits_since = self.waits_since.take().unwrap_or(self.node.now());
+            match step {
+                Step::Events(batch) if batch.events.is_empty() => tokio::task::yield_now().await,
+                Step::Events(batch) => {
+                    self.node.audit_listing(self.user.as_deref().unwrap_or(OPERATOR));
+                    return self.delivery(batch.events, (&batch.partial, &batch.complete), false);
+                }
+                Step::Read => crate::run_blocking(|| self.feed.read())?,
+                Step::Idle if self.feed.has_caught_up() && !self.has_caught_up => {}
+                Step::Idle => {
+                    // On a busy node this pause gathers the entries of many syncs into one read.
+                    tokio::time::sleep(PAUSE).await;
+                    let _ = tokio::time::timeout(IDLE_POLL, self.durable.changed()).await;
+                }
+                Step::Waiting(why) if self.node.now().saturating_sub(waits_since) > WAIT_MAX => {
+                    let seconds = WAIT_MAX.as_secs();
+                    return Err(unavailable(format!("the change feed has been waiting for {seconds} s: {why}")));
+                }
+                Step::Waiting(_) => {
+                    self.waits_since = Some(waits_since);
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// One step, with the user's permissions of this moment.
+    fn poll(&mut self) -> Result<Step, FeedError> {
+        let node = &self.node;
+        if node.stopping.load(Ordering::Relaxed) {
+            return Err(unavailable("the node is stopping".to_owned()));
+        }
+        let principal = node.feed_reader(self.user.as_deref(), &self.table)?;
+        let filter = principal.as_deref().map(Principal::change_feed_filter);
+        let may_show = |key: &[u8]| filter.as_ref().is_none_or(|filter| filter(key));
+        self.feed.set_unpurged_erasures(node.unpurged_erasures(&self.table));
+        // Rows that are in a bucket make the feed wait, and are fetched meanwhile.
+        lc_store::without_waiting(|| self.feed.poll(&node.member.read(), &may_show)).0
+    }
+
+    fn delivery(
+        &mut self,
+        events: Vec<Event>,
+        (partial, complete): (&Cursor, &Cursor),
+        has_caught_up: bool,
+    ) -> Result<Delivery, FeedError> {
+        self.checkpoint_at = self.node.now() + CHECKPOINT_EVERY;
+        let (partial, complete) = (self.node.seal_cursor(partial)?, self.node.seal_cursor(complete)?);
+        Ok(Delivery { events, partial, complete, has_caught_up })
+    }
+}
+
+impl Drop for ChangeFeed {
+    fn drop(&mut self) {
+        self.node.feeds.open.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+fn unavailable(why: String) -> FeedError {
+    lc_db::Error::Unavailable(format!("{why}; resume on another node, or retry later")).into()
+}
+
+/// Each feed reads and decodes the journal by itself.
+const FEEDS_MAX: usize = 128;
+const CHECKPOINT_EVERY: Duration = Duration::from_secs(2);
+/// Longer than a failover takes. Another node may be able to continue.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(5);
+/// Changes of tables and users come without a sync.
+const IDLE_POLL: Duration = Duration::from_millis(250);
+const ANNOUNCE_EVERY_MS: u64 = 5000;
+const UNSIGNED: &str = "it is damaged or forged, comes from another cluster or from before a restore, or the session \
+    key has been rotated twice since; start again with a snapshot";

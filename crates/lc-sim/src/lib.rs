@@ -10,6 +10,7 @@ mod bug;
 pub mod checkers;
 mod clients;
 mod cluster;
+mod consumer;
 mod dials;
 mod disk;
 mod faults;
@@ -28,6 +29,7 @@ mod tables;
 mod trace;
 
 pub use bug::Bug;
+pub use consumer::{ConsumerBug, FeedReport};
 pub use faults::{FaultKind, FaultKinds};
 pub use report::{Report, Violation};
 pub use scenarios::catalogue::{CatalogueBug, CatalogueReport, CatalogueScenario};

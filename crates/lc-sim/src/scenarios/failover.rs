@@ -25,6 +25,7 @@ use crate::rng::Rng;
 mod batches;
 mod blocking;
 mod bug;
+mod changes;
 mod checkers;
 mod control;
 mod failback;

@@ -26,6 +26,7 @@ use crate::settings::settings;
 use crate::tables::Plan;
 use crate::{Bug, checkers};
 
+mod changes;
 mod clocks;
 mod faults;
 mod frames;

@@ -147,6 +147,12 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "changes",
+        usage: "test change feeds through partitions, kills, failovers and erasures; -k NAME selects tests",
+        is_pytest: true,
+        ..PLAIN
+    },
+    Story {
         name: "shards",
         usage: "test forwarding, cluster clients, operations and splits of shards; -k NAME selects tests",
         is_pytest: true,

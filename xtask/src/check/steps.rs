@@ -169,6 +169,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("redis", form),
     },
     Step {
+        name: "changes",
+        purpose: "a consumer of a change feed that changes region misses nothing",
+        long: Long::Only,
+        run: |form| stories::check("changes", form),
+    },
+    Step {
         name: "shards",
         purpose: "a cluster with shards looks like one to clients and operators, and a split loses no write",
         long: Long::Only,

@@ -22,6 +22,7 @@ pub mod availability;
 pub mod cost;
 pub mod erasures;
 pub mod keys;
+pub mod merge_functions;
 pub mod reports;
 pub mod residency;
 pub mod routing;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use lc_core::{Level, NodeId};
 use lc_policy::{
-    Ack, Failback, Failover, Home, Policy, PolicyChange, PrimaryStep, ResidencyChange, Writers, parent_of,
+    Ack, Failback, Failover, Home, Merge, Policy, PolicyChange, PrimaryStep, ResidencyChange, Writers, parent_of,
 };
 use serde::{Deserialize, Serialize};
 
@@ -285,6 +285,7 @@ impl Change {
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
                 if policy.rehome.window().is_some()
                     || policy.cache.bytes_max().is_some()
+                    || matches!(policy.merge, Merge::Function(_))
                     || policy.consensus
                     || policy.ack == Ack::Leases =>
             {
@@ -295,7 +296,9 @@ impl Change {
             {
                 Level::CONSENSUS
             }
-            Change::AlterTable { alteration: Alteration::Change(change), .. } if change.ack == Some(Ack::Leases) => {
+            Change::AlterTable { alteration: Alteration::Change(change), .. }
+                if change.ack == Some(Ack::Leases) || matches!(change.merge, Some(Merge::Function(_))) =>
+            {
                 Level::CONSENSUS
             }
             Change::MoveHomes { .. } | Change::Restore(_) | Change::Primary(PrimaryStep::Release { .. }) => {

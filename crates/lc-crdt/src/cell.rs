@@ -76,7 +76,7 @@ impl Cell {
             && self.counts.iter().all(|count| is_whole(count.total) && is_whole(count.cut_total))
     }
 
-    /// The value that a reader sees under a table's merge rule.
+    /// The value that a reader sees under a table's merge rule. For a function, see [`Merge::of`].
     pub fn visible_under(&self, merge: &Merge) -> Option<Visible> {
         let by_time = matches!(merge, Merge::Typed | Merge::Lww | Merge::Siblings);
         if by_time || self.siblings.len() < 2 || !self.counts.is_empty() {

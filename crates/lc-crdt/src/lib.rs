@@ -51,7 +51,7 @@ pub use head::{ExpirySibling, HIDDEN_FOR_MS, Head, Lengths};
 pub use join::{JoinedKeys, KeyRows, ReadError, join};
 pub use json_rules::JsonRules;
 pub use late::{LAST_ID, Late, last_id, last_late, late_behind, place_of_late};
-pub use merge::{Merge, Merged};
+pub use merge::{FunctionFailures, Merge, MergeFunction, Merged};
 pub use number::Number;
 pub use op::{Added, Address, ElementReset, Kind, Op, Reset};
 pub use outside::{apply_op_outside, apply_outside};

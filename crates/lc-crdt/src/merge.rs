@@ -14,6 +14,7 @@
 //! element of a union and is written back, it may stand beside the original one.
 
 pub(crate) mod exact;
+mod function;
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -23,6 +24,8 @@ use serde_json::Value;
 
 use crate::json_rules::{JsonRules, order};
 use crate::{Number, Sibling};
+
+pub use function::{FunctionFailures, MergeFunction};
 
 /// A table's `merge` dial.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -43,6 +46,8 @@ pub enum Merge {
     Union,
     /// Values are JSON documents, merged field by field.
     Json(Arc<JsonRules>),
+    /// A Lua function computes the value from all concurrent values.
+    Function(Arc<MergeFunction>),
 }
 
 /// Concurrent values merged into one.
@@ -59,6 +64,9 @@ pub struct Merged {
 
 impl Merge {
     /// Merges the siblings of a cell; `None` if there are none.
+    ///
+    /// A function is not run here, but by [`MergeFunction::merge`]. Its result may lack a part of any sibling, so all of
+    /// them count as losers, and the value is the newest one.
     pub fn of(&self, siblings: &[Sibling]) -> Option<Merged> {
         let latest = (0..siblings.len()).max_by_key(|&at| by_time(&siblings[at]))?;
         if siblings.iter().all(|sibling| sibling.value == siblings[latest].value) {
@@ -69,6 +77,7 @@ impl Merge {
             Merge::Max | Merge::Min => one_of(siblings, self.best(siblings)?),
             Merge::Union => union(siblings, latest),
             Merge::Json(rules) => documents(rules, siblings, latest),
+            Merge::Function(_) => Merged { losers: (0..siblings.len()).collect(), ..one_of(siblings, latest) },
         })
     }
 
@@ -80,7 +89,7 @@ impl Merge {
     /// Checks whether a value fits the rule. The error says why not, and which value would fit.
     pub fn check_value(&self, value: &[u8]) -> Result<(), String> {
         match self {
-            Merge::Typed | Merge::Lww | Merge::Siblings | Merge::Max | Merge::Min => Ok(()),
+            Merge::Typed | Merge::Lww | Merge::Siblings | Merge::Max | Merge::Min | Merge::Function(_) => Ok(()),
             Merge::Union => match parsed(value)? {
                 Value::Array(_) => Ok(()),
                 other => Err(format!(
@@ -102,6 +111,7 @@ impl Merge {
             Merge::Min => "min",
             Merge::Union => "union",
             Merge::Json(_) => "json",
+            Merge::Function(_) => "lua",
         }
     }
 

@@ -30,6 +30,7 @@ mod glob;
 mod hyperloglog;
 mod lists;
 mod locks;
+pub mod merge_functions;
 mod messages;
 mod monitoring;
 mod notices;

@@ -241,7 +241,7 @@ fn dials() -> Value {
     json!({
         "writers": text("`any`, `home(HOME)`, `consensus` or `consensus(HOME)`: where a write may be executed."),
         "ack": text("`local`, `regions(2)`, `majority`, `all` or `leases`: how many regions must hold a write before it is acknowledged."),
-        "merge": text("`typed`, `lww`, `siblings`, `max`, `min`, `union` or `json(items: union by sku, qty: max)`."),
+        "merge": text("`typed`, `lww`, `siblings`, `max`, `min`, `union`, `json(items: union by sku, qty: max)` or `lua(SOURCE)`."),
         "placement": {
             "description": "`everywhere`, or a list of regions.",
             "oneOf": [{ "type": "string" }, list_of(json!({ "type": "string" }))],
@@ -296,6 +296,7 @@ fn table() -> Value {
             "explanation": { "type": "object" },
             "measured": { "type": "object" },
             "would_collapse": counts(),
+            "would_merge": { "type": "object", "description": "In a dry run of a merge function: the numbers `conflicts`, `changed` and `failed`, `is_partial`, and `examples` with `key`, `versions`, `result` and `error`." },
             "would_remove_copies_in": regions("Regions that would delete their copy immediately."),
             "collapsed_keys": { "type": "integer" },
             "removes_copies_in": regions("Regions that are now deleting their copy."),

@@ -8,6 +8,7 @@ mod erasures;
 mod homes;
 mod invitation;
 mod loss;
+mod merge_functions;
 pub(crate) mod moves;
 mod overlap;
 mod preparations;

@@ -34,6 +34,8 @@ impl Drain {
             (Merge::Lww, Merge::Typed) => return None,
             // The new rule shows all values, including the one visible under the old rule.
             (Merge::Lww | Merge::Max | Merge::Min | Merge::Union | Merge::Json(_), Merge::Siblings) => return None,
+            // The ledger has every input of a function. The inputs stay in the row, so a corrected function corrects reads.
+            (Merge::Function(_), Merge::Function(_) | Merge::Siblings) => return None,
             (Merge::Typed, Merge::Lww) => {
                 "each counter becomes a plain value with its current sum; later concurrent increments no longer add \
                     up, and the latest wins"
@@ -50,7 +52,11 @@ impl Drain {
                 format!("concurrent values were resolved by {}; now {}", name(old), stays(new))
             }
         };
-        Some(Drain { from: merge_text::print(old), to: merge_text::print(new), words })
+        let text = |rule: &Merge| match rule {
+            Merge::Function(_) => name(rule).to_owned(),
+            _ => merge_text::print(rule),
+        };
+        Some(Drain { from: text(old), to: text(new), words })
     }
 }
 
@@ -68,6 +74,7 @@ fn stays(rule: &Merge) -> &'static str {
         Merge::Min => "the lowest wins",
         Merge::Union => "the union of the lists is kept",
         Merge::Json(_) => "the documents are merged by the rules",
+        Merge::Function(_) => "the result of the function is kept",
     }
 }
 
@@ -80,6 +87,7 @@ fn name(rule: &Merge) -> &'static str {
         Merge::Min => "min",
         Merge::Union => "union",
         Merge::Json(_) => "json",
+        Merge::Function(_) => "lua",
     }
 }
 

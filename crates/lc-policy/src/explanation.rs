@@ -170,7 +170,7 @@ fn decides(policy: &Policy, topology: &Topology) -> String {
     match &policy.writers {
         Writers::Any => {
             let rule = match &policy.merge {
-                Merge::Json(_) => "json".to_owned(),
+                Merge::Json(_) | Merge::Function(_) => policy.merge.name().to_owned(),
                 merge => merge_text::print(merge),
             };
             format!("the receiving region; concurrent writes from different regions are resolved by merge={rule}")

@@ -1,9 +1,10 @@
-//! The `merge` dial as text: `typed`, `lww`, `siblings`, `max`, `min`, `union`, `json(items: union by sku, qty: max)`.
+//! The `merge` dial as text: `typed`, `lww`, `siblings`, `max`, `min`, `union`, `json(items: union by sku, qty: max)`,
+//! `lua(SOURCE)`.
 //! The effect of each rule is defined in lc-crdt.
 
 use std::sync::Arc;
 
-use lc_crdt::{JsonRules, Merge};
+use lc_crdt::{JsonRules, Merge, MergeFunction};
 use serde::{Deserializer, Serializer};
 
 use crate::text::{self, Words};
@@ -30,6 +31,8 @@ pub fn parse(text: &str) -> Result<Merge, Error> {
             Ok(rules) => Ok(Merge::Json(Arc::new(rules))),
             Err(why) => Err(words.wrong(why)),
         },
+        // The node that declares a table compiles the source.
+        ("lua", Some(source)) => Ok(Merge::Function(Arc::new(MergeFunction::new(source)))),
         _ => Err(words.unknown(&[
             "typed",
             "lww",
@@ -38,6 +41,7 @@ pub fn parse(text: &str) -> Result<Merge, Error> {
             "min",
             "union",
             "json(items: union by sku, qty: max)",
+            "lua(SOURCE)",
         ])),
     }
 }
@@ -52,6 +56,7 @@ pub fn print(merge: &Merge) -> String {
         Merge::Min => "min".to_owned(),
         Merge::Union => "union".to_owned(),
         Merge::Json(rules) => format!("json({rules})"),
+        Merge::Function(function) => format!("lua({})", function.source()),
     }
 }
 
@@ -100,6 +105,12 @@ mod tests {
             assert!(matches!(merge, Merge::Json(_)), "{text}");
             assert_eq!(parse(&print(&merge)), Ok(merge), "{text}");
         }
+    }
+
+    #[test]
+    fn a_function_keeps_its_source() {
+        let text = "lua(return function(Key, versions)\n  return versions[1].value\nend -- (oldest)";
+        assert_eq!(print(&parse(text).expect("a function")), text);
     }
 
     #[test]

@@ -49,6 +49,44 @@ pub(crate) fn start(limits: Limits) {
     STEPS_LEFT.set(if CLOCK.get().is_some() { u64::MAX } else { STEPS_WITHOUT_CLOCK });
     BYTES_MAX.set(limits.memory_bytes);
     STACK_START.set(stack_position());
+    LOOK_MASK.set(STEPS_PER_LOOK - 1);
+}
+
+/// Begins a run that ends after a number of steps, with or without a clock.
+pub(crate) fn start_counted(limits: Limits, steps: u64) {
+    start(limits);
+    STEPS_LEFT.set(steps);
+    LOOK_MASK.set(COUNTED_STEPS_PER_LOOK - 1);
+}
+
+/// The budget of a script that waits for another run on its thread. Dropping it restores the budget.
+pub(crate) struct Suspended {
+    until: Duration,
+    steps_left: u64,
+    bytes_max: usize,
+    stack_start: usize,
+    look_mask: u64,
+}
+
+/// Saves the current budget, because a script's command can run a merge function.
+pub(crate) fn suspend() -> Suspended {
+    Suspended {
+        until: UNTIL.get(),
+        steps_left: STEPS_LEFT.get(),
+        bytes_max: BYTES_MAX.get(),
+        stack_start: STACK_START.get(),
+        look_mask: LOOK_MASK.get(),
+    }
+}
+
+impl Drop for Suspended {
+    fn drop(&mut self) {
+        UNTIL.set(self.until);
+        STEPS_LEFT.set(self.steps_left);
+        BYTES_MAX.set(self.bytes_max);
+        STACK_START.set(self.stack_start);
+        LOOK_MASK.set(self.look_mask);
+    }
 }
 
 /// The memory limit of the current run.
@@ -62,7 +100,7 @@ pub(crate) fn step() -> Result<()> {
     if !HAS_PROGRESSED.load(Ordering::Relaxed) {
         HAS_PROGRESSED.store(true, Ordering::Relaxed);
     }
-    let is_late = left.is_multiple_of(STEPS_PER_LOOK) && now() >= UNTIL.get();
+    let is_late = left & LOOK_MASK.get() == 0 && now() >= UNTIL.get();
     STEPS_LEFT.set(if is_late { 0 } else { left });
     if is_time_up() { Err(Error::runtime("the script has run for too long")) } else { Ok(()) }
 }
@@ -115,10 +153,14 @@ thread_local! {
     static STEPS_LEFT: Cell<u64> = const { Cell::new(0) };
     static BYTES_MAX: Cell<usize> = const { Cell::new(0) };
     static STACK_START: Cell<usize> = const { Cell::new(0) };
+    /// The steps between two readings of the clock, a power of two, minus one.
+    static LOOK_MASK: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Few, because one step may be a command over a million keys.
 const STEPS_PER_LOOK: u64 = 4;
+/// A counted run calls no commands.
+const COUNTED_STEPS_PER_LOOK: u64 = 32;
 /// About a second of an empty loop.
 const STEPS_WITHOUT_CLOCK: u64 = 50_000_000;
 /// The stack of Lua 5.1 has room for so many.

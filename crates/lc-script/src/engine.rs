@@ -230,7 +230,7 @@ fn raised(value: &Lu) -> Result<Vec<u8>> {
 }
 
 /// The text of an error without the traces that the binding adds.
-fn message_of(error: &Error) -> String {
+pub(crate) fn message_of(error: &Error) -> String {
     match error {
         Error::CallbackError { cause, .. } => message_of(cause),
         Error::RuntimeError(text) => text.lines().next().unwrap_or_default().to_owned(),
@@ -239,7 +239,7 @@ fn message_of(error: &Error) -> String {
     }
 }
 
-fn is_memory(error: &Error) -> bool {
+pub(crate) fn is_memory(error: &Error) -> bool {
     match error {
         Error::MemoryError(_) => true,
         Error::CallbackError { cause, .. } => is_memory(cause),
@@ -255,7 +255,7 @@ const COMPILED_COST_BYTES: usize = 2 << 10;
 const GARBAGE_BYTES_KEPT: usize = 8 << 20;
 /// Byte comparisons that Luau may make without a look at the clock: a few tenths of a second.
 const UNINTERRUPTED_WORK_MAX: u32 = 1 << 27;
-const PATTERNS: &str = include_str!("patterns.luau");
+pub(crate) const PATTERNS: &str = include_str!("patterns.luau");
 const PRELUDE: &str = include_str!("prelude.luau");
 
 #[cfg(test)]

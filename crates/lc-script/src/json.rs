@@ -6,10 +6,17 @@ use crate::{budget, number};
 
 mod settings;
 
-pub(crate) use settings::reset as reset_settings;
 use settings::{InvalidNumbers, current};
+pub(crate) use settings::{reset as reset_settings, suspend as suspend_settings};
 
 pub(crate) fn module(lua: &Lua) -> Result<Table> {
+    let table = module_without_settings(lua)?;
+    settings::add_functions(lua, &table)?;
+    Ok(table)
+}
+
+/// Only `encode`, `decode` and `null`.
+pub(crate) fn module_without_settings(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     table.raw_set("null", Value::NULL)?;
     let encode = |lua: &Lua, value: Value| {
@@ -26,7 +33,6 @@ pub(crate) fn module(lua: &Lua) -> Result<Table> {
         if parser.at < text.len() { Err(parser.unexpected("the end")) } else { Ok(value) }
     };
     table.raw_set("decode", lua.create_function(decode)?)?;
-    settings::add_functions(lua, &table)?;
     Ok(table)
 }
 

@@ -12,6 +12,7 @@ mod compile;
 mod engine;
 mod json;
 pub mod library;
+pub mod merge;
 mod message_pack;
 mod number;
 mod patterns;

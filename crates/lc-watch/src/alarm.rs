@@ -77,6 +77,8 @@ pub enum Kind {
     Clients,
     /// Many writes of a table lose conflicts.
     Conflicts,
+    /// A table's merge function fails.
+    MergeFunction,
     /// A link loses packets.
     PacketLoss,
     /// A setting differs between nodes.
@@ -145,6 +147,7 @@ impl Kind {
             Kind::Shard => "shard",
             Kind::Clients => "clients",
             Kind::Conflicts => "conflicts",
+            Kind::MergeFunction => "merge-function",
             Kind::PacketLoss => "packet-loss",
             Kind::Config => "config",
             Kind::Webhook => "webhook",

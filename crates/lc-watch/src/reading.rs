@@ -53,6 +53,8 @@ pub struct Reading {
     pub budgets: Vec<Budget>,
     /// Elements of lists that were given out twice, by table.
     pub popped_twice: Vec<PoppedTwice>,
+    /// Tables whose merge function has failed, each with how it last failed and when, Unix ms.
+    pub merge_failures: Vec<(String, &'static str, u64)>,
     /// Whether a leader of the control plane is known.
     pub has_leader: bool,
     /// The data directory.

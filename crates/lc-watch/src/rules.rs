@@ -51,6 +51,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(certificates(reading));
     found.extend(budgets(reading));
     found.extend(popped_twice(reading));
+    found.extend(merge_failures(reading));
     if !reading.has_leader {
         let text =
             "the control plane has no known leader: tables and regions cannot be changed; reads and writes continue";
@@ -224,6 +225,15 @@ fn popped_twice(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     })
 }
 
+fn merge_failures(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
+    let recent = reading.merge_failures.iter().filter(|(_, _, last_ms)| reading.now_ms < last_ms + MERGE_FAILURE_MS);
+    recent.map(|(table, cause, _)| {
+        let text = format!("table {table}: the merge function {cause}; readers got the newest value instead");
+        let action = "`lightcone table alter TABLE --merge-file FILE --dry-run` shows the keys and the errors";
+        Finding::new(Kind::MergeFunction, Severity::Warning, table, text, action)
+    })
+}
+
 /// The ids of findings, with the worst of each.
 pub(crate) fn by_id(found: Vec<Finding>) -> BTreeMap<String, Finding> {
     let mut by_id: BTreeMap<String, Finding> = BTreeMap::new();
@@ -277,6 +287,8 @@ const CERTIFICATE_CRITICAL_DAYS: f64 = 7.0;
 const BUDGET_PERCENT: u64 = 80;
 /// The alarm about elements that were popped twice ends so long after the last one.
 const POPPED_TWICE_MS: u64 = 600_000;
+/// The alarm about a merge function ends so long after its last failure.
+const MERGE_FAILURE_MS: u64 = 600_000;
 
 #[cfg(test)]
 mod tests;

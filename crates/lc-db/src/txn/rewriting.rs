@@ -34,7 +34,9 @@ impl Txn<'_> {
                     (string.siblings.iter().map(|sibling| sibling.dot).collect(), latest.value.clone());
                 self.resolve(key, &over, &value, Expiry::Keep)?;
             }
-            Merge::Max | Merge::Min | Merge::Union | Merge::Json(_) if string.siblings.len() > 1 => {
+            Merge::Max | Merge::Min | Merge::Union | Merge::Json(_) | Merge::Function(_)
+                if string.siblings.len() > 1 =>
+            {
                 return self.collapse(key);
             }
             _ => self.set_string(key, &value, Expiry::Keep)?,

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use lc_core::ReplicaId;
-use lc_crdt::{Cell, Count, Head, Kind, Number, RowError, element_of, element_prefix};
+use lc_crdt::{Cell, Count, Head, Kind, Merge, Number, RowError, element_of, element_prefix};
 
 use super::{View, text_of};
 use crate::Error;
@@ -71,7 +71,12 @@ impl View<'_> {
 
     /// The string without any patches.
     pub(crate) fn unpatched(&self, key: &[u8], head: &Head) -> Option<Bytes> {
-        head.string.visible_under(self.merge_of(key)).map(text_of)
+        match self.merge_of(key) {
+            Merge::Function(function) if head.string.counts.is_empty() => {
+                crate::merge_functions::visible(function, key, &head.string.siblings)
+            }
+            merge => head.string.visible_under(merge).map(text_of),
+        }
     }
 
     fn patched_registers(&self, key: &[u8], mut registers: Registers) -> Result<Registers, Error> {

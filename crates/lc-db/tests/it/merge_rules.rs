@@ -14,6 +14,31 @@ const RULES: &[(&str, &str)] = &[
     ("cart", "json(items: union by sku (qty: max))"),
 ];
 
+/// Joins the values, oldest first. It fails on the value `throw`, and never ends on `loop`.
+const JOIN: &str = "lua(return function(key, versions)
+    local parts = {}
+    for at, version in ipairs(versions) do
+        assert(version.value ~= 'throw')
+        while version.value == 'loop' do end
+        parts[at] = version.value
+    end
+    return table.concat(parts, '+')
+end)";
+
+#[test]
+fn a_function_gives_one_value_in_every_order_of_arrival_and_the_newest_if_it_fails() {
+    let tables = merging(&[("joined", JOIN)]);
+    let [mut paris, mut tokyo] = [1, 2].map(|id| Replica::new(id).under(tables.clone()));
+    for (first, expected) in [("tea", "tea+milk"), ("throw", "milk"), ("loop", "milk")] {
+        let (set, other) = (format!("SET joined:{first} {first}"), format!("SET joined:{first} milk"));
+        let read = concurrently((&mut paris, &set), (&mut tokyo, &other), &format!("GET joined:{first}"));
+        assert_eq!(read.trim_matches('"'), expected);
+    }
+    let lc_policy::Merge::Function(function) = tables.merge_of(b"joined:1") else { panic!("a function") };
+    assert_eq!(function.failures(5).map(|it| (it.last_ms, it.cause.contains("steps"))), Some((5, true)));
+    assert_eq!(function.failures(9).map(|it| it.last_ms), Some(5));
+}
+
 fn regions() -> (Replica, Replica) {
     let tables = merging(RULES);
     (Replica::new(1).under(tables.clone()), Replica::new(2).under(tables))

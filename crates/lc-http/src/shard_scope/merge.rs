@@ -68,6 +68,7 @@ impl Merge {
             Merge::Changes | Merge::WhereFound => {}
             Merge::Previews if body["would_collapse"].is_object() => {
                 add_numbers(&mut sum["would_collapse"], &body["would_collapse"], &COLLAPSED);
+                add_merges(sum, &body["would_merge"]);
             }
             Merge::Previews => {}
             Merge::Tokens => {
@@ -112,6 +113,14 @@ fn add_erasure(sum: &mut Value, other: &Value) {
     }
     sum["ended_ms"] = json!(sum["ended_ms"].as_u64().zip(other["ended_ms"].as_u64()).map(|(a, b)| a.max(b)));
     append(sum, other, "nodes");
+}
+
+/// Adds a shard's dry run of a merge function.
+fn add_merges(sum: &mut Value, other: &Value) {
+    let Some(merges) = sum.get_mut("would_merge").filter(|_| other.is_object()) else { return };
+    add_numbers(merges, other, &["conflicts", "changed", "failed"]);
+    merges["is_partial"] = json!(merges["is_partial"] == true || other["is_partial"] == true);
+    append(merges, other, "examples");
 }
 
 /// Refuses a table's change that would collapse values in another shard without the operator's consent.

@@ -1,7 +1,7 @@
 //! Writes that lost: noted as they lose, listed, put back; and a search for values that a change of a table's rule would make lose.
 
 use bytes::Bytes;
-use lc_crdt::{Head, Kind, Rows, head_of, head_span};
+use lc_crdt::{Cell, Head, Kind, Rows, StoredHead, head_of, head_span};
 use lc_db::{Expiry, Reply};
 use lc_journal::Position;
 
@@ -119,6 +119,11 @@ impl Member {
             Some(source) => Err(Error::Malformed { what: "head row", source }),
             None => Ok(outcome),
         }
+    }
+
+    /// The concurrent values and increments of a key's string.
+    pub fn string_cell(&self, key: &[u8]) -> Result<Cell, Error> {
+        Ok(StoredHead::read(&self.records, key)?.head.string)
     }
 
     /// Whether a key belongs to a table, or would by its prefix if the table were declared.

@@ -58,9 +58,9 @@ impl Node {
             // The level proves it, even if a node is down now.
             level if self.tables().level() >= level => None,
             _ if matches!(change, Change::Shard(_)) => Some("shards can be enabled"),
-            Level::CONSENSUS => {
-                Some("residency rules can be set, and tables can have writers=consensus or rehome=auto")
-            }
+            Level::CONSENSUS => Some(
+                "residency rules can be set, and tables can have writers=consensus or rehome=auto or a merge function",
+            ),
             Level::HANDOVER => Some("failback and hash_tags can be chosen"),
             Level::FAILOVER => Some("failover=auto and read=strong can be chosen"),
             Level::HOMES => Some("tables can have a home"),

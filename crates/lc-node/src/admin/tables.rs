@@ -11,12 +11,13 @@ use lc_core::Level;
 use lc_db::Reply;
 use lc_member::{Collapse, Member};
 use lc_policy::{
-    DEFAULT_TABLE, Home, Measured, Placement, Policy, PolicyChange, Preset, ResidencyChange, Table, Topology, Writers,
-    explain_towards, parent_of,
+    DEFAULT_TABLE, Home, Measured, Merge, Placement, Policy, PolicyChange, Preset, ResidencyChange, Table, Topology,
+    Writers, explain_towards, parent_of,
 };
 use serde_json::{Value, json};
 
 use self::holders::{Move, Standing};
+use super::merge_functions::check_function;
 use super::residency::{add_placement, inherited};
 use super::{Refusal, RefusalKind};
 use crate::Node;
@@ -123,6 +124,7 @@ impl Node {
             if restored { dials.apply(&base) } else { self.with_failover(dials.apply(&base), &dials, &topology) };
         let policy = policy.with_chosen_home(&topology, &self.config.region);
         policy.check(&topology)?;
+        check_function(&policy)?;
         let change = Change::CreateTable { name: name.clone(), policy: policy.clone(), note };
         let foreseen = self.preview(&change)?;
         // Keys may exist before their table is declared; they have the dials of its parent or of `default` until then.
@@ -141,6 +143,7 @@ impl Node {
             let mut shown = self.shown(&name, version_of(&foreseen), &policy, &to);
             shown["would_collapse"] = collapse_json(counts);
             shown["would_remove_copies_in"] = moved.removed_json(&topology);
+            self.preview_merges(&name, &policy, &mut shown).await?;
             return Ok(shown);
         }
         if !collapse {
@@ -230,6 +233,7 @@ impl Node {
         let topology = self.topology();
         let policy = self.completed(&mut dials, base.as_ref().unwrap_or(&wanted), current, &topology);
         policy.check(&topology)?;
+        check_function(&policy)?;
         let to = from.towards(&policy.placement, &topology);
         // Turning `hash_tags` on moves keys out of the default table.
         let source =
@@ -247,6 +251,7 @@ impl Node {
         // Naming the home ends the table's temporary primaries, even if no dial changes.
         let names_home = base.is_some() || (dials.writers.is_some() && !dials.keeps_home_of(current));
         let temporary = if names_home { temporary_primaries(&self.tables(), Some(name)) } else { Vec::new() };
+        let names_merge = dials.merge.is_some();
         let alteration = match base {
             Some(_) => Alteration::Replace(policy.clone()),
             None => Alteration::Change(dials),
@@ -259,6 +264,9 @@ impl Node {
             shown["would_collapse"] = collapse_json(counts);
             shown["would_remove_copies_in"] = moved.removed_json(&topology);
             shown["would_change"] = json!(shown["version"] != json!(table.version) || !temporary.is_empty());
+            if names_merge {
+                self.preview_merges(name, &policy, &mut shown).await?;
+            }
             return Ok(shown);
         }
         if collapse && counts != Collapse::default() {
@@ -408,7 +416,9 @@ impl Node {
         loop {
             let stretch = self.read_records(|member| member.collapsible(table, from.as_deref(), STRETCH_KEYS));
             let stretch = stretch.map_err(|error| Refusal::unavailable(error.to_string()))?;
-            for keys in stretch.keys.chunks(KEYS_PER_WRITE) {
+            // A merge function can take milliseconds for each key, under the lock.
+            let has_function = matches!(self.tables().named_or_enclosing(table).policy.merge, Merge::Function(_));
+            for keys in stretch.keys.chunks(if has_function { KEYS_PER_WRITE / 10 } else { KEYS_PER_WRITE }) {
                 collapsed += self.collapse_keys(keys).await?;
             }
             from = stretch.next;

@@ -76,6 +76,7 @@ fn by_merge(merge: &Merge) -> &'static str {
             "values that are not JSON lists, and removing an element that a concurrent value still contains"
         }
         Merge::Json(_) => "values that are not JSON documents",
+        Merge::Function(_) => "counters and collections, and a deletion that wins against a concurrent write",
     }
 }
 

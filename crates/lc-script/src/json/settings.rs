@@ -47,6 +47,20 @@ pub(crate) fn reset() {
     SETTINGS.set(DEFAULTS);
 }
 
+/// The settings of a script that waits for another run on its thread. Dropping them restores them.
+pub(crate) struct Suspended(Settings);
+
+/// Replaces the current settings with the defaults and this depth limit.
+pub(crate) fn suspend(depth_max: usize) -> Suspended {
+    Suspended(SETTINGS.replace(Settings { encode_depth_max: depth_max, decode_depth_max: depth_max, ..DEFAULTS }))
+}
+
+impl Drop for Suspended {
+    fn drop(&mut self) {
+        SETTINGS.set(self.0);
+    }
+}
+
 /// Adds the functions that change a setting if they get an argument, and return its value.
 pub(super) fn add_functions(lua: &Lua, module: &Table) -> Result<()> {
     let add_number = |name: &str, max: usize, field: fn(&mut Settings) -> &mut usize| {

@@ -202,7 +202,7 @@ fn losers(merge: &Merge, standing: &[Sibling]) -> Vec<Dot> {
         |sibling: &&Sibling| std::str::from_utf8(&sibling.value).ok().and_then(|text| text.parse::<i64>().ok());
     let shown = match merge {
         Merge::Siblings | Merge::Union => return Vec::new(),
-        Merge::Json(_) => {
+        Merge::Json(_) | Merge::Function(_) => {
             let merged = merge.of(standing);
             return merged.into_iter().flat_map(|merged| merged.losers).map(|at| standing[at].dot).collect();
         }

@@ -4,6 +4,7 @@ mod dials;
 mod explanation;
 mod history;
 mod listing;
+mod merge_function;
 pub(crate) mod options;
 mod preset;
 mod summary;
@@ -82,7 +83,8 @@ async fn create(door: &NodeDoor, name: &str, wish: &Value, dry_run: bool, bold: 
     let text = match dry_run {
         true => {
             let page = explanation::text(&answer, bold);
-            format!("table {name} would be created; nothing was changed\n\n{page}{moved}")
+            let merges = merge_function::preview(&answer);
+            format!("table {name} would be created; nothing was changed\n\n{page}{moved}{merges}")
         }
         false => {
             format!("table {name} was created; `lightcone table show {name}` shows its guarantees and costs\n{moved}")
@@ -113,7 +115,8 @@ impl Change {
         let page = explanation::text(&answer, bold);
         let moved = moved_lines(&self.name, &answer, true);
         let would = if answer["would_change"] == false { "already has these dials" } else { "would be changed" };
-        let text = format!("table {} {would}; nothing was changed\n\n{page}{moved}\n{collapse}\n", self.name);
+        let merges = merge_function::preview(&answer);
+        let text = format!("table {} {would}; nothing was changed\n\n{page}{moved}{merges}\n{collapse}\n", self.name);
         Ok((body, text))
     }
 

@@ -50,7 +50,7 @@ pub const ALARM_ACTIVE: Metric =
         name: "AlarmActive",
         severity: Severity::Warning,
         // The other alarms have rules of their own.
-        condition: "{}{kind=~\"conflicts|packet-loss|config|webhook|archive-lag|canary|probe\"} == 1",
+        condition: "{}{kind=~\"conflicts|merge-function|packet-loss|config|webhook|archive-lag|canary|probe\"} == 1",
         lasts: "0m",
         text: "has the alarm {{ $labels.alarm }}: see `lightcone alarms`",
     });

@@ -78,6 +78,9 @@ impl Policy {
                 policy.insert("rehome".to_owned(), json!(home));
             }
         }
+        if let Some(file) = &options.merge_file {
+            policy.insert("merge".to_owned(), json!(super::merge_function::dial_of(file)?));
+        }
         if let Some(names) = &options.successors {
             policy.insert("failover".to_owned(), json!(format!("auto({names})")));
         }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde_json::{Map, Value};
 
 use super::dials::{BOUNDS, DIALS, OPTIONAL, named, of_answer};
-use super::{summary, temporary};
+use super::{merge_function, summary, temporary};
 use crate::commands::status::{bytes, duration};
 use crate::output::shown::{UNKNOWN, label, printable, shown};
 use crate::output::text_table::TextTable;
@@ -24,6 +24,11 @@ pub fn text(table: &Value, bold: bool) -> String {
     let facts = dialled.map(|name| (spoken(name), dial(name, &dials[name])));
     let rehoming = table.get("rehoming").map(|trend| ("write trend".to_owned(), shown(trend)));
     page.facts(1, &facts.chain(rehoming).chain(moving(table)).collect::<Vec<_>>());
+    if let Some(source) = merge_function::source(&dials["merge"]) {
+        page.text.push('\n');
+        page.heading("Merge function");
+        page.text.push_str(&merge_function::listing(source));
+    }
     for (name, heading) in SECTIONS {
         if let Some(value) = table.get(name) {
             page.text.push('\n');
@@ -48,7 +53,7 @@ fn dial(name: &str, value: &Value) -> String {
         ("ledger_age_max_s", Some(seconds)) if seconds.is_multiple_of(DAY_S) => format!("{} days", seconds / DAY_S),
         ("ledger_age_max_s", Some(_)) => duration(value),
         ("ack_timeout_ms" | "wait_ms", Some(ms)) => format!("{ms} ms"),
-        _ => shown(value),
+        _ => merge_function::brief(value),
     }
 }
 

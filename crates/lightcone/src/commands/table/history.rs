@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::dials::{BOUNDS, DIALS, OPTIONAL, of_answer};
+use super::merge_function::brief;
 use crate::output::shown::{UNKNOWN, shown};
 use crate::output::text_table::TextTable;
 use crate::output::utc::utc;
@@ -34,14 +35,14 @@ fn change(version: &Value, before: Option<&Value>) -> String {
     let now = of_answer(version);
     let Some((last, before)) = before.filter(|before| before["dropped"] != true).map(|last| (last, of_answer(last)))
     else {
-        let dials = DIALS.map(|dial| format!("{dial} {}", shown(&now[dial]))).join(", ");
+        let dials = DIALS.map(|dial| format!("{dial} {}", brief(&now[dial]))).join(", ");
         return std::iter::once(format!("created: {dials}"))
             .chain(moved(version, &Value::Null))
             .collect::<Vec<_>>()
             .join(", ");
     };
     let changed = DIALS.into_iter().chain(BOUNDS).filter(|dial| now[dial] != before[dial]);
-    let changed = changed.map(|dial| format!("{dial} {} -> {}", shown(&before[dial]), shown(&now[dial])));
+    let changed = changed.map(|dial| format!("{dial} {} -> {}", brief(&before[dial]), brief(&now[dial])));
     // A policy leaves these dials out while they have their default.
     let setting =
         |dials: &Value, dial: &str| if dials[dial].is_null() { "default".to_owned() } else { shown(&dials[dial]) };

@@ -54,7 +54,7 @@ fn dials(answer: &Value) -> impl Iterator<Item = String> {
     let dials = of_answer(answer);
     DIALS.into_iter().map(|dial| match dials.get(dial) {
         None | Some(Value::Null) => "-".to_owned(),
-        Some(value) => shortened(&shown(value), DIAL_CHARS),
+        Some(value) => shortened(&super::merge_function::brief(value), DIAL_CHARS),
     })
 }
 

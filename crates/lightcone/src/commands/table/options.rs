@@ -96,6 +96,9 @@ pub struct DialOptions {
     /// sku, qty: max)'.
     #[arg(long, value_name = "RULE")]
     pub merge: Option<String>,
+    /// Merge concurrent writes with the Lua function in this file. With --dry-run, run it over the current conflicts.
+    #[arg(long, value_name = "FILE", conflicts_with = "merge")]
+    pub merge_file: Option<PathBuf>,
     /// Where the table's data may be stored: everywhere, or a comma-separated list of regions.
     #[arg(long, value_name = "REGIONS")]
     pub placement: Option<String>,

@@ -164,6 +164,7 @@ fn concurrent(dials: &Value) -> Option<String> {
         "max" => "resolve to the highest number",
         "min" => "resolve to the lowest number",
         "union" => "unite",
+        _ if merge.starts_with("lua(") => "are merged by the table's Lua function when they are read",
         _ => return Some(format!("merge by the rules {}", printable(merge))),
     };
     Some(becomes.to_owned())

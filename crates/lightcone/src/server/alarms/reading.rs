@@ -47,6 +47,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         popped_twice: popped
             .map(|(table, of)| PoppedTwice { table, elements: of.elements, last_ms: of.last_ms })
             .collect(),
+        merge_failures: node.merge_failures().into_iter().map(|(table, it)| (table, it.cause, it.last_ms)).collect(),
         has_leader: status.control_plane.leader.is_some(),
         data_dir: node.config().data_dir.display().to_string(),
         disk_failure: status.disk.failure.clone(),

@@ -23,8 +23,6 @@ use crate::rng::Rng;
 pub enum ConsumerBug {
     /// After a move it continues with the node's next write instead of its cursor.
     CursorDropped,
-    /// It keeps its copy when a new snapshot begins.
-    CopyKept,
     /// It ignores that writes were discarded.
     DiscardsIgnored,
 }
@@ -189,7 +187,7 @@ impl Consumer {
             Event::Record(record) => self.take_record(record),
             Event::SnapshotBegins => {
                 report.snapshots += 1;
-                self.copy.retain(|_, _| self.bug == Some(ConsumerBug::CopyKept));
+                self.copy.clear();
             }
             Event::Discarded { replica, after, upto } if self.bug != Some(ConsumerBug::DiscardsIgnored) => {
                 report.discards += 1;

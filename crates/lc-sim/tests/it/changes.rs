@@ -33,8 +33,9 @@ fn clean(seeds: RangeInclusive<u64>, run: impl Fn(u64) -> FeedReport) -> FeedRep
     sum
 }
 
-fn assert_found(checker: &str, run: impl Fn(u64) -> FeedReport) {
-    assert!((4..=60).any(|seed| run(seed).violations.iter().any(|violation| violation.checker == checker)));
+fn assert_found(checkers: &[&str], run: impl Fn(u64) -> FeedReport) {
+    let has = |report: &FeedReport, checker: &str| report.violations.iter().any(|it| it.checker == checker);
+    assert!((4..=12).map(run).any(|report| checkers.iter().all(|checker| has(&report, checker))));
 }
 
 #[test]
@@ -43,8 +44,8 @@ fn consumers_miss_nothing_in_one_short_run() {
 }
 
 #[test]
-fn a_gap_is_found() {
-    assert_found("feed gap", |seed| replication(seed, 3, Some(ConsumerBug::CursorDropped)));
+fn a_gap_is_found_in_the_changes_and_in_the_copy() {
+    assert_found(&["feed gap", "feed copy"], |seed| replication(seed, 3, Some(ConsumerBug::CursorDropped)));
 }
 
 mod long_form {
@@ -63,8 +64,7 @@ mod long_form {
     }
 
     #[test]
-    fn a_discarded_write_without_a_notice_and_in_a_copy_is_found() {
-        assert_found("feed discards", |seed| failover(seed, Some(ConsumerBug::DiscardsIgnored)));
-        assert_found("feed copy", |seed| failover(seed, Some(ConsumerBug::CopyKept)));
+    fn a_discarded_write_without_a_notice_is_found() {
+        assert_found(&["feed discards"], |seed| failover(seed, Some(ConsumerBug::DiscardsIgnored)));
     }
 }

@@ -91,6 +91,7 @@ const ROOMS: &[Room] = &[
         ring: Ring::World,
         below: &["lc-core", "lc-policy", "lc-db", "lc-env", "lc-journal", "lc-net", "lc-resp"],
     },
+    Room { name: "lc-docs", ring: Ring::World, below: &["lc-edge", "lc-env", "lc-net"] },
     Room { name: "lightcone-client", ring: Ring::World, below: &[] },
     Room {
         name: "lc-http",
@@ -135,6 +136,7 @@ const ROOMS: &[Room] = &[
             "lc-resp",
             "lc-watch",
             "lc-keys",
+            "lc-docs",
             "lc-edge",
             "lc-http",
             "lc-plan",
@@ -184,6 +186,7 @@ const OWNERS: &[(&str, &str)] = &[
     ("openraft", "lc-raft"),
     ("hickory-proto", "lc-dns"),
     ("maxminddb", "lc-dns"),
+    ("yrs", "lc-docs"),
 ];
 
 /// The crates that a pure room may import: memory, hashing, a keyed hash, text forms, errors. Nothing that opens, waits, or draws lots.

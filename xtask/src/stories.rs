@@ -153,6 +153,16 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "documents",
+        usage: "test collaborative documents with Yjs clients and Chromium, and merge functions; -k NAME selects tests",
+        is_pytest: true,
+        prepare: |_, command| {
+            command.env("EDITOR_DIR", node::editor()?);
+            Ok(())
+        },
+        ..PLAIN
+    },
+    Story {
         name: "shards",
         usage: "test forwarding, cluster clients, operations and splits of shards; -k NAME selects tests",
         is_pytest: true,

@@ -11,11 +11,13 @@ mod client;
 mod edge;
 mod feed;
 mod frame;
+mod node_client;
 mod settings;
 mod tables;
 mod upstream;
 mod write_behind;
 
 pub use edge::Listener;
+pub use node_client::NodeClient;
 pub use settings::{Error, Settings, WriteBehindSettings};
 pub use upstream::Address;

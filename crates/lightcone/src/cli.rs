@@ -12,6 +12,7 @@ pub use crate::commands::canary::options::CanaryOptions;
 pub use crate::commands::certificate::options::{CertificateAction, CertificateOptions};
 pub use crate::commands::cluster::options::{ClusterAction, ClusterOptions, InitOptions};
 pub use crate::commands::conflicts::options::{ConflictsAction, ConflictsOptions};
+pub use crate::commands::docs::options::DocsOptions;
 pub use crate::commands::drill::options::{DrillAction, DrillOptions};
 pub use crate::commands::edge::options::EdgeOptions;
 pub use crate::commands::erase::options::EraseOptions;
@@ -74,6 +75,8 @@ pub enum Command {
     Dev(DevOptions),
     /// Run an edge: a Redis-protocol cache for a place without a replica.
     Edge(EdgeOptions),
+    /// Serve collaborative documents to Yjs editors, create their tickets, and show or delete a document.
+    Docs(Box<DocsOptions>),
     /// Estimate dials, latency, capacity, failover and cost for planned regions and tables, and show the calculations.
     Plan(PlanOptions),
     /// Inject faults into the dev cluster: partitions, latency, packet loss, and crashes of regions or nodes.

@@ -12,6 +12,7 @@ pub(crate) mod cluster;
 pub(crate) mod conflicts;
 pub(crate) mod cost;
 pub(crate) mod dashboards;
+pub(crate) mod docs;
 pub(crate) mod drill;
 pub(crate) mod edge;
 pub(crate) mod erase;

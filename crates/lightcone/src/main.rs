@@ -55,6 +55,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Gateway(options) => on(Builder::new_multi_thread(), commands::gateway::run(*options)),
         Command::Dev(options) => on(Builder::new_current_thread(), dev::run(options)),
         Command::Edge(options) => on(Builder::new_multi_thread(), commands::edge::run(options)),
+        Command::Docs(options) => on(Builder::new_multi_thread(), commands::docs::run(*options)),
         Command::Plan(options) => on(Builder::new_current_thread(), plan::run(options)),
         Command::Fault(options) => on(Builder::new_current_thread(), fault::run(options)),
         Command::Status(options) => on(Builder::new_current_thread(), status::run(options)),

@@ -175,6 +175,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("changes", form),
     },
     Step {
+        name: "documents",
+        purpose: "Yjs editors converge under partitions and kills, and merge functions give one value everywhere",
+        long: Long::Only,
+        run: |form| stories::check("documents", form),
+    },
+    Step {
         name: "shards",
         purpose: "a cluster with shards looks like one to clients and operators, and a split loses no write",
         long: Long::Only,

@@ -34,6 +34,16 @@ pub fn console() -> Result<PathBuf, Failure> {
     Ok(dir)
 }
 
+/// The folder of the example editor: its packages, and in `dist` the built page.
+pub fn editor() -> Result<PathBuf, Failure> {
+    debian::chromium()?;
+    let source = workspace::root().join("examples/editor");
+    let dir = installed("editor", &source)?;
+    copy(&source, &dir, &["editor.js", "index.html"])?;
+    process::output(process::command("npm").args(["run", "build"]).current_dir(&dir))?;
+    Ok(dir)
+}
+
 /// Installs what the lock file in `source` pins, unless `target/NAME` has it already.
 fn installed(name: &str, source: &Path) -> Result<PathBuf, Failure> {
     debian::node()?;

@@ -93,7 +93,7 @@ async fn queue_keys(directory: &Path, key_config: Option<&Path>) -> Result<Optio
     Ok(Some(keys.keyring() as Arc<dyn Keys>))
 }
 
-fn read_password(path: &Path) -> Result<String, Error> {
+pub(super) fn read_password(path: &Path) -> Result<String, Error> {
     let option = format!("--password-file {}", path.display());
     match lc_env::read_first_line(path).map_err(Error::system(option.clone()))? {
         password if password.is_empty() => Err(Error::Usage(format!("{option}: the first line is empty"))),

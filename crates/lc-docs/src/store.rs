@@ -1,0 +1,190 @@
+//! A document's hash and channel on a node. Both have the document's key as their name.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use bytes::Bytes;
+use lc_edge::{Address, NodeClient};
+
+use crate::document::{Compaction, Document};
+use crate::isolation::isolated;
+use crate::rendering;
+
+/// The nodes that hold the documents.
+pub struct Nodes {
+    /// Their Redis listeners, in order of preference.
+    pub addresses: Vec<Address>,
+    /// A user and its password.
+    pub login: Option<(String, String)>,
+}
+
+/// Why a document cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A connection or the processing of the document failed.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The node refused a command.
+    #[error("{0}")]
+    Refused(String),
+    /// The key does not exist.
+    #[error("the document does not exist")]
+    Missing,
+    /// The hash has the deletion marker.
+    #[error("the document was deleted")]
+    Deleted,
+    /// Fields have disappeared without a snapshot that replaces them.
+    #[error("the stored document has lost edits; reconnect to upload them again")]
+    LostEdits,
+}
+
+/// The content of a document, as a JSON object.
+pub async fn show(nodes: &Nodes, key: &str) -> Result<String, Error> {
+    let mut document = Document::new();
+    Store::open(nodes, key).await?.refresh(&mut document).await?;
+    if document.field_count() == 0 {
+        return Err(Error::Missing);
+    }
+    Ok(isolated(|| rendering::to_json(document.doc()))?)
+}
+
+/// Replaces a document with a marker, which keeps its editors from uploading it again.
+pub async fn delete(nodes: &Nodes, key: &str) -> Result<(), Error> {
+    let mut store = Store::open(nodes, key).await?;
+    if store.names().await?.is_empty() {
+        return Err(Error::Missing);
+    }
+    store.save(&[(Bytes::from_static(DELETED), Bytes::from_static(b"1"))]).await?;
+    store.purge().await
+}
+
+impl Nodes {
+    /// Connects to the first node that answers.
+    pub(crate) async fn connect(&self) -> io::Result<NodeClient> {
+        let login = self.login.as_ref().map(|(user, password)| (user.as_bytes(), password.as_bytes()));
+        let mut failure = io::Error::other("no node is given");
+        for address in &self.addresses {
+            match NodeClient::connect(address, login).await {
+                Ok(client) => return Ok(client),
+                Err(error) => failure = io::Error::new(error.kind(), format!("node {address}: {error}")),
+            }
+        }
+        Err(failure)
+    }
+}
+
+/// A connection for one document, so that a write that waits delays no other document.
+pub(crate) struct Store {
+    client: NodeClient,
+    key: Bytes,
+}
+
+/// What a node has pushed.
+pub(crate) enum Notice {
+    /// The hash may have changed.
+    Changed,
+    /// A server has published this message.
+    Published(Bytes),
+}
+
+impl Store {
+    pub(crate) async fn open(nodes: &Nodes, key: &str) -> Result<Store, Error> {
+        Ok(Store { client: nodes.connect().await?, key: Bytes::copy_from_slice(key.as_bytes()) })
+    }
+
+    /// Subscribes to cursors, and to changes of the hash. Returns false if the node refuses to report changes.
+    pub(crate) async fn watch(&mut self) -> Result<bool, Error> {
+        self.call(b"SUBSCRIBE", []).await?;
+        Ok(self.client.call(&[&[b"CLIENT", b"TRACKING", b"ON"]]).await?.is_ok())
+    }
+
+    /// Dropping the future loses nothing.
+    pub(crate) async fn next_notice(&mut self) -> Result<Notice, Error> {
+        Ok(match self.client.next_push().await?.as_slice() {
+            [Some(kind), _, Some(message)] if kind == "message" => Notice::Published(message.clone()),
+            _ => Notice::Changed,
+        })
+    }
+
+    /// Brings a document up to date with the hash, and returns its changes.
+    pub(crate) async fn refresh(&mut self, document: &mut Document) -> Result<Vec<Bytes>, Error> {
+        for _ in 0..READ_TRIES {
+            let names = self.names().await?;
+            if names.contains(DELETED) {
+                // Another region may have added fields before it saw the marker.
+                if names.len() > 1 {
+                    self.purge().await?;
+                }
+                return Err(Error::Deleted);
+            }
+            let new: Vec<&Bytes> = names.iter().filter(|name| !document.has_field(name)).collect();
+            if new.is_empty() && names.len() == document.field_count() {
+                return Ok(Vec::new());
+            }
+            // A compaction may have removed a field since it was listed.
+            let Some(added) = self.read(&new).await? else { continue };
+            return isolated(|| document.follow(&names, added))?.ok_or(Error::LostEdits);
+        }
+        Err(Error::Refused("the document changes faster than it can be read".to_owned()))
+    }
+
+    /// Returns once the table's `ack` dial is met.
+    pub(crate) async fn save(&mut self, fields: &[(Bytes, Bytes)]) -> Result<(), Error> {
+        self.call(b"HSET", fields.iter().flat_map(|(name, value)| [&name[..], &value[..]]).collect::<Vec<_>>())
+            .await
+            .map(drop)
+    }
+
+    /// Adds a snapshot and removes exactly the fields in it, atomically. Concurrent compactions leave two snapshots.
+    pub(crate) async fn compact(&mut self, name: &[u8], compaction: &Compaction) -> Result<(), Error> {
+        let mut remove: Vec<&[u8]> = vec![b"HDEL", &self.key];
+        remove.extend(compaction.replaced.iter().map(|name| &name[..]));
+        let commands: [&[&[u8]]; 4] =
+            [&[b"MULTI"], &[b"HSET", &self.key, name, &compaction.snapshot], &remove, &[b"EXEC"]];
+        self.client.call(&commands).await?.map(drop).map_err(Error::Refused)
+    }
+
+    /// Cursors are renewed, so a refused message is only logged.
+    pub(crate) async fn publish(&mut self, message: &[u8]) -> Result<(), Error> {
+        if let Err(why) = self.client.call(&[&[b"PUBLISH", &self.key, message]]).await? {
+            tracing::debug!(why, "cannot publish cursors");
+        }
+        Ok(())
+    }
+
+    async fn names(&mut self) -> Result<BTreeSet<Bytes>, Error> {
+        Ok(self.call(b"HKEYS", []).await?.into_iter().flatten().collect())
+    }
+
+    /// `None` if a field is gone. Snapshots are read singly, because a reply's size is limited.
+    async fn read(&mut self, names: &[&Bytes]) -> Result<Option<Vec<(Bytes, Bytes)>>, Error> {
+        let (snapshots, updates): (Vec<&Bytes>, Vec<&Bytes>) = names.iter().partition(|name| name.starts_with(b"s"));
+        let mut fields = Vec::new();
+        for names in snapshots.chunks(1).chain(updates.chunks(FIELDS_PER_COMMAND)) {
+            let values = self.call(b"HMGET", names.iter().map(|name| &name[..]).collect::<Vec<_>>()).await?;
+            let Some(values) = values.into_iter().collect::<Option<Vec<Bytes>>>() else { return Ok(None) };
+            fields.extend(names.iter().map(|name| (*name).clone()).zip(values));
+        }
+        Ok(Some(fields))
+    }
+
+    /// Removes every field but the deletion marker.
+    async fn purge(&mut self) -> Result<(), Error> {
+        let names: Vec<Bytes> = self.names().await?.into_iter().filter(|name| name != DELETED).collect();
+        for names in names.chunks(FIELDS_PER_COMMAND) {
+            self.call(b"HDEL", names.iter().map(|name| &name[..]).collect::<Vec<_>>()).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs a command on the document's key.
+    async fn call<'a>(&mut self, command: &[u8], rest: impl AsRef<[&'a [u8]]>) -> Result<Vec<Option<Bytes>>, Error> {
+        let words = [&[command, &self.key[..]], rest.as_ref()].concat();
+        self.client.call(&[&words]).await?.map_err(Error::Refused)
+    }
+}
+
+/// The field that marks a deleted document.
+const DELETED: &[u8] = b"deleted";
+const FIELDS_PER_COMMAND: usize = 500;
+const READ_TRIES: usize = 10;

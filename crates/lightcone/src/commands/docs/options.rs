@@ -1,0 +1,103 @@
+//! The command line of `lightcone docs`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use crate::commands::stamps::options::duration_ms;
+
+/// `lightcone docs`. Without a subcommand, it serves documents.
+#[derive(Args, Debug)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub struct DocsOptions {
+    /// Something else than serving.
+    #[command(subcommand)]
+    pub action: Option<DocsAction>,
+    /// The table of the documents. The room `42` is stored under the key `TABLE:42`.
+    #[arg(long, value_name = "TABLE", required = true)]
+    pub table: Option<String>,
+    /// The nodes.
+    #[command(flatten)]
+    pub nodes: NodeOptions,
+    /// Address to listen on for editors. A non-loopback address requires --certificate-file, --key-file and
+    /// --secret-file.
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:1234")]
+    pub listen: SocketAddr,
+    /// File with the secret that signs tickets on its first line: at least 32 bytes, the same in every region.
+    #[arg(long, value_name = "FILE", required_unless_present = "no_tickets")]
+    pub secret_file: Option<PathBuf>,
+    /// Let every program and web page on this machine edit every document. For development only.
+    #[arg(long, conflicts_with = "secret_file")]
+    pub no_tickets: bool,
+    /// The server's TLS certificate chain (PEM).
+    #[arg(long, value_name = "FILE", requires = "key_file")]
+    pub certificate_file: Option<PathBuf>,
+    /// The private key of that certificate (PEM).
+    #[arg(long, value_name = "FILE", requires = "certificate_file")]
+    pub key_file: Option<PathBuf>,
+    /// Shut down when standard input is closed. For supervisors that hold the other end of the pipe.
+    #[arg(long)]
+    pub exit_with_stdin: bool,
+}
+
+/// The subcommands of `lightcone docs`.
+#[derive(Subcommand, Debug)]
+pub enum DocsAction {
+    /// Print a ticket for one document.
+    Ticket {
+        /// The document's key, such as notes:42.
+        key: String,
+        /// Allow edits. Without it, the ticket is read-only.
+        #[arg(long)]
+        write: bool,
+        /// How long the ticket is valid.
+        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = duration_ms)]
+        for_ms: u64,
+        /// File with the servers' secret on its first line.
+        #[arg(long, value_name = "FILE")]
+        secret_file: PathBuf,
+        /// Print the ticket and its claims as JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Print a document: its text if it has only one, or else JSON.
+    Show {
+        /// The document's key.
+        key: String,
+        /// The nodes.
+        #[command(flatten)]
+        nodes: NodeOptions,
+        /// Always print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Delete a document in every region, and disconnect its editors.
+    Delete {
+        /// The document's key.
+        key: String,
+        /// The nodes.
+        #[command(flatten)]
+        nodes: NodeOptions,
+        /// Print the result as JSON.
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+/// How to reach the nodes that hold the documents.
+#[derive(Args, Debug)]
+pub struct NodeOptions {
+    /// Comma-separated Redis URLs of nodes, in order of preference: redis://HOST:PORT or rediss://HOST:PORT.
+    #[arg(long, value_name = "URLS", value_delimiter = ',', default_value = "redis://127.0.0.1:7001")]
+    pub of: Vec<String>,
+    /// The user at the nodes.
+    #[arg(long, value_name = "NAME", requires = "password_file")]
+    pub user: Option<String>,
+    /// File with the Redis password on its first line.
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+    /// For rediss://: the CA certificate (PEM) that signed the nodes' certificates.
+    #[arg(long, value_name = "FILE")]
+    pub authority: Option<PathBuf>,
+}

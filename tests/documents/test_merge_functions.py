@@ -1,0 +1,108 @@
+"""Tables with a Lua merge function, through redis-py and the CLI."""
+
+import json
+import subprocess
+
+from harness import wait_until
+
+EAST, WEST, ASIA = "us-east", "eu-west", "ap-northeast"
+
+
+def joining(separator: str) -> str:
+    """Joins the sorted values. It fails on the value `throw`, and never ends on `loop`."""
+    return f"""lua(return function(key, versions)
+      local values = {{}}
+      for at, version in ipairs(versions) do
+        if version.value == 'throw' then error('cannot merge ' .. key) end
+        while version.value == 'loop' do end
+        values[at] = version.value
+      end
+      table.sort(values)
+      return table.concat(values, '{separator}')
+    end)"""
+
+
+def conflict(cluster, values: dict[str, tuple[str, str]]) -> None:
+    """Writes each key in two partitioned regions, the second value later."""
+    cluster.fault("cut", EAST)
+    for at, region in enumerate((EAST, WEST)):
+        cluster.redis(region).mset({key: pair[at] for key, pair in values.items()})
+    cluster.fault("heal")
+    cluster.wait_converged()
+
+
+def read_everywhere(cluster, key: str) -> set[str]:
+    return {cluster.redis(region).get(key) for region in cluster.regions}
+
+
+def test_reads_scripts_the_ledger_and_failures(cluster):
+    cluster.create_table("drinks", "--merge", joining("+"))
+    conflict(cluster, {"drinks:1": ("tea", "milk"), "drinks:2": ("throw", "new"), "drinks:3": ("loop", "new")})
+    client = cluster.redis(EAST)
+    script = "local v = redis.call('MGET', unpack(KEYS)) for _ = 1, 1e5 do end return v"
+    assert client.eval(script, 3, "drinks:1", "drinks:2", "drinks:3") == ["milk+tea", "new", "new"]
+    assert [read_everywhere(cluster, f"drinks:{n}") for n in (1, 2, 3)] == [{"milk+tea"}, {"new"}, {"new"}]
+    alarms = wait_until(lambda: "merge-function:drinks" in (text := cluster.run("alarms").stdout) and text, "an alarm")
+    assert "50,000 steps" in alarms and "drinks:3" not in alarms
+    client.set("drinks:1", "water")
+    cluster.wait_converged()
+    assert read_everywhere(cluster, "drinks:1") == {"water"}
+    for region in cluster.regions:
+        ledger = list(map(json.loads, cluster.cli("conflicts", "--table", "drinks", "--json", node=region).splitlines()))
+        assert sorted(it["loser"]["value"] for it in ledger) == ["loop", "milk", "new", "new", "tea", "throw"]
+        assert {it["rule"] for it in ledger} == {"lua"}
+
+
+def test_a_dry_run_shows_results_and_failures_and_changes_nothing(cluster, tmp_path):
+    cluster.create_table("trial", "--merge", "siblings")
+    conflict(cluster, {"trial:1": ("a", "b"), "trial:2": ("throw", "b"), "trial:3": ("loop", "b"), "trial:4": ("c", "c")})
+    (file := tmp_path / "join.lua").write_text(joining("+")[4:-1])
+    alter = ["table", "alter", "trial", "--merge-file", str(file)]
+    text = cluster.cli(*alter, "--dry-run")
+    for part in ["3 current conflicts: 1 would read differently, 2 failed", "a+b", "merge:4: cannot merge trial:2"]:
+        assert part in text
+    assert read_everywhere(cluster, "trial:1") == {"b"}
+    cluster.cli(*alter, "--collapse")
+    wait_until(lambda: read_everywhere(cluster, "trial:1") == {"a+b"}, "the function has collapsed the values")
+    for source, why in [("return (", "merge:1:"), ("return 1", "return function"), ("while true do end", "steps")]:
+        file.write_text(source)
+        refused = cluster.run(*alter)
+        assert refused.returncode != 0 and why in refused.stderr
+    file.write_text("--" + "x" * 9000)
+    assert "the limit is 8192" in cluster.run(*alter).stderr
+
+
+def test_a_function_changes_during_a_partition(cluster):
+    cluster.create_table("changed", "--merge", joining("+"))
+    conflict(cluster, {"changed:1": ("a", "b")})
+    cluster.fault("cut", ASIA)
+    wait_until(lambda: cluster.run("table", "alter", "changed", "--merge", joining("&")).returncode == 0, "altered", 60)
+    assert [cluster.redis(region).get("changed:1") for region in (EAST, ASIA)] == ["a&b", "a+b"]
+    cluster.redis(ASIA).set("changed:2", "c")
+    cluster.redis(EAST).set("changed:2", "d")
+    cluster.fault("heal")
+    cluster.wait_converged()
+    wait_until(lambda: [read_everywhere(cluster, f"changed:{n}") for n in (1, 2)] == [{"a&b"}, {"c&d"}], "equal reads")
+
+
+def test_a_quorum_read_merges_values_that_have_not_been_replicated(cluster):
+    cluster.create_table("quorum", "--merge", joining("+"), "--read", "quorum(2)")
+    # With this delay, the second write is made before the first arrives, and the read before the second does.
+    cluster.fault("cut", ASIA)
+    cluster.fault("slow", EAST, WEST, "--rtt-ms", "600")
+    east, west, attempts = cluster.redis(EAST), cluster.redis(WEST), iter(range(1000))
+
+    def is_merged() -> bool:
+        key = f"quorum:{next(attempts)}"
+        return east.set(key, "a") and west.set(key, "b") and east.get(key) == "a+b"
+
+    wait_until(is_merged, "a quorum read returns the merged value")
+
+
+def test_a_restored_cluster_has_the_function_and_its_inputs(cluster, node, tmp_path):
+    cluster.create_table("saved", "--merge", joining("+"))
+    conflict(cluster, {"saved:1": ("a", "b")})
+    cluster.cli("backup", "--region", EAST, "--to", str(tmp_path / "backup"))
+    subprocess.run([node.program, "restore", "--config", node.config, "--from", tmp_path / "backup"], check=True)
+    node.start()
+    wait_until(lambda: node.redis().get("saved:1") == "a+b", "the restored node merges the values")

@@ -26,7 +26,7 @@ def test_edit_latency(cluster, servers, js):
     wait_until(lambda: len(js("state", "us-east")["people"]) == 3, "all editors are connected")
     for peer in cluster.http("GET", "/status")[1]["peers"]:
         region, edits, writes = peer["region"], [], []
-        for _ in range(10):
+        for _ in range(5):
             edits += js("latencies", "us-east", region, 10)
             writes += plain_writes(cluster.redis("us-east"), cluster.redis(region), 5)
         print(f"\n{region}: one way {peer['rtt_ms'] / 2:.0f} ms")

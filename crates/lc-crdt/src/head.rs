@@ -42,7 +42,9 @@ impl Head {
     /// Whether the key has a value, expired or not.
     pub fn exists(&self) -> bool {
         // The expiry of a field can outlive a hash that was deleted concurrently.
-        !self.string.is_empty() || self.lengths[..Kind::FieldExpiry as usize - 1].iter().any(|&length| length > 0)
+        !self.string.is_empty()
+            || self.lengths[..Kind::FieldExpiry as usize - 1].iter().any(|&length| length > 0)
+            || self.length(Kind::Quota) > 0
     }
 
     /// Whether bit or HyperLogLog commands have changed the string since it was last set.

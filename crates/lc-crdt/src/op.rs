@@ -29,11 +29,13 @@ pub enum Kind {
     Registers = 8,
     /// The expiry time of a hash field, or its entry in the hash's index by time.
     FieldExpiry = 9,
+    /// The definition of a bounded counter, or one replica's account of a quota. From [`lc_core::Level::CONSENSUS`] on.
+    Quota = 10,
 }
 
 impl Kind {
     /// The kinds whose elements have a row each.
-    pub const COLLECTIONS: [Kind; 9] = [
+    pub const COLLECTIONS: [Kind; 10] = [
         Kind::Hash,
         Kind::Set,
         Kind::Sorted,
@@ -43,6 +45,7 @@ impl Kind {
         Kind::Bits,
         Kind::Registers,
         Kind::FieldExpiry,
+        Kind::Quota,
     ];
 
     /// Whether the rows of its elements are in the order of their names, and not of the hashes of these.
@@ -52,7 +55,7 @@ impl Kind {
 
     /// Whether readers combine all concurrent values of a cell, so that timestamps choose no winner.
     pub fn combines_values(self) -> bool {
-        matches!(self, Kind::Bits | Kind::Registers | Kind::FieldExpiry)
+        matches!(self, Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota)
     }
 
     /// Whether readers take both for one type.
@@ -79,6 +82,7 @@ impl Kind {
             7 => Ok(Kind::Bits),
             8 => Ok(Kind::Registers),
             9 => Ok(Kind::FieldExpiry),
+            10 => Ok(Kind::Quota),
             _ => Err(Malformed::Unknown("kind")),
         }
     }
@@ -92,6 +96,7 @@ impl Kind {
             Kind::Sorted => "zset",
             Kind::List => "list",
             Kind::Stream | Kind::Group => "stream",
+            Kind::Quota => "quota",
         }
     }
 }

@@ -126,6 +126,7 @@ pub enum Group {
     Transactions,
     Scripts,
     Messages,
+    Quotas,
     Consistency,
     Connection,
     Server,
@@ -133,7 +134,7 @@ pub enum Group {
 
 impl Group {
     /// All groups, in the order of help.
-    pub const ALL: [Group; 18] = [
+    pub const ALL: [Group; 19] = [
         Group::Strings,
         Group::Counters,
         Group::Hashes,
@@ -149,6 +150,7 @@ impl Group {
         Group::Transactions,
         Group::Scripts,
         Group::Messages,
+        Group::Quotas,
         Group::Consistency,
         Group::Connection,
         Group::Server,
@@ -172,6 +174,7 @@ impl Group {
             Group::Transactions => "transactions",
             Group::Scripts => "scripts",
             Group::Messages => "messages",
+            Group::Quotas => "quotas",
             Group::Consistency => "tables and sessions",
             Group::Connection => "connection",
             Group::Server => "server",

@@ -50,6 +50,7 @@ pub(crate) mod keyspace;
 pub(crate) mod lists;
 mod picks;
 pub(crate) mod pubsub;
+mod quotas;
 mod scan_options;
 pub(crate) mod scripts;
 pub(crate) mod server;
@@ -307,6 +308,12 @@ pub static COMMANDS: &[&Command] = &[
     &subscribe::PUNSUBSCRIBE,
     &subscribe::SSUBSCRIBE,
     &subscribe::SUNSUBSCRIBE,
+    &quotas::ADD,
+    &quotas::CREATE,
+    &quotas::INFO,
+    &quotas::RESERVE,
+    &quotas::WRITE_OFF,
+    &quotas::RATE_LIMIT,
     &siblings::CONTEXT,
     &delex::COMMAND,
     &receipt::COMMAND,

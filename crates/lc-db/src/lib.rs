@@ -37,6 +37,7 @@ mod notices;
 mod patches;
 mod permissions;
 mod proxying;
+pub mod quotas;
 mod receipt;
 mod relayed;
 mod reply;

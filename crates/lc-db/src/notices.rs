@@ -181,7 +181,7 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
             Kind::Bits => (b'$', "setbit"),
             Kind::Registers => (b'$', "pfadd"),
             Kind::FieldExpiry => (b'h', "hexpire"),
-            Kind::Group => return None,
+            Kind::Group | Kind::Quota => return None,
         },
         Op::Add { at, .. } => match at.kind {
             Kind::Hash => (b'h', "hincrby"),
@@ -194,7 +194,7 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
             Kind::Sorted => (b'z', "zrem"),
             Kind::List => (b'l', "lrem"),
             Kind::Stream => (b't', "xdel"),
-            Kind::String | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry => return None,
+            Kind::String | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota => return None,
         },
         Op::RemoveSpan { kind: Kind::List, .. } => (b'l', "ltrim"),
         Op::RemoveSpan { kind: Kind::Stream, .. } => (b't', "xtrim"),

@@ -152,6 +152,7 @@ const WORDS: &[&str] = &[
     "zset",
     "list",
     "stream",
+    "quota",
     // Flags of functions.
     "no-writes",
     "allow-oom",

@@ -118,6 +118,8 @@ pub struct Replica {
     pub without_lease: u32,
     /// The outcomes of the next forwarded writes, the last one first.
     pub forwarded: Vec<Result<Option<Reply>, Error>>,
+    /// The nodes that can hold shares of quotas, and the quotas to rebalance.
+    pub quotas: Arc<crate::quotas::QuotaContext>,
     id: ReplicaId,
     clock: HlcClock,
     session: Option<Session>,
@@ -148,6 +150,7 @@ impl Replica {
             crowded: 0,
             without_lease: 0,
             forwarded: Vec::new(),
+            quotas: Arc::default(),
             id: ReplicaId(id),
             clock: HlcClock::default(),
             session: Some(Session::new(1)),
@@ -360,7 +363,7 @@ impl Engine for Replica {
         _keys: &[&[u8]],
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
-        run(&View::new(&self.rows, self.now_ms, 7).under(&self.tables).ahead(self.ahead.clone()))
+        run(&View::new(&self.rows, self.now_ms, 7).under(&self.tables).with_quotas(Some(&self.quotas)).ahead(self.ahead.clone()))
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
@@ -381,6 +384,7 @@ impl Engine for Replica {
             let mut txn = Txn::new(&mut self.rows, stamp, self.now_ms, seq)
                 .under(&self.tables)
                 .in_region(self.region)
+                .with_quotas(&self.quotas)
                 .resume(part);
             let outcome = run(&mut txn);
             part = txn.next_part();

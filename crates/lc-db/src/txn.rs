@@ -14,6 +14,7 @@ use lc_policy::{Tables, table_of};
 
 use crate::arguments::float;
 use crate::forwarded_write::kept;
+use crate::quotas::QuotaContext;
 use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
 use crate::{AttemptId, Bounds, Error, Lookups, Message, Reply, Room, View};
@@ -62,6 +63,7 @@ pub struct Txn<'a> {
     typed_copy: Option<Bytes>,
     /// Set while keyspace notifications are enabled.
     events: Option<Box<events::Events>>,
+    quotas: Option<&'a QuotaContext>,
 }
 
 /// The effect of a new string value on the key's expiry.
@@ -104,6 +106,7 @@ impl<'a> Txn<'a> {
             has_write_rules: false,
             typed_copy: None,
             events: None,
+            quotas: None,
         }
     }
 
@@ -115,6 +118,16 @@ impl<'a> Txn<'a> {
         self.has_write_rules = tables.has_write_rules();
         self.tables = tables.affect_views().then_some(tables);
         self
+    }
+
+    /// Sets the node's state for quotas.
+    pub fn with_quotas(mut self, quotas: &'a QuotaContext) -> Txn<'a> {
+        self.quotas = Some(quotas);
+        self
+    }
+
+    pub(crate) fn stamp(&self) -> &Stamp<'a> {
+        &self.stamp
     }
 
     /// Sets the size limits for the following writes.
@@ -170,6 +183,7 @@ impl<'a> Txn<'a> {
     /// The records, with this entry's earlier ops applied.
     pub fn view(&self) -> View<'_> {
         let view = View::new(self.rows, self.now_ms, self.seed.wrapping_add(self.ops.len() as u64)).roomy(&self.room);
+        let view = view.with_quotas(self.quotas);
         match self.tables {
             Some(tables) => {
                 view.under(tables).unlisting(&self.reply_scope.unlisted).in_attempt(self.attempt.as_deref())

@@ -12,6 +12,7 @@ use lc_crdt::{
 
 use lc_policy::{Tables, is_mark};
 
+use crate::quotas::QuotaContext;
 use crate::{AttemptId, Error, Room};
 
 mod budget;
@@ -51,6 +52,7 @@ pub struct View<'a> {
     room: Option<&'a Room>,
     beyond: Option<Box<Beyond>>,
     attempt: Option<&'a AttemptId>,
+    quotas: Option<&'a QuotaContext>,
     lookups: StdCell<Lookups>,
     /// The addresses of the last keys that were looked up, so that a command that reads a key twice counts it once.
     looked_up: StdCell<[usize; KEYS_REMEMBERED]>,
@@ -92,6 +94,7 @@ impl<'a> View<'a> {
             room: None,
             beyond: None,
             attempt: None,
+            quotas: None,
             lookups: StdCell::default(),
             looked_up: StdCell::default(),
         }
@@ -121,12 +124,21 @@ impl<'a> View<'a> {
     pub(crate) fn leaving_out<'b>(&'b self, unlisted: &'b [String]) -> View<'b> {
         let random = StdCell::new(self.random.get());
         let (tables, room, attempt) = (self.tables, self.room, self.attempt);
-        View { random, tables, unlisted, room, attempt, ..View::new(self.rows, self.now_ms, 0) }
+        View { random, tables, unlisted, room, attempt, quotas: self.quotas, ..View::new(self.rows, self.now_ms, 0) }
     }
 
     /// Sets the transaction over several primaries that is reading.
     pub fn in_attempt(self, attempt: Option<&'a AttemptId>) -> View<'a> {
         View { attempt, ..self }
+    }
+
+    /// Sets the node's state for quotas.
+    pub fn with_quotas(self, quotas: Option<&'a QuotaContext>) -> View<'a> {
+        View { quotas, ..self }
+    }
+
+    pub(crate) fn quotas(&self) -> Option<&'a QuotaContext> {
+        self.quotas
     }
 
     /// The transaction over several primaries that is reading.

@@ -45,6 +45,7 @@ pub(crate) mod forwarding;
 mod incarnation;
 mod notices;
 mod opening;
+mod quotas;
 pub(crate) mod reads;
 mod residency;
 pub(crate) mod restoring;
@@ -122,6 +123,7 @@ pub struct Member {
     /// The keys to which writes are refused, because they are being erased.
     erasing: lc_db::erasure::KeyHashes,
     foreign_rows: split::ForeignRows,
+    quotas: quotas::Quotas,
 }
 
 /// Commands and writes that wait for other regions, and what other regions ask this one.
@@ -187,6 +189,7 @@ impl Member {
             return (Err(error), None);
         }
         let view = View::new(rows, self.clocks.right(wall_ms), seed).under(&self.tables);
+        let view = view.with_quotas(Some(self.quotas.context()));
         (run(&view.ahead(self.beyond(keys))), self.write_path.unsynced.wait_for(keys))
     }
 
@@ -265,6 +268,7 @@ impl Member {
         }
         self.settings.peers = peers;
         self.settings.left = left;
+        self.update_quota_holders();
         self.update_guards(&self.tables.clone());
         let alone = Alone::of_node(&self.tables, &self.settings);
         self.state_transfer.ranges.set_alone(alone);
@@ -537,6 +541,10 @@ impl Member {
         if self.counters.entries_decided == decided && is_unlocked {
             self.remove_expired(now, wall_ms);
         }
+        self.update_quota_holders();
+        if self.counters.entries_decided == decided {
+            self.rebalance_quotas(wall_ms);
+        }
         self.tick_caches((now, wall_ms), self.counters.entries_decided == decided, out);
         self.forget_old_conflicts(right_ms);
         if self.has_exact_rows() {
@@ -559,7 +567,7 @@ impl Member {
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments() || self.has_cache_work();
         let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_deferred();
-        let waits = waits || self.exchange.forwarding.has_transactions();
+        let waits = waits || self.exchange.forwarding.has_transactions() || self.quotas.context().has_work();
         waits || gives_out || goes_through_rows || self.is_transferring() || self.is_rebuilding()
     }
 
@@ -638,6 +646,7 @@ impl Member {
             self.exchange.answered.applied(now, entry);
         }
         self.note_uncommitted(entry);
+        self.quotas.context().note_ops(&entry.ops);
         if !is_deferred {
             self.note_notices(entry, &ended);
         }

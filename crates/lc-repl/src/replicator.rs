@@ -215,6 +215,11 @@ impl<P> Replicator<P> {
         self.peers.remove(&node);
     }
 
+    /// The replica that a peer has reported, and the round trip to the peer while it is connected.
+    pub fn link_to(&self, node: NodeId) -> (Option<ReplicaId>, Option<Time>) {
+        self.peers.get(&node).map_or((None, None), |peer| (peer.replica, (peer.up && peer.greeted).then_some(peer.rtt)))
+    }
+
     /// The peers, as far as they have been heard.
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, PeerView)> + '_ {
         self.peers.iter().map(|(&node, peer)| (node, peer.view()))

@@ -64,7 +64,7 @@ pub(crate) fn contains(category: &str, command: &Command, sub: &[u8]) -> bool {
             "acl" => !is_any(&["whoami", "cat", "genpass", "help"]),
             "client" => is_any(&["list", "kill", "unblock", "no-evict", "pause", "unpause"]),
             "config" | "slowlog" | "latency" | "module" => !is_any(&["help"]),
-            "monitor" | "role" | "lastsave" => true,
+            "monitor" | "role" | "lastsave" | "quota.writeoff" => true,
             _ => false,
         },
         "dangerous" => {
@@ -114,4 +114,5 @@ const FAST: &str = "append asking auth bzpopmax bzpopmin dbsize decr decrby disc
     readwrite renamenx reset rpop rpush rpushx sadd scard select setnx sismember smismember smove spop spublish srem strlen \
     time touch ttl type unlink unwatch watch xack xadd xautoclaim xclaim xdel xlen xsetid zadd zcard zcount zincrby \
     zlexcount zmscore zpopmax zpopmin zrank zrem zrevrank zscore bitfield_ro getbit pfadd hexpire hexpireat \
-    hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl";
+    hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl quota.add quota.create quota.info \
+    quota.reserve ratelimit";

@@ -78,6 +78,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         broken: false,
         erasing: Default::default(),
         foreign_rows,
+        quotas: Default::default(),
         slices: Default::default(),
         write_path: write_path(journal, standing.hlc, (last_seq, next_seq)),
         exchange: exchange(recently, settings.table.hash_seed),
@@ -129,6 +130,7 @@ fn begin(member: &mut Member, damage: &[lc_journal::Damage], held: &Held) {
     member.look_for_foreign_rows();
     member.report_placement();
     member.tell_regions();
+    member.update_quota_holders();
     member.update_lease_peers();
     member.update_guards(&member.tables.clone());
     member.exchange.answered.resume(&member.write_path.journal, member.me, member.write_path.last_seq);

@@ -158,7 +158,7 @@ impl Member {
                 self.records.is_remote && (self.records.budget.is_limited() || self.upkeep.remote.can_repeat);
             let has_notices = self.notices().tell_anything();
             let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables).with_events(has_notices);
-            let mut txn = txn.in_region(&self.settings.region).resume(part);
+            let mut txn = txn.in_region(&self.settings.region).with_quotas(self.quotas.context()).resume(part);
             let (mut outcome, fetches) = lc_store::without_waiting_if(must_not_wait, || run(&mut txn));
             if !fetches.is_empty() {
                 (outcome, self.upkeep.remote.of_write) = (Err(lc_crdt::RowError::cold().into()), fetches);

@@ -69,6 +69,9 @@ impl Transfer<'_> {
         let head = if counts { txn.look_up(|view| view.head(self.source)) } else { txn.view().head(self.source) };
         let Some(head) = head? else { return Ok(Outcome::NoSource) };
         let Some(kind) = head.kind() else { return Ok(Outcome::NoSource) };
+        if kind == Kind::Quota {
+            return Err(crate::quotas::not_copyable());
+        }
         if let Some(part) = txn.part() {
             self.put_part(txn, kind, part, head.expires_ms())?;
             return Ok(Outcome::Done);

@@ -32,6 +32,7 @@ pub struct LongWrite {
     tables: Arc<Tables>,
     slices: SliceSettings,
     region: String,
+    quotas: Arc<lc_db::quotas::QuotaContext>,
     /// The dot under which it runs. Its ops are renumbered when they are committed.
     dot: Dot,
     hlc: Hlc,
@@ -102,7 +103,7 @@ impl LongWrite {
             self.rows.restart(&heads);
             let stamp = Stamp { dot: self.dot, hlc: self.hlc, deps: &self.deps };
             let txn = Txn::new(&mut self.rows, stamp, self.now_ms, self.seed).under(&self.tables);
-            let mut txn = txn.in_region(&self.region).resume(self.part);
+            let mut txn = txn.in_region(&self.region).with_quotas(&self.quotas).resume(self.part);
             let outcome = run(&mut txn);
             let (next, ops) = (txn.next_part(), txn.into_ops());
             let claims = self.claims.as_ref().filter(|_| outcome.is_ok() && !ops.is_empty());
@@ -207,6 +208,7 @@ impl Member {
             tables: self.tables.clone(),
             slices: self.settings.slices.unwrap_or_default(),
             region: self.settings.region.clone(),
+            quotas: self.quotas.context().clone(),
             dot: Dot::new(self.me, self.write_path.next_seq),
             hlc: self.write_path.clock.next(now_ms),
             deps: self.of_others(self.replicator.applied()),

@@ -171,7 +171,7 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
             },
             Kind::Stream => entry_command(at, value),
             // Entries that a group has given out are not given out anew.
-            Kind::Group => None,
+            Kind::Group | Kind::Quota => None,
             Kind::Bits | Kind::Registers | Kind::FieldExpiry => lc_db::command_of_patch(op),
             Kind::Set => words(&[b"SADD", &at.key, &at.field]),
             Kind::Sorted => {
@@ -214,7 +214,7 @@ fn entry_command(at: &Address, value: &Bytes) -> Option<Vec<Bytes>> {
 fn removal(at: &Address) -> Option<Vec<Bytes>> {
     let command: &'static [u8] = match at.kind {
         Kind::String => return Some(vec![Bytes::from_static(b"DEL"), at.key.clone()]),
-        Kind::List | Kind::Stream | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry => return None,
+        Kind::List | Kind::Stream | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota => return None,
         Kind::Hash => b"HDEL",
         Kind::Set => b"SREM",
         Kind::Sorted => b"ZREM",

@@ -86,6 +86,7 @@ fn group(command: &Command) -> &'static str {
         Group::Bitmaps => "bitmap",
         Group::HyperLogLog => "hyperloglog",
         Group::Geo => "geo",
+        Group::Quotas => "quota",
         Group::Blocking if command.name.starts_with("bz") => "sorted-set",
         Group::Blocking => "list",
         Group::Sets => "set",

@@ -1,0 +1,88 @@
+//! Runs the background work of quotas, and tells their commands which nodes are reachable. The rules are in
+//! [`lc_db::quotas`].
+
+use std::sync::Arc;
+
+use lc_core::{NodeId, ReplicaId};
+use lc_db::quotas::{Holder, QuotaContext, rebalance};
+use lc_db::{Reply, Txn};
+
+use super::Member;
+
+/// A member's state for quotas.
+#[derive(Default)]
+pub(super) struct Quotas {
+    context: Arc<QuotaContext>,
+    /// The list that the context has, so that an unchanged list is not written again.
+    holders: Vec<Holder>,
+}
+
+impl Quotas {
+    pub(super) fn context(&self) -> &Arc<QuotaContext> {
+        &self.context
+    }
+}
+
+impl Member {
+    /// Updates the list of nodes that can hold shares.
+    pub(super) fn update_quota_holders(&mut self) {
+        let latest = |node: NodeId| {
+            let writers = self.replicator.applied().iter().map(|(replica, _)| replica).filter(|it| it.node() == node);
+            writers.max().unwrap_or_else(|| ReplicaId::new(node, 0))
+        };
+        let peers = self.settings.peers.iter().filter(|peer| peer.node != self.settings.node).map(|peer| {
+            let (reported, rtt) = self.replicator.link_to(peer.node);
+            let replica = latest(peer.node).max(reported.unwrap_or(ReplicaId(0)));
+            (replica, &peer.region, rtt.map(|rtt| rtt.as_millis() as u64))
+        });
+        let nodes = peers.chain([(self.me, &self.settings.region, Some(0))]);
+        if nodes.clone().eq(self.quotas.holders.iter().map(|it| (it.replica, &it.region, it.rtt_ms))) {
+            return;
+        }
+        let holders: Vec<Holder> = nodes
+            .map(|(replica, region, rtt_ms)| Holder {
+                replica,
+                region: region.clone(),
+                is_local: replica == self.me,
+                rtt_ms,
+            })
+            .collect();
+        self.quotas.context.set_holders(holders.clone());
+        self.quotas.holders = holders;
+    }
+
+    /// Rebalances queued quotas in one entry. A quota that fails is left out: its next change queues it again.
+    pub(super) fn rebalance_quotas(&mut self, wall_ms: u64) {
+        if !self.quotas.context.has_work() {
+            return;
+        }
+        // The work of one quota grows with the square of the nodes.
+        let count = (KEYS_PER_TICK * 9 / self.quotas.holders.len().max(3).pow(2)).max(1);
+        let mut queued: Vec<_> = std::iter::from_fn(|| self.quotas.context.next_quota()).take(count).collect();
+        queued.retain(|(key, _)| {
+            self.check_read(&[key]).is_ok() && self.executes_writes(key) && !self.is_write_locked(key)
+        });
+        if !self.state_transfer.is_even() || self.health.executes_writes().is_err() {
+            return;
+        }
+        let run = &mut |txn: &mut Txn<'_>| {
+            for (key, refused) in &queued {
+                let ops = txn.op_count();
+                if let Err(error) = rebalance(txn, key, *refused)
+                    && txn.op_count() > ops
+                {
+                    return Err(error);
+                }
+            }
+            Ok(Reply::OK)
+        };
+        // The budget keeps the member from waiting for rows in a bucket.
+        let _ = match self.records.is_remote {
+            true => self.within_budget(|member| member.decide(wall_ms, 0, run)),
+            false => self.decide(wall_ms, 0, run),
+        };
+    }
+}
+
+/// For three nodes.
+const KEYS_PER_TICK: usize = 128;

@@ -143,11 +143,20 @@ const COMMAND_ERRORS: &[(&str, Kind)] = &[
     ("CORRUPT", Kind::STOPPED),
 ];
 
+/// The problem for an error whose code is the first word of its text.
+const RAISED_ERRORS: &[(&str, Kind)] =
+    &[("SOLDOUT", Kind::SOLD_OUT), ("NOSHARE", Kind::NO_SHARE), ("NOQUOTA", Kind::NO_SUCH_RECORD)];
+
 impl From<lc_db::Error> for Problem {
     fn from(error: lc_db::Error) -> Problem {
         let detail = error.to_string();
         if let lc_db::Error::NotOffered(_) = error {
             return Problem::new(Kind::NOT_OFFERED, detail);
+        }
+        if let lc_db::Error::Raised(line) = &error
+            && let Some((code, kind)) = RAISED_ERRORS.iter().find(|(code, _)| line.split(' ').next() == Some(code))
+        {
+            return Problem::new(*kind, line[code.len()..].trim_start());
         }
         match COMMAND_ERRORS.iter().find(|(code, _)| *code == error.code()) {
             Some((_, kind)) => Problem::new(*kind, detail),

@@ -62,6 +62,7 @@ pub(crate) enum Group {
     Fields,
     Members,
     Scores,
+    Quotas,
     Sessions,
     Tables,
     Conflicts,
@@ -127,11 +128,12 @@ impl Verb {
 }
 
 impl Group {
-    pub(crate) const ALL: [Group; 16] = [
+    pub(crate) const ALL: [Group; 17] = [
         Group::Records,
         Group::Fields,
         Group::Members,
         Group::Scores,
+        Group::Quotas,
         Group::Sessions,
         Group::Tables,
         Group::Conflicts,
@@ -153,6 +155,7 @@ impl Group {
             Group::Fields => "Fields of a hash",
             Group::Members => "Members of a set",
             Group::Scores => "Scores of a sorted set",
+            Group::Quotas => "Bounded counters and rate limits",
             Group::Sessions => "Sessions",
             Group::Tables => "Tables",
             Group::Conflicts => "Conflicts",
@@ -169,7 +172,7 @@ impl Group {
 
     /// Whether the group's routes run commands on records, so that they return a session token and a receipt.
     pub(crate) fn of_records(self) -> bool {
-        matches!(self, Group::Records | Group::Fields | Group::Members | Group::Scores)
+        matches!(self, Group::Records | Group::Fields | Group::Members | Group::Scores | Group::Quotas)
     }
 }
 

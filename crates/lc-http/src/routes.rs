@@ -28,6 +28,7 @@ mod keys;
 mod members;
 mod operations;
 mod parameters;
+mod quotas;
 mod records;
 mod regions;
 mod repairs;
@@ -53,6 +54,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         fields::ROUTES,
         members::ROUTES,
         scores::ROUTES,
+        quotas::ROUTES,
         sessions::ROUTES,
         tables::ROUTES,
         changes::ROUTES,

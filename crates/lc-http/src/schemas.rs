@@ -2,6 +2,7 @@
 
 mod erasures;
 mod keys;
+mod quotas;
 mod reports;
 mod residency;
 mod routing;
@@ -18,6 +19,7 @@ pub(crate) fn all() -> Map<String, Value> {
         records(),
         transactions(),
         elements(),
+        quotas::all(),
         tables(),
         residency::schemas(),
         control(),

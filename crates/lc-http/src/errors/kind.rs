@@ -239,6 +239,19 @@ impl Kind {
         "The write was forwarded to the primary, but no reply confirmed the outcome. It may or may not have been applied.",
     );
 
+    pub const SOLD_OUT: Kind = kind(
+        StatusCode::CONFLICT,
+        "sold_out",
+        "Sold out",
+        "All shares of the bounded counter together have fewer units than requested.",
+    );
+    pub const NO_SHARE: Kind = passing(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "no_share",
+        "No share at this node",
+        "The bounded counter has enough units, but this node's share does not. The node has asked the others for units.",
+    );
+
     /// Every kind, by status.
     pub const ALL: &[Kind] = &[
         Kind::INVALID,
@@ -259,6 +272,7 @@ impl Kind {
         Kind::ALREADY_EXISTS,
         Kind::REPAIR_UNDER_WAY,
         Kind::CATCHING_UP,
+        Kind::SOLD_OUT,
         Kind::CURSOR_EXPIRED,
         Kind::CHANGED,
         Kind::TOO_LARGE,
@@ -278,6 +292,7 @@ impl Kind {
         Kind::STALE,
         Kind::BEHIND,
         Kind::NO_HOME,
+        Kind::NO_SHARE,
         Kind::TIMEOUT,
         Kind::NO_ACK,
         Kind::UNKNOWN,

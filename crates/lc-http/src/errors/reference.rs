@@ -53,6 +53,24 @@ fn cluster_errors() -> Vec<RespError> {
             "Retry only if the write has an id or is idempotent. See [After NOACK](../concepts/consistency.md#after-noack).",
         ),
         row(
+            Error::Raised("NOSHARE".to_owned()),
+            "A [bounded counter](../guides/quotas.md) has enough units, but this node's share does not.",
+            "no",
+            "Retry after a round trip, or in another region.",
+        ),
+        row(
+            Error::Raised("SOLDOUT".to_owned()),
+            "All shares of a bounded counter together have fewer units than requested.",
+            "no",
+            "Request fewer units, or add units.",
+        ),
+        row(
+            Error::Raised("NOQUOTA".to_owned()),
+            "The bounded counter does not exist, or its creation has not reached this node.",
+            "no",
+            "Run `QUOTA.CREATE`, which is safe to repeat.",
+        ),
+        row(
             Error::NoQuorum { have: 1, need: 2, waited_ms: 0, silent: "".into() },
             "Too few regions answered a quorum read. The message names the missing regions.",
             "no",
@@ -209,6 +227,7 @@ fn http_outcome(kind: Kind) -> (&'static str, &'static str) {
         | Kind::NO_QUORUM
         | Kind::STALE
         | Kind::BEHIND
+        | Kind::NO_SHARE
         | Kind::NO_HOME => ("no", LATER),
         Kind::NOT_YET | Kind::NOT_OFFERED => ("no", "no"),
         _ if kind.status.is_client_error() && kind.retry_after_s.is_none() => ("no", "no"),

@@ -201,6 +201,9 @@ async fn show_collection(asked: &mut Asked, key: &Bytes) -> Result<Response, Pro
     let collection = match Collection::named(&kind) {
         Some(collection) => collection,
         None if kind == "none" => return Err(no_such_record(asked)),
+        None if kind == "quota" => {
+            return Err(Problem::new(Kind::WRONG_TYPE, "the record is a quota; append /quota to the path of a counter"));
+        }
         None => return Err(passing(Problem::new(Kind::WRONG_TYPE, ""))),
     };
     let length = collection.length(asked, key).await.map_err(passing)?;

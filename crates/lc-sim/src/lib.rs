@@ -35,4 +35,5 @@ pub use report::{Report, Violation};
 pub use scenarios::catalogue::{CatalogueBug, CatalogueReport, CatalogueScenario};
 pub use scenarios::failover::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, TransactionBug};
 pub use scenarios::placement::{PlacementBug, PlacementOptions, PlacementReport, PlacementScenario};
+pub use scenarios::quotas::{QuotaBug, QuotaOptions, QuotaReport, QuotaScenario};
 pub use scenarios::replication::{ReplicationOptions, ReplicationScenario};

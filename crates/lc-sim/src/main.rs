@@ -4,6 +4,7 @@ mod catalogue;
 mod failover;
 mod kind;
 mod placement;
+mod quotas;
 mod run;
 mod sum;
 mod transactions;
@@ -68,6 +69,9 @@ struct Options {
     /// Run the failover scenario with transactions over consensus tables, and check them for strict serializability.
     #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover"])]
     transactions: bool,
+    /// Run the quota scenario instead: a bounded counter and a rate limit. `--faults` is `all` or `none`.
+    #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover", "transactions"])]
+    quotas: bool,
     /// Simulate nothing: check a list-append history of real processes for strict serializability.
     #[arg(long, value_name = "FILE", exclusive = true)]
     history: Option<PathBuf>,
@@ -90,6 +94,9 @@ fn main() -> ExitCode {
     }
     if options.transactions {
         return kind::start(&options, transactions::Transactions::new(&options));
+    }
+    if options.quotas {
+        return kind::start(&options, quotas::Quotas::new(&options));
     }
     if options.catalogue {
         return catalogue::start(&options);

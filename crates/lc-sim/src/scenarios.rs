@@ -5,4 +5,5 @@
 pub(crate) mod catalogue;
 pub(crate) mod failover;
 pub(crate) mod placement;
+pub(crate) mod quotas;
 pub(crate) mod replication;

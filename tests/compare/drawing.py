@@ -37,6 +37,8 @@ class Drawing:
     def __init__(self, dice: random.Random, commands: list[Command]) -> None:
         # Redis has none of the commands about tables and sessions. A subscription is answered several times, see `cargo xtask clients`.
         drawn = [one for one in commands if one.group != "Tables and sessions" and not one.name.endswith("SUBSCRIBE")]
+        # Redis has no quotas either. tests/quotas covers them.
+        drawn = [one for one in drawn if one.group != "Quotas"]
         # A monitor gets more than replies, and Redis 7.0 has no WAITAOF. tests/redis/test_monitoring.py covers both.
         drawn = [one for one in drawn if one.name not in ("MONITOR", "WAITAOF")]
         # Random ACL rules would lock the clients out. tests/residency/test_users.py compares permissions.

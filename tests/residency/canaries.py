@@ -20,7 +20,7 @@ TABLES = ("users:eu", "orders", "customers:eu")
 
 COMMANDS = grammar.commands(Path(__file__).parents[2] / "docs/reference/commands.md")
 # Every command on keys is generated from the reference, so a new one is covered once it is documented.
-NOT_GENERATED_GROUPS = {"Connection", "Server", "Transactions", "Scripts", "Messages"}
+NOT_GENERATED_GROUPS = {"Connection", "Server", "Transactions", "Scripts", "Messages", "Quotas"}
 # FLUSHALL and FLUSHDB would remove the evidence, and MOVE is a request to copy a record into another table.
 SKIPPED = {"FLUSHALL", "FLUSHDB", "MOVE", "RECEIPT", "SESSION"}
 NOT_GENERATED = {*SKIPPED, "BLMOVE", "DELEX", "LINSERT", "LMOVE", "RESOLVE", "WITH"}
@@ -136,6 +136,9 @@ class Scene:
         yield from (["WATCH", key], ["MULTI"], ["HSET", key, "plan", "pro", text, text], ["HGETALL", key], ["EXEC"])
         yield from (["MULTI"], ["HGETALL", key], ["SET", "open:1", "public"], ["EXEC"])
         yield ["EVAL", SCRIPT, "2", key, f"{table}:7", text]
+        stock = self.key(table)
+        yield from (["QUOTA.CREATE", stock, "9"], ["QUOTA.RESERVE", stock], ["QUOTA.ADD", stock, "1"], ["QUOTA.INFO", stock])
+        yield from (["QUOTA.WRITEOFF", stock, "RETIRED"], ["RATELIMIT", self.key(table), "9", "1000000000"])
         yield ["WITH", "ID", text, "EVAL", SCRIPT, "2", key, "open:2", text]
         yield ["WITH", "READ", "quorum(2)", "HGETALL", key]
         yield ["WITH", "ACK", "all", "TRACEPARENT", f"00-{'1' * 32}-{'2' * 16}-01", "HSET", key, text, text]

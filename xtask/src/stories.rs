@@ -163,6 +163,12 @@ pub const STORIES: &[Story] = &[
         ..PLAIN
     },
     Story {
+        name: "quotas",
+        usage: "test bounded counters and rate limits under partitions and kills; -k NAME selects tests",
+        is_pytest: true,
+        ..PLAIN
+    },
+    Story {
         name: "shards",
         usage: "test forwarding, cluster clients, operations and splits of shards; -k NAME selects tests",
         is_pytest: true,

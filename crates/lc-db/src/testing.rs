@@ -363,7 +363,10 @@ impl Engine for Replica {
         _keys: &[&[u8]],
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
-        run(&View::new(&self.rows, self.now_ms, 7).under(&self.tables).with_quotas(Some(&self.quotas)).ahead(self.ahead.clone()))
+        run(&View::new(&self.rows, self.now_ms, 7)
+            .under(&self.tables)
+            .with_quotas(Some(&self.quotas))
+            .ahead(self.ahead.clone()))
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {

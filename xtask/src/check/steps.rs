@@ -181,6 +181,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("documents", form),
     },
     Step {
+        name: "quotas",
+        purpose: "a bounded counter is never oversold, and a rate limit holds across regions",
+        long: Long::Only,
+        run: |form| stories::check("quotas", form),
+    },
+    Step {
         name: "shards",
         purpose: "a cluster with shards looks like one to clients and operators, and a split loses no write",
         long: Long::Only,
@@ -365,6 +371,7 @@ fn simulate(form: Form) -> Result<Tally, Failure> {
     for scenario in ["--placement", "--failover", "--transactions"] {
         usual = usual.and(&worlds(&[scenario, "--slices", "--seeds", "20"])?);
     }
+    usual = usual.and(&worlds(&["--quotas", "--seeds", "100"])?);
     usual = usual.and(&worlds(&["--regions", "20", "--nodes-per-region", "1", "--seeds", "1"])?);
     let unseen = worlds(&["--from", &new, "--seeds", "100"])?;
     Ok(usual.and(&unseen).and(&worlds(&["--placement", "--from", &new, "--seeds", "30"])?))

@@ -22,7 +22,11 @@ pub(super) struct Book {
 pub(super) fn equal_shares(units: u64, replicas: impl IntoIterator<Item = ReplicaId>) -> Units {
     let replicas: Vec<ReplicaId> = replicas.into_iter().collect();
     let count = replicas.len() as u64;
-    replicas.into_iter().zip(0..).map(|(replica, at)| (replica, units / count + u64::from(at < units % count))).collect()
+    replicas
+        .into_iter()
+        .zip(0..)
+        .map(|(replica, at)| (replica, units / count + u64::from(at < units % count)))
+        .collect()
 }
 
 impl Book {
@@ -161,7 +165,8 @@ impl Book {
     }
 
     fn ledgers(&self) -> impl Iterator<Item = (ReplicaId, Pool, &Ledger)> {
-        let all = self.accounts.iter().flat_map(|(&owner, it)| it.ledgers.iter().map(move |(&pool, it)| (owner, pool, it)));
+        let all =
+            self.accounts.iter().flat_map(|(&owner, it)| it.ledgers.iter().map(move |(&pool, it)| (owner, pool, it)));
         all.filter(|(_, pool, _)| self.pools.contains(pool))
     }
 

@@ -49,7 +49,9 @@ impl Stored {
     /// Like [`Stored::read`], and refuses a key where the bound could not be kept.
     pub(super) fn for_write(txn: &Txn<'_>, key: &[u8]) -> Result<Stored, Error> {
         if txn.level() < Level::CONSENSUS {
-            return Err(Error::NotYet("quotas can be used once every node of the cluster runs this release".to_owned()));
+            return Err(Error::NotYet(
+                "quotas can be used once every node of the cluster runs this release".to_owned(),
+            ));
         }
         if let Some(table) = txn.tables().map(|tables| tables.of_key(key))
             && (table.policy.writers != Writers::Any || table.policy.cache != Cache::Off)

@@ -1,1 +1,282 @@
+//! Quotas through their commands, on replicas whose entries arrive late.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use lc_core::{Level, NodeId, ReplicaId};
+use lc_policy::{Policy, Table, Tables};
+use proptest::prelude::{prop_assert, prop_assert_eq, proptest};
+
+use super::allocation::{Position, targets, transfers};
+use super::{Holder, rebalance};
+use crate::testing::{Replica, placed, settle};
+use crate::{Engine, Reply};
+
+const REGIONS: [&str; 3] = ["paris", "tokyo", "lima"];
+
+fn regions() -> [Replica; 3] {
+    std::array::from_fn(|at| {
+        let replica = Replica::new(at as u16 + 1).in_region(REGIONS[at]);
+        connect(&replica, at, None);
+        replica
+    })
+}
+
+/// Tells the replica at index `at` that all nodes except `down` are reachable.
+fn connect(replica: &Replica, at: usize, down: Option<usize>) {
+    let holder = |other: usize| Holder {
+        replica: ReplicaId(other as u16 + 1),
+        region: REGIONS[other].to_owned(),
+        is_local: other == at,
+        rtt_ms: (Some(other) != down).then_some(100),
+    };
+    replica.quotas.set_holders((0..3).map(holder).collect());
+}
+
+/// Does what a member does with each tick.
+fn tick(replica: &mut Replica, key: &str) {
+    let refused = std::iter::from_fn(|| replica.quotas.next_quota()).map(|(_, units)| units).max().unwrap_or(0);
+    replica.write(&mut |txn| rebalance(txn, key.as_bytes(), refused).map(|()| Reply::OK)).expect("rebalanced");
+}
+
+fn exchange(all: &mut [Replica; 3], key: &str) {
+    for _ in 0..3 {
+        all.iter_mut().for_each(|replica| tick(replica, key));
+        settle(&mut all.each_mut());
+    }
+}
+
+fn stocked(units: u64) -> [Replica; 3] {
+    let mut all = regions();
+    assert_eq!(all[0].run(&format!("QUOTA.CREATE stock {units}")), "1");
+    settle(&mut all.each_mut());
+    all
+}
+
+#[track_caller]
+fn assert_has(reply: String, parts: &[&str]) {
+    assert!(parts.iter().all(|part| reply.contains(part)), "{reply}");
+}
+
+#[test]
+fn a_refusal_tells_sold_out_from_no_share_and_the_units_follow() {
+    let mut all = stocked(9);
+    assert_has(all[1].run("QUOTA.RESERVE stock 10"), &["SOLDOUT 10 requested, and 9 left"]);
+    assert_has(all[1].run("QUOTA.RESERVE stock 8"), &["NOSHARE", "has 3 of the 9"]);
+    assert!(all[1].journal.is_empty());
+    exchange(&mut all, "stock");
+    assert_eq!(all[1].run("QUOTA.RESERVE stock 8"), "1");
+    assert_eq!(all[1].run("QUOTA.ADD stock 4"), "5");
+}
+
+#[test]
+fn two_requests_for_the_last_units_do_not_block_each_other() {
+    let mut all = stocked(6);
+    (1..3).for_each(|at| assert_has(all[at].run("QUOTA.RESERVE stock 5"), &["NOSHARE"]));
+    exchange(&mut all, "stock");
+    assert_eq!(all[1].run("QUOTA.RESERVE stock 5"), "1");
+}
+
+#[test]
+fn units_move_before_a_busy_node_runs_out_and_not_for_a_single_sale() {
+    let mut all = stocked(300);
+    all[0].run("QUOTA.RESERVE stock");
+    exchange(&mut all, "stock");
+    assert!(all[1].journal.is_empty() && all[2].journal.is_empty());
+    for left in (0..299).rev() {
+        assert_eq!(all[0].run("QUOTA.RESERVE stock"), left.to_string());
+        exchange(&mut all, "stock");
+    }
+}
+
+#[test]
+fn a_node_that_returns_after_a_write_off_gives_up_the_rest_of_its_share() {
+    let mut all = stocked(300);
+    assert_has(all[0].run("QUOTA.WRITEOFF stock REGION lima"), &["no unreachable node"]);
+    for (at, replica) in all.iter_mut().enumerate().take(2) {
+        connect(replica, at, Some(2));
+        assert_has(replica.run("QUOTA.INFO stock"), &["frozen=100"]);
+        assert_eq!(replica.run("QUOTA.WRITEOFF stock REGION lima"), "100");
+    }
+    assert_eq!(all[2].run("QUOTA.RESERVE stock 30"), "270");
+    all.iter().enumerate().for_each(|(at, replica)| connect(replica, at, None));
+    settle(&mut all.each_mut());
+    assert_has(all[2].run("QUOTA.RESERVE stock"), &["NOSHARE"]);
+    exchange(&mut all, "stock");
+    let totals = ["available=200", "reserved=30", "written_off=70", "used_after_write_off=30"];
+    assert_has(all[1].run("QUOTA.INFO stock"), &totals);
+    assert_eq!(all[2].run("QUOTA.RESERVE stock"), "199");
+}
+
+#[test]
+fn a_new_incarnation_does_not_inherit_the_share() {
+    let all = stocked(300);
+    let mut renewed = Replica::new(ReplicaId::new(NodeId(3), 1).0);
+    connect(&renewed, 2, None);
+    renewed.pull(&all[0]);
+    assert_has(renewed.run("QUOTA.RESERVE stock"), &["NOSHARE", "(100 frozen)"]);
+    assert_eq!(renewed.run("QUOTA.WRITEOFF stock RETIRED"), "100");
+    assert_eq!(renewed.run("QUOTA.WRITEOFF stock RETIRED"), "0");
+}
+
+#[test]
+fn a_deletion_wins_over_a_concurrent_sale_and_a_new_counter_starts_afresh() {
+    for deletion in ["DEL stock", "FLUSHALL", "PEXPIRE stock 0"] {
+        for is_recreated in [false, true] {
+            let mut all = stocked(300);
+            all[0].run(deletion);
+            if is_recreated {
+                all[0].run("QUOTA.CREATE stock 30");
+            }
+            all[1].run("QUOTA.ADD stock 500");
+            settle(&mut all.each_mut());
+            let expected = if is_recreated { "SOLDOUT 31 requested, and 30 left" } else { "NOQUOTA" };
+            assert_has(all[1].run("QUOTA.RESERVE stock 31"), &[expected]);
+            exchange(&mut all, "stock");
+            assert_eq!(all[2].rows.is_empty(), !is_recreated);
+        }
+    }
+}
+
+#[test]
+fn ordinary_commands_cannot_change_or_copy_a_quota() {
+    let [mut paris, ..] = stocked(9);
+    for line in ["INCR stock", "HSET stock a 1", "GET stock", "SETBIT stock 1 1", "RATELIMIT stock 5 1000"] {
+        assert_has(paris.run(line), &["WRONGTYPE"]);
+    }
+    for line in ["COPY stock other", "RENAME stock other", "MOVE stock 1", "DUMP stock"] {
+        assert_has(paris.run(line), &["cannot be copied"]);
+    }
+    assert_eq!((paris.run("TYPE stock"), paris.run("DBSIZE"), paris.journal.len()), ("quota".into(), "1".into(), 1));
+    assert_has(paris.run("EVAL \"redis.call('QUOTA.RESERVE', KEYS[1]) error('no')\" 1 stock"), &["ERR"]);
+    assert_eq!(paris.run("QUOTA.RESERVE stock"), "8");
+}
+
+#[test]
+fn bad_input_and_unfit_tables_are_refused() {
+    let [mut paris, ..] = stocked(9);
+    for line in ["QUOTA.RESERVE stock 0", "QUOTA.ADD stock -1", "RATELIMIT r 5 0", "RATELIMIT r 5 1000 6"] {
+        assert_has(paris.run(line), &["must be from"]);
+    }
+    assert_has(paris.run("QUOTA.ADD stock 1000000000000000"), &["at most"]);
+    assert_has(Replica::new(1).at_level(Level::HANDOVER).run("QUOTA.CREATE stock 1"), &["NOTYET"]);
+    let policy = Policy::from_words([("writers", "home(paris)")]).expect("valid");
+    let table = Table { name: "t".to_owned(), version: 1, policy, placement_version: 0, target: None };
+    paris.tables = Arc::new(Tables::new(1, vec![table]).at_level(Level::NEWEST));
+    let outcome = paris.write(&mut |txn| super::counter::create(txn, b"t:a", 1).map(Reply::flag));
+    assert_has(outcome.expect_err("refused").line(), &["has a home"]);
+}
+
+#[test]
+fn only_regions_of_the_placement_get_shares() {
+    let [paris, ..] = regions();
+    let mut paris = paris.under(placed(&[("eu", "paris")]));
+    paris.run("QUOTA.CREATE eu:stock 10");
+    assert_eq!(paris.run("QUOTA.RESERVE eu:stock 10"), "0");
+}
+
+#[test]
+fn a_rate_limit_says_when_to_retry_and_leaves_no_rows() {
+    let mut all = regions();
+    all.iter_mut().for_each(|replica| replica.now_ms += 250);
+    assert_eq!(all[0].run("RATELIMIT api 9 1000 3"), "[1 6 0 750 allowed]");
+    assert_eq!(all[0].run("RATELIMIT api 9 1000 6"), "[0 6 150 750 noshare]");
+    exchange(&mut all, "api");
+    assert_eq!(all[0].run("RATELIMIT api 9 1000 6"), "[1 0 0 750 allowed]");
+    assert_eq!(all[0].run("RATELIMIT api 9 1000"), "[0 0 750 750 exhausted]");
+    assert_has(all[0].run("RATELIMIT api 9 2000"), &["a window of 1000 ms"]);
+    all[0].now_ms += 750;
+    assert_eq!(all[0].run("RATELIMIT api 9 1000 6"), "[1 3 0 1000 allowed]", "the share was prepared");
+    all[0].now_ms += 3000;
+    all[0].write(&mut |txn| txn.remove_due(b"api").map(|()| Reply::OK)).expect("removed");
+    assert!(all[0].rows.is_empty());
+}
+
+/// Delivers the next entry of one replica to another, if its dependencies are there.
+fn deliver(all: &mut [Replica; 3], from: usize, to: usize) {
+    let next = all[from].journal.iter().find(|entry| !all[to].vector.covers(entry.dot)).cloned();
+    if let Some(entry) = next.filter(|entry| all[to].vector.covers_all(&entry.deps)) {
+        all[to].receive(&entry);
+    }
+}
+
+proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(64))]
+
+    #[test]
+    fn a_counter_is_never_oversold_and_every_unit_is_accounted_for(
+        steps in proptest::collection::vec((0..16u8, 0..3usize, 1..3usize, 1..9u64), 0..150),
+    ) {
+        let (mut all, mut stock, mut sold) = (regions(), 40, 0);
+        for (action, at, offset, units) in steps {
+            let other = (at + offset) % 3;
+            all[at].run("QUOTA.CREATE stock 40");
+            all[at].now_ms += 100 * units;
+            match action {
+                0..5 if all[at].run(&format!("QUOTA.RESERVE stock {units}")).parse::<u64>().is_ok() => sold += units,
+                0..8 => tick(&mut all[at], "stock"),
+                8..14 => (0..units).for_each(|_| deliver(&mut all, other, at)),
+                14 => stock += u64::from(all[at].run("QUOTA.ADD stock 1").parse::<u64>().is_ok()),
+                _ => {
+                    connect(&all[at], at, Some(other).filter(|_| units < 3));
+                    all[at].run(&format!("QUOTA.WRITEOFF stock REGION {}", REGIONS[other]));
+                }
+            }
+            prop_assert!(sold <= stock);
+        }
+        all[0].run("QUOTA.CREATE stock 40");
+        all.iter().enumerate().for_each(|(at, replica)| connect(replica, at, None));
+        exchange(&mut all, "stock");
+        for _ in 0..4 * stock {
+            all[2].now_ms += 5000;
+            match all[2].run("QUOTA.RESERVE stock").split(' ').next() {
+                Some("NOSHARE") => exchange(&mut all, "stock"),
+                Some("SOLDOUT") => break,
+                _ => sold += 1,
+            }
+        }
+        prop_assert!(sold <= stock);
+        let totals = [format!("total={stock} "), format!("reserved={sold} "), format!("written_off={}}}", stock - sold)];
+        assert_has(all[2].run("QUOTA.INFO stock"), &totals.each_ref().map(String::as_str));
+    }
+
+    #[test]
+    fn no_window_exceeds_the_limit_whatever_the_clocks_show(
+        steps in proptest::collection::vec((0..12u8, 0..3usize, 1..3usize, 1..5u64), 0..200),
+    ) {
+        let (mut all, mut windows) = (regions(), BTreeMap::<u64, u64>::new());
+        for (action, at, offset, units) in steps {
+            match action {
+                0..5 if all[at].run(&format!("RATELIMIT api 10 1000 {units}")).ends_with("allowed]") => {
+                    let at_ms = all[at].journal.last().expect("written").hlc.ms();
+                    *windows.entry(at_ms / 1000).or_default() += units;
+                }
+                0..7 => tick(&mut all[at], "api"),
+                7..11 => (0..units).for_each(|_| deliver(&mut all, (at + offset) % 3, at)),
+                _ => all[at].now_ms = all[at].now_ms + units.pow(6) - 300,
+            }
+        }
+        prop_assert!(windows.values().all(|units| *units <= 10), "{windows:?}");
+    }
+
+    #[test]
+    fn targets_divide_all_units_and_transfers_come_to_rest(
+        nodes in proptest::collection::vec((0..1000u64, 0..9999u64, 0..500u64, 0..30u64), 1..7),
+    ) {
+        let position = |((share, weight, forecast, need), id): ((u64, u64, u64, u64), u16)| {
+            Position { replica: ReplicaId(id), share, weight: weight + forecast, forecast, need }
+        };
+        let mut positions: Vec<Position> = nodes.into_iter().zip(0..).map(position).collect();
+        prop_assert_eq!(targets(&positions).iter().sum::<u128>(), positions.iter().map(|it| u128::from(it.share)).sum());
+        let due = |all: &[Position]| -> Vec<_> { all.iter().map(|it| transfers(all, it.replica)).collect() };
+        for _ in 0..10 {
+            for (from, moves) in due(&positions).into_iter().enumerate() {
+                for (to, units) in moves {
+                    positions[from].share -= units;
+                    positions[usize::from(to.0)].share += units;
+                }
+            }
+        }
+        prop_assert!(due(&positions).iter().all(Vec::is_empty));
+    }
+}

@@ -202,7 +202,10 @@ async fn show_collection(asked: &mut Asked, key: &Bytes) -> Result<Response, Pro
         Some(collection) => collection,
         None if kind == "none" => return Err(no_such_record(asked)),
         None if kind == "quota" => {
-            return Err(Problem::new(Kind::WRONG_TYPE, "the record is a quota; append /quota to the path of a counter"));
+            return Err(Problem::new(
+                Kind::WRONG_TYPE,
+                "the record is a quota; append /quota to the path of a counter",
+            ));
         }
         None => return Err(passing(Problem::new(Kind::WRONG_TYPE, ""))),
     };

@@ -214,7 +214,9 @@ fn entry_command(at: &Address, value: &Bytes) -> Option<Vec<Bytes>> {
 fn removal(at: &Address) -> Option<Vec<Bytes>> {
     let command: &'static [u8] = match at.kind {
         Kind::String => return Some(vec![Bytes::from_static(b"DEL"), at.key.clone()]),
-        Kind::List | Kind::Stream | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota => return None,
+        Kind::List | Kind::Stream | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota => {
+            return None;
+        }
         Kind::Hash => b"HDEL",
         Kind::Set => b"SREM",
         Kind::Sorted => b"ZREM",

@@ -11,9 +11,13 @@ use crate::cluster::{Calls, Commits, EventLoop, Nodes, Settling, Workload, ms};
 
 /// The purpose of a call.
 pub(crate) enum About {
-    Reserve { units: u64 },
+    Reserve {
+        units: u64,
+    },
     /// `at_ms` is the timestamp of the call's entry.
-    Limit { at_ms: u64 },
+    Limit {
+        at_ms: u64,
+    },
     /// Reads the totals after everything is sold.
     Totals,
 }
@@ -72,7 +76,10 @@ impl Workload for QuotaScenario {
             (About::Totals, reply) => {
                 let Reply::Map(fields) = &reply else { return self.sim.violation("totals", format!("{reply:?}")) };
                 let expected = [("total", STOCK), ("reserved", STOCK), ("available", 0)];
-                if !expected.iter().all(|&(name, units)| fields.contains(&(Reply::bulk(name), Reply::Int(units as i64)))) {
+                if !expected
+                    .iter()
+                    .all(|&(name, units)| fields.contains(&(Reply::bulk(name), Reply::Int(units as i64))))
+                {
                     self.sim.violation("totals", format!("{index} reports {reply:?}"));
                 }
             }

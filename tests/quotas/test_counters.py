@@ -1,6 +1,7 @@
 """A bounded counter is never oversold, and all of it can be sold."""
 
 import shutil
+import threading
 from collections.abc import Callable
 
 import pytest
@@ -14,14 +15,15 @@ def test_three_regions_sell_exactly_1000_units(start_cluster: Callable[..., Clus
     cluster = start_cluster(nodes_per_region=nodes_per_region)
     create(cluster, 1000)
     sellers = [Seller(cluster, node, pause_s=0.05 * nodes_per_region) for node in cluster.nodes]
+    west, east = ("eu-west", "us-east") if nodes_per_region == 1 else ("eu-west/1", "us-east/2")
     faults = [
         ("cut", "ap-northeast"),
-        ("kill", "eu-west/1"),
+        ("kill", west),
         ("heal",),
-        ("start", "eu-west/1"),
+        ("start", west),
         ("cut", "us-east", "eu-west"),
-        ("kill", "us-east/1"),
-        ("start", "us-east/1"),
+        ("kill", east),
+        ("start", east),
         ("heal",),
     ]
     for number, fault in enumerate(faults, start=1):
@@ -31,7 +33,7 @@ def test_three_regions_sell_exactly_1000_units(start_cluster: Callable[..., Clus
         seller.pause_s = 0
     wait_sold_out(sellers)
     sold, unknown = total(sellers, "sold"), total(sellers, "unknown")
-    assert sold <= 1000 <= sold + unknown
+    assert sold <= 1000 <= sold + unknown, ([seller.replies for seller in sellers], info(cluster, "us-east"))
     cluster.wait_converged()
     for node in cluster.nodes:
         assert [info(cluster, node)[name] for name in ("total", "reserved", "available")] == [1000, 1000, 0]
@@ -78,10 +80,13 @@ def test_an_outdated_data_directory_does_not_sell_its_share_again(cluster: Clust
     cluster.fault("kill", "eu-west")
     shutil.rmtree(directory)
     copy.rename(directory)
-    cluster.fault("start", "eu-west")
+    # The command returns only when the node is healthy again.
+    starting = threading.Thread(target=cluster.fault, args=("start", "eu-west"))
+    starting.start()
     wait_until(lambda: reserve(cluster.redis("eu-west"), units=1000) == "UNAVAILABLE", "the copy refuses writes")
     wait_until(lambda: cluster.run("region", "renew-node", "2").returncode == 0, "the node is reinitialized", 60)
     wait_until(lambda: reserve(cluster.redis("eu-west")) == "sold", "the new incarnation gets a share", 90)
+    starting.join()
     shares = info(cluster, "eu-west")["shares"]
     assert [share["units"] for share in shares if share["state"] == "retired"] == [900]
     assert cluster.redis("eu-west").execute_command("QUOTA.WRITEOFF", "stock", "RETIRED") == 900

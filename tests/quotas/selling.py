@@ -48,6 +48,10 @@ class Seller(threading.Thread):
         self.is_stopped = False
         self.start()
 
+    def stop(self) -> None:
+        self.is_stopped = True
+        self.join()
+
     def run(self) -> None:
         last = "sold"
         while not self.is_stopped and last != "SOLDOUT":

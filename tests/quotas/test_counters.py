@@ -11,11 +11,16 @@ from selling import Seller, create, info, reserve, total, wait_sold_out
 
 
 @pytest.mark.parametrize("nodes_per_region", [1, 2])
-def test_three_regions_sell_exactly_1000_units(start_cluster: Callable[..., Cluster], nodes_per_region: int) -> None:
+def test_three_regions_sell_exactly_1000_units(
+    start_cluster: Callable[..., Cluster], nodes_per_region: int, request: pytest.FixtureRequest
+) -> None:
     cluster = start_cluster(nodes_per_region=nodes_per_region)
     create(cluster, 1000)
     sellers = [Seller(cluster, node, pause_s=0.05 * nodes_per_region) for node in cluster.nodes]
-    west, east = ("eu-west", "us-east") if nodes_per_region == 1 else ("eu-west/1", "us-east/2")
+    # After a failure, the sellers would go on with the next cluster that gets these ports.
+    for seller in sellers:
+        request.addfinalizer(seller.stop)
+    west, east = ("eu-west", "us-east") if nodes_per_region == 1 else ("eu-west/1", "us-east/1")
     faults = [
         ("cut", "ap-northeast"),
         ("kill", west),

@@ -105,13 +105,20 @@ def value_of(record: Event) -> Any:
 
 def contents(client: redis.Redis, table: str) -> dict[str, Any]:
     """The type, value and expiry time of each key, as commands read them."""
+    keys, batch = list(set(client.scan_iter(f"{table}:*", count=1000))), client.pipeline(transaction=False)
     readers = {
-        "string": client.get,
-        "hash": client.hgetall,
-        "set": client.smembers,
-        "zset": lambda key: dict(client.zrange(key, 0, -1, withscores=True)),
-        "list": lambda key: client.lrange(key, 0, -1),
-        "stream": client.xrange,
+        "none": batch.get,
+        "string": batch.get,
+        "hash": batch.hgetall,
+        "set": batch.smembers,
+        "zset": lambda key: batch.zrange(key, 0, -1, withscores=True),
+        "list": lambda key: batch.lrange(key, 0, -1),
+        "stream": batch.xrange,
     }
-    kinds = {key: client.type(key) for key in client.scan_iter(f"{table}:*", count=1000)}
-    return {key: (kind, readers[kind](key), client.pexpiretime(key)) for key, kind in kinds.items()}
+    for key in keys:
+        batch.type(key).pexpiretime(key)
+    replies = batch.execute()
+    for key, kind in zip(keys, replies[::2], strict=True):
+        readers[kind](key)
+    found = zip(keys, replies[::2], batch.execute(), replies[1::2], strict=True)
+    return {key: (kind, dict(value) if kind == "zset" else value, expiry) for key, kind, value, expiry in found}

@@ -14,7 +14,7 @@ export async function conflictIsPutBack(page, world) {
   await world.fault("cut", "eu-west");
   await world.write("us-east", "default", "plan", "ship on Monday");
   await world.write("eu-west", "default", "plan", "ship on Friday");
-  await world.fault("heal");
+  await world.heal();
   const conflict = page.locator(".conflict").filter({ hasText: "plan" });
   await conflict.waitFor({ timeout: 15_000 });
   const [won, lost] = await Promise.all([".won pre", ".lost pre"].map((side) => conflict.locator(side).textContent()));

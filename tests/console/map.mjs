@@ -25,17 +25,17 @@ export async function mapShowsCuts(page, world) {
   hold(await comes(() => isCut(link), 10_000), "the map shows the cut");
   const seen = Math.round(performance.now() - cutAt);
   hold(seen <= SEEN_MS, `it does so ${seen} ms after the click (at most ${SEEN_MS})`);
-  const title = await page.getByRole("heading", { level: 1 }).textContent();
+  const title = () => page.getByRole("heading", { level: 1 }).textContent();
   const ends = ["us-east", "eu-west", "cannot reach each other"];
-  hold(
-    ends.every((words) => title?.includes(words)),
-    `its headline says so: ${title}`,
-  );
+  // The headline also needs the third region's report, which may arrive after the cut is shown.
+  const namesBoth = async () => title().then((text) => ends.every((words) => text?.includes(words)));
+  hold(await comes(namesBoth, 10_000), `its headline says so: ${await title()}`);
 
   await page.getByRole("link", { name: "Faults" }).click();
   await page.getByRole("button", { name: "Heal all links" }).click();
   await page.getByRole("link", { name: "Map" }).click();
   hold(await comes(async () => !(await isCut(link)), 15_000), "the map shows that the link is healed");
+  await world.heal();
 }
 
 /** @param {import("playwright-core").Locator} link */

@@ -35,7 +35,7 @@ export async function mapShowsRoutes(page, world) {
 
   await world.fault("cut", "eu-west");
   await shows("Berlin is routed to us-east.", "us-east");
-  await world.fault("heal");
+  await world.heal();
 
   const map = await page.locator(".map").boundingBox();
   const dot = await page.locator('[data-region="ap-northeast"] .around').boundingBox();

@@ -40,6 +40,17 @@ export class World {
     await promisify(execFile)(this.lightcone, ["fault", ...words, "--control-port", String(this.controlPort)]);
   }
 
+  /** Heals all links, and waits until they have reconnected, so that the next test starts with a whole cluster. */
+  async heal() {
+    await this.fault("heal");
+    const isWhole = async () => {
+      /** @type {{ links: { up: boolean, reported_ms_ago: number }[] }} */
+      const { links } = await this.ask("us-east", "GET", "/v1/overview");
+      return links.every((link) => link.up && link.reported_ms_ago < 1000);
+    };
+    if (!(await comes(isWhole, 30_000))) throw new Error("the links did not reconnect");
+  }
+
   /**
    * Asks a region's door; an answer that is no success is an error, but for a record that is not there.
    * @param {string} region

@@ -1,5 +1,7 @@
 //! One decided write: its dot, its stamp, its dependencies and its ops. An entry is applied as a whole or not at all.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_core::{Dot, Hlc, ReplicaId, VersionVector, limits};
@@ -83,26 +85,42 @@ impl Entry {
         Entry::decode_keeping(bytes, |kept, op| op.key().is_none() || kept.last().and_then(Op::key) != op.key())
     }
 
-    /// Like [`Entry::decode`], without the ops on keys that are not wanted.
-    pub fn decode_where(bytes: Bytes, mut is_wanted: impl FnMut(&[u8]) -> bool) -> Result<Entry, Malformed> {
-        Entry::decode_keeping(bytes, |_, op| op.key().is_none_or(|key| is_wanted(key)))
-    }
-
     #[inline]
     fn decode_keeping(bytes: Bytes, mut keeps: impl FnMut(&[Op], &Op) -> bool) -> Result<Entry, Malformed> {
+        let (mut entry, encoded_ops) = Entry::decode_header(bytes)?;
+        // Most entries have one op, and a vector would start with space for four.
+        entry.ops.reserve_exact(encoded_ops.first().map_or(0, |count| usize::from(*count).min(64)));
+        Entry::visit_ops(encoded_ops, |op, _| {
+            if keeps(&entry.ops, &op) {
+                entry.ops.push(op);
+            }
+            Ok(())
+        })?;
+        Ok(entry)
+    }
+
+    /// Reads the output of [`Entry::encode_header`]. Returns an entry without ops, and the remaining bytes.
+    #[inline]
+    pub fn decode_header(bytes: Bytes) -> Result<(Entry, Bytes), Malformed> {
         let mut reader = Reader::new(bytes);
         let (dot, prev_seq, hlc) = decode_start(&mut reader)?;
         let deps = VersionVector::decode(&mut reader)?;
-        let length = reader.bounded(limits::ENTRY_BYTES_MAX as u64, "ops")?;
-        let mut ops = Vec::with_capacity((length as usize).min(64));
-        for _ in 0..length {
+        Ok((Entry { dot, prev_seq, hlc, deps, ops: Vec::new() }, reader.rest()))
+    }
+
+    /// Reads the output of [`Entry::encode_ops`], and passes on each op with its position in these bytes.
+    #[inline]
+    pub fn visit_ops(
+        encoded_ops: Bytes,
+        mut visit: impl FnMut(Op, Range<usize>) -> Result<(), Malformed>,
+    ) -> Result<(), Malformed> {
+        let (length, mut reader) = (encoded_ops.len(), Reader::new(encoded_ops));
+        for _ in 0..reader.bounded(limits::ENTRY_BYTES_MAX as u64, "ops")? {
+            let start = length - reader.remaining();
             let op = Op::decode(&mut reader)?;
-            if keeps(&ops, &op) {
-                ops.push(op);
-            }
+            visit(op, start..length - reader.remaining())?;
         }
-        reader.end("entry")?;
-        Ok(Entry { dot, prev_seq, hlc, deps, ops })
+        reader.end("entry")
     }
 
     /// The timestamp of an encoded entry. Its ops are not read.

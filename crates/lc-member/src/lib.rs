@@ -17,6 +17,7 @@ pub mod ledger;
 mod log;
 mod member;
 mod outgoing;
+mod outline;
 mod placement;
 mod request;
 mod settings;
@@ -51,7 +52,7 @@ pub use member::{
     Unheld, UnheldTable, frozen_rows,
 };
 pub use outgoing::{Label, Outgoing, Withheld};
-pub use placement::outline_by_table;
+pub use outline::{Outline, Outlines};
 pub use request::Request;
 pub use settings::{BULK_REMOVAL_ROWS_MIN, DiskBounds, Peer, Settings};
 pub use wire::{Frame, FrameError, MAX_FRAME_BYTES};

@@ -4,11 +4,13 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use lc_core::{Fault, NodeId, ReplicaId, VersionVector};
+use lc_crdt::Entry;
 use lc_journal::{Journal, Position};
 use lc_policy::Tables;
 use lc_repl::Log;
 use parking_lot::Mutex;
 
+use crate::outline::Outlines;
 use crate::placement;
 use crate::settings::Peer;
 
@@ -43,6 +45,7 @@ impl Cursors {
 pub(crate) struct JournalLog<'a> {
     pub journal: &'a Journal,
     pub cursors: &'a Cursors,
+    pub outlines: &'a Outlines,
     pub tables: &'a Tables,
     pub peers: &'a [Peer],
     /// This region.
@@ -113,15 +116,14 @@ impl JournalLog<'_> {
         let region = self.region_of(to);
         let strip = |(seq, bytes): (u64, Bytes)| {
             // An entry that does not decode here is refused there as well; residency comes first.
-            let entry = placement::decode_for(&bytes, self.tables, region).ok()?;
-            if !placement::lacks_for(&entry, self.tables, region) {
-                let stripped = placement::stripped(&entry, self.tables, region);
-                return Some((seq, stripped.map_or(bytes, |(_, bytes)| bytes)));
+            let outline = self.outlines.of(bytes.clone(), self.tables).ok()?;
+            if !placement::lacks_for(&outline.entry, self.tables, region) {
+                return Some((seq, self.outlines.stripped(&outline, self.tables, region).unwrap_or(bytes)));
             }
             if self.left.is_empty() {
                 return None;
             }
-            let entry = placement::all_there_is(entry, self.tables, self.here, region);
+            let entry = placement::all_there_is(Entry::decode(bytes).ok()?, self.tables, self.here, region);
             let (_, bytes) = placement::encoded(placement::entry_for(&entry, self.tables, region).into_owned());
             Some((seq, bytes))
         };

@@ -18,6 +18,7 @@ use lc_store::{PREFETCH_ROWS, Store};
 
 use crate::ledger::Ledger;
 use crate::log::{Cursors, JournalLog};
+use crate::outline::Outlines;
 use crate::placement::{self, Alone};
 use crate::settings::{Peer, Settings};
 use crate::unsynced::key_hash;
@@ -86,7 +87,7 @@ use forwarding::Forwarding;
 use forwarding::reply_cache::ReplyCache;
 use reads::answers::Answers;
 use reads::requests::Requests;
-use slices::batches::EntryBatch;
+use slices::batches::{EntryBatch, Received};
 use slices::key_set::first_of_each_key;
 use state_transfer::StateTransfer;
 use storage::disk_repair;
@@ -105,8 +106,9 @@ pub struct Member {
     tables: Arc<Tables>,
     records: Records,
     ledger: Ledger,
-    replicator: Replicator<(Entry, Bytes)>,
+    replicator: Replicator<Received>,
     cursors: Cursors,
+    outlines: Arc<Outlines>,
     clocks: Clocks,
     health: Health,
     counters: Counters,
@@ -449,16 +451,21 @@ impl Member {
         Ok(())
     }
 
+    /// The cache of outlines, for the checks of outgoing frames.
+    pub fn outlines(&self) -> Arc<Outlines> {
+        self.outlines.clone()
+    }
+
     /// Whether a peer waits to hear that its entries are durable here.
     pub fn is_hurried(&self) -> bool {
         self.replicator.is_hurried() || self.exchange.forwarding.waits_for_journal()
     }
 
     /// Refuses, without a trace, entries from the future and from strangers: they are sent again.
-    fn arrivals(&mut self, from: NodeId, wall_ms: u64, entries: Vec<(Entry, Bytes)>) -> Vec<Arrival<(Entry, Bytes)>> {
+    fn arrivals(&mut self, from: NodeId, wall_ms: u64, entries: Vec<Received>) -> Vec<Arrival<Received>> {
         let room = self.settings.journal.pending_bytes_max.saturating_sub(self.write_path.journal.pending_bytes());
         let (mut arrivals, mut taken, mut waits) = (Vec::with_capacity(entries.len()), 0, false);
-        for (mut entry, mut bytes) in entries {
+        for Received { mut entry, mut bytes, mut summary } in entries {
             taken += bytes.len() + RECORD_OVERHEAD_BYTES;
             let origin = entry.dot.replica.node();
             if !self.knows(origin) {
@@ -485,7 +492,7 @@ impl Member {
             }
             if !self.is_understood(&entry) {
                 match self.all_there_is(from, &entry, bytes.len()) {
-                    Some(all) => (entry, bytes) = placement::encoded(all),
+                    Some(all) => ((entry, bytes), summary) = (placement::encoded(all), None),
                     None if !self.settings.left.is_empty() => waits = true,
                     None => {
                         self.counters.entries_put_off += 1;
@@ -503,7 +510,7 @@ impl Member {
                 prev_seq: entry.prev_seq,
                 deps: entry.deps.clone(),
                 bytes: bytes.len(),
-                payload: (entry, bytes),
+                payload: Received { entry, bytes, summary },
             });
         }
         arrivals
@@ -572,11 +579,12 @@ impl Member {
     }
 
     /// Runs one step of replication, and carries out its outputs.
-    fn replicate(&mut self, now: Time, input: Input<(Entry, Bytes)>, out: &mut Vec<Outgoing>) {
+    fn replicate(&mut self, now: Time, input: Input<Received>, out: &mut Vec<Outgoing>) {
         let mut outputs = Vec::new();
         let log = JournalLog {
             journal: &self.write_path.journal,
             cursors: &self.cursors,
+            outlines: &self.outlines,
             tables: &self.tables,
             peers: &self.settings.peers,
             here: &self.settings.region,
@@ -620,15 +628,13 @@ impl Member {
         }
     }
 
-    fn apply_arrival(&mut self, now: Time, arrived: (Entry, Bytes)) {
+    fn apply_arrival(&mut self, now: Time, arrived: Received) {
         // Entries after a failed one must not reach the journal either: the next start would take the failed one for applied.
         if self.broken {
             return;
         }
-        let held = self.as_held_here(&arrived.0).unwrap_or(arrived);
-        let held = self.without_foreign_ops(&held.0).unwrap_or(held);
-        let counts = self.as_it_counts(&held.0).unwrap_or(held);
-        let (entry, bytes) = (&counts.0, &counts.1);
+        let kept = self.without_unwanted_ops(arrived);
+        let (entry, bytes, samples) = (&kept.entry, &kept.bytes, kept.samples());
         // A long write of this node may have locked a key. The entry is concurrent with that write, and does not wait.
         self.records.ignores_locks = true;
         let is_deferred = self.goes_to_backlog(entry);
@@ -636,7 +642,7 @@ impl Member {
         // Replication counts it as applied from here on, so a failure must stop this member for good.
         let applied = if is_deferred { Ok(()) } else { self.apply_whole(now, entry) };
         if self.tables.has_primaries() {
-            self.overtake_long_writes(&entry.ops);
+            self.overtake_long_writes(&entry.ops, samples);
             let keys = first_of_each_key(&entry.ops).filter_map(lc_crdt::Op::key);
             match self.has_many_keys(&entry.ops) {
                 true => self.exchange.recently.changed_all(entry.dot),
@@ -645,8 +651,8 @@ impl Member {
             let now = self.last_time();
             self.exchange.answered.applied(now, entry);
         }
-        self.note_uncommitted(entry);
         self.quotas.context().note_ops(&entry.ops);
+        self.note_uncommitted(entry, samples);
         if !is_deferred {
             self.note_notices(entry, &ended);
         }
@@ -664,7 +670,7 @@ impl Member {
                 if is_deferred {
                     // The entry may lock keys before its rows show that.
                     self.records.may_have_locks = true;
-                    self.add_to_backlog(counts.0, counts.1.len());
+                    self.add_to_backlog(kept);
                 }
             }
             Err(error) => {
@@ -686,9 +692,9 @@ impl Member {
 }
 
 /// The first key of an entry that is to be applied, for [`Member::prefetch`].
-fn first_key(output: &Output<(Entry, Bytes)>) -> Option<(&[u8], bool)> {
+fn first_key(output: &Output<Received>) -> Option<(&[u8], bool)> {
     let Output::Apply(arrival) = output else { return None };
-    Some((arrival.payload.0.ops.first()?.key()?, true))
+    Some((arrival.payload.entry.ops.first()?.key()?, true))
 }
 
 /// A batch that goes to several peers is encoded once.

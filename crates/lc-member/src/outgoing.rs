@@ -4,7 +4,8 @@ use bytes::Bytes;
 use lc_core::NodeId;
 use lc_policy::{Table, Tables, table_prefix};
 
-use crate::placement::{first_withheld, outline_by_table};
+use crate::outline::Outlines;
+use crate::placement::first_withheld;
 use crate::wire::{self, Frame};
 
 /// A frame for a peer.
@@ -91,7 +92,7 @@ impl Outgoing {
     ///
     /// Senders leave out restricted data themselves, because only they can tell their clients why. This check is the
     /// backstop, so a refusal means a bug or a placement that changed while the frame waited.
-    pub fn check_placement(&self, tables: &Tables, region: &str) -> Result<(), Withheld> {
+    pub fn check_placement(&self, outlines: &Outlines, tables: &Tables, region: &str) -> Result<(), Withheld> {
         let Some(excluded) = tables.not_received_in(region).next() else { return Ok(()) };
         let withheld = |table: &Table| Withheld::Table(table.name.clone());
         match &self.label {
@@ -112,7 +113,7 @@ impl Outgoing {
                     return Err(Withheld::Unreadable);
                 };
                 entries.into_iter().try_for_each(|bytes| {
-                    let entry = outline_by_table(bytes, tables).map_err(|_| Withheld::Unreadable)?;
+                    let entry = outlines.of(bytes, tables).map_err(|_| Withheld::Unreadable)?.entry;
                     first_withheld(&entry, tables, region).map_or(Ok(()), |key| Err(withheld(tables.of_key(key))))
                 })
             }
@@ -128,13 +129,17 @@ mod tests {
     use lc_policy::{Placement, Policy, Table, Tables};
     use lc_repl::Message;
 
-    use super::{Label, Outgoing, Withheld};
+    use super::{Label, Outgoing, Outlines, Withheld};
     use crate::{placement, wire};
 
     fn check(label: Label, frame: Bytes, region: &str) -> Result<(), Withheld> {
         let policy = Policy { placement: Placement::Regions(vec!["paris".to_owned()]), ..Policy::default() };
         let table = Table { name: "eu".to_owned(), version: 1, policy, placement_version: 7, target: None };
-        Outgoing { to: NodeId(2), frame, label }.check_placement(&Tables::new(7, vec![table]), region)
+        Outgoing { to: NodeId(2), frame, label }.check_placement(
+            &Outlines::default(),
+            &Tables::new(7, vec![table]),
+            region,
+        )
     }
 
     fn entries(key: &'static str) -> Bytes {

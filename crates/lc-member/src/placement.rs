@@ -4,9 +4,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::wire::Malformed;
 use lc_crdt::{Entry, Op};
-use lc_policy::{Table, Tables, is_global_copy, owner_key};
+use lc_policy::{Table, Tables};
 
 use crate::settings::Settings;
 
@@ -104,27 +103,6 @@ pub(crate) fn stripped(entry: &Entry, tables: &Tables, region: &str) -> Option<(
         Cow::Owned(stripped) => Some(encoded(stripped)),
         Cow::Borrowed(_) => None,
     }
-}
-
-/// Decodes as much of an entry as is needed to send it to a region. Its outline is enough, unless it must be encoded
-/// again with some of its ops.
-pub(crate) fn decode_for(bytes: &Bytes, tables: &Tables, region: &str) -> Result<Entry, Malformed> {
-    let outline = outline_by_table(bytes.clone(), tables)?;
-    let is_rewritten = first_withheld(&outline, tables, region).is_some() || lacks_for(&outline, tables, region);
-    let keeps_ops = || outline.ops.iter().filter_map(Op::key).any(|key| tables.may_receive(region, key));
-    if is_rewritten && keeps_ops() { Entry::decode(bytes.clone()) } else { Ok(outline) }
-}
-
-/// Decodes an entry's first op on each table, and on the global copies of each table. That is enough to tell where the
-/// entry may go, and takes little memory whatever its size.
-pub fn outline_by_table(bytes: Bytes, tables: &Tables) -> Result<Entry, Malformed> {
-    let mut seen = Vec::new();
-    Entry::decode_where(bytes, |key| {
-        let class = (Arc::as_ptr(tables.of_key(owner_key(key))), is_global_copy(key));
-        let is_new = !seen.contains(&class);
-        seen.extend(is_new.then_some(class));
-        is_new
-    })
 }
 
 /// An entry with its bytes.
@@ -272,17 +250,6 @@ mod tests {
         assert_eq!(Entry::decode(bytes.into()), Ok(stripped.clone()));
         // Passed on to a similar region, the entry stays as it is.
         assert_eq!(entry_for(&stripped, &tables(7), "tokyo").into_owned(), stripped);
-    }
-
-    #[test]
-    fn an_outline_is_used_only_if_no_op_has_to_be_encoded_again() {
-        let decoded = |keys: &[&'static str], region| {
-            let (_, bytes) = super::encoded(entry(keys.iter().map(|key| put(key)).collect()));
-            super::decode_for(&bytes, &tables(7), region).expect("valid").ops.len()
-        };
-        assert_eq!(decoded(&["eu:1", "eu:1", "all", "all"], "paris"), 2, "it is sent as it is");
-        assert_eq!(decoded(&["eu:1", "eu:1"], "tokyo"), 1, "only a note is sent");
-        assert_eq!(decoded(&["eu:1", "eu:1", "all", "all"], "tokyo"), 4);
     }
 
     #[test]

@@ -29,6 +29,8 @@ use crate::{ClientExcess, ClientInfo, Config, Connection, Error};
 pub struct Node {
     pub(crate) config: Config,
     pub(crate) member: RwLock<Member>,
+    /// The member's cache, for use without its lock.
+    pub(crate) outlines: Arc<lc_member::Outlines>,
     pub(crate) clock: RealClock,
     pub(crate) clients: Clients,
     pub(crate) access: crate::access::AccessControl,
@@ -114,6 +116,7 @@ impl Node {
         crate::disk_repair_log::tell_put_aside(&member, &config.data_dir);
         let durable = Durable { position: member.durable(), ..Durable::default() };
         let node = Arc::new(Node {
+            outlines: member.outlines(),
             member: RwLock::new(member),
             clock: RealClock::new(),
             clients: Clients::new(config.cluster_enabled),

@@ -48,7 +48,7 @@ impl Node {
         // An unknown node is in no region, so it gets only data that every region may have.
         let peer = known.peers.iter().find(|peer| peer.node_id == outgoing.to.0);
         let region = peer.map_or("", |peer| &peer.region);
-        let Err(reason) = outgoing.check_placement(&known.tables, region) else { return true };
+        let Err(reason) = outgoing.check_placement(&self.outlines, &known.tables, region) else { return true };
         // Logged for the 1st, 2nd, 4th, ... frame, because senders retry.
         if (self.frames_withheld.fetch_add(1, Ordering::Relaxed) + 1).is_power_of_two() {
             tracing::warn!(region, %reason, "the placement check dropped a frame");

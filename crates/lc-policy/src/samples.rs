@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::{Primary, Tables, Writers, is_mark};
+use crate::{Primary, Tables, Writers, is_mark, is_stranded, owner_key};
 
 impl Tables {
     /// A filter that passes the first key of each table, home and primary, in this shard and outside it.
@@ -17,7 +17,10 @@ impl Tables {
                 other => Err(other.ok().map(|primary| primary == Primary::Changing)),
             };
             let is_own = self.shard().is_none_or(|shard| shard.owns(key));
-            let class = (Arc::as_ptr(table), home, primary, is_mark(key), is_own);
+            // A failover discards a global copy with its record, and may exempt keys in braces and stranded writes.
+            let owner = if is_mark(key) { self.of_key(owner_key(key)) } else { table };
+            let discard = (Arc::as_ptr(owner), key.starts_with(b"{"), is_stranded(key));
+            let class = (Arc::as_ptr(table), home, primary, is_mark(key), is_own, discard);
             last.replace(class) != Some(class) && seen.insert(class)
         }
     }

@@ -204,13 +204,9 @@ impl Member {
         self.shown().iter().map(last).filter(|dot| dot.seq > 0).collect()
     }
 
-    /// Records the keys of guarded tables that an applied entry has changed.
-    pub(super) fn note_uncommitted(&mut self, entry: &Entry) {
-        self.note_uncommitted_by(entry, &entry.ops);
-    }
-
-    /// The same, by one op for each key, or for each table if the keys are many.
-    pub(super) fn note_uncommitted_by(&mut self, entry: &Entry, samples: &[Op]) {
+    /// Records the keys of guarded tables that an applied entry has changed, by one op for each key, or for each table
+    /// if the keys are many.
+    pub(super) fn note_uncommitted(&mut self, entry: &Entry, samples: &[Op]) {
         if self.commits.guards.is_empty() {
             return;
         }

@@ -71,6 +71,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         ledger,
         replicator,
         cursors: Cursors::default(),
+        outlines: Arc::default(),
         clocks: super::Clocks::new(settings.max_offset_ms),
         health: Health::default(),
         counters: counters(&disk_repair, entries_replayed, recovery.cut_bytes),

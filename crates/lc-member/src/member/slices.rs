@@ -18,6 +18,7 @@ pub(crate) mod long_write;
 mod overlay;
 mod write_locks;
 
+use bytes::Bytes;
 use lc_crdt::Op;
 use lc_policy::Primary;
 use parking_lot::Mutex;
@@ -128,14 +129,18 @@ impl Member {
 
     /// Makes long writes repeat if another node's entry changes their keys although this node is the primary, as a
     /// transaction over several primaries does.
-    pub(super) fn overtake_long_writes(&self, ops: &[Op]) {
+    pub(super) fn overtake_long_writes(&self, ops: &[Op], samples: &[Op]) {
         if self.slices.locking == 0 {
             return;
         }
-        let is_mine =
-            |key: &[u8]| matches!(self.tables.primary(key), Ok(Primary::Node(node, _)) if node == self.settings.node);
-        let keys = key_set::first_of_each_key(ops).filter_map(Op::key);
-        keys.filter(|key| !lc_policy::is_mark(key) && is_mine(key)).for_each(|key| self.slices.locks.overtake(key));
+        let is_mine = |key: &&Bytes| {
+            !lc_policy::is_mark(key)
+                && matches!(self.tables.primary(key), Ok(Primary::Node(node, _)) if node == self.settings.node)
+        };
+        if samples.iter().filter_map(Op::key).any(|key| is_mine(&key)) {
+            let keys = key_set::first_of_each_key(ops).filter_map(Op::key);
+            keys.filter(is_mine).for_each(|key| self.slices.locks.overtake(key));
+        }
     }
 
     /// Whether ops change so many keys that recording each of them would take long. They count as a change of every

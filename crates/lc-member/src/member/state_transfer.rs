@@ -21,6 +21,7 @@ use lc_policy::Tables;
 use lc_repl::ranges::{CatchUpSettings, MerkleTree, Mode, RangeAnswer, RangeMessage};
 use lc_repl::{Input, JournalState, Lacks, Replicator, Time};
 
+use super::slices::batches::Received;
 use super::storage::records::{ADOPTED_ROW, Records};
 use super::{Member, Outgoing};
 use crate::log::begins_after;
@@ -431,7 +432,7 @@ impl Member {
             }
         }
         self.replicator
-            .retain_waiting(|(entry, _): &(Entry, Bytes)| crate::placement::is_understood(entry, tables, region));
+            .retain_waiting(|waiting: &Received| crate::placement::is_understood(&waiting.entry, tables, region));
         self.state_transfer.ranges.set_alone(Alone::of_node(tables, &self.settings));
         let version = tables.placement_version();
         if before.placement_version() != version {
@@ -799,7 +800,7 @@ impl Member {
 /// For each origin in `beyond`, the sequence number up to which no journal has the entries with all parts that this
 /// region needs. Tables that only this region stores do not count.
 fn forgotten(
-    replicator: &Replicator<(Entry, Bytes)>,
+    replicator: &Replicator<Received>,
     tables: &Arc<Tables>,
     settings: &Settings,
     beyond: &VersionVector,

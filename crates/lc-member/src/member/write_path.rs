@@ -259,7 +259,7 @@ impl Member {
                 }
             }
         }
-        self.note_uncommitted_by(entry, samples);
+        self.note_uncommitted(entry, samples);
         self.call_waiters();
         self.note_conflicts();
         self.state_transfer.ranges.applied(entry, bytes);

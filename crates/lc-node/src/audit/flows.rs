@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_catalogue::Catalogue;
-use lc_member::{Frame, Label, Outgoing, outline_by_table, wire};
+use lc_member::{Frame, Label, Outgoing, Outline, Outlines, wire};
 use lc_policy::{Placement, Table, Tables, is_global_copy, owner_key};
 
 use crate::Node;
@@ -56,7 +56,7 @@ impl Node {
                 let may_cross =
                     |table: &Arc<Table>| table.receives(&to) || !table.policy.residency.global_fields.is_empty();
                 if crosses_border && tables.restricted().iter().any(may_cross) {
-                    parts = split_entries(&outgoing.frame, &tables);
+                    parts = split_entries(&outgoing.frame, &self.outlines, &tables);
                 }
                 "replication"
             }
@@ -81,12 +81,12 @@ fn part_of<'a>(tables: &'a Tables, key: &[u8]) -> Part<'a> {
 }
 
 /// The bytes of a frame's entries by table. An entry with several tables counts for each.
-fn split_entries<'a>(frame: &Bytes, tables: &'a Tables) -> BTreeMap<Part<'a>, usize> {
+fn split_entries<'a>(frame: &Bytes, outlines: &Outlines, tables: &'a Tables) -> BTreeMap<Part<'a>, usize> {
     let mut parts = BTreeMap::new();
     let Ok(Frame::Entries { entries, .. }) = wire::decode(frame.clone()) else { return parts };
     for bytes in entries {
         let length = bytes.len();
-        let Ok(entry) = outline_by_table(bytes, tables) else { continue };
+        let Ok(Outline { entry, .. }) = outlines.of(bytes, tables) else { continue };
         let mut names: Vec<Part<'_>> = entry.ops.iter().filter_map(|op| Some(part_of(tables, op.key()?))).collect();
         names.sort_unstable();
         names.dedup();

@@ -231,7 +231,7 @@ impl Member {
                 let fenced = self.failover.fences.fence(self.disk.as_ref(), node, homes.round_of(node));
                 // Entries that wait for their dependencies must not be applied either, because the fence's report does
                 // not include them.
-                self.replicator.retain_waiting(|(entry, _)| entry.dot.replica.node() != node);
+                self.replicator.retain_waiting(|waiting| waiting.entry.dot.replica.node() != node);
                 if let Err(error) = fenced {
                     // Without a durable fence this node must not take part in the failover. The other nodes may be enough.
                     self.health.strand(Some("it cannot record on disk that it has fenced a failed node"));

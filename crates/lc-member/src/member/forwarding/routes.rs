@@ -119,7 +119,7 @@ impl Member {
 
     fn may_relay(&self, via: NodeId, label: &Label) -> bool {
         let empty = Outgoing { to: via, frame: Bytes::new(), label: label.clone() };
-        empty.check_placement(&self.tables, self.region_of(via)).is_ok()
+        empty.check_placement(&self.outlines, &self.tables, self.region_of(via)).is_ok()
     }
 
     pub(super) fn send_probes(&mut self, now: Time, out: &mut Vec<Outgoing>) {

@@ -6,12 +6,15 @@
 //!
 //! An entry whose rows are being fetched from a bucket waits here as well.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::Bytes;
 use lc_crdt::{Entry, Op, RowError, Rows, remove_slice, rows_changed_by};
 use lc_repl::Time;
 
+use super::batches::Received;
 use super::clearing::Clearing;
 use super::key_set::{EntryKeys, Keys};
 use crate::member::Member;
@@ -52,13 +55,27 @@ struct Pending {
     clearing: Option<Box<Clearing>>,
     /// The indexes of the entry's clears.
     clears: Vec<usize>,
-    /// The keys that had expired when the entry deleted them; `None` until its first slice.
+    /// The ops whose keyspace notifications are sent next, once they are applied: all ops, unless the keys are many.
+    part: Range<usize>,
+    /// The keys that had expired when these ops deleted them; `None` until their first slice.
     expired: Option<Vec<Bytes>>,
 }
 
 impl Pending {
     fn ops_left(&self) -> impl Iterator<Item = (&Entry, &Op)> {
         self.entry.ops[self.next..].iter().map(|op| (&self.entry, op))
+    }
+
+    /// The entry with only the ops of the current part.
+    fn part_entry(&self) -> Cow<'_, Entry> {
+        let Entry { dot, prev_seq, hlc, deps, ops } = &self.entry;
+        if self.part.len() == ops.len() {
+            return Cow::Borrowed(&self.entry);
+        }
+        // The anchor tells when the notifications may be sent.
+        let anchor = ops.first().filter(|_| self.part.start > 0 && self.entry.anchor().is_some());
+        let ops = anchor.into_iter().chain(&ops[self.part.clone()]).cloned().collect();
+        Cow::Owned(Entry { dot: *dot, prev_seq: *prev_seq, hlc: *hlc, deps: deps.clone(), ops })
     }
 }
 
@@ -93,7 +110,7 @@ impl Member {
     /// needs rows from a bucket.
     pub(in crate::member) fn goes_to_backlog(&mut self, entry: &Entry) -> bool {
         let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return false };
-        if self.records.is_entry_cold(entry) {
+        if self.has_many_keys(&entry.ops) || self.records.is_entry_cold(entry) {
             return true;
         }
         if self.records.locked.has_clear() && entry.ops.len() as u64 <= rows_max {
@@ -131,18 +148,27 @@ impl Member {
     }
 
     /// Takes an entry that has been appended to the journal.
-    pub(in crate::member) fn add_to_backlog(&mut self, entry: Entry, bytes: usize) {
-        self.add_to_backlog_with(EntryKeys::of(&entry.ops), entry, bytes);
+    pub(in crate::member) fn add_to_backlog(&mut self, Received { entry, bytes, summary }: Received) {
+        let keys = summary.map_or_else(|| EntryKeys::of(&entry.ops), |summary| summary.keys);
+        self.add_to_backlog_with(keys, entry, bytes.len());
     }
 
     /// The same, for an entry whose keys are known already.
     pub(super) fn add_to_backlog_with(&mut self, EntryKeys { hashes, clears }: EntryKeys, entry: Entry, bytes: usize) {
         self.records.locked.entry_added(hashes, !clears.is_empty());
+        let is_in_parts = self.notices().tell_anything() && self.has_many_keys(&entry.ops);
+        let part = if is_in_parts { self.part_from(&entry.ops, 0) } else { 0..entry.ops.len() };
         let backlog = &mut self.slices.backlog;
         backlog.bytes += bytes;
         backlog.own += usize::from(entry.dot.replica.node() == self.settings.node);
-        let pending = Pending { entry, bytes, next: 0, cursor: None, clearing: None, clears, expired: None };
+        let pending = Pending { entry, bytes, next: 0, cursor: None, clearing: None, clears, part, expired: None };
         backlog.entries.push_back(pending);
+    }
+
+    /// About a slice of ops. It ends between two keys, so that a change of one key is announced once.
+    fn part_from(&self, ops: &[Op], start: usize) -> Range<usize> {
+        let length = self.settings.slices.unwrap_or_default().slice_rows.max(1) as usize;
+        start..(start + length..ops.len()).find(|at| ops[*at].key() != ops[at - 1].key()).unwrap_or(ops.len())
     }
 
     /// Whether work that is due has to wait for the backlog. Work that is not due any more does not wait.
@@ -200,11 +226,17 @@ impl Member {
             if let Err(error) = self.apply_pending(&mut pending, &mut left, rows_max) {
                 self.fail_backlog(&pending.entry, &error);
             }
-            if self.broken || pending.next < pending.entry.ops.len() {
+            if self.broken || pending.next < pending.part.end {
                 self.slices.backlog.entries.push_front(pending);
                 break;
             }
-            self.note_notices(&pending.entry, &pending.expired.unwrap_or_default());
+            let expired = pending.expired.take().unwrap_or_default();
+            self.note_notices(&pending.part_entry(), &expired);
+            if pending.next < pending.entry.ops.len() {
+                pending.part = self.part_from(&pending.entry.ops, pending.next);
+                self.slices.backlog.entries.push_front(pending);
+                continue;
+            }
             self.records.locked.entry_applied();
             self.slices.backlog.bytes -= pending.bytes;
             self.slices.backlog.own -= usize::from(pending.entry.dot.replica.node() == self.settings.node);
@@ -219,7 +251,8 @@ impl Member {
     fn apply_pending(&mut self, pending: &mut Pending, left: &mut u64, slice_rows: u64) -> Result<(), RowError> {
         let must_not_wait = self.records.is_remote && slice_rows < u64::MAX;
         if pending.expired.is_none() {
-            let (expired, fetches) = lc_store::without_waiting_if(must_not_wait, || self.ended_before(&pending.entry));
+            let (expired, fetches) =
+                lc_store::without_waiting_if(must_not_wait, || self.ended_before(&pending.part_entry()));
             if !fetches.is_empty() {
                 self.slices.backlog.is_cold = true;
                 return Ok(());
@@ -232,7 +265,7 @@ impl Member {
         }
         let (first, mut outcome) = (pending.next, Ok(()));
         self.records.set_writer(self.has_exact_rows().then_some(pending.entry.dot));
-        while *left > 0 && outcome.is_ok() && pending.next < pending.entry.ops.len() {
+        while *left > 0 && outcome.is_ok() && pending.next < pending.part.end {
             if must_not_wait && self.is_next_op_cold(pending, slice_rows) {
                 self.slices.backlog.is_cold = true;
                 break;

@@ -2,16 +2,42 @@
 
 use bytes::Bytes;
 use lc_core::NodeId;
-use lc_crdt::Entry;
+use lc_crdt::{Entry, Op};
+use lc_policy::Tables;
 use lc_repl::{Input, Time};
 
+use super::SliceSettings;
+use super::key_set::{EntryKeys, sample_ops};
 use crate::member::Member;
-use crate::{FrameError, Outgoing, wire};
+use crate::{FrameError, Outgoing, Outlines, wire};
 
 /// Consecutive entries of one frame.
 pub struct EntryBatch {
-    entries: Vec<(Entry, Bytes)>,
+    entries: Vec<Received>,
     urgent: bool,
+}
+
+/// Another node's entry.
+pub(crate) struct Received {
+    pub entry: Entry,
+    pub bytes: Bytes,
+    /// Set if the entry has many keys, and they were examined without the member.
+    pub summary: Option<Box<Summary>>,
+}
+
+/// What the member needs to know of an entry with many keys, so that it does not go through them.
+pub(crate) struct Summary {
+    /// The entry with one op for each table and primary, by this version of the tables.
+    sample: Entry,
+    tables_version: u64,
+    pub(super) keys: EntryKeys,
+}
+
+impl Received {
+    /// Ops that include one for each table and primary.
+    pub(in crate::member) fn samples(&self) -> &[Op] {
+        &self.summary.as_ref().map_or(&self.entry, |summary| &summary.sample).ops
+    }
 }
 
 impl EntryBatch {
@@ -25,16 +51,32 @@ impl EntryBatch {
                 batches.push(EntryBatch { entries: Vec::new(), urgent });
                 ops = 0;
             }
-            ops += decoded.0.ops.len();
+            ops += decoded.entry.ops.len();
             batches.last_mut()?.entries.push(decoded);
         }
         Some(batches)
     }
 
+    /// Does the work on entries with many keys that needs no member. Without this call, [`Member::entries`] does it.
+    pub fn summarize(&mut self, tables: &Tables, outlines: &Outlines, slices: SliceSettings) {
+        for Received { entry, bytes, summary } in &mut self.entries {
+            if summary.is_none()
+                && slices.has_many_keys(&entry.ops)
+                && let Ok((header, encoded_ops)) = Entry::decode_header(bytes.clone())
+            {
+                // This node may pass the entry on.
+                outlines.prepare(&encoded_ops, tables);
+                let sample = Entry { ops: sample_ops(&entry.ops, tables), ..header };
+                let keys = EntryKeys::of(&entry.ops);
+                *summary = Some(Box::new(Summary { sample, tables_version: tables.version, keys }));
+            }
+        }
+    }
+
     pub(in crate::member) fn decode(entries: Vec<Bytes>, urgent: bool) -> Result<EntryBatch, FrameError> {
         let mut decoded = Vec::with_capacity(entries.len());
         for bytes in entries {
-            decoded.push((Entry::decode(bytes.clone())?, bytes));
+            decoded.push(Received { entry: Entry::decode(bytes.clone())?, bytes, summary: None });
         }
         Ok(EntryBatch { entries: decoded, urgent })
     }
@@ -42,14 +84,37 @@ impl EntryBatch {
 
 impl Member {
     /// Like [`Member::frame`], for decoded entries.
-    pub fn entries(&mut self, now: Time, wall_ms: u64, peer: NodeId, batch: EntryBatch, out: &mut Vec<Outgoing>) {
+    pub fn entries(&mut self, now: Time, wall_ms: u64, peer: NodeId, mut batch: EntryBatch, out: &mut Vec<Outgoing>) {
         if self.broken || self.settings.left.contains(&peer) {
             return;
+        }
+        if let Some(slices) = self.settings.slices {
+            batch.summarize(&self.tables, &self.outlines, slices);
         }
         let arrivals = self.arrivals(peer, wall_ms, batch.entries);
         self.replicate(now, Input::Entries { peer, arrivals, urgent: batch.urgent }, out);
         self.advance_all(now, out);
         self.advance_transactions(now, out);
+    }
+
+    /// An entry without the ops that this region must not have, that belong to another shard, or that a failover has
+    /// discarded.
+    pub(in crate::member) fn without_unwanted_ops(&self, received: Received) -> Received {
+        let filters = [Member::as_held_here, Member::without_foreign_ops, Member::as_it_counts];
+        let shows_none = |summary: &Summary| {
+            summary.tables_version == self.tables.version
+                && filters.iter().all(|filter| filter(self, &summary.sample).is_none())
+        };
+        if received.summary.as_deref().is_some_and(shows_none) {
+            return received;
+        }
+        let mut kept = (received.entry, received.bytes);
+        for filter in filters {
+            if let Some(filtered) = filter(self, &kept.0) {
+                kept = filtered;
+            }
+        }
+        Received { entry: kept.0, bytes: kept.1, summary: None }
     }
 
     /// Applies the next batch of the entries whose dependencies have arrived.

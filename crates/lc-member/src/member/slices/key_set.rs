@@ -4,6 +4,7 @@ use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 use lc_crdt::{Op, RowKind, key_of_row};
+use lc_policy::Tables;
 
 use crate::unsynced::key_hash;
 
@@ -41,6 +42,14 @@ impl<'a> Keys<'a> {
 pub(crate) fn first_of_each_key(ops: &[Op]) -> impl Iterator<Item = &Op> {
     let mut last: Option<&Bytes> = None;
     ops.iter().filter(move |op| op.key().is_none() || std::mem::replace(&mut last, op.key()) != op.key())
+}
+
+/// One op for each table and primary, the stored reply, and the ops without a key.
+pub(crate) fn sample_ops(ops: &[Op], tables: &Tables) -> Vec<Op> {
+    let mut is_sample = tables.sample_filter();
+    let samples = first_of_each_key(ops)
+        .filter(|op| matches!(op, Op::Answered { .. }) || op.key().is_none_or(|key| is_sample(key)));
+    samples.cloned().collect()
 }
 
 /// The keys that an entry changes.

@@ -18,8 +18,9 @@ use lc_policy::Tables;
 use lc_repl::Time;
 
 use super::SliceSettings;
-use super::key_set::{EntryKeys, KeySet, Keys, first_of_each_key};
+use super::key_set::{EntryKeys, KeySet, Keys, first_of_each_key, sample_ops};
 use super::overlay::Overlay;
+use crate::Outlines;
 use crate::member::Member;
 use crate::member::state_transfer::claims::Claims;
 
@@ -30,6 +31,7 @@ pub struct LongWrite {
     takes_locks: bool,
     rows: Overlay,
     tables: Arc<Tables>,
+    outlines: Arc<Outlines>,
     slices: SliceSettings,
     region: String,
     quotas: Arc<lc_db::quotas::QuotaContext>,
@@ -62,7 +64,7 @@ struct Executed {
     has_many_keys: bool,
     keys: EntryKeys,
     /// The bytes of the ops, unless the commit has to change some of them.
-    encoded: Option<Vec<u8>>,
+    encoded: Option<Bytes>,
     next: Option<Part>,
 }
 
@@ -124,19 +126,16 @@ impl LongWrite {
     fn executed(&self, reply: Reply, mut ops: Vec<Op>, next: Option<Part>) -> Executed {
         // The keys of a part stay locked one by one.
         let has_many_keys = next.is_none() && self.slices.has_many_keys(&ops);
-        let samples = {
-            let mut is_sample = self.tables.sample_filter();
-            let samples = first_of_each_key(&ops).filter(|op| {
-                !has_many_keys || matches!(op, Op::Answered { .. }) || op.key().is_none_or(|key| is_sample(key))
-            });
-            samples.cloned().collect()
-        };
+        let samples =
+            if has_many_keys { sample_ops(&ops, &self.tables) } else { first_of_each_key(&ops).cloned().collect() };
         let keys = EntryKeys::of(&ops);
         let mut is_final = keys.clears.is_empty();
         ops.iter_mut().for_each(|op| each_own_seq(op, self.dot, |_| is_final = false));
         let encoded = is_final.then(|| {
             let mut bytes = Vec::new();
             Entry::encode_ops(&ops, &mut bytes);
+            let bytes = Bytes::from(bytes);
+            self.outlines.prepare(&bytes, &self.tables);
             bytes
         });
         Executed { reply, ops, samples, has_many_keys, keys, encoded, next }
@@ -206,6 +205,7 @@ impl Member {
             takes_locks,
             rows: Overlay::new((snapshot, &self.records), self.settings.table.hash_seed, locks, attempts.keys.clone()),
             tables: self.tables.clone(),
+            outlines: self.outlines.clone(),
             slices: self.settings.slices.unwrap_or_default(),
             region: self.settings.region.clone(),
             quotas: self.quotas.context().clone(),

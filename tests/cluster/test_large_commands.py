@@ -154,7 +154,9 @@ def test_a_long_write_outlives_its_client_and_a_crash_leaves_all_or_nothing(
         assert sorted(cluster.redis(region).hlen(key) for key in ("first", "second")) == [0, 500_000]
 
 
-def longest_wait(cluster: Cluster, command: Command | Callable[[], object], regions: list[str] = REGIONS) -> float:
+def longest_wait(
+    cluster: Cluster, command: Command | Callable[[], object], regions: list[str] = REGIONS, is_restricted: bool = False
+) -> float:
     """Runs a command or a function, and returns another client's longest wait in any region until they agree."""
     done, waits = threading.Event(), [0.0]
 
@@ -172,7 +174,7 @@ def longest_wait(cluster: Cluster, command: Command | Callable[[], object], regi
         command() if callable(command) else cluster.redis_cli(REGIONS[0], *command)
         # An expired key is deleted a moment later.
         time.sleep(1)
-        cluster.wait_converged()
+        cluster.wait_converged(has_restricted_data=is_restricted)
     finally:
         done.set()
         for bystander in bystanders:

@@ -51,12 +51,13 @@ class Cluster:
 
         wait_until(is_ready, "the cluster starts", timeout_s=90)
 
-    def wait_converged(self) -> None:
-        """Waits until all nodes have applied the same writes and have equal digests."""
+    def wait_converged(self, has_restricted_data: bool = False) -> None:
+        """Waits until all nodes have applied the same writes and, unless some lack a table, have equal digests."""
+        names = ["applied"] if has_restricted_data else ["applied", "digest"]
 
         def is_converged() -> bool:
             states = [self.http("GET", "/status", node=node)[1] for node in self.nodes]
-            same = all(state[name] == states[0][name] for state in states for name in ("applied", "digest"))
+            same = all(state[name] == states[0][name] for state in states for name in names)
             return same and not any(state["digest_pending"] for state in states)
 
         wait_until(is_converged, "all nodes have the same records", timeout_s=120)

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use lc_core::Level;
-use lc_db::{Bounds, Error, Reply, Run, Txn};
+use lc_db::{Bounds, Error, Notices, Reply, Run, Txn};
 use lc_env::{Random, SeededRandom};
 use lc_member::{Attempts, Begun, LongWrite, Member, Settings, SliceSettings};
 use lc_policy::Tables;
@@ -457,4 +457,25 @@ fn a_long_write_fails_if_the_tables_keep_changing() {
     assert!(matches!(outcome, Some(Err(Error::Unavailable(_)))), "{outcome:?}");
     assert_eq!(read(&cluster, 0, "EXISTS copy"), Ok(Reply::Int(0)));
     write(&mut cluster, 0, "SADD big unlocked").unwrap();
+}
+
+#[test]
+fn a_write_of_many_keys_is_announced_slice_by_slice_and_each_key_once() {
+    let mut cluster = cluster(3);
+    cluster.members.iter_mut().for_each(|member| member.set_notices(Notices::parse("Eh").unwrap()));
+    let keys: Vec<String> = (0..40).map(|number| format!("h{number}")).collect();
+    let lines: Vec<String> = keys.iter().map(|key| format!("HSET {key} a 1 b 2")).collect();
+    assert!(Client::running(&mut cluster, &lines.join(";")).step(&mut cluster, 0).is_some());
+
+    let mut announced = vec![Vec::new(); 3];
+    for _ in 0..300 {
+        cluster.pass(10);
+        for (member, batches) in cluster.members.iter_mut().zip(&mut announced) {
+            let batch: Vec<_> = member.take_notices().0.into_iter().map(|message| message.payload).collect();
+            batches.extend((!batch.is_empty()).then_some(batch));
+        }
+    }
+    announced.iter().for_each(|batches| assert_eq!(batches.concat(), keys));
+    // The second member uses no slices.
+    assert_eq!(announced.iter().map(|batches| batches.len() > 1).collect::<Vec<_>>(), [true, false, true]);
 }

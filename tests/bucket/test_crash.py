@@ -4,6 +4,7 @@ import os
 import random
 import sys
 import threading
+import time
 from collections import Counter
 from pathlib import Path
 
@@ -73,7 +74,9 @@ def test_no_acknowledged_write_is_lost(program: Path, s3: SeaweedFs, prefix: str
         play.begin()
         for number in range(ROUNDS):
             # A round ends by comparing the version vectors, digests and key counts of all regions.
-            assert not play.round(number + 1, DECK[number % len(DECK)]), f"round {number + 1}"
+            kind, began = DECK[number % len(DECK)], time.monotonic()
+            assert not play.round(number + 1, kind), f"round {number + 1}"
+            print(f"round {number + 1} ({kind}): {time.monotonic() - began:.0f} s", flush=True)
         assert not examiner.everything()
         assert cluster.nodes[0].region.status()["bucket"] and s3.stored_bytes(prefix) > 1 << 20
     finally:

@@ -151,6 +151,9 @@ pub trait Rows {
         false
     }
 
+    /// Counts other work against the budget, as this many lookups. The next access fails if the budget is used up.
+    fn charge(&self, _lookups: u32) {}
+
     /// Where commands report the keys that they use; `None` unless there are cache tables.
     fn key_usage(&self) -> Option<&dyn crate::KeyUsage> {
         None

@@ -83,6 +83,10 @@ impl Rows for Budgeted<'_> {
         true
     }
 
+    fn charge(&self, lookups: u32) {
+        self.spend(lookups * LOOKUP_COST);
+    }
+
     fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {
         unreachable!("a view holds its rows by shared reference")
     }

@@ -73,7 +73,7 @@ impl View<'_> {
     pub(crate) fn unpatched(&self, key: &[u8], head: &Head) -> Option<Bytes> {
         match self.merge_of(key) {
             Merge::Function(function) if head.string.counts.is_empty() => {
-                crate::merge_functions::visible(function, key, &head.string.siblings)
+                crate::merge_functions::visible(self.rows, function, key, &head.string.siblings)
             }
             merge => head.string.visible_under(merge).map(text_of),
         }

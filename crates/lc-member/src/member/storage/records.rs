@@ -663,6 +663,10 @@ impl Rows for Records {
         self.budget.is_limited()
     }
 
+    fn charge(&self, lookups: u32) {
+        self.budget.spend(i64::from(lookups) * Budget::LOOKUP_COST);
+    }
+
     fn bulk(&mut self) -> Option<&mut dyn BulkRows> {
         self.can_remove_in_bulk().then_some(self)
     }

@@ -85,6 +85,11 @@ impl Entry {
         Entry::decode_keeping(bytes, |kept, op| op.key().is_none() || kept.last().and_then(Op::key) != op.key())
     }
 
+    /// Like [`Entry::decode`], without the ops on keys that are not wanted.
+    pub fn decode_where(bytes: Bytes, mut is_wanted: impl FnMut(&[u8]) -> bool) -> Result<Entry, Malformed> {
+        Entry::decode_keeping(bytes, |_, op| op.key().is_none_or(|key| is_wanted(key)))
+    }
+
     #[inline]
     fn decode_keeping(bytes: Bytes, mut keeps: impl FnMut(&[Op], &Op) -> bool) -> Result<Entry, Malformed> {
         let (mut entry, encoded_ops) = Entry::decode_header(bytes)?;

@@ -139,10 +139,7 @@ impl OpenEntry {
             has_wanted = has_wanted || is_wanted(key);
             false
         })?;
-        let mut header = Vec::new();
-        entry.encode_header(&mut header);
-        let mut reader = Reader::new(payload.clone());
-        reader.take(header.len(), "header")?;
+        let mut reader = Reader::new(Entry::decode_header(payload.clone())?.1);
         let ops_left = if has_wanted || has_flush(&entry) { reader.varint("ops")? } else { 0 };
         Ok(OpenEntry { entry: Arc::new(entry), reader, ops_left, index: 0 })
     }

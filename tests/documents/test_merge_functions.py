@@ -106,3 +106,15 @@ def test_a_restored_cluster_has_the_function_and_its_inputs(cluster, node, tmp_p
     subprocess.run([node.program, "restore", "--config", node.config, "--from", tmp_path / "backup"], check=True)
     node.start()
     wait_until(lambda: node.redis().get("saved:1") == "a+b", "the restored node merges the values")
+
+
+def test_one_command_reads_and_one_rewrites_thousands_of_conflicts(cluster):
+    """Both exceed their budgets, and continue on a snapshot."""
+    cluster.create_table("many", "--merge", joining("+"))
+    keys = [f"many:{number}" for number in range(2000)]
+    conflict(cluster, dict.fromkeys(keys, ("a", "b")))
+    assert cluster.redis(EAST).mget(keys) == ["a+b"] * len(keys)
+    script = "for _, key in ipairs(KEYS) do redis.call('APPEND', key, '!') end"
+    cluster.redis(WEST).eval(script, len(keys), *keys)
+    cluster.wait_converged()
+    assert cluster.redis(ASIA).mget(keys) == ["a+b!"] * len(keys)

@@ -24,6 +24,7 @@ class Node:
         region: str,
         inviter: "Node | None" = None,
         options: Sequence[str] = (),
+        invitation: Sequence[str] = (),
     ) -> None:
         self.program, self.directory, self.port = program, directory, port
         self.config, self.log = directory / "node.toml", directory.with_suffix(".log")
@@ -32,7 +33,7 @@ class Node:
         if inviter is None:
             command = ["cluster", "init", "--cluster", "shop", "--region", region]
         else:
-            token = json.loads(inviter.run("region", "invite", region, "--json").stdout)["token"]
+            token = json.loads(inviter.run("region", "invite", region, "--json", *invitation).stdout)["token"]
             command = ["join", "--to", inviter.url, "--token", token]
         command += ["--data", str(directory), "--link-address", f"127.0.0.1:{port + 2}"]
         command += ["--resp", f"127.0.0.1:{port}", "--http", f"127.0.0.1:{port + 1}"]
@@ -70,9 +71,12 @@ class Node:
         """A client that never retries."""
         return redis.Redis(host="127.0.0.1", port=self.port, decode_responses=True, socket_timeout=30, retry=None)
 
-    def http(self, method: str, path: str, headers: Mapping[str, str] | None = None) -> tuple[int, Any]:
+    def http(
+        self, method: str, path: str, headers: Mapping[str, str] | None = None, body: str = ""
+    ) -> tuple[int, Any]:
         """Returns the status and the body, parsed if it is JSON."""
-        request = urllib.request.Request(self.url + path, headers=dict(headers or {}), method=method)
+        data = body.encode() or None
+        request = urllib.request.Request(self.url + path, data, headers=dict(headers or {}), method=method)
         try:
             response = urllib.request.urlopen(request, timeout=30)
         except urllib.error.HTTPError as error:

@@ -58,6 +58,7 @@ const ROOMS: &[Room] = &[
     Room { name: "lc-raft", ring: Ring::World, below: &["lc-core", "lc-env", "lc-journal"] },
     Room { name: "lc-keys", ring: Ring::World, below: &["lc-env"] },
     Room { name: "lc-bucket", ring: Ring::World, below: &["lc-env", "lc-store"] },
+    Room { name: "lc-bundle", ring: Ring::World, below: &["lc-core"] },
     Room { name: "lc-net", ring: Ring::World, below: &["lc-core", "lc-env"] },
     Room {
         name: "lc-node",
@@ -67,6 +68,7 @@ const ROOMS: &[Room] = &[
             "lc-audit",
             "lc-api",
             "lc-bucket",
+            "lc-bundle",
             "lc-core",
             "lc-crdt",
             "lc-policy",
@@ -123,6 +125,7 @@ const ROOMS: &[Room] = &[
             "lc-audit",
             "lc-api",
             "lc-bucket",
+            "lc-bundle",
             "lc-core",
             "lc-policy",
             "lc-catalogue",

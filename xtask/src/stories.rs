@@ -146,6 +146,7 @@ pub const STORIES: &[Story] = &[
         prepare: |_, command| debian::redis_tools().and_then(|()| redis_versions::provide(command)),
         ..PLAIN
     },
+    Story { name: "remote", usage: "test remote regions and bundles; -k NAME selects tests", is_pytest: true, ..PLAIN },
     Story {
         name: "changes",
         usage: "test change feeds through partitions, kills, failovers and erasures; -k NAME selects tests",

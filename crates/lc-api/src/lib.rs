@@ -19,6 +19,7 @@
 pub mod alarms;
 pub mod audit;
 pub mod availability;
+pub mod bundles;
 pub mod cost;
 pub mod erasures;
 pub mod keys;

@@ -15,6 +15,7 @@ mod membership;
 #[cfg(test)]
 mod moves;
 mod preparations;
+mod remotes;
 mod reports;
 mod residency;
 pub(crate) mod restores;
@@ -203,9 +204,9 @@ impl Catalogue {
         self.nodes.values()
     }
 
-    /// Nodes that were not removed, by id.
+    /// The nodes that count in votes, quorums and preparations, by id: all that are neither removed nor remote.
     pub fn active_nodes(&self) -> impl Iterator<Item = &Node> {
-        self.nodes().filter(|node| node.is_active())
+        self.nodes().filter(|node| node.is_active() && node.remote.is_none())
     }
 
     /// The node with this id, even if it was removed.
@@ -274,6 +275,7 @@ impl Catalogue {
             .while_preparing(preparing)
             .at_level(self.level())
             .decided_by(homes)
+            .with_remotes(self.remotes())
             .in_shard(self.shard())
             .with_splits(self.shown_splits())
     }
@@ -317,7 +319,10 @@ impl Catalogue {
             Change::CallOff { version } => Ok(self.call_off(*version)),
             Change::Prepared { version, change } => self.carry_out_prepared(command, *version, change),
             Change::Invite { token_hash, region, node, expires_ms } => {
-                self.invite(command, *token_hash, region, *node, *expires_ms)
+                self.invite(command, *token_hash, region, (*node, None), *expires_ms)
+            }
+            Change::InviteRemote { token_hash, region, expires_ms, remote } => {
+                self.invite(command, *token_hash, region, (None, Some(remote)), *expires_ms)
             }
             Change::ConsumeInvitation { token_hash, instance, address, coordinates, jurisdictions } => {
                 let newcomer = admission::Newcomer { instance: *instance, address, coordinates, jurisdictions };

@@ -130,6 +130,17 @@ pub enum Change {
         /// When the invitation expires, Unix ms.
         expires_ms: u64,
     },
+    /// Invites the node of a new remote region, once.
+    InviteRemote {
+        /// Hash of the invitation's token.
+        token_hash: TokenHash,
+        /// The region's name.
+        region: String,
+        /// When the invitation expires, Unix ms.
+        expires_ms: u64,
+        /// The region's settings.
+        remote: crate::Remote,
+    },
     /// Admits a node that presents an invitation's token.
     ConsumeInvitation {
         /// Hash of the invitation's token.
@@ -304,7 +315,7 @@ impl Change {
             Change::MoveHomes { .. } | Change::Restore(_) | Change::Primary(PrimaryStep::Release { .. }) => {
                 Level::CONSENSUS
             }
-            Change::Traffic(_) => Level::CONSENSUS,
+            Change::Traffic(_) | Change::InviteRemote { .. } => Level::CONSENSUS,
             Change::Erasure(_) | Change::Report(_) => Level::CONSENSUS,
             Change::Access(_) | Change::Shard(_) | Change::Split(_) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,

@@ -25,6 +25,9 @@ pub struct Invitation {
     /// When the invitation was revoked, Unix ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revoked_ms: Option<u64>,
+    /// Set if the node will be a remote one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<crate::Remote>,
 }
 
 /// The use of an invitation.

@@ -38,7 +38,7 @@ pub use command::{Alteration, Change, Command, FencedAt, NodeClaim, Promotion};
 pub use erasures::{Erasure, ErasureChange, ErasureStage};
 pub use format::{decode_answer, decode_command, encode_answer, encode_command};
 pub use invitation::{Invitation, Used};
-pub use node::{Node, NodeState, zone_name};
+pub use node::{Node, NodeState, Remote, zone_name};
 pub use refused::Refused;
 pub use region::{Coordinates, Region};
 pub use reports::{Report, ReportChange, ReportDefinition, ReportGroup, ReportResult};

@@ -27,6 +27,26 @@ pub struct Node {
     pub joined_ms: u64,
     /// Whether the node is still part of the cluster.
     pub state: NodeState,
+    /// Set if the node's region is a remote one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<Remote>,
+}
+
+/// The settings of a remote region.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Remote {
+    /// The one-way delay of its links, ms; `None`: it has no links.
+    pub delay_ms: Option<u64>,
+    /// How long journals keep entries that it has not confirmed, ms.
+    pub absence_max_ms: u64,
+    /// The key that encrypts its bundles, in both directions.
+    pub key: crate::Secret,
+}
+
+impl Remote {
+    /// Beyond this delay a handshake takes more than a minute, and bundles work better.
+    pub const DELAY_MS_MAX: u64 = 10_000;
 }
 
 impl Node {

@@ -304,6 +304,12 @@ pub enum Refused {
         /// The problem, and the next step.
         why: String,
     },
+    /// A change that a remote region does not allow.
+    #[error("{why}")]
+    Remote {
+        /// The problem, and the next step.
+        why: String,
+    },
     /// A change that has to wait for the end of a split.
     #[error("the shard is being split; nothing was changed, retry in a few seconds")]
     Splitting,
@@ -341,6 +347,7 @@ impl Refused {
             Refused::Malformed { .. }
             | Refused::Access { .. }
             | Refused::Shards { .. }
+            | Refused::Remote { .. }
             | Refused::Name { .. }
             | Refused::Bounds { .. }
             | Refused::TwoDirectories { .. }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::VersionVector;
-use lc_policy::{Ack, Copies, Placement, Policy, Read, Tables};
+use lc_policy::{Ack, Copies, Placement, Policy, Read, Tables, Writers};
 
 use crate::arguments::Args;
 use crate::reply_scope::unlisted;
@@ -136,6 +136,10 @@ pub(crate) struct Dials {
     among: Among,
     /// Whether this region has other nodes, which may have acknowledged writes that this one lacks.
     pub has_neighbours: bool,
+    /// Whether this region is a remote one, whose copies count in no quorum.
+    pub is_remote: bool,
+    /// Whether a primary executes the writes of all the keys.
+    has_primary: bool,
 }
 
 impl Dials {
@@ -166,6 +170,8 @@ impl Dials {
             commit_regions: if policy.consensus { Ack::Majority.needed(regions) } else { 0 },
             regions,
             has_neighbours: false,
+            is_remote: false,
+            has_primary: policy.writers != Writers::Any,
         }
     }
 
@@ -176,6 +182,7 @@ impl Dials {
         if strictness(other.read) > strictness(self.read) {
             (self.read, self.wait_ms) = (other.read, other.wait_ms);
         }
+        self.has_primary &= other.has_primary;
         self.commit_regions = self.commit_regions.max(other.commit_regions);
         self.regions = self.regions.max(other.regions);
         self.among = match (self.among.take(), &other.among) {
@@ -199,6 +206,13 @@ impl Dials {
     /// The acknowledgements that a write waits for; `None` if this node's disk is enough. `here` is the region of this node, and `zones` the number of its
     /// zones.
     pub(crate) fn ack_requirement(&self, here: &str, zones: usize) -> Result<Option<AckRequirement>, Error> {
+        let is_local = matches!(self.ack, Ack::Local | Ack::Zones(1) | Ack::Regions(1));
+        if self.is_remote && !self.has_primary && !is_local {
+            return Err(Error::caller(format!(
+                "ack={} is not available in the remote region {here}; the write was not applied, use WITH ACK local",
+                self.ack
+            )));
+        }
         let needed = self.ack.needed(self.regions);
         if needed > self.regions {
             return Err(Error::caller(format!(
@@ -253,6 +267,10 @@ impl Dials {
         match self.read {
             _ if writes => {}
             Read::Eventual | Read::Causal | Read::Session => {}
+            Read::Bounded(_) | Read::Quorum(2..) if self.is_remote => {
+                let why = format!("read={} is not available in a remote region; use WITH READ eventual", self.read);
+                return Err(Error::caller(why));
+            }
             Read::Bounded(ms) => requirement.fresh_ms = Some(ms),
             Read::Quorum(regions) => requirement.quorum = self.quorum(usize::from(regions), keys)?,
             // Such a read runs where the keys' writes are decided.

@@ -567,6 +567,7 @@ impl Session {
         }
         let mut dials = Dials::of(&tables, keys, self.once.or(self.overrides), engine.region_count());
         dials.has_neighbours = engine.has_neighbours();
+        dials.is_remote = tables.remotes().contains_key(&engine.node());
         Ok(dials)
     }
 

@@ -58,6 +58,7 @@ fn push_route(page: &mut String, route: &Route) {
 fn body(takes: Takes) -> Option<(String, &'static str)> {
     match takes {
         Takes::Nothing => None,
+        Takes::Bytes => Some(("bytes".to_owned(), "Raw bytes, with `Content-Type: application/octet-stream`.")),
         Takes::Json(schema) => Some((format!("`{schema}`"), "JSON.")),
         Takes::MaybeJson(schema) => Some((format!("`{schema}`"), "JSON, or nothing.")),
         Takes::JsonOrBytes(schema) => Some((

@@ -172,6 +172,14 @@ impl Asked {
         self.read_body(VALUE_BYTES_MAX).await
     }
 
+    /// A body of raw bytes, of up to 16 MiB.
+    pub(crate) async fn large_bytes(&mut self) -> Result<Bytes, Problem> {
+        if !self.content_is(OCTETS) {
+            return Err(Problem::invalid("send the body with 'Content-Type: application/octet-stream'"));
+        }
+        self.read_body(RECORD_JSON_BYTES_MAX).await
+    }
+
     /// The body, which stays available to the route's handler. It must be JSON or empty.
     pub(crate) async fn copy_of_body(&mut self) -> Result<Bytes, Problem> {
         let body = self.read_body(RECORD_JSON_BYTES_MAX).await?;

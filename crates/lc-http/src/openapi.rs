@@ -139,6 +139,7 @@ fn json_of(schema: &str) -> Value {
 fn request_body(takes: Takes) -> Option<Value> {
     let (required, content) = match takes {
         Takes::Nothing => return None,
+        Takes::Bytes => (true, json!({ OCTETS: {} })),
         Takes::Json(schema) => (true, json!({ "application/json": json_of(schema) })),
         Takes::MaybeJson(schema) => (false, json!({ "application/json": json_of(schema) })),
         Takes::JsonOrBytes(schema) => (true, json!({ "application/json": json_of(schema), OCTETS: {} })),

@@ -88,6 +88,7 @@ const WITHOUT_DATA: &[&str] = &[
     "/v1/table-sizes",
     "/v1/presets",
     "/v1/regions",
+    "/v1/remote-regions",
     "/v1/shards",
     "/v1/routes",
     "/v1/services",

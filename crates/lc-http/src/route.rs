@@ -85,6 +85,8 @@ pub(crate) enum Takes {
     MaybeJson(&'static str),
     /// JSON, or the bytes of the value itself.
     JsonOrBytes(&'static str),
+    /// Raw bytes.
+    Bytes,
 }
 
 /// A successful answer.

@@ -16,6 +16,7 @@ use crate::route::{self, Guard, Route};
 mod actions;
 mod backups;
 mod bdbs;
+mod bundles;
 pub(crate) mod changes;
 mod collections;
 mod conflicts;
@@ -62,6 +63,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         conflicts::ROUTES,
         stamps::ROUTES,
         regions::ROUTES,
+        bundles::ROUTES,
         shards::ROUTES,
         homes::ROUTES,
         users::ROUTES,

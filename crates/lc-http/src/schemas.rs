@@ -1,5 +1,6 @@
 //! The bodies of requests and answers, as JSON Schema. Bodies that only the node makes and reads are described as far as the door knows them.
 
+mod bundles;
 mod erasures;
 mod keys;
 mod quotas;
@@ -31,6 +32,7 @@ pub(crate) fn all() -> Map<String, Value> {
         routing::traffic(),
         stamps(),
         backups(),
+        bundles::all(),
         erasures::all(),
         reports::all(),
         keys::keys(),
@@ -363,6 +365,7 @@ fn control() -> Value {
         "NewInvitation": object(&["region"], json!({
             "region": { "type": "string" },
             "expires_s": { "type": "integer", "description": "How long the token is valid." },
+            "remote": { "type": "object", "description": "Makes the region a remote one. Optional fields: `delay_ms`, `absence_max_ms`." },
         })),
         "Invitation": { "type": "object", "description": "The one-time token, the invitation's id, its expiry time, and `overlap_lost`: tables whose read and write quorums no longer overlap with one more region." },
         "KnownInvitation": object(&["id", "region", "node_id"], json!({

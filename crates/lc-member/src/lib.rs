@@ -29,6 +29,7 @@ pub mod wire;
 pub use error::Error;
 pub use identity::Identity;
 pub use member::archiving::{entry_for_archive, is_row_for_archive};
+pub use member::bundles;
 pub use member::changes;
 pub use member::clock_watch::{Apart, ClockWatch};
 pub use member::cloning::adopt_clone;

@@ -31,6 +31,7 @@ mod ack_waiters;
 pub(crate) mod archiving;
 mod backup;
 pub(crate) mod blocking;
+pub mod bundles;
 mod census;
 pub mod changes;
 pub(crate) mod clock_watch;
@@ -48,6 +49,7 @@ mod notices;
 mod opening;
 mod quotas;
 pub(crate) mod reads;
+mod remote;
 mod residency;
 pub(crate) mod restoring;
 pub(crate) mod slices;
@@ -287,16 +289,22 @@ impl Member {
         self.settings.peers.iter().for_each(|peer| regions.entry(&peer.region).or_default().push(peer.node));
         let neighbours = regions.remove(self.settings.region.as_str()).unwrap_or_default();
         if self.tables.level() >= Level::ZONES {
-            self.replicator.set_regions(neighbours, regions.into_values().collect());
+            let remote = self.remote_nodes().map(|node| vec![node]);
+            let others = regions.into_values().chain(remote).collect();
+            self.replicator.set_regions(neighbours, others);
         } else {
             self.replicator.set_regions(Vec::new(), self.settings.peers.iter().map(|peer| vec![peer.node]).collect());
         }
+        self.follow_remotes();
     }
 
     /// The name of a node's region, or a phrase that says that it is unknown.
     pub(crate) fn region_of(&self, node: NodeId) -> &str {
         if node == self.settings.node {
             return &self.settings.region;
+        }
+        if let Some(remote) = self.tables.remotes().get(&node) {
+            return &remote.region;
         }
         self.settings.peers.iter().find(|peer| peer.node == node).map_or("an unknown region", |peer| &peer.region)
     }
@@ -306,6 +314,7 @@ impl Member {
         node == self.settings.node
             || self.settings.peers.iter().any(|peer| peer.node == node)
             || self.settings.left.contains(&node)
+            || self.tables.remotes().contains_key(&node)
             // Nodes of the cluster from whose backup this one was restored.
             || self.replicator.applied().iter().any(|(replica, _)| replica.node() == node)
     }
@@ -425,6 +434,8 @@ impl Member {
             return Ok(());
         }
         match frame {
+            wire::Frame::Lease(_) | wire::Frame::Cache(_) | wire::Frame::Commit(_)
+                if self.tables.remotes().contains_key(&peer) => {}
             wire::Frame::Control(message) => {
                 self.replicate(now, Input::Message { peer, message }, out);
                 self.release_holds(now);
@@ -474,6 +485,7 @@ impl Member {
             }
             if self.state_transfer.takes_no_entries()
                 || self.is_fenced(origin)
+                || self.cannot_pass_on(from, &entry)
                 || self.is_beyond_cut(entry.dot)
                 || self.health.writable().is_err()
                 || self.upkeep.room.is_used_up()
@@ -524,6 +536,7 @@ impl Member {
         self.tick_slices();
         self.tick_remote_rows();
         self.note_standing(now);
+        self.limit_remote_streams();
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
         self.apply_ready_entries(now, out);
         self.look_at_write_health(now);

@@ -57,7 +57,17 @@ async fn welcome(node: Arc<Node>, incoming: Incoming, permit: OwnedSemaphorePerm
 
 async fn admit(node: &Node, incoming: Incoming) -> Result<(Arc<Peer>, quinn::Connection), Error> {
     let address = incoming.remote_address();
-    let Ok(shaken) = timeout(node.limits.dial_timeout, incoming).await else {
+    // The peer is not known yet. The shorter idle timeout of both ends applies, so links to near peers keep theirs.
+    let delay = node.delays.longest();
+    let limits = node.limits.delayed(delay);
+    let incoming = if delay.is_zero() {
+        incoming.accept()?
+    } else {
+        let mut config = node.own.accepting();
+        config.transport_config(crate::transport::transport_config(&limits, std::time::Duration::ZERO)?);
+        incoming.accept_with(Arc::new(config))?
+    };
+    let Ok(shaken) = timeout(limits.dial_timeout, incoming).await else {
         return Err(session::no_answer(node, address));
     };
     let connection = match shaken {

@@ -103,11 +103,16 @@ fn fitting(found: &[SocketAddr], ipv6: bool) -> Vec<SocketAddr> {
 }
 
 async fn dial_at(node: &Node, name: &NodeName, address: SocketAddr) -> Result<quinn::Connection, Error> {
+    let (mut config, delay) = (node.own.dialling(), node.delays.of(name.node_id()));
+    let limits = node.limits.delayed(delay);
+    if !delay.is_zero() {
+        config.transport_config(crate::transport::transport_config(&limits, delay)?);
+    }
     let connecting = node
         .endpoint
-        .connect_with(node.own.dialling(), address, &name.dns_name())
+        .connect_with(config, address, &name.dns_name())
         .map_err(|e| Error::Lost { reason: e.to_string() })?;
-    match timeout(node.limits.dial_timeout, connecting).await {
+    match timeout(limits.dial_timeout, connecting).await {
         Ok(connected) => Ok(connected?),
         Err(_) => Err(session::no_answer(node, address)),
     }

@@ -23,8 +23,9 @@ use crate::session::{self, GOOD_LIFE};
 pub(crate) async fn keep_dialling(node: Arc<Node>, peer: Arc<Peer>) {
     let mut backoff = Backoff::new(node.seed ^ u64::from(peer.node_id));
     let mut places = Places::default();
-    let patience = if node.dials(&peer.name) { Duration::ZERO } else { PATIENCE };
     loop {
+        let patience =
+            if node.dials(&peer.name) { Duration::ZERO } else { PATIENCE + node.delays.of(peer.node_id) * 6 };
         tokio::select! {
             biased;
             () = peer.stopped() => return,

@@ -185,7 +185,7 @@ impl Links {
         check_cluster(&config.cluster_id)?;
         config.identity.check_name(&name)?;
         let tls = Tls::new(&config.identity)?;
-        let transport = transport::transport_config(&config.limits)?;
+        let transport = transport::transport_config(&config.limits, Duration::ZERO)?;
         let endpoint = transport::endpoint(config.listen, &tls, &transport, config.wan.as_ref())?;
         let own = Own::new(config.identity, &tls, transport);
         let node = Node::new(name, config.cluster_id, config.limits, config.seed, endpoint, (own, names), events);
@@ -227,6 +227,11 @@ impl Links {
             current.entry(id).or_insert_with(|| self.begin(address, name, turn));
         }
         Ok(())
+    }
+
+    /// Sets the one-way delays of distant peers, for new connections.
+    pub fn set_delays(&self, delays: HashMap<u16, Duration>) {
+        self.node.delays.set(delays);
     }
 
     /// Restricts links to peers that speak this link protocol version or a later one. Other links end, and both ends report the reason.

@@ -28,6 +28,7 @@ pub(crate) struct Node {
     /// Random number that tells this process from every other one, even with the same node id; never 0.
     pub(crate) process: u64,
     pub(crate) limits: Limits,
+    pub(crate) delays: crate::delays::Delays,
     pub(crate) seed: u64,
     pub(crate) endpoint: quinn::Endpoint,
     pub(crate) own: Own,
@@ -63,6 +64,7 @@ impl Node {
             cluster_id,
             process: RealRandom.u64().max(1),
             limits,
+            delays: Default::default(),
             seed,
             endpoint,
             own,

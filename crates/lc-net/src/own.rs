@@ -20,12 +20,14 @@ pub(crate) struct Own {
 struct Shown {
     identity: Identity,
     dialling: ClientConfig,
+    accepting: ServerConfig,
 }
 
 impl Own {
     pub(crate) fn new(identity: Identity, tls: &Tls, transport: Arc<TransportConfig>) -> Own {
         let dialling = transport::client_config(tls, &transport);
-        Own { transport, shown: RwLock::new(Shown { identity, dialling }) }
+        let accepting = transport::server_config(tls, &transport);
+        Own { transport, shown: RwLock::new(Shown { identity, dialling, accepting }) }
     }
 
     /// Uses `newer` for new links. Existing links continue.
@@ -44,13 +46,18 @@ impl Own {
             return Err(unfit);
         }
         let server: ServerConfig = transport::server_config(&tls, &self.transport);
-        endpoint.set_server_config(Some(server));
-        *shown = Shown { dialling: transport::client_config(&tls, &self.transport), identity: newer };
+        endpoint.set_server_config(Some(server.clone()));
+        *shown =
+            Shown { dialling: transport::client_config(&tls, &self.transport), accepting: server, identity: newer };
         Ok(())
     }
 
     pub(crate) fn dialling(&self) -> ClientConfig {
         self.shown.read().dialling.clone()
+    }
+
+    pub(crate) fn accepting(&self) -> ServerConfig {
+        self.shown.read().accepting.clone()
     }
 
     pub(crate) fn validity(&self) -> Validity {

@@ -75,7 +75,7 @@ async fn greet(node: &Node, peer: &Peer, opened: &Opened) -> Result<Streams, Err
     let connection = &opened.connection;
     let hello = node.hello();
     let late = |_| no_answer(node, connection.remote_address());
-    let soon = node.limits.dial_timeout;
+    let soon = node.limits.delayed(node.delays.of(peer.node_id)).dial_timeout;
     if opened.dialled {
         // If both ends dial at once, the connection of the node that dials first has precedence.
         let _greeting = match node.dials(&peer.name) {

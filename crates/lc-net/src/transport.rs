@@ -42,8 +42,8 @@ pub(crate) fn client_config(tls: &Tls, transport: &Arc<TransportConfig>) -> quin
     config
 }
 
-/// The settings of every connection, dialled or accepted.
-pub(crate) fn transport_config(limits: &Limits) -> Result<Arc<TransportConfig>, Error> {
+/// The settings of a connection, dialled or accepted. `delay` is its expected one-way delay, if that is long.
+pub(crate) fn transport_config(limits: &Limits, delay: Duration) -> Result<Arc<TransportConfig>, Error> {
     let idle = IdleTimeout::try_from(limits.idle_timeout)
         .map_err(|e| Error::Setting { setting: "idle_timeout", reason: e.to_string() })?;
     let mut config = TransportConfig::default();
@@ -59,7 +59,7 @@ pub(crate) fn transport_config(limits: &Limits) -> Result<Arc<TransportConfig>, 
         .send_fairness(false)
         .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_BYTES))
         .datagram_send_buffer_size(DATAGRAM_BUFFER_BYTES)
-        .initial_rtt(INITIAL_RTT)
+        .initial_rtt(INITIAL_RTT + delay * 2)
         .ack_frequency_config(Some(ack_frequency()))
         .congestion_controller_factory(Arc::new(Steady::new(INITIAL_WINDOW_BYTES)));
     Ok(Arc::new(config))

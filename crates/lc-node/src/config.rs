@@ -22,6 +22,8 @@ pub struct Config {
     pub link: LinkConfig,
     /// The other nodes.
     pub peers: Vec<Peer>,
+    /// Set if this node is the node of a remote region.
+    pub remote: Option<RemoteConfig>,
     /// The shard that a new cluster becomes, and where other shards are.
     pub shard: crate::ShardConfig,
     /// Memory available to this process and its neighbours, bytes; `None`: unknown. Only reported.
@@ -98,6 +100,15 @@ pub struct Config {
     pub bucket: Option<lc_bucket::Bucket>,
     /// The data keys, if the data directory is encrypted.
     pub keys: Option<std::sync::Arc<dyn lc_env::encryption::Keys>>,
+}
+
+/// The settings of a remote node.
+#[derive(Clone, Debug)]
+pub struct RemoteConfig {
+    /// The one-way delay of its links; `None`: it has no links.
+    pub delay: Option<Duration>,
+    /// The file with the key of its bundles, in base64.
+    pub key_file: PathBuf,
 }
 
 /// How much may wait, and how long.

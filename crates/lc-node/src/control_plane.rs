@@ -16,6 +16,7 @@ mod newcomer;
 mod quorum_recovery;
 mod readiness;
 mod rehoming;
+mod remote;
 mod removal;
 mod restored_tables;
 mod split;
@@ -61,8 +62,13 @@ use whereabouts::Whereabouts;
 pub(crate) struct Known {
     /// The tables and their dials.
     pub tables: Arc<Tables>,
-    /// The other nodes.
+    /// The other nodes that count: none that is remote, and none at all on a remote node.
     pub peers: Vec<Peer>,
+    /// The nodes at the other end of long links and bundles: the remote ones, or on a remote node all others. Each has
+    /// the one-way delay of its link, if it has a link.
+    pub distant: Vec<(Peer, Option<Duration>)>,
+    /// Whether this node is a remote one.
+    pub is_remote: bool,
     /// Nodes that were removed from the cluster.
     pub left: Vec<NodeId>,
     /// How many regions there are.
@@ -79,28 +85,36 @@ impl Known {
     /// Takes the catalogue, completed by the configuration and by the peers that this node has met where the catalogue says nothing yet.
     pub(crate) fn of(catalogue: &Catalogue, config: &Config, control_plane: &ControlPlane) -> Known {
         let met = control_plane.met(catalogue);
-        let mut peers: Vec<Peer> = catalogue
-            .nodes()
-            .filter(|node| node.is_active() && node.id.0 != config.node_id)
-            .map(|node| {
-                let configured = config.peers.iter().find(|peer| peer.node_id == node.id.0);
-                let addresses = whereabouts::of_peer(configured, &node.address);
-                Peer { node_id: node.id.0, region: node.region.clone(), zone: node.zone_name(), addresses }
-            })
-            .collect();
+        let peer = |node: &lc_catalogue::Node| {
+            let configured = config.peers.iter().find(|peer| peer.node_id == node.id.0);
+            let addresses = whereabouts::of_peer(configured, &node.address);
+            Peer { node_id: node.id.0, region: node.region.clone(), zone: node.zone_name(), addresses }
+        };
+        let mut peers: Vec<Peer> = catalogue.peers_of(NodeId(config.node_id)).map(peer).collect();
         // A peer that the catalogue names as left stays away, whatever an old file says.
         let unknown = |peer: &&Peer| !catalogue.nodes().any(|node| node.id.0 == peer.node_id);
         peers.extend(config.peers.iter().filter(unknown).cloned());
         let unnamed = |peer: &&Peer| unknown(peer) && config.peers.iter().all(|other| other.node_id != peer.node_id);
         peers.extend(met.iter().filter(unnamed).cloned());
         let names: BTreeSet<&str> = peers.iter().map(|peer| peer.region.as_str()).collect();
-        let regions = names.len() + usize::from(!names.contains(config.region.as_str()));
+        let regions = names.len() + usize::from(!names.contains(config.region.as_str()) && config.remote.is_none());
         let neighbours: Vec<&Peer> = peers.iter().filter(|peer| peer.region == config.region).collect();
         let zones = neighbours.iter().filter_map(|peer| peer.zone.clone()).chain([config.zone_name()]);
         let session_keys = catalogue.session_keys();
+        let has_neighbours = !neighbours.is_empty();
+        let zones = zones.collect::<BTreeSet<String>>().len();
+        let distant = match &config.remote {
+            Some(remote) => peers.drain(..).map(|peer| (peer, remote.delay)).collect(),
+            None => {
+                let remotes = catalogue.remote_nodes();
+                remotes.map(|(node, remote)| (peer(node), remote.delay_ms.map(Duration::from_millis))).collect()
+            }
+        };
         Known {
-            has_neighbours: !neighbours.is_empty(),
-            zones: zones.collect::<BTreeSet<String>>().len(),
+            distant,
+            is_remote: config.remote.is_some(),
+            has_neighbours,
+            zones,
             tables: crate::test_hooks::enforced_tables(config, control_plane.restored.or_those_of(catalogue)),
             regions,
             left: catalogue.nodes().filter(|node| !node.is_active()).map(|node| node.id).collect(),
@@ -116,7 +130,25 @@ impl Known {
             region: peer.region.clone(),
             zone: peer.zone.clone(),
         };
-        self.peers.iter().map(member).collect()
+        let distant = self.distant.iter().filter(|_| self.is_remote).map(|(peer, _)| peer);
+        self.peers.iter().chain(distant).map(member).collect()
+    }
+
+    /// Every other node, distant ones too.
+    pub(crate) fn all_peers(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.iter().chain(self.distant.iter().map(|(peer, _)| peer))
+    }
+
+    /// The addresses of the nodes that have links with this one.
+    pub(crate) fn link_addresses(&self) -> Vec<lc_net::PeerAddress> {
+        let distant = self.distant.iter().filter(|(_, delay)| delay.is_some()).map(|(peer, _)| peer);
+        self.peers.iter().chain(distant).map(Peer::link_address).collect()
+    }
+
+    /// Starts the links to these nodes, each with its delay, and ends all others.
+    pub(crate) fn set_links(&self, links: &lc_net::Links) -> Result<(), lc_net::Error> {
+        links.set_delays(self.distant.iter().filter_map(|(peer, delay)| Some((peer.node_id, (*delay)?))).collect());
+        links.set_peers(self.link_addresses())
     }
 }
 
@@ -142,6 +174,8 @@ pub(crate) struct ControlPlane {
     whereabouts: Whereabouts,
     newcomer: Newcomer,
     pub(crate) restored: RestoredTables,
+    /// Set on a remote node.
+    remote: Option<remote::Remote>,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) audit: Arc<crate::audit::Audit>,
 }
@@ -159,6 +193,9 @@ impl ControlPlane {
         let removal = Removal::open(disk.as_ref())?;
         let newcomer = Newcomer::open(config, disk.as_ref())?;
         let group = Group::start(settings(config.node_id), disk.clone(), Box::new(machine), links.clone()).await?;
+        if config.remote.is_some() {
+            publish.send_replace(Arc::new(remote::stored(disk.as_ref())?));
+        }
         // With `only_copy`, this directory is the one that the catalogue knows, whatever its files look like.
         let known = published.borrow().node(NodeId(config.node_id)).and_then(|node| node.instance);
         let instance = known.filter(|_| config.only_copy).unwrap_or(directory.number);
@@ -180,6 +217,7 @@ impl ControlPlane {
             whereabouts: Whereabouts::default(),
             newcomer,
             audit,
+            remote: config.remote.as_ref().map(remote::Remote::new),
             restored: RestoredTables::open(disk.as_ref())?,
             disk,
         })
@@ -236,6 +274,9 @@ impl ControlPlane {
 
     /// Proposes a change. If the future is dropped, the change may still be decided.
     pub(crate) async fn propose(&self, at_ms: u64, actor: String, change: Change) -> Result<Answer, admin::Refusal> {
+        if let Some(remote) = &self.remote {
+            return remote.propose(&self.catalogue(), Command { at_ms, actor, change });
+        }
         let leaves = removal::Leaving::of(&self.catalogue(), self.node_id, &change);
         let command = encode_command(&Command { at_ms, actor, change });
         let group = self.group();
@@ -298,6 +339,7 @@ pub(crate) fn why_wait_of(node: &Node, member: &Member) -> Option<String> {
         Some(known) if known == control_plane.instance() => None,
         Some(_) => Some(format!("{COPIED}; {AMENDS}")),
         None if control_plane.founds_alone(&node.config) || member.last_dot().seq > 0 => None,
+        None if control_plane.has_place(&control_plane.catalogue()) => None,
         None => Some(newcomer::why(node)),
     }
 }
@@ -313,6 +355,9 @@ pub(crate) fn follow(node: &Arc<Node>) {
     tokio::spawn(apply_changes(node.clone()));
     clone_detection::begin(node);
     tokio::spawn(clone_detection::settle(node.clone()));
+    if node.config.remote.is_some() {
+        return;
+    }
     tokio::spawn(bootstrap::take_part(node.clone()));
     tokio::spawn(arrivals::tell(node.clone()));
     tokio::spawn(readiness::tell(node.clone()));
@@ -370,7 +415,9 @@ async fn apply_changes(node: Arc<Node>) {
     while published.changed().await.is_ok() && !node.stopping.load(Ordering::Relaxed) {
         let catalogue = published.borrow_and_update().clone();
         apply(&node, &catalogue);
-        if let Err(error) = node.control_plane.group().tell_decided().await {
+        if node.config.remote.is_some() {
+            remote::follow(&node);
+        } else if let Err(error) = node.control_plane.group().tell_decided().await {
             tracing::debug!(%error, "cannot announce this change; other nodes will receive it with the next change");
         }
     }
@@ -379,7 +426,7 @@ async fn apply_changes(node: Arc<Node>) {
 fn apply(node: &Node, catalogue: &Catalogue) {
     let known = Arc::new(Known::of(catalogue, &node.config, &node.control_plane));
     let plain = known.tables.all_plain();
-    let peers_changed = node.known().peers != known.peers;
+    let peers_changed = node.known().peers != known.peers || node.known().distant != known.distant;
     {
         let mut member = node.member.write();
         let tables = level::noted(&mut member, &known.tables);
@@ -392,7 +439,7 @@ fn apply(node: &Node, catalogue: &Catalogue) {
     node.refresh_shard(catalogue);
     if peers_changed
         && let Some(wired) = node.links.get()
-        && let Err(error) = wired.links.set_peers(known.peers.iter().map(Peer::link_address).collect())
+        && let Err(error) = known.set_links(&wired.links)
     {
         tracing::error!(%error, "cannot create links to all nodes in the catalogue");
     }

@@ -90,14 +90,14 @@ impl Node {
     /// The erasures in one stage that wait for this node.
     fn awaiting_erasures(&self, catalogue: &Catalogue, stage: ErasureStage) -> Vec<Erasure> {
         let me = self.config.node_id;
-        let is_active = catalogue.active_nodes().any(|node| node.id.0 == me);
+        let is_active = catalogue.storing_nodes().any(|node| node.id.0 == me);
         let awaits = |erasure: &&Erasure| is_active && erasure.stage == stage && catalogue.awaits_erasure(erasure, me);
         catalogue.erasures().iter().filter(awaits).cloned().collect()
     }
 
     /// The erasures whose stage this node can start. Fails with the reason if there are only others.
     fn startable(&self, catalogue: &Catalogue, mut erasures: Vec<Erasure>) -> Result<Vec<Erasure>, String> {
-        let live: Vec<ReplicaId> = catalogue.active_nodes().map(|it| ReplicaId::new(it.id, it.incarnation)).collect();
+        let live: Vec<ReplicaId> = catalogue.storing_nodes().map(|it| ReplicaId::new(it.id, it.incarnation)).collect();
         let mut delay = None;
         erasures
             .retain(|it| self.member.read().check_settled(&it.after, &live).map_err(|why| delay = Some(why)).is_ok());

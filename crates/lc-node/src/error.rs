@@ -3,6 +3,14 @@
 /// An error at start or from an operator's request.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// A file about remote regions cannot be read.
+    #[error("cannot read the file {file} in the data directory: {why}")]
+    RemoteFile {
+        /// Its name.
+        file: &'static str,
+        /// The problem.
+        why: String,
+    },
     /// The data directory cannot be used.
     #[error("data directory {directory}: {source}")]
     DataDirectory {

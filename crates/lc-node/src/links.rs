@@ -40,6 +40,7 @@ pub(crate) fn start(node: &Arc<Node>) -> Result<(), Error> {
         let _on_link_runtime = handle.enter();
         Links::start(link_config(node, wan.clone())?, sender)?
     };
+    node.known().set_links(&links)?;
     links.set_express(heartbeats::Receiver { node: Arc::downgrade(node), heartbeats: leases.clone() });
     links.set_farewell(control_plane::farewell(node));
     links.require(control_plane::link_version_min(node));
@@ -61,7 +62,7 @@ pub(crate) fn shape_way(node: &Node, wan: &WanEmulation, peer: u16, shape: LinkS
         return Ok(());
     }
     let known = node.known();
-    let known = known.peers.iter().find(|other| other.node_id == peer).ok_or(Error::UnknownPeer(peer))?;
+    let known = known.all_peers().find(|other| other.node_id == peer).ok_or(Error::UnknownPeer(peer))?;
     let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
     let linked = links.iter().find(|link| link.node_id == peer).and_then(|link| link.linked_to);
     for address in known.addresses.iter().filter_map(Address::ip).chain(linked) {
@@ -130,6 +131,9 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
         if let LinkEvent::Frame { peer, frame, .. } = &event {
             if let Some(capture) = &mut capture {
                 capture.record(frame);
+            }
+            if crate::remote::takes_frame(&node, *peer, frame) {
+                continue;
             }
             if drill::is_drill_frame(frame) {
                 drill::on_frame(&node, *peer, frame);
@@ -203,7 +207,7 @@ impl Double {
             _ => return,
         }
         let known = node.known();
-        self.said.retain(|peer, _| known.peers.iter().any(|other| other.node_id == *peer));
+        self.said.retain(|peer, _| known.all_peers().any(|other| other.node_id == *peer));
         node.control_plane.turned_away.store(!self.said.is_empty(), Ordering::Relaxed);
         let why = self.said.iter().next().map(|(peer, reason)| format!("{} reports: {reason}", node.region_of(*peer)));
         let mut member = node.member.write();
@@ -264,7 +268,7 @@ fn on_event(node: &Node, event: LinkEvent) {
 }
 
 /// Sends the member's frames, releases it, and wakes the tasks and threads that have work now.
-fn after_event(node: &Node, mut member: RwLockWriteGuard<'_, Member>, frames: Vec<Outgoing>) {
+pub(crate) fn after_event(node: &Node, mut member: RwLockWriteGuard<'_, Member>, frames: Vec<Outgoing>) {
     node.send(frames);
     node.deliver_settled(&mut member);
     let (wants_sync, hurried) = (member.wants_sync(), member.is_hurried());

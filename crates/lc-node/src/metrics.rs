@@ -3,6 +3,7 @@
 mod caches;
 mod of_others;
 mod own;
+mod remote;
 mod routing;
 mod shards;
 mod transactions;
@@ -116,7 +117,7 @@ pub enum SampleKind {
 /// Every metric of a node.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
     let of_node = own::METRICS.iter().chain(transactions::METRICS).chain(routing::METRICS).chain(shards::METRICS);
-    of_node.chain(caches::METRICS).chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
+    of_node.chain(remote::METRICS).chain(caches::METRICS).chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
 }
 
 impl Node {

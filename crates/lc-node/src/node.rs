@@ -67,6 +67,7 @@ pub struct Node {
     pub(crate) traces: crate::traces::Traces,
     pub(crate) reports: crate::reports::Reports,
     pub(crate) routing: crate::routing::Routing,
+    pub(crate) remote: crate::remote::RemoteState,
     pub(crate) shards: crate::shards::Shards,
     pub(crate) peer_queries: crate::peer_queries::PeerQueries,
     pub(crate) glances: crate::overview::Glances,
@@ -149,6 +150,7 @@ impl Node {
             traces: crate::traces::Traces::default(),
             reports: crate::reports::Reports::default(),
             routing: crate::routing::Routing::default(),
+            remote: crate::remote::RemoteState::default(),
             shards: crate::shards::Shards::default(),
             peer_queries: crate::peer_queries::PeerQueries::default(),
             glances: crate::overview::Glances::default(),
@@ -171,6 +173,7 @@ impl Node {
         let wait = control_plane::why_wait(&node);
         node.member.write().wait_with_writes(wait);
         crate::erasure::start(&node);
+        crate::remote::start(&node)?;
         let threads = disk_threads::start(&node);
         *node.threads.lock() = threads;
         links::start(&node)?;
@@ -323,7 +326,8 @@ impl Node {
             return self.config.region.clone();
         }
         let known = self.known.read();
-        known.peers.iter().find(|peer| peer.node_id == node).map_or(format!("node {node}"), |peer| peer.region.clone())
+        let peer = known.all_peers().find(|peer| peer.node_id == node);
+        peer.map_or(format!("node {node}"), |peer| peer.region.clone())
     }
 
     /// A signed token for a session's version vector.

@@ -46,7 +46,7 @@ impl Node {
             return true;
         }
         // An unknown node is in no region, so it gets only data that every region may have.
-        let peer = known.peers.iter().find(|peer| peer.node_id == outgoing.to.0);
+        let peer = known.all_peers().find(|peer| peer.node_id == outgoing.to.0);
         let region = peer.map_or("", |peer| &peer.region);
         let Err(reason) = outgoing.check_placement(&self.outlines, &known.tables, region) else { return true };
         // Logged for the 1st, 2nd, 4th, ... frame, because senders retry.

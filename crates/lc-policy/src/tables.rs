@@ -10,7 +10,7 @@ use lc_crdt::Merge;
 use crate::global_copies::{GLOBAL_COPIES_TABLE, is_global_copy, owner_key};
 use crate::hash_tags::tagged_name;
 use crate::partitions::{names_table, parent_of, second_segment};
-use crate::{Ack, Home, Homes, Placement, Policy, Read, Shard, Splits, Writers};
+use crate::{Ack, Home, Homes, Placement, Policy, Read, Remotes, Shard, Splits, Writers};
 
 /// The name of the table for keys that belong to no declared table.
 pub const DEFAULT_TABLE: &str = "default";
@@ -104,6 +104,7 @@ pub struct Tables {
     homes: Homes,
     shard: Option<Shard>,
     splits: Splits,
+    remotes: Remotes,
 }
 
 type ByName = HashMap<Vec<u8>, Arc<Table>, RandomState>;
@@ -193,6 +194,7 @@ impl Tables {
             homes,
             shard: None,
             splits: Splits::default(),
+            remotes: Remotes::new(),
         }
     }
 
@@ -200,6 +202,16 @@ impl Tables {
     pub fn while_preparing(self, preparing: Option<Preparing>) -> Tables {
         let plain = self.plain && !preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
         Tables { preparing, plain, ..self }
+    }
+
+    /// The same tables, in a cluster with these remote regions.
+    pub fn with_remotes(self, remotes: Remotes) -> Tables {
+        Tables { remotes, ..self }
+    }
+
+    /// The nodes of remote regions.
+    pub fn remotes(&self) -> &Remotes {
+        &self.remotes
     }
 
     /// The same tables, in this shard.

@@ -23,7 +23,7 @@ pub use freshness::{Known, Pulse};
 pub use inbox::Arrival;
 pub use message::{JournalState, Message, Shared};
 pub use peer::PeerView;
-pub use replicator::{Alarm, Digests, Input, Lacks, Log, Output, Replicator, Settings, Standing, Told};
+pub use replicator::{Alarm, Digests, Input, Lacks, Log, Output, Replicator, Report, Settings, Standing, Told};
 pub use watermarks::{Settled, Watermark};
 
 /// Time since the node started; only differences matter.

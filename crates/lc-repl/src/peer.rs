@@ -11,6 +11,10 @@ use crate::stream::Stream;
 
 #[derive(Debug, Default)]
 pub(crate) struct Peer {
+    /// The peer is in a remote region, and counts for nothing here.
+    pub is_remote: bool,
+    /// For some origins, the last entry that may be sent to this remote peer.
+    pub limits: BTreeMap<ReplicaId, u64>,
     /// Connected; messages can be sent.
     pub up: bool,
     /// The peer has reported its version vector since it connected.

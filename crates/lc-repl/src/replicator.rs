@@ -1,6 +1,7 @@
 //! Decides which messages go to which peer, and which entries may be applied.
 
 mod relay;
+mod remote;
 mod routes;
 mod silence;
 mod sources;
@@ -22,6 +23,7 @@ use crate::stream::Stream;
 use crate::watermarks::{Settled, Watermark, Watermarks};
 
 use relay::Gap;
+pub use remote::Report;
 use routes::Routes;
 pub use sources::{Lacks, Told};
 pub use standing::Standing;
@@ -61,6 +63,8 @@ pub struct Replicator<P> {
     journal: JournalState,
     /// The time of the first tick.
     began: Option<Time>,
+    /// On a remote node, the round trip to its peers; zero on other nodes.
+    round_trip: Time,
 }
 
 impl<P> Replicator<P> {
@@ -88,6 +92,7 @@ impl<P> Replicator<P> {
             placement: 0,
             journal: JournalState::default(),
             began: None,
+            round_trip: Time::ZERO,
         }
     }
 
@@ -155,7 +160,7 @@ impl<P> Replicator<P> {
     /// Whether any peer in reach has an entry of one of these replicas that is not applied here.
     pub fn lacks_any(&self, is_wanted: impl Fn(ReplicaId) -> bool) -> bool {
         let lacks = |(origin, seq): (ReplicaId, u64)| is_wanted(origin) && seq > self.applied.get(origin);
-        self.peers.values().any(|peer| peer.up && peer.have.iter().any(lacks))
+        self.counted().any(|(_, peer)| peer.up && peer.have.iter().any(lacks))
     }
 
     /// The round trip to a peer, as its link measured it.
@@ -220,9 +225,9 @@ impl<P> Replicator<P> {
         self.peers.get(&node).map_or((None, None), |peer| (peer.replica, (peer.up && peer.greeted).then_some(peer.rtt)))
     }
 
-    /// The peers, as far as they have been heard.
+    /// The peers that are not remote, as far as they have been heard.
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, PeerView)> + '_ {
-        self.peers.iter().map(|(&node, peer)| (node, peer.view()))
+        self.counted().map(|(&node, peer)| (node, peer.view()))
     }
 
     /// This replica decided an entry and applied it. Not a [`Replicator::step`]: it happens at every write, and nothing
@@ -569,8 +574,15 @@ struct Batch {
 }
 
 impl Batch {
-    fn read(log: &dyn Log, to: NodeId, origin: ReplicaId, after: u64, max_bytes: usize) -> Option<Batch> {
-        let read = log.read(to, origin, after, max_bytes);
+    fn read(
+        log: &dyn Log,
+        to: NodeId,
+        origin: ReplicaId,
+        (after, limit): (u64, u64),
+        max_bytes: usize,
+    ) -> Option<Batch> {
+        let mut read = log.read(to, origin, after, max_bytes);
+        read.truncate(read.partition_point(|(seq, _)| *seq <= limit));
         let last = read.last()?.0;
         let bytes = read.iter().map(|(_, entry)| entry.len()).sum();
         Some(Batch {
@@ -602,11 +614,16 @@ fn pump_peer<P>(
     }
     let audience = log.audience(to);
     for (&origin, stream) in &mut peer.streams {
-        while stream.sent < durable.get(origin) && stream.in_flight_bytes() < settings.window_bytes {
-            let fits =
-                |batch: &Batch| batch.origin == origin && batch.after == stream.sent && batch.audience == audience;
+        let limit = peer.limits.get(&origin).copied().unwrap_or(u64::MAX);
+        while stream.sent < durable.get(origin).min(limit) && stream.in_flight_bytes() < settings.window_bytes {
+            let fits = |batch: &Batch| {
+                batch.origin == origin
+                    && batch.after == stream.sent
+                    && batch.audience == audience
+                    && batch.last <= limit
+            };
             if !last.as_ref().is_some_and(fits) {
-                *last = Batch::read(log, to, origin, stream.sent, settings.batch_bytes);
+                *last = Batch::read(log, to, origin, (stream.sent, limit), settings.batch_bytes);
             }
             let Some(batch) = last else { break };
             // Only batches that begin at or before the last hurried entry are urgent. Acknowledgements of later ones

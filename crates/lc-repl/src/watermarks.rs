@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 use lc_core::{ReplicaId, VersionVector};
 
+use crate::Report;
+
 /// A replica's statement about itself, which other replicas pass on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Watermark {
@@ -102,6 +104,20 @@ impl Watermarks {
         if mark.ended_ms > marks.newest.ended_ms {
             marks.take(mark, applied);
         }
+    }
+
+    /// Takes a report that other nodes have passed on, unless a later one is known.
+    pub(crate) fn reported(&mut self, report: &Report, applied: &VersionVector) {
+        let marks = self.of(report.watermark.origin);
+        let is_later = report.durable != *marks.had || report.watermark.ended_ms > marks.newest.ended_ms;
+        if is_later && report.durable.covers_all(&marks.had) {
+            self.told(report.watermark, &report.durable, applied);
+        }
+    }
+
+    /// The latest report of every origin.
+    pub(crate) fn reports(&self) -> impl Iterator<Item = Report> + '_ {
+        self.origins.values().map(|marks| Report { watermark: marks.newest, durable: (*marks.had).clone() })
     }
 
     fn of(&mut self, origin: ReplicaId) -> &mut Marks {

@@ -32,6 +32,7 @@ pub use bug::Bug;
 pub use consumer::{ConsumerBug, FeedReport};
 pub use faults::{FaultKind, FaultKinds};
 pub use report::{Report, Violation};
+pub use scenarios::bundles::{BundleBug, BundleReport, BundleScenario};
 pub use scenarios::catalogue::{CatalogueBug, CatalogueReport, CatalogueScenario};
 pub use scenarios::failover::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, TransactionBug};
 pub use scenarios::placement::{PlacementBug, PlacementOptions, PlacementReport, PlacementScenario};

@@ -2,6 +2,7 @@
 //!
 //! The exception is `catalogue`, which runs no members: it tests the Raft group, on tokio's paused clock.
 
+pub(crate) mod bundles;
 pub(crate) mod catalogue;
 pub(crate) mod failover;
 pub(crate) mod placement;

@@ -73,6 +73,8 @@ pub enum Kind {
     Probe,
     /// Another shard is unreachable or lacks the definitions of shard 0, or the shards do not cover every slot once.
     Shard,
+    /// A remote region has been out of contact for long.
+    Remote,
     /// The node refuses connections at its limit.
     Clients,
     /// Many writes of a table lose conflicts.
@@ -145,6 +147,7 @@ impl Kind {
             Kind::Canary => "canary",
             Kind::Probe => "probe",
             Kind::Shard => "shard",
+            Kind::Remote => "remote",
             Kind::Clients => "clients",
             Kind::Conflicts => "conflicts",
             Kind::MergeFunction => "merge-function",

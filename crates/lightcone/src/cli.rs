@@ -107,6 +107,8 @@ pub enum Command {
     Repair(RepairOptions),
     /// List, invite, drain and remove regions and nodes.
     Region(RegionOptions),
+    /// Replicate with remote regions through signed, encrypted files.
+    Bundle(crate::commands::bundle::BundleOptions),
     /// Divide the keys among shards, each with its own nodes in every region.
     Shard(crate::commands::shard::ShardOptions),
     /// Declare services, and show where clients are routed and why.
@@ -217,6 +219,13 @@ pub struct DevOptions {
     /// Encrypt the files of all nodes, with a key file for each region in the data directory.
     #[arg(long)]
     pub encrypt: bool,
+    /// Add remote regions, on the ports after those of the last region. The Moon has a link with a delay of 1.28 s
+    /// times --rtt-scale. Mars exchanges bundles.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = ["moon", "mars"])]
+    pub remote: Vec<String>,
+    /// How many times faster than light the bundles travel. The real delay to Mars is about 750 s.
+    #[arg(long, value_name = "FACTOR", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+    pub mars_speedup: u32,
     /// Name servers, gateways and an edge.
     #[command(flatten)]
     pub routing: Box<crate::dev::RoutingOptions>,

@@ -8,6 +8,7 @@ mod frontends;
 mod orders;
 mod plan;
 mod relay;
+mod remote;
 mod routing;
 mod world;
 
@@ -37,6 +38,7 @@ pub async fn run(mut options: DevOptions) -> Result<(), Error> {
     options.routing.prepare(options.regions.len(), &directory.path)?;
     let (plan, claimed) = Plan::make(&options, &directory.path)?;
     let faults = plan.faults(&options)?;
+    let remotes = remote::Remotes::plan(&options, &plan)?;
     directory.remember_shards(options.shards)?;
     directory.remember(&plan.regions(), options.nodes_per_region)?;
     let world = Arc::new(Mutex::new(World::prepare(plan, faults)?));
@@ -44,7 +46,7 @@ pub async fn run(mut options: DevOptions) -> Result<(), Error> {
     let control = listener(claimed.keep_control())?;
     let outcome = tokio::select! {
         () = stop => Ok(()),
-        outcome = live(&world, control, &directory.path, options.rtt_scale) => outcome,
+        outcome = live(&world, remotes, control, &directory.path, options.rtt_scale) => outcome,
     };
     // A hanging order must not keep the world from stopping; dropping the processes kills them.
     if let Ok(mut world) = tokio::time::timeout(LAST_ORDER_MAX, world.lock()).await {
@@ -53,7 +55,13 @@ pub async fn run(mut options: DevOptions) -> Result<(), Error> {
     outcome
 }
 
-async fn live(world: &Arc<Mutex<World>>, control: TcpListener, directory: &Path, rtt_scale: f64) -> Result<(), Error> {
+async fn live(
+    world: &Arc<Mutex<World>>,
+    mut remotes: remote::Remotes,
+    control: TcpListener,
+    directory: &Path,
+    rtt_scale: f64,
+) -> Result<(), Error> {
     let bold = terminal::bold();
     let (text, view) = {
         let mut world = world.lock().await;
@@ -61,7 +69,7 @@ async fn live(world: &Arc<Mutex<World>>, control: TcpListener, directory: &Path,
         world.start_frontends(rtt_scale).await?;
         (world.text(bold), world.view())
     };
-    println!("{text}");
+    println!("{text}{}", remotes.start().await?);
     if let Some(first) = view.regions.first() {
         println!("Console: http://localhost:{}", first.http_port);
     }
@@ -74,7 +82,7 @@ async fn live(world: &Arc<Mutex<World>>, control: TcpListener, directory: &Path,
         |stream| async { Ok(stream) },
         std::future::pending(),
     );
-    tokio::join!(orders, watch(world));
+    tokio::join!(orders, watch(world), remotes.run());
     Ok(())
 }
 

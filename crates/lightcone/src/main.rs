@@ -73,6 +73,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Repair(options) => on(Builder::new_current_thread(), repair::run(options)),
         Command::Record(options) => on(Builder::new_current_thread(), commands::record::run(options)),
         Command::Region(options) => on(Builder::new_current_thread(), region::run(options)),
+        Command::Bundle(options) => on(Builder::new_current_thread(), commands::bundle::run(options)),
         Command::Shard(options) => on(Builder::new_current_thread(), commands::shard::run(options)),
         Command::Route(options) => on(Builder::new_current_thread(), commands::route::run(options)),
         Command::Canary(options) => on(Builder::new_current_thread(), commands::canary::run(options)),

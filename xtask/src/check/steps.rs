@@ -187,6 +187,12 @@ pub const STEPS: &[Step] = &[
         run: |form| stories::check("quotas", form),
     },
     Step {
+        name: "remote",
+        purpose: "a Moon does not stop a failover, and nodes that exchange only files converge",
+        long: Long::Only,
+        run: |form| stories::check("remote", form),
+    },
+    Step {
         name: "shards",
         purpose: "a cluster with shards looks like one to clients and operators, and a split loses no write",
         long: Long::Only,

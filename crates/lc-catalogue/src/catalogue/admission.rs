@@ -6,7 +6,7 @@ use lc_core::{Level, NodeId};
 
 use super::membership::check_claim;
 use super::{Catalogue, Done};
-use crate::{Command, Coordinates, Invitation, NodeClaim, Outcome, Refused, TokenHash, Used, limits, names};
+use crate::{Command, Coordinates, Invitation, NodeClaim, Outcome, Refused, Remote, TokenHash, Used, limits, names};
 
 /// A node that presents an invitation's token.
 pub(super) struct Newcomer<'a> {
@@ -22,7 +22,7 @@ impl Catalogue {
         command: &Command,
         token_hash: TokenHash,
         region: &str,
-        node: Option<NodeId>,
+        (node, remote): (Option<NodeId>, Option<&Remote>),
         expires_ms: u64,
     ) -> Result<Done, Refused> {
         names::check_place("region", region)?;
@@ -42,6 +42,7 @@ impl Catalogue {
         if expires_ms <= command.at_ms {
             return Err(Refused::bounds("invitation", "already expired", "it must expire in the future"));
         }
+        self.check_remote_region(region, remote)?;
         let node = self.free_node_id(node, command.at_ms)?;
         self.check_room_for(node)?;
         let invitation = Invitation {
@@ -52,6 +53,7 @@ impl Catalogue {
             invited_ms: command.at_ms,
             used: None,
             revoked_ms: None,
+            remote: remote.cloned(),
         };
         let outcome = invited(&invitation);
         self.invitations.insert(token_hash, invitation);
@@ -94,7 +96,12 @@ impl Catalogue {
         }
         self.check_new_node(&claim)?;
         self.check_room_for(node)?;
+        self.check_remote_region(&invitation.region, invitation.remote.as_ref())?;
         self.admit(command.at_ms, &claim);
+        if invitation.remote.is_some() {
+            self.regions.remove(&invitation.region);
+            self.nodes.entry(node.0).and_modify(|node| node.remote = invitation.remote);
+        }
         let invitation = self.invitations.get_mut(token_hash).expect("found above");
         invitation.used = Some(Used { instance: newcomer.instance, at_ms: command.at_ms });
         Ok(Done::changed(outcome))
@@ -121,7 +128,7 @@ impl Catalogue {
             let right = format!("ids above {} need every node to run a release that supports them", NodeId::SHORT_MAX);
             return Err(Refused::bounds("node id", node.0, right));
         }
-        if self.active_nodes().count() >= limits::ACTIVE_NODES_MAX {
+        if self.storing_nodes().count() >= limits::ACTIVE_NODES_MAX {
             let right = format!("it has at most {} nodes at a time; remove a node first", limits::ACTIVE_NODES_MAX);
             return Err(Refused::Full { what: "the cluster".to_owned(), right });
         }

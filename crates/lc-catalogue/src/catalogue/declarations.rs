@@ -83,6 +83,7 @@ impl Catalogue {
             return Err(Refused::Full { what: format!("table {name:?}"), right });
         }
         let new = self.created(name, policy);
+        self.check_not_widened(name, &self.enclosing(name).1.policy.placement, &new)?;
         self.check_homes(name, &new.policy)?;
         new.check(name, &self.placeless())?;
         self.check_residency(name, &new)?;
@@ -108,6 +109,7 @@ impl Catalogue {
         }
         self.check_hash_tags(name, &old, &new)?;
         let before = if old.policy.hash_tags == new.policy.hash_tags { old } else { self.default_placed() };
+        self.check_not_widened(name, &before.policy.placement, &new)?;
         if let Some(drain) = dials::drain(&before.policy, &new.policy).filter(|_| !terms.collapse) {
             return Err(Refused::NeedsCollapse { table: name.to_owned(), from: drain.from, to: drain.to });
         }
@@ -131,6 +133,7 @@ impl Catalogue {
         let (table, placed) = self.declared_table(name)?;
         check_version(table, terms)?;
         self.check_residency_of_drop(name, &placed.policy)?;
+        self.check_not_widened(name, &placed.policy.placement, &self.enclosing(name).1)?;
         check_dropped(name, self.enclosing(name), &placed, &self.regions)?;
         let outcome = Outcome::Dropped { table: name.to_owned(), version: table.version() + 1 };
         self.record(command, name, None, terms.note)?;

@@ -17,14 +17,14 @@ impl Catalogue {
     /// the stage.
     pub fn awaits_erasure(&self, erasure: &Erasure, node: u16) -> bool {
         let is_done = |node: u16| erasure.done.contains_key(&node);
-        erasure.ended_ms.is_none() && (!is_done(node) || self.active_nodes().all(|node| is_done(node.id.0)))
+        erasure.ended_ms.is_none() && (!is_done(node) || self.storing_nodes().all(|node| is_done(node.id.0)))
     }
 
     pub(super) fn change_erasures(&mut self, command: &Command, change: &ErasureChange) -> Result<Done, Refused> {
         if self.level() < Level::CONSENSUS {
             return Err(Refused::bounds("format level", self.level().0, "erasure needs every node to be upgraded"));
         }
-        let nodes: BTreeSet<u16> = self.active_nodes().map(|node| node.id.0).collect();
+        let nodes: BTreeSet<u16> = self.storing_nodes().map(|node| node.id.0).collect();
         let (mut after, at_ms) = (self.erasures.clone(), command.at_ms);
         match change {
             ErasureChange::Begin { id, .. } if after.iter().any(|erasure| erasure.id == *id) => {}

@@ -8,7 +8,7 @@ use crate::{Outcome, Refused};
 impl Catalogue {
     /// Raises the level if `nodes`, which the proposer knows to read it, include all active nodes: a node that was added meanwhile may not read it.
     pub(super) fn raise_level(&mut self, level: u32, nodes: &[NodeId]) -> Done {
-        let all_read_it = self.active_nodes().all(|node| nodes.contains(&node.id));
+        let all_read_it = self.storing_nodes().all(|node| nodes.contains(&node.id));
         let rises = Level(level) > self.level() && all_read_it;
         if rises {
             self.level = level;

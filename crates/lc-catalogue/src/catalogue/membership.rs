@@ -71,11 +71,15 @@ impl Catalogue {
             self.check_room_for(claim.node)?;
             self.check_address_free(claim)?;
             self.check_new_node(claim)?;
+            self.check_remote_region(&claim.region, None)?;
             self.admit(command.at_ms, claim);
             return Ok(Done::changed(outcome));
         };
         check_same_node(known, claim)?;
         self.check_address_free(claim)?;
+        if known.remote.is_some() {
+            return Ok(self.register_remote(claim));
+        }
         // A founding node lists its peers without their jurisdictions.
         if !known.has_started() {
             self.check_new_node(claim)?;
@@ -104,6 +108,9 @@ impl Catalogue {
         let outcome = Outcome::Removed { nodes: vec![id] };
         if !node.is_active() {
             return Ok(Done::unchanged(outcome));
+        }
+        if node.remote.is_some() {
+            return Ok(self.remove_remote(command, id));
         }
         if self.peers_of(id).next().is_none() {
             return Err(Refused::Last { what: format!("node {}", id.0) });
@@ -177,6 +184,11 @@ impl Catalogue {
         if !node.is_active() {
             return Err(Refused::Left { node: id.0 });
         }
+        if node.remote.is_some() {
+            return Err(super::remotes::refused(
+                "a remote node cannot be reinitialized; remove it and invite a new one",
+            ));
+        }
         if node.incarnation > replaces {
             return Ok(Done::unchanged(Outcome::Renewed { node: id, incarnation: node.incarnation }));
         }
@@ -204,6 +216,9 @@ impl Catalogue {
         name: &str,
         anew_in: Option<&str>,
     ) -> Result<Done, Refused> {
+        if let Some(id) = self.remote_region(name).map(|(node, _)| node.id) {
+            return Ok(self.remove_remote(command, id));
+        }
         for region in [Some(name), anew_in].into_iter().flatten() {
             if !self.regions.contains_key(region) && (region != name || !self.awaits_region(name)) {
                 let known = self.regions.keys().cloned().collect();
@@ -251,6 +266,7 @@ impl Catalogue {
             zone: claim.zone.clone(),
             joined_ms: at_ms,
             state: NodeState::Active,
+            remote: None,
         };
         self.nodes.insert(claim.node.0, node);
         let accepts_jurisdictions = self.accepts_claimed_jurisdictions(claim);

@@ -30,6 +30,9 @@ impl Catalogue {
         if self.level() < Level::CONSENSUS {
             return Err(refused("shards need every node to run a release that supports them"));
         }
+        if self.remote_nodes().next().is_some() {
+            return Err(refused("a cluster with remote regions cannot have shards"));
+        }
         let before = (self.sharding.clone(), self.access.clone(), self.cluster.clone());
         match (change, &mut self.sharding) {
             (ShardChange::Enable(Shard { number, .. }) | ShardChange::Learn(number, _), _)

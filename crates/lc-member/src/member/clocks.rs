@@ -84,7 +84,8 @@ impl Clocks {
 impl Member {
     /// Decides whether writes may be stamped by this node's clock. Returns the time to go by until the next tick.
     pub(super) fn judge_clock(&mut self, now: Time, wall_ms: u64) -> u64 {
-        let (me, peers) = (self.settings.node, &self.settings.peers);
+        // A node without links has no clock to compare with.
+        let (me, peers) = (self.settings.node, if self.is_offline() { &[][..] } else { &self.settings.peers[..] });
         let others = |node| peers.iter().any(|peer| peer.node == node && node != me);
         self.clocks.watch.keep(others);
         let count = peers.iter().filter(|peer| peer.node != me).count();

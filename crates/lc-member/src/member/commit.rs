@@ -136,6 +136,8 @@ impl Member {
         let (regions, tables) = (self.region_count_of(&nodes), self.tables.clone());
         let guard = |table: &Arc<Table>| Some((Arc::from(table.name.as_str()), Guard::of(table, regions)?));
         let mut guards: BTreeMap<Arc<str>, Guard> = tables.iter().filter_map(guard).collect();
+        // A remote node receives only entries that no failover can discard.
+        guards.retain(|_, _| self.as_remote().is_none());
         let commits = &mut self.commits;
         let is_new = |name: &&Arc<str>| {
             let is_held = |tables: &Tables| tables.named(name).is_some_and(|it| it.is_held_in(&self.settings.region));

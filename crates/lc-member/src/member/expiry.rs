@@ -81,7 +81,7 @@ impl Member {
         lc_store::without_waiting(|| self.records.count_databases(LOOKED_AT_ONCE));
         self.announce_overdue(now_ms);
         let peers = self.settings.peers.iter().map(|peer| peer.node).filter(|node| *node != self.settings.node);
-        let mut settled = self.replicator.ended_everywhere(peers).unwrap_or_default();
+        let mut settled = self.replicator.ended_everywhere(peers.chain(self.remote_nodes())).unwrap_or_default();
         settled.ended_ms = settled.ended_ms.min(now_ms);
         self.records.ended.settled = settled;
         let bounds = self.removal_bounds(now, now_ms);
@@ -127,7 +127,8 @@ impl Member {
         if self.upkeep.room.free_bytes.is_some_and(|free| free < self.settings.disk.reserve_bytes.saturating_mul(2)) {
             return Bounds { own_ms: now_ms, others_ms: now_ms, anyway_ms: now_ms };
         }
-        let anyway_ms = now_ms.saturating_sub(self.settings.disk.journal_retain_ms);
+        let absences_ms = self.tables.remotes().values().map(|remote| remote.absence_max_ms);
+        let anyway_ms = now_ms.saturating_sub(absences_ms.fold(self.settings.disk.journal_retain_ms, u64::max));
         let own_ms = self.records.ended.settled.ended_ms.max(anyway_ms);
         // Ranked by node id, so that two replicas that stand in do not both write the same removal.
         // High ids count by their position, or the wait would grow with every replaced machine.

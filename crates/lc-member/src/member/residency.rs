@@ -102,10 +102,10 @@ impl Member {
             let placement = if is_uniform { 0 } else { self.tables.placement_version() };
             return Digests { placement, ..Digests::of_all(all.0) };
         }
-        let peers = self.settings.peers.iter();
+        let peers = self.settings.peers.iter().map(|peer| peer.node).chain(self.remote_nodes());
         Digests {
             shared: None,
-            apart: peers.map(|peer| (peer.node, shares.with(all, &peer.region))).collect(),
+            apart: peers.map(|node| (node, shares.with(all, self.region_of(node)))).collect(),
             placement: self.tables.placement_version(),
         }
     }

@@ -669,11 +669,33 @@ impl Member {
             self.report_journal(now);
         }
         let bytes_per_second = self.settings.replication.catch_up_bytes_per_second;
-        let settings = CatchUpSettings { bytes_per_second, ..CatchUpSettings::default() };
+        let settings =
+            CatchUpSettings { bytes_per_second, round_trip: self.remote_round_trip(), ..CatchUpSettings::default() };
         let begun = self.lend(|ranges, here| ranges.begin(here, purpose, settings, sources, mode, random));
         if let Err(error) = begun {
             self.transfer_failed(&error.to_string());
         }
+    }
+
+    /// Installs a range of a full bundle.
+    pub(super) fn install_range(
+        &mut self,
+        span: &lc_core::Span,
+        vector: &VersionVector,
+        rows: &lc_crdt::SpanRows,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let (tables, region, mut todo) = (self.tables.clone(), self.settings.region.clone(), Vec::new());
+        let settles = |key: &[u8]| tables.may_receive(&region, key);
+        let incoming = lc_crdt::Incoming { span, vector, rows, same: &Default::default(), settles: &settles };
+        if span.from.is_empty() {
+            self.count_misses();
+        }
+        let outcome = self.lend(|ranges, here| ranges.install_unasked(&incoming, here, &mut todo));
+        if span.to.is_empty() && outcome.is_ok() && !self.records.missing.is_empty() {
+            todo.push(Do::Mended { spans: self.records.missing.spans().to_vec(), bytes: 0 });
+        }
+        self.carry_out(todo, outcome, out);
     }
 
     /// Lends this member's records to the sending and the receiving side of the protocol.

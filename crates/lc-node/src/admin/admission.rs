@@ -19,6 +19,7 @@ struct Invite {
     region: String,
     #[serde(default = "a_day")]
     expires_s: u64,
+    remote: Option<lc_api::bundles::NewRemote>,
 }
 
 #[derive(Deserialize)]
@@ -43,13 +44,18 @@ struct Certify {
 impl Node {
     /// Creates a one-time token for a node of a region: `{"region", "expires_s"?}`.
     pub async fn invite(&self, body: &Value) -> Result<Value, Refusal> {
-        let Invite { region, expires_s } = read_body(body)?;
+        let Invite { region, expires_s, remote } = read_body(body)?;
         let (_, fingerprint) = self.authority()?;
         let mut secret = [0; 32];
         RealRandom.fill(&mut secret);
         let invitation = Invitation::new(&fingerprint, secret);
-        let invited = self.add_invitation(invitation.hash(), region.clone(), expires_s.saturating_mul(1000)).await?;
-        let overlap_lost = self.overlap_lost(&region, invited.node_id);
+        let (lasts_ms, is_remote) = (expires_s.saturating_mul(1000), remote.is_some());
+        if is_remote && !self.reaches_level(lc_core::Level::CONSENSUS).await {
+            return Err(Refusal::unavailable("a remote region needs every node to run a release that supports it"));
+        }
+        let remote = remote.map(crate::remote::with_new_key);
+        let invited = self.add_invitation(invitation.hash(), region.clone(), lasts_ms, remote).await?;
+        let overlap_lost = if is_remote { json!([]) } else { json!(self.overlap_lost(&region, invited.node_id)) };
         Ok(json!({
             "token": invitation.text(),
             "id": invited.id,
@@ -94,7 +100,7 @@ impl Node {
         let signed = signed.map_err(|error| Refusal::unavailable(error.to_string()))?;
         let peers = self.nodes().into_iter().filter(|other| other.node_id != admitted.node_id);
         let peers: Vec<Value> = peers.map(neighbour).collect();
-        Ok(json!({
+        let mut joined = json!({
             "node_id": admitted.node_id,
             "region": admitted.region,
             "cluster": self.config.cluster,
@@ -103,14 +109,26 @@ impl Node {
             "peers": peers,
             "tables_to_restore": self.control_plane.catalogue().tables_to_restore_in(&admitted.region),
             "overlap_lost": self.overlap_lost(&admitted.region, admitted.node_id),
-        }))
+        });
+        let catalogue = self.control_plane.catalogue();
+        if let Some((_, remote)) = catalogue.remote_region(&admitted.region) {
+            joined["remote"] = json!({ "delay_ms": remote.delay_ms, "key": crate::remote::key_text(remote) });
+            (joined["overlap_lost"], joined["tables_to_restore"]) = (json!([]), json!([]));
+        }
+        Ok(joined)
     }
 
     /// Signs a new certificate for an existing node: `{"csr"}`.
     pub fn certify(&self, node_id: u16, body: &Value) -> Result<Value, Refusal> {
         let Certify { csr } = read_body(body)?;
         let (authority, _) = self.authority()?;
-        let nodes = self.nodes();
+        let (mut nodes, known) = (self.nodes(), self.known());
+        nodes.extend(known.distant.iter().map(|(peer, _)| Neighbour {
+            node_id: peer.node_id,
+            region: peer.region.clone(),
+            address: peer.address(None),
+            name: None,
+        }));
         let unknown =
             || Refusal::new(RefusalKind::NotFound, format!("no node has the id {node_id}: see GET /v1/regions"));
         let known = nodes.iter().find(|other| other.node_id == node_id).ok_or_else(unknown)?;

@@ -30,6 +30,9 @@ impl Node {
         if !self.reaches_level(Level::CONSENSUS).await {
             return Err(Refusal::unavailable("keys can be erased once every node runs a release that supports it"));
         }
+        if self.config.remote.is_some() {
+            return Err(Refusal::new(RefusalKind::NotOffered, "a remote region cannot start an erasure; use another"));
+        }
         let lists = self.lists_of(id, &keys)?;
         let refused = |why: String| Refusal::unavailable(format!("{why}; nothing was erased"));
         let barrier = self.control_plane.group().read_barrier().await;
@@ -146,6 +149,8 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
             _ if erasure.stage == ErasureStage::Failed => (state, LIST_LOST),
             _ if is_done && !erasure.is_fenced() => ("purged", ""),
             _ if !node.is_active() => ("removed", "it left the cluster before it had purged; destroy its disk"),
+            None if node.remote.is_some() && !is_done => ("waiting", "for the report of this remote region"),
+            None if node.remote.is_some() => ("waiting", "for the other nodes"),
             None => ("unreachable", ""),
             Some(_) if is_done => ("waiting", "for the other nodes"),
             Some(delays) if erasure.is_fenced() => (state, delays.deletion.as_str()),

@@ -100,7 +100,12 @@ impl Node {
                 "nodes": nodes.collect::<Vec<_>>(),
             })
         });
-        json!({ "regions": regions.collect::<Vec<_>>() })
+        let mut listed = json!({ "regions": regions.collect::<Vec<_>>() });
+        let remote: Vec<&str> = catalogue.remote_nodes().map(|(node, _)| node.region.as_str()).collect();
+        if !remote.is_empty() {
+            listed["remote_regions"] = json!(remote);
+        }
+        listed
     }
 
     /// Creates an invitation: admits one node of a region, once, within `lasts_ms`.
@@ -109,10 +114,14 @@ impl Node {
         token_hash: [u8; 32],
         region: String,
         lasts_ms: u64,
+        remote: Option<lc_catalogue::Remote>,
     ) -> Result<Invited, Refusal> {
         let expires_ms = self.right_ms().saturating_add(lasts_ms);
         let token_hash = TokenHash(token_hash);
-        let change = Change::Invite { token_hash, region, node: None, expires_ms };
+        let change = match remote {
+            Some(remote) => Change::InviteRemote { token_hash, region, expires_ms, remote },
+            None => Change::Invite { token_hash, region, node: None, expires_ms },
+        };
         match self.propose(change).await?.outcome {
             Outcome::Invited { node, .. } => Ok(Invited { node_id: node.0, id: token_hash.id(), expires_ms }),
             other => Err(Refusal::unavailable(format!("unexpected catalogue response to an invitation: {other:?}"))),
@@ -173,7 +182,7 @@ impl Node {
             Some(anew_in) => Change::LoseRegion { region: region.clone(), anew_in: anew_in.to_owned() },
         };
         let catalogue = self.control_plane.catalogue();
-        let nodes = catalogue.active_nodes().filter(|node| node.region == region).map(|node| node.id.0);
+        let nodes = catalogue.storing_nodes().filter(|node| node.region == region).map(|node| node.id.0);
         let nodes: Vec<u16> = nodes.collect();
         self.remove(change, &nodes).await?;
         Ok(json!({ "region": region, "nodes": nodes }))

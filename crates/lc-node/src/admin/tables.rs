@@ -343,6 +343,9 @@ impl Node {
     }
 
     pub(crate) async fn propose(&self, change: Change) -> Result<Answer, Refusal> {
+        if self.config.remote.is_some() {
+            return self.control_plane.propose(self.right_ms(), self.actor(), change).await;
+        }
         self.check_releases(&change)?;
         if matches!(change, Change::AlterTable { .. })
             && let Some(answer) = self.move_homes(vec![change.clone()]).await?

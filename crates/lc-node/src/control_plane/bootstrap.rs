@@ -232,7 +232,7 @@ async fn found(node: &Node) -> bool {
     }
 }
 
-fn own_claim(node: &Node) -> NodeClaim {
+pub(super) fn own_claim(node: &Node) -> NodeClaim {
     let config = &node.config;
     let coordinates = config
         .latitude

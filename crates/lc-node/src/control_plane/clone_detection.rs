@@ -81,7 +81,7 @@ impl Doubt {
 
 /// A node without peers has nobody to ask, so it takes writes at once. Call before clients are served.
 pub(super) fn begin(node: &Node) {
-    if node.control_plane.is_doubtful() && node.known().peers.is_empty() {
+    if node.control_plane.is_doubtful() && node.known().peers.is_empty() && node.config.remote.is_none() {
         go_on(node);
     }
 }

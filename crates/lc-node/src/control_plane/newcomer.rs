@@ -33,7 +33,8 @@ pub(crate) struct Newcomer {
 
 impl Newcomer {
     pub(super) fn open(config: &Config, disk: &dyn Disk) -> Result<Newcomer, Error> {
-        let founds = !config.joined || disk.list()?.iter().any(|name| name == BEGINS_CLUSTER);
+        let founds =
+            !config.joined && config.remote.is_none() || disk.list()?.iter().any(|name| name == BEGINS_CLUSTER);
         Ok(Newcomer { founds, ..Newcomer::default() })
     }
 
@@ -47,7 +48,10 @@ impl ControlPlane {
     /// Whether the catalogue names this data directory.
     pub(crate) fn has_place(&self, catalogue: &Catalogue) -> bool {
         let known = catalogue.node(NodeId(self.node_id)).and_then(|node| node.instance);
-        known == Some(self.instance())
+        // A round trip may take weeks, so a node without links does not wait for its registration. The other nodes
+        // import the bundles of only one data directory.
+        let is_offline = self.remote.as_ref().is_some_and(|remote| remote.is_offline);
+        known == Some(self.instance()) || known.is_none() && is_offline && catalogue.cluster().is_some()
     }
 
     /// Whether this node begins a cluster by itself, so that it need not wait for anybody.
@@ -111,6 +115,9 @@ pub(super) fn tell_why(node: &Node, last: &mut Option<String>) {
 pub(super) fn why(node: &Node) -> String {
     if let Some(objection) = node.control_plane.newcomer.objection.lock().clone() {
         return objection;
+    }
+    if node.config.remote.is_some() {
+        return super::remote::NO_CATALOGUE.to_owned();
     }
     let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
     if node.control_plane.newcomer.founds || links.iter().any(|link| link.up) { UNCONFIRMED } else { NOBODY }.to_owned()

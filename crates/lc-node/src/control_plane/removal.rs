@@ -144,12 +144,13 @@ impl Farewell for Words {
 pub(super) fn lost(node: &Node, catalogue: &Catalogue) -> Vec<PeerAddress> {
     let now_ms = node.wall_ms();
     let recently = |left: &&lc_catalogue::Node| match left.state {
+        NodeState::Left(_) if left.remote.is_some() || node.config.remote.is_some() => false,
         NodeState::Left(_) if node.control_plane.split_news.is_informed(left.id.0) => false,
         NodeState::Left(at_ms) => now_ms.saturating_sub(at_ms) < LOOKED_FOR_MS,
         NodeState::Active => false,
     };
     // A region that was invited again may have the address of its predecessor.
-    let is_free = |left: &&lc_catalogue::Node| catalogue.active_nodes().all(|other| other.address != left.address);
+    let is_free = |left: &&lc_catalogue::Node| catalogue.storing_nodes().all(|other| other.address != left.address);
     let address = |left: &lc_catalogue::Node| {
         Some(PeerAddress {
             node_id: left.id.0,

@@ -27,7 +27,8 @@ async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
     if node.awaiting_erasures(&node.control_plane.catalogue(), stage).is_empty() {
         return Ok(());
     }
-    if stage == ErasureStage::Deleting {
+    // A remote node has no leader to ask, and always stores a catalogue before the writes that follow it.
+    if stage == ErasureStage::Deleting && node.config.remote.is_none() {
         // After a restart, an outdated catalogue could make this node delete values written after the erasure.
         let barrier = node.control_plane.group().read_barrier().await;
         barrier.map_err(|error| format!("waiting for the catalogue: {error}"))?;

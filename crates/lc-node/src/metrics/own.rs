@@ -469,7 +469,7 @@ pub(super) const METRICS: &[Metric] = &[
         Section::Catalogue,
         "lightcone_control_plane_leader_known",
         "1 while this node knows a control plane leader. Tables serve requests without a leader.",
-        |_, status| Some(f64::from(u8::from(status.control_plane.leader.is_some()))),
+        |node, status| node.config.remote.is_none().then(|| f64::from(u8::from(status.control_plane.leader.is_some()))),
     )
     .alert_rule(
         "NoControlPlaneLeader",

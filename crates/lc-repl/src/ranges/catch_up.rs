@@ -29,6 +29,8 @@ pub struct CatchUpSettings {
     pub patience: Time,
     /// The number of ranges into which all keys are cut at first; they are requested side by side.
     pub lanes: u32,
+    /// The part of an answer's time that is due to distance, and not to a queue. Zero except on remote nodes.
+    pub round_trip: Time,
 }
 
 impl Default for CatchUpSettings {
@@ -39,6 +41,7 @@ impl Default for CatchUpSettings {
             bytes_per_second: 0,
             patience: Time::from_secs(5),
             lanes: 128,
+            round_trip: Time::ZERO,
         }
     }
 }
@@ -374,7 +377,7 @@ impl CatchUp {
     /// arrive one after the other, so a request waits for as long as answers to earlier ones keep arriving: a repeated
     /// request would queue behind all of them, and its answer would be late as well.
     fn repeat(&mut self, now: Time) {
-        let patience = self.settings.patience * (1 << self.silent.min(4));
+        let patience = (self.settings.patience + self.settings.round_trip * 2) * (1 << self.silent.min(4));
         let (heard, heard_asked_at) = (self.heard, self.heard_asked_at);
         let is_late = |asked: &Asked| {
             let overtaken = heard_asked_at.saturating_sub(asked.at) >= patience;
@@ -444,7 +447,7 @@ impl CatchUp {
 
     /// Widens the window while answers arrive at once, and narrows it when they were queued on the way.
     fn fit_window(&mut self, now: Time, asked_at: Time) {
-        let (took, answer) = (now.saturating_sub(asked_at), self.settings.answer_bytes);
+        let (took, answer) = (now.saturating_sub(asked_at + self.settings.round_trip), self.settings.answer_bytes);
         if took < QUEUED_FOR {
             self.window_bytes = (self.window_bytes + 2 * answer).min(self.settings.window_bytes);
         } else if took > QUEUED_FOR * 2 && asked_at >= self.narrowed {

@@ -106,7 +106,7 @@ impl<P> Replicator<P> {
         }
         let (since, asked) = (gap.since, gap.asked);
         let in_vain = asked.is_some_and(|(node, at)| since <= at && self.answers_soon(node, origin));
-        let stuck = in_vain || asked.is_some() && now.saturating_sub(since) >= STUCK;
+        let stuck = in_vain || asked.is_some() && now.saturating_sub(since) >= STUCK + self.round_trip * 2;
         let able = self.able_to_send(now, origin, applied_seq);
         let Some(gap) = self.gaps.get_mut(&origin) else { return };
         if stuck {

@@ -84,6 +84,11 @@ impl<P> Replicator<P> {
         if self.routes.is_neighbour(from) || origin == self.me {
             return;
         }
+        if self.is_remote(from) {
+            // A remote node sends to one node only, and the next writes here depend on its entries.
+            let others: Vec<(NodeId, u64)> = self.counted().map(|(to, peer)| (*to, peer.have.get(origin))).collect();
+            return others.into_iter().for_each(|(to, has)| self.relay(now, to, origin, has));
+        }
         for at in 0..self.routes.neighbours.len() {
             let to = self.routes.neighbours[at];
             let has = self.peers.get(&to).map_or(0, |peer| peer.have.get(origin));
@@ -103,7 +108,8 @@ impl<P> Replicator<P> {
     /// time at all when the link to the origin is known to be down.
     pub(super) fn patience(&self, origin: ReplicaId) -> Time {
         if let Some(peer) = self.direct(origin) {
-            return (peer.rtt * 2).max(self.settings.hedge_after_min);
+            let rtt = if peer.is_remote { Time::ZERO } else { peer.rtt };
+            return (rtt * 2).max(self.settings.hedge_after_min);
         }
         // A neighbour may have a link to the origin. If none has, one node of the region is to ask another region, and to
         // pass on what it gets.
@@ -118,7 +124,8 @@ impl<P> Replicator<P> {
     /// The peers that can be asked for an origin's entries after `after`, in the order in which they are asked.
     pub(super) fn able_to_send(&self, now: Time, origin: ReplicaId, after: u64) -> Vec<NodeId> {
         let has = |(_, peer): &(&NodeId, &Peer)| self.routes.is_reached(peer) && peer.have.get(origin) > after;
-        let able = self.peers.iter().filter(has);
+        let is_near = self.counted().any(|it| has(&it));
+        let able = self.peers.iter().filter(has).filter(|(_, peer)| !(is_near && peer.is_remote));
         if self.routes.neighbours.is_empty() {
             // The origin sends them anyway.
             return able.map(|(&node, _)| node).filter(|&node| node != origin.node()).collect();

@@ -32,7 +32,7 @@ impl<P> Replicator<P> {
     /// Whether another node has more of a node's entries than this one.
     fn is_told_more(&self, node: NodeId) -> bool {
         let more = |(origin, seq): (ReplicaId, u64)| origin.node() == node && seq > self.applied.get(origin);
-        self.peers.iter().any(|(other, peer)| *other != node && peer.have.iter().any(more))
+        self.counted().any(|(other, peer)| *other != node && peer.have.iter().any(more))
     }
 
     fn is_silent(&self, now: Time, node: NodeId, witness: impl Fn(NodeId) -> bool) -> bool {
@@ -42,7 +42,7 @@ impl<P> Replicator<P> {
             return false;
         }
         let is_heard = |at: Time| now.saturating_sub(at) < HEARD_WITHIN;
-        let mut others = self.peers.iter().filter(|(other, _)| **other != node);
+        let mut others = self.counted().filter(|(other, _)| **other != node);
         others.any(|(&other, peer)| witness(other) && peer.greeted && peer.beat_at.is_some_and(is_heard))
     }
 
@@ -57,7 +57,8 @@ impl<P> Replicator<P> {
             let is_latest = || self.freshness.latest(origin.node()).is_none_or(|latest| origin >= latest);
             origin == self.me || is_present(origin.node()) && is_latest()
         };
-        let told = self.peers.values().flat_map(|peer| peer.have.iter());
+        let told =
+            self.counted().flat_map(|(_, peer)| peer.have.iter()).filter(|(origin, _)| !self.is_remote(origin.node()));
         let mut missing = told.filter(|&(origin, seq)| seq > self.applied.get(origin) && !decides(origin));
         missing.try_fold(Time::ZERO, |worst, (origin, _)| {
             let complete_until = self.freshness.complete_until(origin)?;

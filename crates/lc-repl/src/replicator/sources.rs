@@ -40,7 +40,7 @@ impl<P> Replicator<P> {
     /// Reachable nodes, the nearest first.
     pub fn nearest(&self) -> Vec<NodeId> {
         let mut nodes: Vec<(Time, NodeId)> =
-            self.peers.iter().filter(|(_, peer)| peer.up).map(|(&node, peer)| (peer.rtt, node)).collect();
+            self.counted().filter(|(_, peer)| peer.up).map(|(&node, peer)| (peer.rtt, node)).collect();
         nodes.sort();
         nodes.into_iter().map(|(_, node)| node).collect()
     }
@@ -49,7 +49,7 @@ impl<P> Replicator<P> {
     /// are left out: they arrive later, from those peers or by way of others.
     pub fn lacks(&self) -> Lacks {
         let mut best = VersionVector::new();
-        let in_reach = |peer: &&Peer| peer.up && peer.greeted;
+        let in_reach = |peer: &&Peer| peer.up && peer.greeted && !peer.is_remote;
         self.peers.values().filter(in_reach).for_each(|peer| best.merge(&peer.have));
         let mut lacks = Lacks::default();
         for (origin, seq) in best.iter().filter(|&(origin, _)| origin != self.me) {
@@ -75,7 +75,7 @@ impl<P> Replicator<P> {
     }
 
     pub(super) fn sources_that(&self, able: impl Fn(&Peer) -> bool, first: impl Fn(&Peer) -> bool) -> Vec<NodeId> {
-        let able = self.peers.iter().filter(|(_, peer)| peer.up && peer.greeted && able(peer));
+        let able = self.counted().filter(|(_, peer)| peer.up && peer.greeted && able(peer));
         let mut sources: Vec<(bool, bool, Time, NodeId)> = able
             .filter_map(|(&node, peer)| Some((peer.journal.as_ref()?.paused, !first(peer), peer.rtt, node)))
             .collect();
@@ -92,7 +92,7 @@ impl<P> Replicator<P> {
         }
         self.peers
             .values()
-            .filter(|peer| peer.up && peer.greeted && peer.have.get(origin) > after)
+            .filter(|peer| peer.up && peer.greeted && !peer.is_remote && peer.have.get(origin) > after)
             .any(|peer| peer.journal.as_ref().is_none_or(|journal| journal.begins_after.get(origin) <= after))
     }
 

@@ -1,6 +1,7 @@
 //! Integration tests of the simulator: runs are deterministic, clean seeds pass, and seeded bugs are found.
 
 mod alarms;
+mod bundles;
 mod changes;
 mod failover;
 mod placement;

@@ -12,6 +12,8 @@ pub struct Routing {
     pub failing_probes: Vec<(String, Vec<String>)>,
     /// The shards to which this node routes commands.
     pub shards: crate::Shards,
+    /// The regions whose latest report is older than half of the time that a remote region may stay out of contact.
+    pub overdue: Vec<String>,
 }
 
 pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ {
@@ -20,10 +22,14 @@ pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ 
         let action = format!("fix the cause, then run `lightcone canary start {region}`: docs/routing/drain.md");
         Finding::new(Kind::Canary, Severity::Warning, region, text, &action)
     });
+    let overdue = routing.overdue.iter().map(|region| {
+        let text = format!("{region} has not reported for more than half of the permitted absence");
+        Finding::new(Kind::Remote, Severity::Warning, region, text, "exchange bundles: docs/operate/remote-regions.md")
+    });
     let probes = routing.failing_probes.iter().map(|(service, endpoints)| {
         let text = format!("service {service}: these endpoints fail their probe: {}", endpoints.join(", "));
         let action = format!("`lightcone route show {service}` shows the regions that serve its users");
         Finding::new(Kind::Probe, Severity::Warning, service, text, &action)
     });
-    rollbacks.chain(probes)
+    rollbacks.chain(probes).chain(overdue)
 }

@@ -87,6 +87,15 @@ impl NodeDoor {
         }
     }
 
+    /// Posts raw bytes. Refusals are handled as in [`NodeDoor::ask`].
+    pub async fn upload(&self, path: &str, body: bytes::Bytes, next: NextSteps<'_>) -> Result<Body, Error> {
+        let answer = self.target.upload(path, body, PATIENCE).await.map_err(|it| self.unanswered(&it.to_string()))?;
+        match answer.status {
+            200..300 => Ok(Body { text: answer.body, from: self.shown() }),
+            _ => Err(self.refusal(&answer, next)),
+        }
+    }
+
     /// Downloads bytes. Refusals are handled as in [`NodeDoor::ask`].
     pub async fn fetch(&self, path: &str, next: NextSteps<'_>) -> Result<Vec<u8>, Error> {
         match self.target.fetch(path, PATIENCE).await? {

@@ -96,6 +96,18 @@ impl Target {
         Ok((response.status, response.body.map_err(failed)?))
     }
 
+    /// Posts raw bytes, and reads the answer.
+    pub async fn upload(&self, path: &str, body: Bytes, limit: Duration) -> Result<Answer, Error> {
+        let failed = |why: String| Error::Asked(format!("POST {}{path}: {why}", self.shown()));
+        let mut request = self.request("POST", path, None).map_err(|error| failed(error.to_string()))?;
+        request.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static("application/octet-stream"));
+        *request.body_mut() = Full::from(body);
+        let response = tokio::time::timeout(limit, self.connect_and_send(request, ANSWER_BYTES_MAX)).await;
+        let response = response.map_err(|_| failed(format!("no response within {} s", limit.as_secs())))?;
+        let Response { status, body } = response.map_err(failed)?;
+        Ok(Answer { status, body: String::from_utf8_lossy(&body.map_err(failed)?).into_owned() })
+    }
+
     /// The URL for messages.
     pub fn shown(&self) -> String {
         format!("{}://{}:{}", if self.tls.is_some() { "https" } else { "http" }, self.host, self.port)

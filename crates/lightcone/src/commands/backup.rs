@@ -6,7 +6,7 @@ pub mod data_files;
 mod golden;
 pub mod manifest;
 pub(crate) mod options;
-mod progress;
+pub(crate) mod progress;
 mod retire;
 pub(crate) mod shards;
 pub mod users;

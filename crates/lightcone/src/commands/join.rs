@@ -1,6 +1,6 @@
 //! `lightcone join`: makes this machine a node of a cluster that invited it. Either completely or not at all.
 
-mod answer;
+pub(crate) mod answer;
 pub(crate) mod options;
 
 use lc_env::{Clock, RealClock};
@@ -27,7 +27,7 @@ pub async fn run(options: JoinOptions) -> Result<(), Error> {
 async fn join(options: &JoinOptions) -> Result<String, Error> {
     let invitation = invitation(&options.token)?;
     let door = door(options, &invitation)?;
-    let settings = Settings::of(&options.node)?;
+    let mut settings = Settings::of(&options.node)?;
     let directory = NewDirectory::prepare(&options.node.data)?;
     settings.can_link()?;
     let request = SigningRequest::generate()?;
@@ -43,7 +43,10 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
         authority: admitted.authority.clone(),
     };
     let from = door.shown();
-    let path = new_node::fill(directory, &settings, &admitted.member(&from), &credentials, &[]);
+    let key = admitted.remote.as_ref().map(|remote| (answer::BUNDLE_KEY, remote.key.as_str()));
+    settings.more_toml =
+        admitted.remote.as_ref().map(|remote| answer::remote_toml(remote.delay_ms)).unwrap_or_default();
+    let path = new_node::fill(directory, &settings, &admitted.member(&from), &credentials, key.as_slice());
     let path = path.map_err(after_admission)?;
     if let Some(warning) = unnamed(&settings, &admitted.certificate)? {
         eprintln!("{warning}");

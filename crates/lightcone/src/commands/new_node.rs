@@ -32,7 +32,7 @@ pub fn fill(
     credentials: &Credentials,
     more: &[(&str, &str)],
 ) -> Result<PathBuf, Error> {
-    let node_toml = settings.node_toml(member)?;
+    let node_toml = settings.node_toml(member)? + &settings.more_toml;
     let service = service::unit(directory.path(), member)?;
     let operator = operator::script(directory.path(), settings);
     // Invited machines know only the authority's fingerprint, so the doors present the authority's certificate along with the node's own.

@@ -28,14 +28,20 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
     let (body, text) = match &options.action {
         RegionAction::List => {
             let body = door.ask("GET", "/v1/regions", None, &[]).await?;
-            let text = list(&body.list("regions")?, bold);
+            let mut text = list(&body.list("regions")?, bold);
+            if let Some(names) = body.json()?.get("remote_regions") {
+                text += &format!("\nremote regions: {} (see `lightcone bundle status`)\n", shown(names));
+            }
             (body, text)
         }
-        RegionAction::Invite { region, expires_s } => {
-            let body = invite(&door, region, *expires_s).await?;
+        RegionAction::Invite { region, expires_s, remote, delay, absence_max } => {
+            let remote =
+                remote.then_some(lc_api::bundles::NewRemote { delay_ms: *delay, absence_max_ms: *absence_max });
+            let body = invite(&door, region, *expires_s, remote).await?;
+            let advice = if remote.is_some() { String::new() } else { advice(&door, region).await };
             let answer = body.json()?;
             let text = invitation(&answer, region, &options.door)?;
-            (body, text + &advice(&door, region).await + &overlap_lost(&answer["overlap_lost"], region))
+            (body, text + &advice + &overlap_lost(&answer["overlap_lost"], region))
         }
         RegionAction::Drain { region, timeout, no_wait } => {
             drain::run(&door, region, (!no_wait).then_some(*timeout)).await?
@@ -184,8 +190,16 @@ fn losses(lost: &Lost<'_>, asked: &Value) -> String {
     text
 }
 
-async fn invite(door: &NodeDoor, region: &str, expires_s: Option<u64>) -> Result<Body, Error> {
+async fn invite(
+    door: &NodeDoor,
+    region: &str,
+    expires_s: Option<u64>,
+    remote: Option<lc_api::bundles::NewRemote>,
+) -> Result<Body, Error> {
     let mut wish = json!({ "region": region });
+    if let Some(remote) = remote {
+        wish["remote"] = lc_api::to_json(&remote);
+    }
     if let Some(expires_s) = expires_s {
         wish["expires_s"] = json!(expires_s);
     }

@@ -359,7 +359,7 @@ fn take(port: u16, of: &str, option: &str) -> Result<TcpListener, Error> {
 
 /// Ports that are free at the moment for UDP, and for the TCP connections between shards. They are not kept occupied:
 /// each node takes its port a moment later.
-fn free_link_ports(count: usize) -> Result<Vec<u16>, Error> {
+pub(super) fn free_link_ports(count: usize) -> Result<Vec<u16>, Error> {
     let (mut occupied, mut ports) = (Vec::new(), Vec::new());
     while ports.len() < count {
         let bound = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|udp| Ok((udp.local_addr()?, udp)));

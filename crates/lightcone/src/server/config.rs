@@ -211,6 +211,7 @@ fn node(
         link: link(&file.section("link"))?,
         shapes: shapes(file, emulation, &peers)?,
         shard: shard::shard(&file.section("shard"))?,
+        remote: remote(&file.section("remote"))?,
         peers,
         memory_there_is_bytes: memory.there_is_bytes,
         memory_bytes: memory.own_bytes,
@@ -249,6 +250,17 @@ fn node(
         bucket: bucket::bucket(file)?,
         keys: None,
     })
+}
+
+fn remote(section: &Reading<'_>) -> Result<Option<lc_node::RemoteConfig>, Error> {
+    let delay = section.whole_if_any("delay_ms")?.map(Duration::from_millis);
+    let Some(key_file) = section.path_if_any("key_file")? else {
+        return delay.map_or(Ok(None), |_| Err(section.together("delay_ms", "requires key_file")));
+    };
+    match fs::metadata(&key_file).ok().and_then(|metadata| open_to_others(&key_file, &metadata)) {
+        Some(what) => Err(section.together("key_file", what)),
+        None => Ok(Some(lc_node::RemoteConfig { delay, key_file })),
+    }
 }
 
 fn budgets(file: &File) -> Result<Vec<Budget>, Error> {

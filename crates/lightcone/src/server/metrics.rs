@@ -45,15 +45,18 @@ const OF_SERVER: &[Metric] = &[
     DNS_UNLOCATED,
 ];
 
-pub const ALARM_ACTIVE: Metric =
-    gauge("lightcone_alarm_active", "1 for each active alarm of this node, and 0 for each silenced one.").with(Alert {
-        name: "AlarmActive",
-        severity: Severity::Warning,
-        // The other alarms have rules of their own.
-        condition: "{}{kind=~\"conflicts|merge-function|packet-loss|config|webhook|archive-lag|canary|probe\"} == 1",
-        lasts: "0m",
-        text: "has the alarm {{ $labels.alarm }}: see `lightcone alarms`",
-    });
+pub const ALARM_ACTIVE: Metric = gauge(
+    "lightcone_alarm_active",
+    "1 for each active alarm of this node, and 0 for each silenced one.",
+)
+.with(Alert {
+    name: "AlarmActive",
+    severity: Severity::Warning,
+    // The other alarms have rules of their own.
+    condition: "{}{kind=~\"conflicts|merge-function|packet-loss|config|webhook|archive-lag|canary|probe|remote\"} == 1",
+    lasts: "0m",
+    text: "has the alarm {{ $labels.alarm }}: see `lightcone alarms`",
+});
 pub const WEBHOOK_DELIVERED: Metric =
     counter("lightcone_webhook_delivered_total", "Alarm notifications that the webhook accepted.");
 pub const WEBHOOK_FAILURES: Metric =

@@ -120,7 +120,7 @@ impl Member {
 
     /// Whether this node holds its lease; `None`: no table needs one.
     pub fn lease(&self) -> Option<bool> {
-        self.tables.needs_leases().then(|| self.holds_lease())
+        (self.tables.needs_leases() && self.as_remote().is_none()).then(|| self.holds_lease())
     }
 
     /// Whether this node has fenced a node, and so refuses its entries.
@@ -165,7 +165,8 @@ impl Member {
     }
 
     fn uses_leases(&self) -> bool {
-        self.tables.needs_leases() || self.tables.homes().rounds.values().any(|round| round.is_asked)
+        let is_asked = self.tables.homes().rounds.values().any(|round| round.is_asked);
+        (self.tables.needs_leases() || is_asked) && self.as_remote().is_none()
     }
 
     /// Extends the timeouts of waiting requests by the time in which this node, or the peer that they wait for, was blocked.
@@ -251,6 +252,7 @@ impl Member {
     /// write, and so counts as silent.
     pub(crate) fn is_heard(&self, now: Time, node: NodeId) -> bool {
         !self.tables.needs_leases()
+            || self.as_remote().is_some()
             || self.failover.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
     }
 

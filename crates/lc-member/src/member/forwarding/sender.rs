@@ -157,12 +157,18 @@ impl Member {
             self.exchange.requests.settle(ticket, Settled::Failed(error));
             return ticket;
         }
+        if self.is_offline() {
+            let why = "this table has a primary, and a remote region without a link cannot reach it; the command was \
+                not executed";
+            self.exchange.requests.settle(ticket, Settled::Failed(Error::NoHome(why.to_owned())));
+            return ticket;
+        }
         let pending = Write {
             label: Label::of_command(&write.keys()),
             write,
             anchored_at: None,
             since: now,
-            timeout: Time::from_millis(wait_ms),
+            timeout: Time::from_millis(wait_ms) + self.remote_round_trip() * 2,
             transfer: if bytes > CACHED_BYTES_MAX { delivery_timeout(bytes as u64) } else { Time::ZERO },
             delayed: Time::ZERO,
             sent: None,

@@ -430,6 +430,11 @@ impl Member {
         true
     }
 
+    /// Remembers which records are missing when a transfer begins, so that it does not count later losses as repaired.
+    pub(crate) fn count_misses(&mut self) {
+        self.upkeep.disk_repair.misses = self.records.misses;
+    }
+
     /// The reachable nodes that can supply the missing records.
     pub(crate) fn sources_of_missing(&self) -> Vec<NodeId> {
         let peers = self.replicator.sources();

@@ -165,7 +165,17 @@ impl Member {
             node: peer.node,
             have: heard.get(&peer.node),
             refill: self.refill(&peer.region, here, &heard),
+            absence_max_ms: 0,
         });
+        // Remote nodes do not supply each other. Every other node can send a remote one a full bundle.
+        let remotes = self.tables.remotes().iter().filter(|_| self.as_remote().is_none());
+        let remotes: Vec<_> = remotes.map(|(node, it)| (*node, it.absence_max_ms, self.peer_view(*node))).collect();
+        let peers = peers.chain(remotes.iter().map(|(node, absence_max_ms, view)| PeerFacts {
+            node: *node,
+            have: view.as_ref().map(|view| &view.have),
+            refill: vec![here],
+            absence_max_ms: *absence_max_ms,
+        }));
         let facts = Facts {
             flushed: self.upkeep.retention.flushed,
             archived: self.upkeep.retention.archived,
@@ -190,7 +200,8 @@ impl Member {
         let able = |from: &str| from != region && self.tables.stays_refillable(from, region);
         let peers = self.settings.peers.iter().filter(|peer| able(&peer.region));
         let others = peers.filter_map(|peer| heard.get(&peer.node));
-        able(&self.settings.region).then_some(here).into_iter().chain(others).collect()
+        // A remote node supplies no records, so it keeps its writes until another region has them.
+        (able(&self.settings.region) && self.as_remote().is_none()).then_some(here).into_iter().chain(others).collect()
     }
 
     /// The version of the placement change that is being prepared, once this region is ready for it: the region lacks no entry that any journal has dropped,
@@ -274,6 +285,8 @@ struct PeerFacts<'a> {
     have: Option<&'a VersionVector>,
     /// The durable vectors of the nodes that could serve it a state transfer instead.
     refill: Vec<&'a VersionVector>,
+    /// Entries are kept for the node at least this long, within the limit in bytes.
+    absence_max_ms: u64,
 }
 
 impl Facts<'_> {
@@ -284,7 +297,7 @@ impl Facts<'_> {
             if span.end > self.flushed {
                 return (before, Some(Kept::Unflushed));
             }
-            if let Some(kept) = self.lacking(span, self.is_past_retention(span)) {
+            if let Some(kept) = self.lacking(span) {
                 return (before, Some(kept));
             }
             if self.archived.is_some_and(|archived| span.end > archived) && !self.is_past_retention(span) {
@@ -301,11 +314,11 @@ impl Facts<'_> {
 
     /// The node that lacks most of the entries up to the end of a segment. Beyond the retention limit, a node counts
     /// only if no other node could serve it a state transfer.
-    fn lacking(&self, span: &Span, past_retention: bool) -> Option<Kept> {
+    fn lacking(&self, span: &Span) -> Option<Kept> {
         let is_in =
             |have: &&VersionVector| span.upto.iter().all(|(&replica, &needs)| have.get(ReplicaId(replica)) >= needs);
         let refillable = |peer: &PeerFacts<'_>| peer.refill.iter().any(is_in);
-        let counted = self.peers.iter().filter(|peer| !(past_retention && refillable(peer)));
+        let counted = self.peers.iter().filter(|peer| !(self.is_past(span, peer.absence_max_ms) && refillable(peer)));
         let lacks = counted.flat_map(|&PeerFacts { node, have, .. }| {
             span.upto.iter().filter_map(move |(&replica, &needs)| {
                 let origin = ReplicaId(replica);
@@ -317,8 +330,13 @@ impl Facts<'_> {
     }
 
     fn is_past_retention(&self, span: &Span) -> bool {
+        self.is_past(span, 0)
+    }
+
+    fn is_past(&self, span: &Span, absence_max_ms: u64) -> bool {
         let bytes = self.appended.0 - span.first.0;
-        bytes > self.bounds.journal_retain_bytes || self.age_ms(span) > self.bounds.journal_retain_ms
+        bytes > self.bounds.journal_retain_bytes
+            || self.age_ms(span) > self.bounds.journal_retain_ms.max(absence_max_ms)
     }
 
     fn age_ms(&self, span: &Span) -> u64 {
@@ -366,7 +384,7 @@ mod tests {
             appended: Position(1050),
             peers: peers
                 .iter()
-                .map(|&(node, have)| PeerFacts { node: NodeId(node), have, refill: Vec::new() })
+                .map(|&(node, have)| PeerFacts { node: NodeId(node), have, refill: Vec::new(), absence_max_ms: 0 })
                 .collect(),
             begun_ms,
             wall_ms: 1_000_000,
@@ -427,7 +445,7 @@ mod tests {
     #[test]
     fn beyond_the_retention_in_bytes_or_time_a_missing_node_loses_its_claim_if_it_can_get_records_instead() {
         let (none, some, all) = (BTreeMap::new(), vector(10, 5), vector(1000, 1000));
-        let refillable = || PeerFacts { node: NodeId(2), have: Some(&some), refill: vec![&all] };
+        let refillable = || PeerFacts { node: NodeId(2), have: Some(&some), refill: vec![&all], absence_max_ms: 0 };
         let lax = |begun| Facts { peers: vec![refillable()], ..facts(begun, &[]) };
         assert_eq!(lax(&none).decide(&spans()).0, Position(700), "400 bytes and the segment around them stay");
         let begun = (0..10).map(|number| (Position(number * 100), 994_000 + number * 100)).collect();
@@ -439,7 +457,7 @@ mod tests {
         );
         assert_eq!(facts(&begun, &[(2, Some(&some))]).decide(&spans()).0, Position(100), "and otherwise it keeps it");
         let half = vector(40, 20);
-        let behind = PeerFacts { node: NodeId(2), have: Some(&some), refill: vec![&half, &some] };
+        let behind = PeerFacts { node: NodeId(2), have: Some(&some), refill: vec![&half, &some], absence_max_ms: 0 };
         let kept = Facts { peers: vec![behind], ..facts(&none, &[]) }.decide(&spans()).0;
         assert_eq!(kept, Position(400), "nobody gives it records of what the others lack too");
     }

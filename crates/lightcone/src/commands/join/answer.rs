@@ -33,6 +33,26 @@ pub struct Admitted {
     /// Restored tables that no other region stores.
     #[serde(default)]
     pub tables_to_restore: Vec<String>,
+    /// Set if the region is a remote one.
+    pub remote: Option<Remote>,
+}
+
+/// The settings of a remote region.
+#[derive(Debug, Deserialize)]
+pub struct Remote {
+    /// The one-way delay of its links; `None`: it has no links.
+    pub delay_ms: Option<u64>,
+    /// The key of its bundles.
+    pub key: String,
+}
+
+/// The file with the key of a remote node's bundles.
+pub const BUNDLE_KEY: &str = "bundle.key";
+
+/// The section `[remote]`.
+pub fn remote_toml(delay_ms: Option<u64>) -> String {
+    let delay = delay_ms.map(|ms| format!("delay_ms = {ms}\n")).unwrap_or_default();
+    format!("\n[remote]\nkey_file = \"{BUNDLE_KEY}\"\n{delay}")
 }
 
 /// An existing node of the cluster.
@@ -126,6 +146,14 @@ impl Admitted {
                  Restore this node before its first start, or they will be empty:\n\n    lightcone restore --config \
                  {path}/node.toml --to-time TIME\n\nFor a one-time backup, pass --from BACKUP instead of --to-time.\n",
                 self.tables_to_restore.join(", ")
+            );
+        }
+        if self.remote.as_ref().is_some_and(|remote| remote.delay_ms.is_none()) {
+            let region = &self.region;
+            let _ = write!(
+                text,
+                "\nThe node serves clients once it has imported its first bundle. Write one in another region:\n\n    \
+                 lightcone bundle export --for {region} --full --to DIR\n"
             );
         }
         text + &overlap_lost(&self.overlap_lost, &self.region)

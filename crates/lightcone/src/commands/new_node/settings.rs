@@ -18,6 +18,8 @@ pub struct Settings {
     place: Option<(f64, f64)>,
     jurisdictions: Option<String>,
     zone: Option<String>,
+    /// Sections for the end of the file.
+    pub more_toml: String,
 }
 
 /// The node's identity in its cluster.
@@ -58,6 +60,7 @@ impl Settings {
             place: options.latitude.zip(options.longitude),
             jurisdictions: options.jurisdictions.clone(),
             zone: options.zone.clone(),
+            more_toml: String::new(),
         };
         settings.checked(&settings.text("node_id = 1\nregion = \"here\"\ncluster = \"here\"\n", ""))?;
         Ok(settings)

@@ -28,6 +28,16 @@ pub enum RegionAction {
         /// Lifetime of the token, in seconds. If omitted, the node's default applies.
         #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
         expires_s: Option<u64>,
+        /// Add a remote region: one node that stores the tables placed everywhere, and counts in no vote or quorum.
+        #[arg(long)]
+        remote: bool,
+        /// The one-way delay of the remote region's links, such as 1300ms; at most 10s. Without it the region has no
+        /// links, and replicates only through bundles.
+        #[arg(long, value_name = "TIME", requires = "remote", value_parser = duration_ms)]
+        delay: Option<u64>,
+        /// How long journals keep the writes that the remote region has not confirmed. Default: 90d.
+        #[arg(long, value_name = "TIME", requires = "remote", value_parser = duration_ms)]
+        absence_max: Option<u64>,
     },
     /// Set the legal jurisdictions that apply to a region. They replace those in its nodes' configuration files.
     Set {

@@ -48,19 +48,29 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
             .map(|(table, of)| PoppedTwice { table, elements: of.elements, last_ms: of.last_ms })
             .collect(),
         merge_failures: node.merge_failures().into_iter().map(|(table, it)| (table, it.cause, it.last_ms)).collect(),
-        has_leader: status.control_plane.leader.is_some(),
+        has_leader: status.control_plane.leader.is_some() || node.config().remote.is_some(),
         data_dir: node.config().data_dir.display().to_string(),
         disk_failure: status.disk.failure.clone(),
         refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
         broken_disks: broken_disks(&status),
         temporary_primaries: temporary_primaries(&status, &routes),
-        routing: Routing { rollbacks: node.rollbacks(), failing_probes: failing_probes(&routes), shards: shards(node) },
+        routing: Routing {
+            rollbacks: node.rollbacks(),
+            failing_probes: failing_probes(&routes),
+            shards: shards(node),
+            overdue: overdue(node),
+        },
         oldest_lock_ms: status.homes.as_ref().map_or(0, |homes| homes.transactions.oldest_lock_ms),
         stranded_writes: node.stranded_counts(),
         clients_refused: status.pressure.clients_refused,
         conflicts_by_table: node.conflict_counts(),
         ..Reading::default()
     }
+}
+
+fn overdue(node: &Node) -> Vec<String> {
+    let nodes = node.remote_regions().nodes.into_iter();
+    nodes.filter(|it| it.report_age_ms.is_some_and(|age| age > it.absence_max_ms / 2)).map(|it| it.region).collect()
 }
 
 fn shards(node: &Node) -> lc_watch::Shards {

@@ -96,6 +96,11 @@ pub const SECTIONS: &[Section] = &[
         repeated: false,
         text: "Only for a cluster that is created or restored with several shards. See docs/operate/shards.md.",
     },
+    Section {
+        name: "remote",
+        repeated: false,
+        text: "Only for the node of a remote region. Written by `lightcone join`. See docs/operate/remote-regions.md.",
+    },
     Section { name: "storage", repeated: false, text: "Memory and disk." },
     Section {
         name: "bucket",
@@ -1106,6 +1111,22 @@ pub const SETTINGS: &[Setting] = &[
         absent: Absent::Nothing,
         example: "\"203.0.113.7:7379\"",
         text: "Comma-separated link addresses of nodes of other shards. They are used while a shard is unknown or unreachable. Shards connect over TCP, to the port number of `link.listen`.",
+    },
+    Setting {
+        section: "remote",
+        name: "key_file",
+        kind: Kind::Path,
+        absent: Absent::Nothing,
+        example: "\"bundle.key\"",
+        text: "The key that encrypts this region's bundles. Must be readable only by its owner. If set, the node is a remote one.",
+    },
+    Setting {
+        section: "remote",
+        name: "delay_ms",
+        kind: Kind::Whole(0, 10_000),
+        absent: Absent::Nothing,
+        example: "1300",
+        text: "The one-way delay of this node's links, as in its invitation. If unset, the node has no links and replicates only through bundles.",
     },
     Setting {
         section: "dns",

@@ -213,6 +213,32 @@ impl Ranges {
         Ok(true)
     }
 
+    /// Installs a range of a full bundle, which no request has asked for. The last range ends the transfer.
+    pub(crate) fn install_unasked(
+        &mut self,
+        incoming: &Incoming<'_>,
+        here: &mut Here<'_>,
+        out: &mut Vec<Do>,
+    ) -> Result<(), RowError> {
+        if incoming.vector.covers_all(&self.contexts.most(incoming.span, here.applied)) {
+            install(here.rows, incoming, &[])?;
+            self.contexts.cover(here.rows, incoming.span, incoming.vector)?;
+        } else {
+            let mut doubtful = Vec::new();
+            self.merge(here.rows, here.applied, incoming, &mut doubtful)?;
+            self.doubt(here.rows, doubtful);
+            out.push(Do::Merged);
+        }
+        if incoming.span.to.is_empty() {
+            let covered = self.contexts.least(&[Span::all()], here.applied);
+            self.contexts.settle(here.rows, &covered)?;
+            self.leave_to_journal(here.rows, &covered)?;
+            self.took_over();
+            out.push(Do::Caught(covered));
+        }
+        Ok(())
+    }
+
     pub(super) fn finish(&mut self, work: &Work, here: &mut Here<'_>, out: &mut Vec<Do>) -> Result<(), RowError> {
         self.tail.release(self.tail.mark());
         match &work.purpose {

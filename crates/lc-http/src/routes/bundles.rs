@@ -1,0 +1,132 @@
+//! Remote regions, and the export and import of bundles.
+
+use axum::http::StatusCode;
+use axum::response::Response;
+
+use super::actions::{change, look};
+use crate::Problem;
+use crate::asked::Asked;
+use crate::errors::Kind;
+use crate::parameter::{Parameter, ParameterKind};
+use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        verb: Verb::Get,
+        path: "/v1/remote-regions",
+        group: Group::Regions,
+        summary: "Lists the remote regions and their confirmations. A remote node lists all other nodes.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The nodes.", body: Body::Json("RemoteRegions") }],
+        problems: &[],
+        answer: |asked| Box::pin(look(asked, async |node| Ok(node.remote_regions()))),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/bundles/exports",
+        group: Group::Regions,
+        summary: "Starts a bundle. `lightcone bundle export` uses this route and the next two.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Json("NewExport"),
+        gives: &[Gives { status: 200, meaning: "The export has started.", body: Body::Json("BundleTransfer") }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
+        answer: |asked| Box::pin(begin_export(asked)),
+    },
+    Route {
+        verb: Verb::Get,
+        path: "/v1/bundles/exports/{export}",
+        group: Group::Regions,
+        summary: "Returns the next piece of the file.",
+        query: &[OFFSET],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The piece; empty at the end.", body: Body::Bytes }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
+        answer: |asked| Box::pin(piece(asked)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/bundles/exports/{export}/end",
+        group: Group::Regions,
+        summary: "Confirms that the file is stored, so that `since_last` continues after it.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The result.", body: Body::Json("Exported") }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
+        answer: |asked| Box::pin(finish_export(asked)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/bundles/imports",
+        group: Group::Regions,
+        summary: "Verifies the envelope of a bundle. `lightcone bundle import` uses this route and the next two.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Bytes,
+        gives: &[Gives { status: 200, meaning: "The import has started.", body: Body::Json("BundleTransfer") }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
+        answer: |asked| Box::pin(begin_import(asked)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/bundles/imports/{import}",
+        group: Group::Regions,
+        summary: "Applies the next chunk.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Bytes,
+        gives: &[Gives { status: 200, meaning: "The progress.", body: Body::Json("Imported") }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
+        answer: |asked| Box::pin(chunk(asked)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/bundles/imports/{import}/end",
+        group: Group::Regions,
+        summary: "Waits until the bundle is durable, and takes its confirmations.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The result.", body: Body::Json("Imported") }],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT],
+        answer: |asked| Box::pin(finish_import(asked)),
+    },
+];
+
+async fn begin_export(asked: &mut Asked) -> Result<Response, Problem> {
+    let request = asked.order_json().await?;
+    change(asked, StatusCode::OK, async move |node| node.begin_export(request)).await
+}
+
+async fn piece(asked: &mut Asked) -> Result<Response, Problem> {
+    let (id, offset) = (asked.place_text("export")?, asked.number("offset", 0, u64::MAX)?.unwrap_or(0));
+    let piece = asked.exchange.node()?.export_piece(&id, offset).await?;
+    asked.answer_octets(piece)
+}
+
+async fn finish_export(asked: &mut Asked) -> Result<Response, Problem> {
+    let id = asked.place_text("export")?;
+    change(asked, StatusCode::OK, async move |node| node.finish_export(&id).await).await
+}
+
+async fn begin_import(asked: &mut Asked) -> Result<Response, Problem> {
+    let envelope = asked.large_bytes().await?;
+    change(asked, StatusCode::OK, async move |node| node.begin_import(envelope).await).await
+}
+
+async fn chunk(asked: &mut Asked) -> Result<Response, Problem> {
+    let (id, chunk) = (asked.place_text("import")?, asked.large_bytes().await?);
+    look(asked, async move |node| node.import_chunk(&id, chunk).await).await
+}
+
+async fn finish_import(asked: &mut Asked) -> Result<Response, Problem> {
+    let id = asked.place_text("import")?;
+    change(asked, StatusCode::OK, async move |node| node.finish_import(&id).await).await
+}
+
+const OFFSET: Parameter =
+    Parameter { name: "offset", kind: ParameterKind::Whole, meaning: "The number of bytes received so far." };

@@ -1,0 +1,144 @@
+//! The content of bundles: the replication stream without its conversation. `lc-bundle` compresses, encrypts and signs
+//! it. docs/formats/bundle.md specifies the bytes.
+
+mod export;
+mod import;
+
+use bytes::Bytes;
+use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
+use lc_core::{Dot, Hlc, ReplicaId, Span, VersionVector, limits};
+use lc_crdt::{Entry, PLACE_BYTES_MAX, SpanRows};
+use lc_repl::{Report, Watermark};
+
+use crate::{Frame, FrameError, wire};
+
+pub use export::{Export, ExportStep, Start};
+
+/// Why a bundle cannot be written or applied.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum BundleError {
+    /// The journal cannot supply the entries that the recipient lacks.
+    #[error("the journal no longer has all writes that {0} lacks; export with --full")]
+    NeedsFull(String),
+    /// The bundle builds on one that has not been imported.
+    #[error(
+        "an earlier bundle is missing, so nothing was imported; import that bundle first, or export again without \
+         --since-last"
+    )]
+    Gap,
+    /// The step may succeed shortly.
+    #[error("{0}; retry")]
+    Busy(String),
+    /// The bundle cannot be completed.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// The description of a bundle's content.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Manifest {
+    /// Whether the bundle begins with all records.
+    pub is_full: bool,
+    /// The sender's placement version.
+    pub placement: u64,
+    /// The entries that the recipient must have before the import.
+    pub after: VersionVector,
+    /// The entries that the recipient has after the import.
+    pub upto: VersionVector,
+    /// The reports of the sender, and of the nodes that it knows.
+    pub reports: Vec<Report>,
+    /// The sender's applied entries, and the digest of the rows that both nodes may have.
+    pub digest: Option<(VersionVector, u128)>,
+}
+
+/// One decoded part of a bundle.
+pub enum Part {
+    /// Entries in causal order.
+    Entries {
+        /// A frame of entries, as a link carries it.
+        frame: Bytes,
+        /// Their dots.
+        dots: Vec<Dot>,
+    },
+    /// All records of a range.
+    Records(Box<RecordRange>),
+}
+
+/// The records of a range, at one version vector.
+pub struct RecordRange {
+    span: Span,
+    vector: VersionVector,
+    hlc: Hlc,
+    rows: SpanRows,
+}
+
+impl Part {
+    /// Decodes the bytes of [`ExportStep::Part`]. Does not need the member.
+    pub fn decode(bytes: Bytes) -> Result<Part, FrameError> {
+        let mut reader = Reader::new(bytes);
+        if reader.bounded(u64::from(RECORDS), "kind of a part")? == u64::from(RECORDS) {
+            let (span, vector) = (Span::decode(&mut reader, PLACE_BYTES_MAX)?, VersionVector::decode(&mut reader)?);
+            let hlc = Hlc(reader.varint("timestamp of records")?);
+            return Ok(Part::Records(Box::new(RecordRange {
+                span,
+                vector,
+                hlc,
+                rows: SpanRows::decode(reader.rest())?,
+            })));
+        }
+        let frame = reader.rest();
+        let Frame::Entries { entries, .. } = wire::decode(frame.clone())? else {
+            return Err(Malformed::Unknown("frame in a bundle").into());
+        };
+        let dots = entries.into_iter().map(|bytes| Entry::decode_outline(bytes).map(|entry| entry.dot));
+        Ok(Part::Entries { frame, dots: dots.collect::<Result<_, _>>()? })
+    }
+}
+
+impl Manifest {
+    /// Appends its bytes.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        out.push(u8::from(self.is_full));
+        put_varint(out, self.placement);
+        self.after.encode(out);
+        self.upto.encode(out);
+        encode_reports(&self.reports, out);
+        put_bytes(out, &self.digest.as_ref().map(|(_, digest)| digest.to_le_bytes().to_vec()).unwrap_or_default());
+        self.digest.iter().for_each(|(at, _)| at.encode(out));
+    }
+
+    /// Reads the output of [`Manifest::encode`].
+    pub fn decode(reader: &mut Reader) -> Result<Manifest, Malformed> {
+        let (is_full, placement) = (reader.bounded(1, "kind of a bundle")? == 1, reader.varint("placement version")?);
+        let (after, upto) = (VersionVector::decode(reader)?, VersionVector::decode(reader)?);
+        let reports = decode_reports(reader)?;
+        let digest = match <[u8; 16]>::try_from(reader.bytes(16, "digest")?.as_ref()) {
+            Ok(digest) => Some((VersionVector::decode(reader)?, u128::from_le_bytes(digest))),
+            Err(_) => None,
+        };
+        Ok(Manifest { is_full, placement, after, upto, reports, digest })
+    }
+}
+
+/// Appends the bytes of reports.
+pub fn encode_reports(reports: &[Report], out: &mut Vec<u8>) {
+    put_varint(out, reports.len() as u64);
+    for Report { watermark, durable } in reports {
+        [watermark.origin.0.into(), watermark.seq, watermark.ended_ms].into_iter().for_each(|it| put_varint(out, it));
+        durable.encode(out);
+    }
+}
+
+/// Reads the output of [`encode_reports`].
+pub fn decode_reports(reader: &mut Reader) -> Result<Vec<Report>, Malformed> {
+    let mut reports = Vec::new();
+    for _ in 0..reader.bounded(limits::REPLICAS_MAX as u64, "count of reports")? {
+        let origin = ReplicaId(reader.bounded(u16::MAX.into(), "replica of a report")? as u16);
+        let watermark = Watermark { origin, seq: reader.varint("sequence")?, ended_ms: reader.varint("watermark")? };
+        reports.push(Report { watermark, durable: VersionVector::decode(reader)? });
+    }
+    Ok(reports)
+}
+
+const ENTRIES: u8 = 0;
+const RECORDS: u8 = 1;

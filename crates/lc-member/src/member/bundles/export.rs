@@ -1,0 +1,220 @@
+//! Reads the parts of a bundle. Entries leave in the order of the journal, so every prefix is causally complete.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use lc_core::wire::put_varint;
+use lc_core::{Dot, NodeId, ReplicaId, Span, VersionVector};
+use lc_crdt::{Known, Room, SpanWriter};
+use lc_journal::Position;
+use lc_repl::Message;
+
+use super::{BundleError, ENTRIES, Manifest, RECORDS};
+use crate::log::begins_after;
+use crate::member::Member;
+use crate::{Label, Outgoing, entry_for_archive, placement, wire};
+
+/// Where a bundle begins.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Start {
+    /// After the entries that the recipient has confirmed, and after those in this vector.
+    After(VersionVector),
+    /// With all records.
+    Full,
+}
+
+/// The progress of one bundle.
+#[derive(Debug)]
+pub struct Export {
+    recipient: NodeId,
+    region: String,
+    manifest: Manifest,
+    /// The entries that are left out, or were read already.
+    covered: VersionVector,
+    /// The position from which records are still to be read.
+    records_from: Option<Bytes>,
+    position: Position,
+    end: Position,
+    /// The number of entries so far.
+    pub entries: u64,
+}
+
+/// The result of one step of an export.
+#[derive(Debug)]
+pub enum ExportStep {
+    /// The next part.
+    Part(Bytes),
+    /// The step found nothing to send; there may be more.
+    Again,
+    /// The next entry must not leave now, for this reason. A bundle without records may end here.
+    Held(String),
+    /// The bundle is complete.
+    Done,
+}
+
+impl Export {
+    /// Whether the bundle has records, and so must reach its end.
+    pub fn is_full(&self) -> bool {
+        self.manifest.is_full
+    }
+}
+
+impl Member {
+    /// Begins a bundle for a node: a remote one, or on a remote node any other.
+    pub fn begin_export(&self, recipient: NodeId, start: Start) -> Result<Export, BundleError> {
+        let (region, journal) = (self.region_of(recipient).to_owned(), &self.write_path.journal);
+        let (applied, dropped) = (self.replicator.applied(), begins_after(journal, &self.state_transfer.adopted));
+        let is_remote = self.as_remote().is_some();
+        let mut manifest = Manifest { placement: self.tables.placement_version(), ..Manifest::default() };
+        let covered = match start {
+            Start::Full if is_remote => {
+                return Err(failed("a remote node keeps all of its unconfirmed writes, so it never needs --full"));
+            }
+            Start::Full => {
+                manifest.is_full = true;
+                applied.clone()
+            }
+            Start::After(mut covered) => {
+                self.replicator.peer(recipient).iter().for_each(|view| covered.merge(&view.have));
+                // The recipient has its own entries, and gets those of other near nodes over its links.
+                let is_sent = |node: NodeId| match is_remote {
+                    true => node == self.settings.node || self.settings.left.contains(&node),
+                    false => node != recipient,
+                };
+                if is_remote {
+                    // Another region has confirmed these.
+                    covered.merge(&dropped);
+                }
+                manifest.after = covered.iter().filter(|(origin, _)| is_sent(origin.node())).collect();
+                applied.iter().filter(|(it, _)| !is_sent(it.node())).for_each(|(it, _)| covered.raise(it, u64::MAX));
+                covered
+            }
+        };
+        if !covered.covers_all(&dropped) && !manifest.is_full {
+            return Err(BundleError::NeedsFull(region));
+        }
+        manifest.upto = if manifest.is_full { applied.clone() } else { manifest.after.clone() };
+        let new = applied.iter().filter(|&(origin, seq)| seq > covered.get(origin));
+        let first = new.map(|(origin, _)| journal.seek(origin.0, covered.get(origin) + 1)).min();
+        let (end, records_from) = (journal.appended(), manifest.is_full.then(Bytes::new));
+        let position = first.map_or(end, |first| first.max(journal.first()));
+        Ok(Export { recipient, region, manifest, covered, records_from, position, end, entries: 0 })
+    }
+
+    /// Reads the next part, which takes a few milliseconds.
+    pub fn export_step(&self, export: &mut Export) -> Result<ExportStep, BundleError> {
+        if export.manifest.placement != self.tables.placement_version() || self.broken {
+            return Err(failed(
+                "a placement change, a failover or a disk failure interrupted the export; export again",
+            ));
+        }
+        match export.records_from.clone() {
+            Some(from) => self.export_records(export, from),
+            None if export.position >= export.end => Ok(ExportStep::Done),
+            None => self.export_entries(export),
+        }
+    }
+
+    /// The manifest of the parts that were read.
+    pub fn finish_export(&self, export: &Export) -> Manifest {
+        let digest = self.digest_with(export.recipient).map(|digest| (self.replicator.applied().clone(), digest));
+        Manifest { reports: self.reports(), digest, ..export.manifest.clone() }
+    }
+
+    fn export_records(&self, export: &mut Export, from: Bytes) -> Result<ExportStep, BundleError> {
+        let is_fit = self.is_fit_for_snapshot().map_err(failed)? && self.has_records().is_ok();
+        if !is_fit || self.has_backlog() || self.has_locked_keys() {
+            return Err(BundleError::Busy("this node is receiving records or applying a large write".to_owned()));
+        }
+        let (mut rows, mut room) = (SpanWriter::default(), Room { bytes: PART_BYTES / 4, cells: CELLS_MAX });
+        let (mut span, none) = (Span { from, to: Bytes::new() }, Bytes::new());
+        let wanted = |key: &[u8]| self.tables.may_receive(&export.region, key);
+        let (cut, fetches) = lc_store::without_waiting(|| {
+            rows.read(&self.records, &span, (&Known::new(&none), 0, 0), &wanted, &mut room)
+        });
+        if !fetches.is_empty() {
+            return Err(BundleError::Busy("records are being fetched from the bucket".to_owned()));
+        }
+        export.records_from = cut.map_err(failed)?;
+        span.to = export.records_from.clone().unwrap_or_default();
+        // The entries up to here follow the records, so the bundle is complete only once they are durable and final.
+        export.end = self.write_path.journal.appended();
+        let mut part = vec![RECORDS];
+        span.encode(&mut part);
+        self.replicator.applied().encode(&mut part);
+        put_varint(&mut part, self.write_path.clock.last().0);
+        part.extend_from_slice(&rows.finish());
+        Ok(ExportStep::Part(part.into()))
+    }
+
+    fn export_entries(&self, export: &mut Export) -> Result<ExportStep, BundleError> {
+        let (journal, limits) = (&self.write_path.journal, self.final_entries());
+        if export.position >= journal.durable() {
+            return Ok(ExportStep::Held("the latest writes are not durable yet".to_owned()));
+        }
+        let mut records = Vec::new();
+        let read = journal.read(export.position, PART_BYTES, |record| {
+            let next = record.next;
+            records.push((Dot::new(ReplicaId(record.replica), record.seq), record.payload, next));
+            if next < export.end { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        let next = read.map_err(|error| failed(format!("cannot read the journal: {error}")))?;
+        let (mut entries, mut held) = (Vec::new(), None);
+        for (dot, bytes, next) in records {
+            if !export.covered.covers(dot) {
+                held = match limits.get(&dot.replica) {
+                    Some(last) if dot.seq > *last => Some(self.not_final(dot)),
+                    _ => self.why_withheld(&export.region, dot, &bytes)?,
+                };
+                if held.is_some() {
+                    break;
+                }
+                entries.push(entry_for_archive(bytes, &self.tables, &export.region).map_err(failed)?);
+                export.covered.raise(dot.replica, dot.seq);
+                export.manifest.upto.raise(dot.replica, dot.seq);
+            }
+            export.position = next;
+        }
+        if held.is_none() {
+            export.position = export.position.max(next);
+        }
+        if entries.is_empty() {
+            return Ok(held.map_or(ExportStep::Again, ExportStep::Held));
+        }
+        export.entries += entries.len() as u64;
+        let frame = wire::encode(&Message::Entries { entries: entries.into(), urgent: false });
+        let outgoing = Outgoing { to: export.recipient, frame, label: Label::Entries };
+        outgoing.check_placement(&self.outlines, &self.tables, &export.region).map_err(failed)?;
+        Ok(ExportStep::Part([&[ENTRIES][..], &outgoing.frame].concat().into()))
+    }
+
+    fn not_final(&self, dot: Dot) -> String {
+        format!("a failover could still discard the latest writes of {}", self.region_of(dot.replica.node()))
+    }
+
+    /// Why a region cannot take an entry from a remote node; `None` if it can.
+    fn why_withheld(&self, region: &str, dot: Dot, bytes: &Bytes) -> Result<Option<String>, BundleError> {
+        if self.tables.placement_version() == 0 {
+            return Ok(None);
+        }
+        let outline = self.outlines.of(bytes.clone(), &self.tables).map_err(failed)?.entry;
+        if self.as_remote().is_none() && placement::lacks_for(&outline, &self.tables, region) {
+            return Err(BundleError::NeedsFull(region.to_owned()));
+        }
+        let is_own = self.as_remote().is_some() && dot.replica == self.me;
+        let key = placement::first_withheld(&outline, &self.tables, region).filter(|_| is_own);
+        Ok(key.map(|key| {
+            let table = &self.tables.of_key(key).name;
+            format!("the next write is to table {table}, which {region} does not store; export for a region that does")
+        }))
+    }
+}
+
+pub(super) fn failed(why: impl ToString) -> BundleError {
+    BundleError::Failed(why.to_string())
+}
+
+/// Bytes of the journal in one part.
+const PART_BYTES: usize = 1 << 20;
+/// Cells in one part of records: a few milliseconds.
+const CELLS_MAX: usize = 20_000;

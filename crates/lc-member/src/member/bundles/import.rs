@@ -1,0 +1,95 @@
+//! Applies the parts of a bundle. Entries take the same path as those from a link. Every step can be repeated.
+
+use lc_core::{Dot, NodeId};
+use lc_repl::Time;
+
+use super::export::failed;
+use super::{BundleError, Manifest, RecordRange};
+use crate::Outgoing;
+use crate::member::Member;
+
+impl Member {
+    /// Checks that a bundle can follow the entries that are applied here.
+    pub fn check_bundle(&self, manifest: &Manifest) -> Result<(), BundleError> {
+        self.health.writable().map_err(failed)?;
+        if manifest.is_full && self.as_remote().is_none() {
+            return Err(failed("only a remote node imports a full bundle"));
+        }
+        if self.has_applied(&manifest.after) { Ok(()) } else { Err(BundleError::Gap) }
+    }
+
+    /// Whether a bundle's parts have nothing that this node lacks.
+    pub fn has_bundle(&self, manifest: &Manifest) -> bool {
+        self.has_applied(&manifest.upto) && !(manifest.is_full && !self.has_exact_rows())
+    }
+
+    /// How many of these entries are not applied.
+    pub fn count_lacking(&self, dots: &[Dot]) -> usize {
+        dots.iter().filter(|dot| !self.replicator.applied().covers(**dot)).count()
+    }
+
+    /// The likeliest reason why entries of a bundle were not applied.
+    pub fn why_not_imported(&self) -> BundleError {
+        let why = match self.health.writable() {
+            Err(why) => why,
+            Ok(()) if self.upkeep.room.is_used_up() => "the disk is full".to_owned(),
+            Ok(()) => "the next write depends on writes that this node lacks, has a timestamp ahead of this node's \
+                clock, or is to a table that this region does not store"
+                .to_owned(),
+        };
+        BundleError::Busy(why)
+    }
+
+    /// Merges the records of a range into this node's, so its unconfirmed writes stay. The ranges of a bundle must come
+    /// in order. After the last one the applied vector rises, once a flush has made the records durable.
+    pub fn import_records(
+        &mut self,
+        (now, wall_ms): (Time, u64),
+        manifest: &Manifest,
+        range: &RecordRange,
+        out: &mut Vec<Outgoing>,
+    ) -> Result<(), BundleError> {
+        self.health.writable().map_err(failed)?;
+        if manifest.placement != self.tables.placement_version() {
+            return Err(failed("a placement change or a failover has outdated this full bundle; export another one"));
+        }
+        let is_busy = self.state_transfer.takes_no_entries() || self.state_transfer.ranges.progress().is_some();
+        if is_busy || self.has_backlog() || self.has_locked_keys() || self.is_rebuilding() || self.wants_flush_first() {
+            return Err(BundleError::Busy("this node is still storing earlier records or writes".to_owned()));
+        }
+        let latest_ms = self.clocks.latest(wall_ms);
+        if let Err(ahead) = self.write_path.clock.observe(range.hlc, latest_ms, self.settings.max_offset_ms) {
+            return Err(failed(format!("the bundle is {} ms ahead of this node's clock; correct it", ahead.ahead_ms)));
+        }
+        self.note_time(now);
+        // A key that is missing here would look deleted in a merge, so only newer records may replace it.
+        if self.records.missing.touches(&range.span) && !range.vector.covers_all(&self.shown()) {
+            return Err(failed(
+                "records are missing here, and the bundle lacks some of this node's writes; stop writing here, import \
+                 this node's bundle at the sender, and export another full bundle",
+            ));
+        }
+        self.install_range(&range.span, &range.vector, &range.rows, out);
+        self.health.writable().map_err(failed)
+    }
+
+    /// Takes a bundle's reports. Returns whether the sender's records equal this node's; `None` if the nodes have not
+    /// applied the same entries.
+    pub fn finish_import(&mut self, sender: NodeId, manifest: &Manifest) -> Option<bool> {
+        self.take_reports(&manifest.reports);
+        let (at, digest) = manifest.digest.as_ref()?;
+        let is_comparable = at == self.replicator.applied() && manifest.placement == self.tables.placement_version();
+        self.digest_with(sender).filter(|_| is_comparable).map(|own| own == *digest)
+    }
+
+    /// The digest of the rows that both nodes may have.
+    pub(super) fn digest_with(&self, node: NodeId) -> Option<u128> {
+        let digests = self.digests();
+        digests.apart.get(&node).copied().unwrap_or(digests.shared)
+    }
+
+    /// Backpressure: true while more changed rows wait for the store than writers would allow.
+    fn wants_flush_first(&self) -> bool {
+        self.records.table.dirty_bytes() > self.settings.dirty_bytes_max.saturating_mul(2).max(1 << 20)
+    }
+}

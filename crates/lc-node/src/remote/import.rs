@@ -1,0 +1,185 @@
+//! Verifies a bundle's envelope, and applies its chunks in order. An interrupted import can be repeated.
+
+use bytes::Bytes;
+use lc_api::bundles::{Imported, Transfer};
+use lc_bundle::{Cipher, Envelope, Header};
+use lc_core::NodeId;
+use lc_core::wire::{Malformed, Reader};
+use lc_member::bundles::{BundleError, Manifest, Part};
+use lc_member::{EntryBatch, Member, Outgoing};
+
+use super::{RETRY, STEP_TIMEOUT, Status, ledger};
+use crate::Node;
+use crate::admin::Refusal;
+
+/// An import in progress.
+pub(super) struct Session {
+    envelope: Envelope,
+    cipher: Cipher,
+    manifest: Manifest,
+    status: Status,
+    /// The number of the next chunk.
+    next: usize,
+    result: Imported,
+}
+
+impl Node {
+    /// Checks a bundle's envelope, and takes its catalogue. If the future is dropped, the import can be repeated.
+    pub async fn begin_import(&self, envelope: Bytes) -> Result<Transfer, Refusal> {
+        let envelope = Envelope::decode(envelope)?;
+        let (region, header) = (self.check_envelope(&envelope)?, &envelope.header);
+        let cipher = Cipher::new(&self.bundle_key(header.sender)?, &header.salt);
+        let (manifest, status, catalogue) = decode(envelope.manifest(&cipher)?).map_err(lc_bundle::Error::from)?;
+        let lacks_catalogue = catalogue.is_empty() && self.control_plane.catalogue().version() < status.catalogue;
+        if lacks_catalogue && self.config.remote.is_some() {
+            return Err(BundleError::Gap.into());
+        }
+        if !self.member.read().has_applied(&manifest.after) {
+            return Err(BundleError::Gap.into());
+        }
+        if self.config.remote.is_none() {
+            self.admit_sender(header.sender, &status).await?;
+        } else if !catalogue.is_empty() {
+            crate::run_blocking(|| self.control_plane.receive_catalogue(&catalogue)).map_err(Refusal::invalid)?;
+            self.control_plane.wait_for(status.catalogue).await;
+            if self.tables().version < status.catalogue {
+                return Err(BundleError::Busy("this node is still applying the catalogue".to_owned()).into());
+            }
+        }
+        self.member.read().check_bundle(&manifest)?;
+        let needs_chunks = !self.member.read().has_bundle(&manifest);
+        let result = Imported { region, created_ms: header.created_ms, ..Imported::default() };
+        let next = if needs_chunks { 0 } else { envelope.chunk_count() };
+        let id = self.remote.imports.add(self.now(), Session { envelope, cipher, manifest, status, next, result });
+        Ok(Transfer { id, file_name: String::new(), needs_chunks })
+    }
+
+    /// Applies the next chunk. If the future is dropped, the chunk can be sent again.
+    pub async fn import_chunk(&self, id: &str, chunk: Bytes) -> Result<Imported, Refusal> {
+        let session = self.remote.imports.get(self.now(), id)?;
+        let mut session = session.lock().await;
+        let part = crate::run_blocking(|| {
+            let bytes = session.envelope.part(&session.cipher, session.next, &chunk)?;
+            Part::decode(bytes).map_err(|_| lc_bundle::Error::Damaged)
+        })?;
+        match part {
+            Part::Entries { frame, dots } => {
+                let (sender, new) = (NodeId(session.envelope.header.sender), self.member.read().count_lacking(&dots));
+                self.until_done(|| {
+                    for batch in EntryBatch::split(&frame).unwrap_or_default() {
+                        self.with_member(|member, out| member.entries(self.now(), self.wall_ms(), sender, batch, out));
+                    }
+                    let member = self.member.read();
+                    if member.count_lacking(&dots) == 0 { Ok(()) } else { Err(member.why_not_imported()) }
+                })
+                .await?;
+                session.result.applied += new as u64;
+            }
+            Part::Records(range) => {
+                let manifest = &session.manifest;
+                self.until_done(|| {
+                    self.with_member(|it, out| it.import_records((self.now(), self.wall_ms()), manifest, &range, out))
+                })
+                .await?;
+                session.result.has_records = true;
+            }
+        }
+        self.sync_imported().await?;
+        session.next += 1;
+        Ok(session.result.clone())
+    }
+
+    /// Returns once the whole bundle is durable, and takes its confirmations. Safe to cancel.
+    pub async fn finish_import(&self, id: &str) -> Result<Imported, Refusal> {
+        let session = self.remote.imports.get(self.now(), id)?;
+        let session = session.lock().await;
+        if session.next < session.envelope.chunk_count() {
+            return Err(Refusal::invalid("the import is incomplete"));
+        }
+        let flushing = || BundleError::Busy("the records are still being written to the disk".to_owned());
+        self.until_done(|| self.member.read().has_applied(&session.manifest.upto).then_some(()).ok_or_else(flushing))
+            .await?;
+        self.sync_imported().await?;
+        let sender = session.envelope.header.sender;
+        let digests_agree = self.member.write().finish_import(NodeId(sender), &session.manifest);
+        if digests_agree == Some(false) {
+            tracing::error!(region = session.result.region, "a bundle's sender has the same writes but other records");
+        }
+        {
+            let mut ledger = self.remote.ledger.lock();
+            let confirmed = &mut ledger.contacts.entry(sender).or_default().confirmed_catalogue;
+            *confirmed = session.status.catalogue.max(*confirmed);
+        }
+        crate::run_blocking(|| ledger::save(self)).map_err(Refusal::unavailable)?;
+        self.remote.imports.remove(id);
+        Ok(Imported { digests_agree, ..session.result.clone() })
+    }
+
+    /// Checks the cluster, the recipient and the signature. Returns the sender's region.
+    fn check_envelope(&self, envelope: &Envelope) -> Result<String, Refusal> {
+        let Header { cluster_id, sender, region, created_ms, .. } = &envelope.header;
+        let refused = |why: String| Refusal::invalid(format!("{why}; nothing was imported"));
+        let catalogue = self.control_plane.catalogue();
+        if catalogue.cluster().is_some_and(|cluster| cluster.id.to_string() != *cluster_id) {
+            return Err(refused("the bundle is from another cluster".to_owned()));
+        }
+        let identity = crate::links::identity(&self.config.link);
+        let signer = identity.and_then(|identity| identity.verify(&envelope.signed, &envelope.proof, *created_ms));
+        let signer =
+            signer.map_err(|error| refused(format!("the bundle is damaged or from another cluster: {error}")))?;
+        if *region != self.config.region {
+            return Err(refused(format!("the bundle is for {region}, and this node is in {}", self.config.region)));
+        }
+        let is_removed = catalogue.node(NodeId(*sender)).is_some_and(|node| !node.is_active());
+        if signer.node_id() != *sender || is_removed {
+            return Err(refused(format!("the bundle was signed by {signer}, which was removed or is not its sender")));
+        }
+        Ok(signer.region().to_owned())
+    }
+
+    /// Proposes a remote node's changes. Its entries are taken only from the data directory that the catalogue knows.
+    async fn admit_sender(&self, sender: u16, status: &Status) -> Result<(), Refusal> {
+        let proposed = self.propose_for_remote(sender, status.proposals.clone()).await;
+        match self.control_plane.catalogue().node(NodeId(sender)).and_then(|node| node.instance) {
+            // The next bundle repeats any other proposal.
+            Some(instance) if instance == status.instance => Ok(()),
+            Some(_) => Err(Refusal::invalid(format!(
+                "the bundle is from a copy or a replacement of node {sender}'s data directory; nothing was imported"
+            ))),
+            None => proposed.and(Err(Refusal::unavailable("the sender is not registered yet; retry"))),
+        }
+    }
+
+    fn with_member<T>(&self, run: impl FnOnce(&mut Member, &mut Vec<Outgoing>) -> T) -> T {
+        let (mut member, mut frames) = (self.member.write(), Vec::new());
+        let outcome = run(&mut member, &mut frames);
+        crate::links::after_event(self, member, frames);
+        outcome
+    }
+
+    /// Repeats a step while the member is busy.
+    async fn until_done(&self, step: impl Fn() -> Result<(), BundleError>) -> Result<(), BundleError> {
+        let (deadline, mut pause) = (self.now() + STEP_TIMEOUT, RETRY);
+        loop {
+            match crate::run_blocking(&step) {
+                Err(BundleError::Busy(_)) if self.now() < deadline => tokio::time::sleep(pause).await,
+                outcome => return outcome,
+            }
+            pause = (pause * 2).min(RETRY * 16);
+        }
+    }
+
+    async fn sync_imported(&self) -> Result<(), Refusal> {
+        let end = self.member.read().appended();
+        self.wakeup.urgent();
+        self.durable(end).await.map_err(|error| Refusal::unavailable(error.to_string()))
+    }
+}
+
+/// The manifest, the sender's status, and the catalogue, which may be empty.
+fn decode(bytes: Bytes) -> Result<(Manifest, Status, Bytes), Malformed> {
+    let mut reader = Reader::new(bytes);
+    let manifest = Manifest::decode(&mut reader)?;
+    let status = serde_json::from_slice(&reader.bytes(lc_bundle::CHUNK_BYTES_MAX, "status")?);
+    Ok((manifest, status.map_err(|_| Malformed::Unknown("status"))?, reader.rest()))
+}

@@ -1,0 +1,106 @@
+//! The frames about remote regions: a remote node's status, the catalogue for it, and reports for all nodes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_core::NodeId;
+use lc_core::wire::Reader;
+use lc_member::Outgoing;
+use lc_member::bundles::{decode_reports, encode_reports};
+
+use super::ledger;
+use crate::Node;
+
+/// Handles a frame of this file. Also drops everything but replication from a distant node: it takes no part in the
+/// control plane, pub/sub, drills or queries. Returns false if the frame is left to the caller.
+pub(crate) fn takes_frame(node: &Node, peer: u16, frame: &Bytes) -> bool {
+    let is_distant = || node.known.read().distant.iter().any(|(other, _)| other.node_id == peer);
+    match frame[..] {
+        [REMOTE_FRAME, REPORTS, ..] => {
+            let reports = decode_reports(&mut Reader::new(frame.slice(2..))).unwrap_or_default();
+            node.member.write().take_reports(&reports);
+        }
+        [REMOTE_FRAME, STATUS, ..] if is_distant() => {
+            node.remote.statuses.lock().extend(serde_json::from_slice(&frame[2..]).ok().map(|status| (peer, status)));
+        }
+        [REMOTE_FRAME, CATALOGUE, ..] => {
+            if let Err(why) = crate::run_blocking(|| node.control_plane.receive_catalogue(&frame[2..])) {
+                tracing::warn!(peer, why, "cannot use the catalogue that a peer has sent");
+            }
+        }
+        [tag, ..] => return tag > MEMBER_FRAME_MAX && is_distant(),
+        [] => return false,
+    }
+    true
+}
+
+/// Runs until the node stops.
+pub(super) async fn run(node: Arc<Node>) {
+    let mut sent = BTreeMap::new();
+    for round in 0_u64.. {
+        tokio::time::sleep(INTERVAL).await;
+        if node.stopping.load(Ordering::Relaxed) {
+            return;
+        }
+        let known = node.known();
+        if known.distant.is_empty() {
+            continue;
+        }
+        if known.is_remote {
+            let status = serde_json::to_vec(&node.own_status()).unwrap_or_default();
+            send(&node, known.distant.iter().map(|(peer, _)| peer.node_id), STATUS, &status);
+        } else {
+            send_reports(&node);
+            answer_statuses(&node, &mut sent).await;
+        }
+        if round.is_multiple_of(SAVE_EVERY)
+            && let Err(why) = crate::run_blocking(|| ledger::save(&node))
+        {
+            tracing::warn!(why, "cannot store the reports of remote regions");
+        }
+    }
+}
+
+/// Passes the reports of remote nodes on, so that every node can truncate its journal and remove expired keys.
+fn send_reports(node: &Node) {
+    let (known, mut reports, mut bytes) = (node.known(), node.member.read().reports(), Vec::new());
+    reports.retain(|report| known.tables.remotes().contains_key(&report.watermark.origin.node()));
+    encode_reports(&reports, &mut bytes);
+    send(node, known.link_addresses().iter().map(|peer| peer.node_id), REPORTS, &bytes);
+}
+
+/// `sent` has the catalogue version that each node was sent last, and when.
+async fn answer_statuses(node: &Node, sent: &mut BTreeMap<u16, (u64, Duration)>) {
+    let statuses = std::mem::take(&mut *node.remote.statuses.lock());
+    for (id, status) in statuses {
+        if let Err(refusal) = node.propose_for_remote(id, status.proposals).await {
+            tracing::debug!(peer = id, %refusal, "cannot propose a remote node's change");
+        }
+        let (catalogue, known) = (node.control_plane.catalogue(), node.known());
+        let delay = known.distant.iter().find(|(peer, _)| peer.node_id == id).and_then(|(_, delay)| *delay);
+        let timeout = delay.unwrap_or_default() * 4 + INTERVAL * 4;
+        let is_sent = |&(version, at): &(u64, Duration)| version == catalogue.version() && node.now() < at + timeout;
+        if status.catalogue < catalogue.version() && !sent.get(&id).is_some_and(is_sent) {
+            sent.insert(id, (catalogue.version(), node.now()));
+            send(node, [id].into_iter(), CATALOGUE, &catalogue.snapshot_for_remote());
+        }
+    }
+}
+
+fn send(node: &Node, peers: impl Iterator<Item = u16>, kind: u8, body: &[u8]) {
+    let frame = Bytes::from([&[REMOTE_FRAME, kind], body].concat());
+    node.send(peers.map(|id| Outgoing::metadata(NodeId(id), frame.clone())).collect());
+}
+
+const REMOTE_FRAME: u8 = 70;
+const STATUS: u8 = 1;
+const CATALOGUE: u8 = 2;
+const REPORTS: u8 = 3;
+/// The frames of `lc-member` have the tags up to this one.
+const MEMBER_FRAME_MAX: u8 = 9;
+const INTERVAL: Duration = Duration::from_millis(500);
+/// Reports are stored every ten seconds. A lost one only makes the next bundle larger.
+const SAVE_EVERY: u64 = 20;

@@ -1,0 +1,196 @@
+//! The Moon and Mars of a dev cluster. Both join as an operator would add them; a courier carries Mars's bundles.
+
+use std::collections::VecDeque;
+use std::fs::{self, OpenOptions};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use lc_api::bundles::NewExport;
+use lc_env::{Clock, RealClock};
+use serde_json::{Value, json};
+use tokio::process::{Child, Command};
+
+use super::plan::{Plan, free_link_ports};
+use crate::Error;
+use crate::cli::DevOptions;
+use crate::client::endpoint::NodeDoor;
+use crate::client::http::Trust;
+use crate::commands::bundle::transfer;
+use crate::commands::join::answer::remote_toml;
+
+/// The remote regions of a dev cluster. Their processes end when this is dropped.
+pub struct Remotes {
+    regions: Vec<Remote>,
+    /// The other nodes: id, region, link port and HTTP port.
+    near: Vec<(u16, String, u16, u16)>,
+    processes: Vec<Child>,
+}
+
+struct Remote {
+    name: String,
+    directory: PathBuf,
+    resp_port: u16,
+    http_port: u16,
+    delay: Duration,
+    node_id: u64,
+}
+
+impl Remotes {
+    /// The regions that the options ask for. Starts nothing.
+    pub fn plan(options: &DevOptions, plan: &Plan) -> Result<Remotes, Error> {
+        if options.shards > 1 && !options.remote.is_empty() {
+            return Err(Error::Usage("--remote: a cluster with shards cannot have remote regions".to_owned()));
+        }
+        let names = ["moon", "mars"].into_iter().filter(|name| options.remote.iter().any(|it| it == name));
+        let remote = |(offset, name): (u16, &str)| Remote {
+            name: name.to_owned(),
+            directory: plan.directory.join(name),
+            resp_port: options.resp_base.saturating_add(offset),
+            http_port: options.http_base.saturating_add(offset),
+            delay: match name {
+                "moon" => MOON.mul_f64(options.rtt_scale).min(Duration::from_secs(10)),
+                _ => MARS / options.mars_speedup,
+            },
+            node_id: 0,
+        };
+        let near = plan.members.iter().map(|it| (it.node_id, it.place.region.clone(), it.link_port, it.http_port));
+        let regions = (plan.regions().len() as u16..).zip(names).map(remote).collect();
+        Ok(Remotes { regions, near: near.collect(), processes: Vec::new() })
+    }
+
+    /// Adds the regions to the cluster, unless an earlier run has, and starts their nodes. Returns a line for each.
+    pub async fn start(&mut self) -> Result<String, Error> {
+        let mut text = String::new();
+        for at in 0..self.regions.len() {
+            let (node_id, link_port) = self.join(&self.regions[at]).await?;
+            self.regions[at].node_id = node_id;
+            let remote = &self.regions[at];
+            self.processes.push(spawn(&remote.directory, &self.node_toml(remote, link_port))?);
+            let Remote { name, resp_port, http_port, delay, .. } = remote;
+            let carrier = if remote.is_linked() { "a link" } else { "bundles" };
+            text += &format!("{name} (remote): RESP {resp_port}, HTTP {http_port}, {delay:.1?} away by {carrier}\n");
+        }
+        Ok(text)
+    }
+
+    /// Carries bundles, and delays the links of restarted nodes again. Never ends.
+    pub async fn run(&self) {
+        let (clock, mut in_flight) = (RealClock::new(), VecDeque::new());
+        while !self.regions.is_empty() {
+            for remote in &self.regions {
+                match remote.is_linked() {
+                    true => self.delay_links(remote).await,
+                    false => self.carry(remote, clock.monotonic(), &mut in_flight).await,
+                }
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Returns the node's id and its link port.
+    async fn join(&self, remote: &Remote) -> Result<(u64, u16), Error> {
+        let (file, near) = (remote.directory.join("dev-node"), endpoint(self.near[0].3)?);
+        if let Some(known) = fs::read(&file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()) {
+            return Ok(known);
+        }
+        let wish = json!({ "region": remote.name, "remote": { "delay_ms": remote.link_delay_ms() } });
+        let invited: Value = near.ask("POST", "/v1/invitations", Some(&wish), &[]).await?.json()?;
+        let known = (invited["node_id"].as_u64().unwrap_or_default(), free_link_ports(1)?[0]);
+        let mut join = Command::new(program()?);
+        join.args(["join", "--to", &near.shown(), "--token", invited["token"].as_str().unwrap_or_default()]);
+        join.args(["--link-address", &format!("127.0.0.1:{}", known.1), "--data"]).arg(&remote.directory);
+        let output = join.output().await.map_err(Error::system("run lightcone join"))?;
+        if !output.status.success() {
+            return Err(Error::Asked(String::from_utf8_lossy(&output.stderr).into_owned()));
+        }
+        fs::write(&file, json!(known).to_string()).map_err(Error::system(format!("write {}", file.display())))?;
+        Ok(known)
+    }
+
+    fn node_toml(&self, remote: &Remote, link_port: u16) -> String {
+        let Remote { name, node_id, resp_port, http_port, .. } = remote;
+        let peer = |(id, region, port, _): &(u16, String, u16, u16)| {
+            let emulation = |ms| format!("[[emulation]]\npeer = {id}\none_way_ms = {ms}.0\n");
+            let emulation = remote.link_delay_ms().map(emulation).unwrap_or_default();
+            format!("\n[[peers]]\nnode_id = {id}\nregion = \"{region}\"\naddress = \"127.0.0.1:{port}\"\n{emulation}")
+        };
+        format!(
+            "# Written by `lightcone dev` at every start.\nnode_id = {node_id}\nregion = \"{name}\"\ncluster = \"dev\"\n\
+             joined = true\ndata_dir = \"data\"\nemulation_allowed = true\n\n[resp]\nlisten = \"127.0.0.1:{resp_port}\"\n\n\
+             [http]\nlisten = \"127.0.0.1:{http_port}\"\n\n[link]\nlisten = \"127.0.0.1:{link_port}\"\n\
+             certificate_file = \"node.pem\"\nkey_file = \"node.key\"\nauthority_file = \"authority.pem\"\n\n\
+             [storage]\nmemory_percent = 10.0\n{}{}",
+            remote_toml(remote.link_delay_ms()),
+            self.near.iter().map(peer).collect::<String>()
+        )
+    }
+
+    async fn delay_links(&self, remote: &Remote) {
+        let link = json!({
+            "peer": remote.node_id, "one_way_ms": remote.link_delay_ms(), "jitter_ms": 0, "loss_percent": 0, "cut": false,
+        });
+        for node in self.near.iter().filter_map(|(.., port)| endpoint(*port).ok()) {
+            // A node that is down is told in a later round.
+            let _ = node.ask("POST", "/emulation", Some(&json!({ "links": [link] })), &[]).await;
+        }
+    }
+
+    /// Imports the bundles that have arrived, and sends one in each direction. `in_flight` has each bundle's arrival
+    /// time, file and recipient's port. Errors need no handling: each bundle repeats all unconfirmed writes.
+    async fn carry(&self, remote: &Remote, now: Duration, in_flight: &mut VecDeque<(Duration, PathBuf, u16)>) {
+        while let Some((_, file, port)) = in_flight.pop_front_if(|(arrives, ..)| *arrives <= now) {
+            if let (Ok(node), Ok(checked)) = (endpoint(port), transfer::check(&file)) {
+                let _ = transfer::import(&node, &file, checked).await;
+            }
+            let _ = fs::remove_file(file);
+        }
+        if in_flight.back().is_some_and(|(arrives, ..)| now + remote.delay < *arrives + remote.delay / 8) {
+            return;
+        }
+        let (directory, (_, region, _, port)) = (remote.directory.join("in-flight"), &self.near[0]);
+        for (from, region, to) in [(*port, &remote.name, remote.http_port), (remote.http_port, region, *port)] {
+            let Ok(node) = endpoint(from) else { continue };
+            for full in [false, true] {
+                let request = NewExport { region: region.clone(), since_last: false, full };
+                if let Ok((file, _)) = transfer::export(&node, &request, &directory).await {
+                    in_flight.push_back((now + remote.delay, file, to));
+                    break;
+                }
+            }
+        }
+    }
+}
+
+impl Remote {
+    fn is_linked(&self) -> bool {
+        self.name == "moon"
+    }
+
+    fn link_delay_ms(&self) -> Option<u64> {
+        self.is_linked().then_some(self.delay.as_millis() as u64)
+    }
+}
+
+fn endpoint(port: u16) -> Result<NodeDoor, Error> {
+    NodeDoor::at("--http-base", &format!("http://127.0.0.1:{port}"), Trust::Nobody, None)
+}
+
+fn program() -> Result<PathBuf, Error> {
+    std::env::current_exe().map_err(Error::system("find the path of this program"))
+}
+
+/// Starts a node, which ends with this process.
+fn spawn(directory: &Path, node_toml: &str) -> Result<Child, Error> {
+    let (config, failed) = (directory.join("node.toml"), || Error::system(format!("start {}", directory.display())));
+    fs::write(&config, node_toml).map_err(failed())?;
+    let log = OpenOptions::new().create(true).append(true).open(directory.join("node.log")).map_err(failed())?;
+    let mut server = Command::new(program()?);
+    server.args(["server", "--exit-with-stdin", "--only-copy", "--config"]).arg(config);
+    server.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).process_group(0).kill_on_drop(true);
+    server.spawn().map_err(failed())
+}
+
+/// The one-way delays of light.
+const MOON: Duration = Duration::from_millis(1280);
+const MARS: Duration = Duration::from_secs(750);

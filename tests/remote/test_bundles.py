@@ -1,0 +1,106 @@
+"""Two nodes that only files connect."""
+
+import json
+import subprocess
+
+import pytest
+import redis
+from harness import wait_until
+from sites import Sites, converge, exchange, export, fill, kill, load, refusal, state
+
+
+def test_files_alone_give_equal_digests_despite_kills(sites: Sites) -> None:
+    earth = sites.node("earth")
+    mars = sites.node("mars", earth, remote=True)
+    exchange(earth, mars)
+    for node in (earth, mars):
+        node.redis().incrby("counter", 5)
+        fill(node, f"{node.port}-", 200, size=10_000)
+    for sender, recipient, region in ((earth, mars, "mars"), (mars, earth, "earth")):
+        file, before = export(sender, region), state(recipient)
+        command = [sites.program, "bundle", "import", "--at", recipient.url, file]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+            wait_until(lambda node=recipient, old=before: state(node) != old, "the import begins")
+            kill(recipient)
+        kill(sender)
+        recipient.start()
+        sender.start()
+    converge(earth, mars)
+    assert (mars.redis().get("counter"), mars.redis().dbsize()) == ("10", 401)
+    assert load(mars, export(earth, "mars"))[0]["digests_agree"] is True
+    assert mars.alarms() == earth.alarms() == {}
+
+
+def test_bad_bundles_change_nothing(sites: Sites) -> None:
+    earth, other = sites.node("earth"), sites.node("earth")
+    mars = sites.node("mars", earth, remote=True)
+    sites.node("mars", other, remote=True)
+    assert "another cluster" in refusal(mars, export(other, "mars"))
+    exchange(earth, mars)
+    assert "another cluster" in refusal(mars, export(other, "mars"))
+    files = []
+    for _ in range(2):
+        earth.redis().incr("counter")
+        files.append(export(earth, "mars", "--since-last"))
+    whole, bad = files[0].read_bytes(), sites.directory / "bad"
+    flipped = whole[:20] + bytes([whole[20] ^ 1]) + whole[21:]
+    for content, word in ((whole[:-1], "truncated"), (flipped, "damaged"), (whole[:-3] + b"abc", "damaged")):
+        bad.write_bytes(content)
+        assert word in refusal(mars, bad)
+    assert "an earlier bundle is missing" in refusal(mars, files[1])
+    assert "the bundle is for mars" in refusal(earth, files[0])
+    assert [done["applied"] for done in load(mars, files[1], files[0], files[1])] == [1, 1, 0]
+    assert mars.redis().get("counter") == "2"
+    mars.redis().set("late", 1)
+    late = export(mars, "earth")
+    assert earth.run("region", "remove", "mars").returncode == 0
+    assert "was removed" in refusal(earth, late)
+
+
+def test_a_full_bundle_keeps_the_unconfirmed_writes_of_its_recipient(sites: Sites) -> None:
+    earth = sites.node("earth", settings="[storage]\njournal_segment_bytes = 1048576\njournal_retain_bytes = 1048576")
+    mars = sites.node("mars", earth, remote=True)
+    earth.redis().mset({"counter": 1, "deleted": 1})
+    exchange(earth, mars)
+    mars.redis().incrby("counter", 10)
+    earth.redis().incrby("counter", 100)
+    earth.redis().delete("deleted")
+    fill(earth, "k", 200, size=10_000)
+    # A restart stores the records, after which the journal is truncated.
+    earth.stop()
+    earth.start()
+    attempt = ("bundle", "export", "--for", "mars", "--to", str(sites.directory / "attempts"))
+    wait_until(lambda: "--full" in earth.run(*attempt).stderr, "the journal no longer covers mars", timeout_s=60)
+    assert load(mars, export(earth, "mars", "--full"))[0]["has_records"]
+    kill(mars)
+    mars.start()
+    assert mars.redis().mget("counter", "deleted") == ["111", None]
+    load(earth, export(mars, "earth"))
+    converge(earth, mars)
+    assert (earth.redis().get("counter"), earth.redis().dbsize()) == ("111", 201)
+
+
+def test_placements_homes_and_erasures(sites: Sites) -> None:
+    earth = sites.node("earth")
+    mars = sites.node("mars", earth, remote=True)
+    assert earth.run("table", "create", "private", "--placement", "earth").returncode == 0
+    assert earth.run("table", "create", "orders", "--home", "earth").returncode == 0
+    earth.redis().mset({"private:1": "x", "person": "ann"})
+    earth.redis().set("orders:1", "x")
+    load(mars, export(earth, "mars", "--full"))
+    exchange(earth, mars)
+    assert sorted(mars.redis().keys()) == ["orders:1", "person"]
+    for command, word in ((["SET", "orders:1", "y"], "remote region"), (["WITH", "ACK", "all", "SET", "a", 1], "remote")):
+        with pytest.raises(redis.ResponseError, match=word):
+            mars.redis().execute_command(*command)
+    assert "remote region" in mars.run("table", "create", "t").stderr
+    assert "remote region" in earth.run("table", "alter", "private", "--placement", "everywhere").stderr
+
+    def erasure() -> dict:
+        return earth.http("GET", "/v1/erasures")[1]["erasures"][0]
+
+    body = json.dumps({"keys": ["person"], "purge_now": True})
+    assert earth.http("POST", "/v1/erasures", {"Content-Type": "application/json"}, body)[0] == 200
+    assert (erasure()["state"], erasure()["nodes"][1]["state"]) == ("deleting", "waiting")
+    wait_until(lambda: exchange(earth, mars) or erasure()["state"] == "purged", "bundles confirm it", timeout_s=90)
+    assert mars.redis().get("person") is None

@@ -62,13 +62,19 @@ impl Stored {
                 table.name
             )));
         }
+        let replica = txn.stamp().dot.replica;
+        // Other nodes give no shares to a remote node, and would count its account as retired.
+        if txn.tables().is_some_and(|tables| tables.remotes().contains_key(&replica.node())) {
+            return Err(Error::caller(
+                "a remote region holds no shares of quotas or rate limits; nothing was written, use another region",
+            ));
+        }
         txn.check_elements(key, Kind::Quota, [])?;
         let mut stored = Stored::read(&txn.view(), key)?;
         // Otherwise a deletion could see this write without the definition, and remove only the account.
         if !stored.created_by.iter().all(|&dot| txn.saw(dot)) {
             return Err(Error::arriving());
         }
-        let replica = txn.stamp().dot.replica;
         stored.holders.retain(|holder| holder.replica.node() != replica.node());
         stored.holders.push(Holder { replica, region: String::new(), is_local: true, rtt_ms: Some(0) });
         stored.holders.sort_by_key(|holder| holder.replica.node());

@@ -21,7 +21,7 @@ use crate::ticket::{EXPIRED, Ticket};
 
 /// The messages on their way to an editor, bounded in bytes.
 pub(crate) struct Outbox {
-    messages: mpsc::UnboundedSender<(Bytes, OwnedSemaphorePermit)>,
+    messages: mpsc::Sender<(Bytes, OwnedSemaphorePermit)>,
     space: Arc<Semaphore>,
     close: mpsc::Sender<Close>,
 }
@@ -30,7 +30,8 @@ impl Outbox {
     /// Disconnects an editor that has fallen too far behind, instead of waiting for it.
     pub(crate) fn send(&self, message: Bytes) {
         match self.space.clone().try_acquire_many_owned(cost(&message)) {
-            Ok(permit) => drop(self.messages.send((message, permit))),
+            // The queue has a slot for every permit.
+            Ok(permit) => drop(self.messages.try_send((message, permit))),
             Err(_) => self.close(Close::Retry("the editor reads too slowly".to_owned())),
         }
     }
@@ -69,7 +70,7 @@ async fn converse<S>(server: &Arc<Server>, socket: &mut WebSocketStream<S>, tick
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let ((messages, queue), (close, mut closed)) = (mpsc::unbounded_channel(), mpsc::channel(1));
+    let ((messages, queue), (close, mut closed)) = (mpsc::channel(OUTBOX_BYTES / MESSAGE_COST_BYTES), mpsc::channel(1));
     let outbox = Outbox { messages, space: Arc::new(Semaphore::new(OUTBOX_BYTES)), close };
     let (id, events) = match server.join(ticket, outbox) {
         Ok(joined) => joined,
@@ -84,14 +85,14 @@ where
         Err(_) = write(sink, queue) => None,
         close = read(stream, id, &events) => close,
     };
-    let _ = events.send(Event::Left(id));
+    let _ = events.send(Event::Left(id)).await;
     close
 }
 
 async fn read(
     mut stream: impl Stream<Item = Result<Frame, Error>> + Unpin,
     id: u64,
-    events: &mpsc::UnboundedSender<Event>,
+    events: &mpsc::Sender<Event>,
 ) -> Option<Close> {
     let space = Arc::new(Semaphore::new(MESSAGE_BYTES_MAX + MESSAGE_COST_BYTES));
     loop {
@@ -108,13 +109,13 @@ async fn read(
         };
         let permit = space.clone().acquire_many_owned(cost(&bytes)).await.ok()?;
         // A document that has failed closes the connection through its outbox.
-        let _ = events.send(Event::Received(id, message, permit));
+        let _ = events.send(Event::Received(id, message, permit)).await;
     }
 }
 
 async fn write(
     mut sink: impl Sink<Frame, Error = Error> + Unpin,
-    mut queue: mpsc::UnboundedReceiver<(Bytes, OwnedSemaphorePermit)>,
+    mut queue: mpsc::Receiver<(Bytes, OwnedSemaphorePermit)>,
 ) -> Result<Infallible, Error> {
     let mut heartbeat = tokio::time::interval(HEARTBEAT);
     heartbeat.reset();

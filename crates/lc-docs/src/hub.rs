@@ -52,7 +52,7 @@ struct Hub {
 }
 
 /// Serves a document until its last editor has left, or until it fails.
-pub(crate) async fn run(server: Arc<Server>, key: String, mut events: mpsc::UnboundedReceiver<Event>) {
+pub(crate) async fn run(server: Arc<Server>, key: String, mut events: mpsc::Receiver<Event>) {
     let mut hub = Hub {
         server: server.clone(),
         document: Document::new(),
@@ -82,7 +82,7 @@ pub(crate) async fn run(server: Arc<Server>, key: String, mut events: mpsc::Unbo
 }
 
 impl Hub {
-    async fn serve(&mut self, key: &str, events: &mut mpsc::UnboundedReceiver<Event>) -> Result<(), Error> {
+    async fn serve(&mut self, key: &str, events: &mut mpsc::Receiver<Event>) -> Result<(), Error> {
         let mut store = Store::open(&self.server.settings.nodes, key).await?;
         let is_tracked = store.watch().await?;
         store.refresh(&mut self.document).await?;

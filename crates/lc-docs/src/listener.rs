@@ -58,7 +58,7 @@ pub struct Listener {
 pub(crate) struct Server {
     pub settings: Settings,
     pub clock: RealClock,
-    documents: Mutex<HashMap<String, mpsc::UnboundedSender<Event>>>,
+    documents: Mutex<HashMap<String, mpsc::Sender<Event>>>,
     last_editor: AtomicU64,
 }
 
@@ -106,7 +106,7 @@ impl Server {
         self: &Arc<Server>,
         ticket: &Ticket,
         outbox: Outbox,
-    ) -> Result<(u64, mpsc::UnboundedSender<Event>), Close> {
+    ) -> Result<(u64, mpsc::Sender<Event>), Close> {
         let mut documents = self.documents.lock();
         let events = match documents.get(&ticket.doc).filter(|events| !events.is_closed()) {
             Some(events) => events.clone(),
@@ -114,14 +114,15 @@ impl Server {
                 return Err(Close::Retry(format!("the server has {DOCUMENTS_MAX} open documents")));
             }
             None => {
-                let (events, receiver) = mpsc::unbounded_channel();
+                let (events, receiver) = mpsc::channel(EVENTS_MAX);
                 tokio::spawn(hub::run(self.clone(), ticket.doc.clone(), receiver));
                 documents.insert(ticket.doc.clone(), events.clone());
                 events
             }
         };
         let id = self.last_editor.fetch_add(1, Ordering::Relaxed);
-        let _ = events.send(Event::Joined(id, ticket.access, outbox));
+        let joined = events.try_send(Event::Joined(id, ticket.access, outbox));
+        joined.map_err(|_| Close::Retry("the document is busy".to_owned()))?;
         Ok((id, events))
     }
 
@@ -204,6 +205,8 @@ const WEBSOCKET_GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 const CONNECTIONS_MAX: usize = 10_000;
 /// Each has a connection to the node.
 const DOCUMENTS_MAX: usize = 1000;
+/// The events that wait for one document. Each editor's messages among them are also bounded in bytes.
+const EVENTS_MAX: usize = 4096;
 const ROOM_BYTES_MAX: usize = 512;
 const HEAD_BYTES_MAX: usize = 32 << 10;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

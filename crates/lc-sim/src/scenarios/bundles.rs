@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_core::{Level, VersionVector};
-use lc_member::{DiskBounds, Outgoing};
+use lc_member::{DiskBounds, Member, Outgoing};
 use lc_policy::{Placement, Policy, RemoteNode, Table, Tables};
 
 use crate::cluster::call::Call;
@@ -74,7 +74,11 @@ impl BundleScenario {
         world.sim.after(ms(500), Event::Export);
         world.advance_to(BUSY);
         world.sim.phase = Phase::Settling;
-        if world.run_until(SETTLE, |world| world.converged().is_some() && !world.is_transferring()) {
+        let is_settled = |world: &BundleScenario| {
+            let mut members = world.regions.iter().filter_map(|region| region.machine.member.as_ref());
+            world.converged().is_some() && !world.is_transferring() && !members.any(Member::is_digest_pending)
+        };
+        if world.run_until(SETTLE, is_settled) {
             world.check();
         } else {
             let states = world.node_states();

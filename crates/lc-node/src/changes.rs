@@ -74,7 +74,7 @@ impl Node {
             Some(cursor) if (records || snapshot) && !cursor.has_records() => {
                 return Err(FeedError::BadCursor("its feed was started without records".to_owned()));
             }
-            Some(cursor) => Start::At(cursor),
+            Some(cursor) => Start::At(Box::new(cursor)),
             None if snapshot => Start::Snapshot,
             None => Start::Now { records },
         };

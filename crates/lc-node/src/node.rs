@@ -104,13 +104,7 @@ impl Node {
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
         let known = Arc::new(Known::of(&control_plane.catalogue(), &config, &control_plane));
         let mut member = Member::open(settings(&config, &known), disk, store.clone())?;
-        member.set_notices(config.notices);
-        if config.has_archive {
-            member.keep_journal_for_archive(Position(0));
-        }
-        if let Some(traces) = &config.traces {
-            member.trace_writes(traces.one_in);
-        }
+        configure(&mut member, &config);
         member.raise_level(known.tables.level())?;
         crate::shards::check_records(&config, &control_plane.catalogue(), &member)?;
         await_cluster(&mut member, &control_plane, &config, is_clone);
@@ -376,6 +370,17 @@ fn open_store(config: &Config, disk: &Arc<dyn lc_env::Disk>) -> Result<(Arc<dyn 
     match &config.bucket {
         Some(bucket) => crate::bucket::open_store(config, bucket, disk),
         None => Ok((crate::encryption::open_store(config, disk.as_ref(), &store_options(config))?, false)),
+    }
+}
+
+/// Passes on the settings that a member can change while it runs.
+fn configure(member: &mut Member, config: &Config) {
+    member.set_notices(config.notices);
+    if config.has_archive {
+        member.keep_journal_for_archive(Position(0));
+    }
+    if let Some(traces) = &config.traces {
+        member.trace_writes(traces.one_in);
     }
 }
 

@@ -167,7 +167,7 @@ impl Consumer {
         let member = world.machine(index).member.as_ref()?;
         let start = match &self.cursor {
             Some(_) if self.bug == Some(ConsumerBug::CursorDropped) => Start::Now { records: self.has_records },
-            Some(cursor) => Start::At(Cursor::decode(cursor.encode().into()).expect("a cursor's own bytes")),
+            Some(cursor) => Start::At(Cursor::decode(cursor.encode().into()).expect("a cursor's own bytes").into()),
             None if self.has_records => Start::Snapshot,
             None => Start::Now { records: false },
         };

@@ -53,24 +53,6 @@ fn cluster_errors() -> Vec<RespError> {
             "Retry only if the write has an id or is idempotent. See [After NOACK](../concepts/consistency.md#after-noack).",
         ),
         row(
-            Error::Raised("NOSHARE".to_owned()),
-            "A [bounded counter](../guides/quotas.md) has enough units, but this node's share does not.",
-            "no",
-            "Retry after a round trip, or in another region.",
-        ),
-        row(
-            Error::Raised("SOLDOUT".to_owned()),
-            "All shares of a bounded counter together have fewer units than requested.",
-            "no",
-            "Request fewer units, or add units.",
-        ),
-        row(
-            Error::Raised("NOQUOTA".to_owned()),
-            "The bounded counter does not exist, or its creation has not reached this node.",
-            "no",
-            "Run `QUOTA.CREATE`, which is safe to repeat.",
-        ),
-        row(
             Error::NoQuorum { have: 1, need: 2, waited_ms: 0, silent: "".into() },
             "Too few regions answered a quorum read. The message names the missing regions.",
             "no",
@@ -112,6 +94,30 @@ fn cluster_errors() -> Vec<RespError> {
             "The command needs a [format level](../operate/upgrade.md#completing-the-upgrade) that the cluster has not reached.",
             "no",
             "Retry after every node has been upgraded.",
+        ),
+    ]
+}
+
+/// Refusals of bounded counters.
+fn quota_errors() -> Vec<RespError> {
+    vec![
+        row(
+            Error::Raised("NOSHARE".to_owned()),
+            "A [bounded counter](../guides/quotas.md) has enough units, but this node's share does not.",
+            "no",
+            "Retry after a round trip, or in another region.",
+        ),
+        row(
+            Error::Raised("SOLDOUT".to_owned()),
+            "All shares of a bounded counter together have fewer units than requested.",
+            "no",
+            "Request fewer units, or add units.",
+        ),
+        row(
+            Error::Raised("NOQUOTA".to_owned()),
+            "The bounded counter does not exist, or its creation has not reached this node.",
+            "no",
+            "Run `QUOTA.CREATE`, which is safe to repeat.",
         ),
     ]
 }
@@ -237,8 +243,12 @@ fn http_outcome(kind: Kind) -> (&'static str, &'static str) {
 
 fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
-    let sections =
-        [("Cluster errors", cluster_errors()), ("Request errors", request_errors()), ("Redis errors", redis_errors())];
+    let sections = [
+        ("Cluster errors", cluster_errors()),
+        ("Quota errors", quota_errors()),
+        ("Request errors", request_errors()),
+        ("Redis errors", redis_errors()),
+    ];
     for (title, errors) in sections {
         let _ = writeln!(page, "\n### {title}\n\n| code | meaning | write applied? | next step | HTTP |");
         page.push_str("| --- | --- | --- | --- | --- |\n");
@@ -314,7 +324,7 @@ fn every_resp_error_code_is_listed() {
     for name in ["lc-db", "lc-member", "lc-node", "lc-resp"] {
         collect_raised(Path::new(&format!("{ROOT}/crates/{name}/src")), &mut used);
     }
-    let listed = [cluster_errors(), request_errors(), redis_errors()];
+    let listed = [cluster_errors(), quota_errors(), request_errors(), redis_errors()];
     assert_eq!(listed.iter().flatten().map(RespError::code).collect::<BTreeSet<_>>(), used);
 }
 

@@ -44,7 +44,7 @@ pub enum Start {
     /// With all records of the table, and then with changes and records.
     Snapshot,
     /// Where an earlier feed has stopped, on any node.
-    At(Cursor),
+    At(Box<Cursor>),
 }
 
 /// Why a feed cannot continue on this node.
@@ -121,7 +121,7 @@ impl Feed {
             Start::At(cursor) if cursor.table != name => {
                 return Err(FeedError::BadCursor(format!("it belongs to table '{}'", cursor.table)));
             }
-            Start::At(cursor) => cursor,
+            Start::At(cursor) => *cursor,
         };
         let feed = Feed {
             journal: JournalReader::after(member, &cursor.passed),

@@ -139,7 +139,9 @@ impl Remotes {
     /// Imports the bundles that have arrived, and sends one in each direction. `in_flight` has each bundle's arrival
     /// time, file and recipient's port. Errors need no handling: each bundle repeats all unconfirmed writes.
     async fn carry(&self, remote: &Remote, now: Duration, in_flight: &mut VecDeque<(Duration, PathBuf, u16)>) {
-        while let Some((_, file, port)) = in_flight.pop_front_if(|(arrives, ..)| *arrives <= now) {
+        while in_flight.front().is_some_and(|(arrives, ..)| *arrives <= now)
+            && let Some((_, file, port)) = in_flight.pop_front()
+        {
             if let (Ok(node), Ok(checked)) = (endpoint(port), transfer::check(&file)) {
                 let _ = transfer::import(&node, &file, checked).await;
             }

@@ -8,6 +8,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
+import pytest
 from seaweedfs import VOLUMES, SeaweedFs
 
 sys.path += [str(Path(__file__).parents[1] / folder) for folder in ("crash", "presets")]
@@ -60,6 +61,7 @@ class BucketPlay(Play):
             self.s3.wait_ready()
 
 
+@pytest.mark.timeout(3600)
 def test_no_acknowledged_write_is_lost(program: Path, s3: SeaweedFs, prefix: str, tmp_path: Path) -> None:
     seed = int(os.environ.get("SEED", random.randrange(1 << 32)))
     print(f"seed {seed}")

@@ -107,6 +107,7 @@ pub(crate) fn place_meaning(name: &str) -> &'static str {
         "alarm" => "The alarm's id, percent-encoded.",
         "region" => "The region's name.",
         "backup" => "The backup's id.",
+        "export" | "import" => "The id that the start of the transfer has returned.",
         "erasure" => "The erasure's id.",
         "report" => "The report's name.",
         "service" => "The service's name.",

@@ -24,6 +24,10 @@ fn body(schema: &str) -> Value {
         "Loss" => json!({ "cluster": "shop" }),
         "SigningRequest" => json!({ "csr": newcomer(&Value::Null)["csr"] }),
         "NewBackup" => json!({}),
+        "NewExport" => json!({ "region": "mars" }),
+        "Units" => json!({ "units": 2 }),
+        "WriteOff" => json!({ "retired": true }),
+        "RateLimit" => json!({ "limit": 10, "window_ms": 1000 }),
         "NewErasure" => json!({ "keys": ["users:42"] }),
         "NewAggregateReport" => json!({ "tables": ["users"] }),
         "NewSplit" => json!({ "dry_run": true }),
@@ -58,6 +62,8 @@ fn filled(path: &str, made: &Made) -> String {
         _ if path.contains("/members") => ("tags", "a"),
         _ if path.contains("/scores") => ("busy", "JFK"),
         _ if path.contains("/increment") => ("visits", ""),
+        _ if path.contains("/quota") => ("stock", ""),
+        _ if path.contains("/rate-limit") => ("calls", ""),
         _ => ("42", ""),
     };
     let places = [
@@ -72,6 +78,8 @@ fn filled(path: &str, made: &Made) -> String {
         ("backup", &made.backup),
         ("alarm", "lag:kyiv"),
         ("erasure", "00000000000000ff"),
+        ("export", "ff"),
+        ("import", "ff"),
         ("report", "plans"),
         ("service", "shop"),
         ("user", "ann"),
@@ -124,6 +132,9 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "GET /v1/services/{service}" | "PATCH /v1/services/{service}" | "DELETE /v1/services/{service}" => "not_found",
         "POST /v1/shards/split" => "invalid_request",
         "POST /v1/repairs" => "unreachable",
+        "POST /v1/bundles/exports" | "GET /v1/bundles/exports/{export}" => "not_found",
+        "POST /v1/bundles/exports/{export}/end" | "POST /v1/bundles/imports/{import}/end" => "not_found",
+        "POST /v1/bundles/imports" | "POST /v1/bundles/imports/{import}" => "invalid_request",
         _ => return None,
     })
 }
@@ -138,6 +149,9 @@ async fn every_described_route_is_there() {
         {
             // A fresh node for each request, because some requests remove objects that others read.
             let node = if path.contains("/records") { furnished() } else { Node::operated().await };
+            if path.contains("/quota") {
+                assert_eq!(node.run("QUOTA.CREATE users:stock 10"), "1");
+            }
             let made = Made::at(&node, path).await;
             let node = Node { emulation: true, ..node };
             let client = Client::of(node).await;

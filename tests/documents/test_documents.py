@@ -1,5 +1,6 @@
 """`lightcone docs` with y-websocket clients and with the example editor in Chromium."""
 
+import subprocess
 import base64
 import hmac
 import json
@@ -134,6 +135,10 @@ def test_editors_restore_a_lost_hash_but_not_a_deleted_document(cluster, servers
     for region in (EAST, WEST):
         wait_until(lambda region=region: [4404, "the document was deleted"] in js("state", region)["closes"], "closed")
     wait_until(lambda: client.hkeys("notes:gone") == ["deleted"], "only the marker is left")
+    client.hset("notes:user", "name", "Ann")
+    with pytest.raises((AssertionError, subprocess.CalledProcessError)):
+        servers.cli("delete", "notes:user", *servers.node(EAST))
+    assert client.hgetall("notes:user") == {"name": "Ann"}
 
 
 @pytest.mark.parametrize("servers", ["restricted"], indirect=True)

@@ -30,6 +30,9 @@ pub enum Error {
     /// The key does not exist.
     #[error("the document does not exist")]
     Missing,
+    /// The hash has a field that no document has.
+    #[error("the key is a hash with other fields than those of a document; nothing was deleted")]
+    NoDocument,
     /// The hash has the deletion marker.
     #[error("the document was deleted")]
     Deleted,
@@ -51,11 +54,20 @@ pub async fn show(nodes: &Nodes, key: &str) -> Result<String, Error> {
 /// Replaces a document with a marker, which keeps its editors from uploading it again.
 pub async fn delete(nodes: &Nodes, key: &str) -> Result<(), Error> {
     let mut store = Store::open(nodes, key).await?;
-    if store.names().await?.is_empty() {
+    let names = store.names().await?;
+    if names.is_empty() {
         return Err(Error::Missing);
+    }
+    if !names.iter().all(|name| is_document_field(name)) {
+        return Err(Error::NoDocument);
     }
     store.save(&[(Bytes::from_static(DELETED), Bytes::from_static(b"1"))]).await?;
     store.purge().await
+}
+
+/// Whether a name is that of the marker, or of an update or a snapshot: a letter and 24 hexadecimal digits.
+fn is_document_field(name: &[u8]) -> bool {
+    name == DELETED || matches!(name, [b'u' | b's', id @ ..] if id.len() == 24 && id.iter().all(u8::is_ascii_hexdigit))
 }
 
 impl Nodes {

@@ -1,5 +1,6 @@
 """A bounded counter is never oversold, and all of it can be sold."""
 
+import json
 import shutil
 import threading
 from collections.abc import Callable
@@ -131,3 +132,14 @@ def test_http_routes_tables_and_transactions(cluster: Cluster) -> None:
     shares = cluster.http("GET", "/v1/tables/west/records/stock/quota")[1]["shares"]
     assert {share["region"]: share["units"] for share in shares} == {"us-east": 5, "eu-west": 5}
     assert reserve(cluster.redis("ap-northeast"), "west:stock") == "ELSEWHERE"
+
+
+def test_a_change_feed_shows_reservations_and_no_accounts(cluster: Cluster) -> None:
+    client = cluster.redis("us-east")
+    client.execute_command("QUOTA.CREATE", "stock", 90)
+    snapshot = [json.loads(line) for line in cluster.cli("changes", "default", "--snapshot").splitlines()]
+    assert [(it["type"], it.get("elements", [])) for it in snapshot if it["event"] == "record"] == [("quota", [])]
+    client.execute_command("QUOTA.RESERVE", "stock", 2)
+    cursor = [it["cursor"] for it in snapshot if "cursor" in it][-1]
+    events = [json.loads(line) for line in cluster.cli("changes", "default", "--cursor", cursor).splitlines()]
+    assert ("update", "stock") in [(it["op"], it["key"]) for it in events if it["event"] == "change"]

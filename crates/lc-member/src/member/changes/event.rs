@@ -137,11 +137,11 @@ impl Change {
             ..plain(name)
         };
         let change = match op {
+            // A quota's account has totals, and not the units of this write.
+            Op::Put { at, .. } if at.kind == Kind::Quota => Change { kind: Some(at.kind), ..plain("update") },
             _ if lc_db::is_bookkeeping(op) => return None,
-            // A patch has the registers of a HyperLogLog, and not the added elements. An account has totals.
-            Op::Put { at, .. } if matches!(at.kind, Kind::Registers | Kind::Quota) => {
-                Change { kind: Some(at.kind), ..plain("update") }
-            }
+            // A patch has the registers of a HyperLogLog, and not the added elements.
+            Op::Put { at, .. } if at.kind == Kind::Registers => Change { kind: Some(at.kind), ..plain("update") },
             Op::Put { at, .. } if at.kind.combines_values() => {
                 Change { kind: Some(at.kind), value: lc_db::command_of_patch(op).map(Value::Words), ..plain("command") }
             }

@@ -182,6 +182,8 @@ impl Page<'_> {
         (self.reads, self.bytes) = (self.reads + 1, self.bytes + key.len());
         let Some(kind) = kind else { return Ok((record, None)) };
         let (from, to) = match part {
+            // Its elements are internal.
+            _ if kind == Kind::Quota => return Ok((record, None)),
             _ if kind == Kind::String => {
                 record.value = self.view.string(key)?;
                 self.bytes += record.value.as_ref().map_or(0, Bytes::len);

@@ -67,7 +67,8 @@ impl Clocks {
         self.ticked.map(|ticked| self.watch.peers(ticked.at, ticked.wall_ms).collect()).unwrap_or_default()
     }
 
-    fn judge(&mut self, now: Time, wall_ms: u64, peers: usize) -> Option<Apart> {
+    /// A node without links never hears a clock that would correct its own.
+    fn judge(&mut self, now: Time, wall_ms: u64, peers: usize, is_offline: bool) -> Option<Apart> {
         self.apart = self.watch.judge(now, wall_ms, peers);
         self.ahead_ms = self.watch.ahead(now, wall_ms, peers, self.ahead_ms);
         let by_ms = self.apart.map_or(self.ahead_ms, |apart| apart.by_ms);
@@ -75,7 +76,7 @@ impl Clocks {
         // A small step back is waited out, so that ended keys stay ended; a clock that was far ahead is set right at once.
         let before_ms = self.ticked.map_or(0, |ticked| ticked.right_ms);
         let back = right_ms < before_ms && before_ms - right_ms <= WAITED_FOR_MS;
-        let compared = self.watch.has_heard();
+        let compared = self.watch.has_heard() || is_offline;
         self.ticked = Some(Ticked { at: now, wall_ms, right_ms: if back { before_ms } else { right_ms }, compared });
         self.apart
     }
@@ -89,7 +90,7 @@ impl Member {
         let others = |node| peers.iter().any(|peer| peer.node == node && node != me);
         self.clocks.watch.keep(others);
         let count = peers.iter().filter(|peer| peer.node != me).count();
-        let why = match self.clocks.judge(now, wall_ms, count) {
+        let why = match self.clocks.judge(now, wall_ms, count, self.is_offline()) {
             Some(apart) => Some(format!("{apart}; {APART}")),
             None if count > 0 => self.next_stamp_ahead(self.clocks.latest(wall_ms)).map(|ms| {
                 format!(

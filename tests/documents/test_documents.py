@@ -1,10 +1,10 @@
 """`lightcone docs` with y-websocket clients and with the example editor in Chromium."""
 
-import subprocess
 import base64
 import hmac
 import json
 import os
+import subprocess
 import threading
 import time
 from functools import partial

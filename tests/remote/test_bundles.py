@@ -29,6 +29,7 @@ def test_files_alone_give_equal_digests_despite_kills(sites: Sites) -> None:
     assert (mars.redis().get("counter"), mars.redis().dbsize()) == ("10", 401)
     assert load(mars, export(earth, "mars"))[0]["digests_agree"] is True
     assert mars.alarms() == earth.alarms() == {}
+    assert earth.http("GET", "/v1/remote-regions")[1]["nodes"][0]["report_age_ms"] is not None
 
 
 def test_bad_bundles_change_nothing(sites: Sites) -> None:
@@ -102,5 +103,8 @@ def test_placements_homes_and_erasures(sites: Sites) -> None:
     body = json.dumps({"keys": ["person"], "purge_now": True})
     assert earth.http("POST", "/v1/erasures", {"Content-Type": "application/json"}, body)[0] == 200
     assert (erasure()["state"], erasure()["nodes"][1]["state"]) == ("deleting", "waiting")
+    mars.redis().set("person", "written before Mars knew")
+    assert load(earth, export(mars, "earth"))[0]["applied"] >= 1
+    wait_until(lambda: earth.redis().get("person") is None, "the late write is deleted without another bundle")
     wait_until(lambda: exchange(earth, mars) or erasure()["state"] == "purged", "bundles confirm it", timeout_s=90)
     assert mars.redis().get("person") is None

@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
+use lc_core::ReplicaId;
 use lc_db::erasure::{ErasedKeys, KeyHashes};
 
 use super::hashes_of;
 use crate::Node;
 
 pub(super) async fn follow(node: Arc<Node>) {
+    let mut swept = Vec::new();
     while node.wait_for_erasures().await {
         node.update_erasure_fence();
         let began = node.now();
         let outcome = run(&node, ErasureStage::Fencing).await.and(run(&node, ErasureStage::Deleting).await);
+        let outcome = outcome.and(sweep_remote_writes(&node, &mut swept).await);
         let has_failed = outcome.is_err();
         node.erasing.delays.lock().deletion = outcome.err().unwrap_or_default();
         if has_failed {
@@ -29,9 +32,7 @@ async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
     }
     // A remote node has no leader to ask, and always stores a catalogue before the writes that follow it.
     if stage == ErasureStage::Deleting && node.config.remote.is_none() {
-        // After a restart, an outdated catalogue could make this node delete values written after the erasure.
-        let barrier = node.control_plane.group().read_barrier().await;
-        barrier.map_err(|error| format!("waiting for the catalogue: {error}"))?;
+        confirm_catalogue(node).await?;
     }
     let catalogue = node.control_plane.catalogue();
     let ready = node.startable(&catalogue, node.awaiting_erasures(&catalogue, stage))?;
@@ -52,6 +53,35 @@ async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
         node.change_erasure_lists(&lists, |keys, txn| keys.add_to_list(txn).and(keys.mark_deleted(txn, me))).await?;
     }
     node.report_stage(stage, &ready).await
+}
+
+/// Deletes the keys again after writes of a remote region have arrived. The second stage would do that too, but it may be
+/// weeks away. `swept` has the remote regions' last writes at the previous sweep.
+async fn sweep_remote_writes(node: &Node, swept: &mut Vec<(ReplicaId, u64)>) -> Result<(), String> {
+    let tables = node.tables();
+    let fencing = || {
+        let catalogue = node.control_plane.catalogue();
+        catalogue.erasures().iter().filter(|it| it.stage == ErasureStage::Fencing).cloned().collect::<Vec<_>>()
+    };
+    if tables.remotes().is_empty() || node.config.remote.is_some() || fencing().is_empty() {
+        return Ok(());
+    }
+    let applied = node.member.read().snapshot().applied;
+    let written: Vec<_> =
+        applied.iter().filter(|(replica, _)| tables.remotes().contains_key(&replica.node())).collect();
+    if written != *swept {
+        // No node accepts writes of the keys before this one has run the second stage.
+        confirm_catalogue(node).await?;
+        sweep(node, &hashes_of(&fenced_keys(node, &fencing()).await?)).await?;
+        *swept = written;
+    }
+    Ok(())
+}
+
+/// After a restart, an outdated catalogue could make this node delete values written after the erasure.
+async fn confirm_catalogue(node: &Node) -> Result<(), String> {
+    let barrier = node.control_plane.group().read_barrier().await;
+    barrier.map(drop).map_err(|error| format!("waiting for the catalogue: {error}"))
 }
 
 /// The keys of these erasures that this region holds, all of them fenced. Fails an erasure whose list is gone.

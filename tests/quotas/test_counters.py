@@ -1,5 +1,6 @@
 """A bounded counter is never oversold, and all of it can be sold."""
 
+import contextlib
 import json
 import shutil
 import threading
@@ -86,13 +87,20 @@ def test_an_outdated_data_directory_does_not_sell_its_share_again(cluster: Clust
     cluster.fault("kill", "eu-west")
     shutil.rmtree(directory)
     copy.rename(directory)
-    # The command returns only when the node is healthy again.
-    starting = threading.Thread(target=cluster.fault, args=("start", "eu-west"))
+
+    def start_copy() -> None:
+        """The command waits for the node to become healthy, and may fail because the node is killed first."""
+        with contextlib.suppress(AssertionError):
+            cluster.fault("start", "eu-west")
+
+    starting = threading.Thread(target=start_copy)
     starting.start()
     wait_until(lambda: reserve(cluster.redis("eu-west"), units=1000) == "UNAVAILABLE", "the copy refuses writes")
     wait_until(lambda: cluster.run("region", "renew-node", "2").returncode == 0, "the node is reinitialized", 60)
-    wait_until(lambda: reserve(cluster.redis("eu-west")) == "sold", "the new incarnation gets a share", 90)
+    cluster.fault("kill", "eu-west")
     starting.join()
+    cluster.fault("start", "eu-west")
+    wait_until(lambda: reserve(cluster.redis("eu-west")) == "sold", "the new incarnation gets a share", 90)
     shares = info(cluster, "eu-west")["shares"]
     assert [share["units"] for share in shares if share["state"] == "retired"] == [900]
     assert cluster.redis("eu-west").execute_command("QUOTA.WRITEOFF", "stock", "RETIRED") == 900

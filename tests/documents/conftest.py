@@ -51,7 +51,7 @@ class Servers:
         return f"ws://{self.address(region)}", room, self.ticket(room, "--write")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     cluster = Cluster(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path_factory.mktemp("c"), BASE_PORT)
     try:

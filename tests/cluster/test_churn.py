@@ -1,6 +1,7 @@
 """Workloads whose data stays the same size must keep their cost, memory and disk use, however long they run."""
 
 import statistics
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -28,13 +29,19 @@ def cpu_seconds(cluster: Cluster, node: str) -> float:
 
 
 def run_round(cluster: Cluster, first: int, steps: int) -> list[float]:
-    """Runs steps of all workloads in the first region. Returns the processor time of each node."""
-    before = [cpu_seconds(cluster, node) for node in cluster.nodes]
+    """Runs steps of all workloads in the first region. Returns the processor time of each node, relative to the client's.
+
+    The client does the same work in every round, so the ratio does not follow the changing speed of a shared machine.
+    """
+    before, client_before = [cpu_seconds(cluster, node) for node in cluster.nodes], time.thread_time()
     with Pipeline(cluster.resp_port(cluster.nodes[0])) as client:
         for start in range(first, first + steps, BATCH):
             client.run([c for i in range(start, start + BATCH) for step in WORKLOADS.values() for c in step(i)])
+    client_s = time.thread_time() - client_before
     cluster.wait_converged()
-    return [cpu_seconds(cluster, node) - seconds for node, seconds in zip(cluster.nodes, before, strict=True)]
+    nodes_s = [cpu_seconds(cluster, node) - seconds for node, seconds in zip(cluster.nodes, before, strict=True)]
+    print(f"client {client_s:.2f} s, nodes {[round(seconds, 2) for seconds in nodes_s]}")
+    return [seconds / client_s for seconds in nodes_s]
 
 
 def disk_bytes(directory: Path) -> int:

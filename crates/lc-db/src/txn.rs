@@ -560,8 +560,7 @@ impl<'a> Txn<'a> {
             return Ok(());
         }
         Err(Error::caller(format!(
-            "table '{}' has merge={}, which supports only strings; store hashes, lists, sets and sorted sets in a \
-                table with merge=typed or lww",
+            "table '{}' has merge={}, which supports only strings; store other types in a table with merge=typed or lww",
             String::from_utf8_lossy(table_of(key)),
             merge.name()
         )))

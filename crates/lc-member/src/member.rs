@@ -473,7 +473,12 @@ impl Member {
     }
 
     /// Refuses, without a trace, entries from the future and from strangers: they are sent again.
-    fn arrivals(&mut self, from: NodeId, wall_ms: u64, entries: Vec<Received>) -> Vec<Arrival<Received>> {
+    fn arrivals(
+        &mut self,
+        from: NodeId,
+        (now, wall_ms): (Time, u64),
+        entries: Vec<Received>,
+    ) -> Vec<Arrival<Received>> {
         let room = self.settings.journal.pending_bytes_max.saturating_sub(self.write_path.journal.pending_bytes());
         let (mut arrivals, mut taken, mut waits) = (Vec::with_capacity(entries.len()), 0, false);
         for Received { mut entry, mut bytes, mut summary } in entries {
@@ -483,15 +488,17 @@ impl Member {
                 self.counters.entries_of_strangers += 1;
                 continue;
             }
+            if self.upkeep.room.is_used_up() || taken > room || self.backlog_refuses(&entry) || self.is_upload_behind()
+            {
+                self.replicator.note_backpressure(now, entry.dot.replica);
+                self.counters.entries_put_off += 1;
+                break;
+            }
             if self.state_transfer.takes_no_entries()
                 || self.is_fenced(origin)
                 || self.cannot_pass_on(from, &entry)
                 || self.is_beyond_cut(entry.dot)
                 || self.health.writable().is_err()
-                || self.upkeep.room.is_used_up()
-                || taken > room
-                || self.backlog_refuses(&entry)
-                || self.is_upload_behind()
             {
                 self.counters.entries_put_off += 1;
                 break;

@@ -461,11 +461,19 @@ fn decode_control(bytes: Bytes) -> Result<Frame, FrameError> {
 
 impl JournalMessage {
     fn of(journal: &JournalState) -> JournalMessage {
-        JournalMessage { begins_after: pairs(&journal.begins_after), paused: journal.paused }
+        JournalMessage {
+            begins_after: pairs(&journal.begins_after),
+            paused: journal.paused,
+            is_read_only: journal.is_read_only,
+        }
     }
 
     fn decoded(self) -> Result<JournalState, FrameError> {
-        Ok(JournalState { begins_after: vector(&self.begins_after)?, paused: self.paused })
+        Ok(JournalState {
+            begins_after: vector(&self.begins_after)?,
+            paused: self.paused,
+            is_read_only: self.is_read_only,
+        })
     }
 }
 
@@ -658,6 +666,8 @@ struct JournalMessage {
     begins_after: Vec<u64>,
     #[prost(bool, tag = "2")]
     paused: bool,
+    #[prost(bool, tag = "3")]
+    is_read_only: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -727,7 +737,7 @@ mod tests {
                 replica: ReplicaId(1),
                 durable: durable.clone(),
                 placement: 9,
-                journal: Some(JournalState { begins_after: durable.clone(), paused: true }),
+                journal: Some(JournalState { begins_after: durable.clone(), paused: true, is_read_only: true }),
                 applied: Some(Shared { at: durable.clone(), digest: 1 << 100, placement: 7 }),
                 hlc: Hlc(99),
                 pulse: Pulse {

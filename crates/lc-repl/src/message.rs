@@ -26,6 +26,8 @@ pub struct JournalState {
     pub begins_after: VersionVector,
     /// The speaker is receiving everything as records; entries would only be sent twice.
     pub paused: bool,
+    /// The speaker refuses writes because its disk is nearly full, stalled or broken.
+    pub is_read_only: bool,
 }
 
 /// A message between two replicas. Any of them may be lost, doubled or late.

@@ -225,6 +225,16 @@ impl<P> Replicator<P> {
         self.peers.get(&node).map_or((None, None), |peer| (peer.replica, (peer.up && peer.greeted).then_some(peer.rtt)))
     }
 
+    /// Whether a peer's last report says that its disk takes no writes.
+    pub fn is_read_only(&self, node: NodeId) -> bool {
+        self.peers.get(&node).and_then(|peer| peer.journal.as_ref()).is_some_and(|journal| journal.is_read_only)
+    }
+
+    /// The journal state that peers are told.
+    pub fn journal(&self) -> &JournalState {
+        &self.journal
+    }
+
     /// The peers that are not remote, as far as they have been heard.
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, PeerView)> + '_ {
         self.counted().map(|(&node, peer)| (node, peer.view()))

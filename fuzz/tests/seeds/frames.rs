@@ -62,7 +62,7 @@ fn hello(vector: &VersionVector, journal: Option<JournalState>) -> Message {
 }
 
 fn journal(vector: &VersionVector) -> JournalState {
-    JournalState { begins_after: vector.clone(), paused: false }
+    JournalState { begins_after: vector.clone(), ..JournalState::default() }
 }
 
 /// Everything that is said when records travel.

@@ -20,6 +20,15 @@ pub struct Holder {
     pub is_local: bool,
     /// The round trip to it, ms; `None` while it is unreachable.
     pub rtt_ms: Option<u64>,
+    /// Whether its disk takes no writes, so that it can neither use nor transfer its share.
+    pub is_read_only: bool,
+}
+
+impl Holder {
+    /// Whether other nodes can get units from it.
+    pub(super) fn is_available(&self) -> bool {
+        self.rtt_ms.is_some() && !self.is_read_only
+    }
 }
 
 /// Shared by a member and its commands. Losing it loses no units: the next refused request starts the transfers again.

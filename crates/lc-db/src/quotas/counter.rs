@@ -1,5 +1,7 @@
 //! Bounded counters: creation, reservations, additions, write-offs and the report.
 
+use std::collections::BTreeSet;
+
 use lc_core::ReplicaId;
 
 use super::UNITS_MAX;
@@ -46,20 +48,25 @@ impl Counter {
     }
 
     fn is_frozen(&self, replica: ReplicaId) -> bool {
-        self.holder(replica).is_none_or(|holder| holder.rtt_ms.is_none())
+        self.holder(replica).is_none_or(|holder| !holder.is_available())
     }
 
     fn frozen(&self) -> u64 {
         self.book.replicas().into_iter().filter(|it| self.is_frozen(*it)).map(|it| self.book.share(it)).sum()
     }
 
+    fn retired(&self) -> u64 {
+        self.book.replicas().into_iter().filter(|it| self.holder(*it).is_none()).map(|it| self.book.share(it)).sum()
+    }
+
     fn describe_share(&self, replica: ReplicaId) -> Reply {
         let state = match self.holder(replica) {
             _ if self.holders.is_empty() => "unknown",
             None => "retired",
+            Some(holder) if holder.rtt_ms.is_none() => "unreachable",
+            Some(holder) if holder.is_read_only => "read_only",
             Some(holder) if holder.is_local => "local",
-            Some(holder) if holder.rtt_ms.is_some() => "reachable",
-            Some(_) => "unreachable",
+            Some(_) => "reachable",
         };
         let node = self.holders.iter().find(|holder| holder.replica.node() == replica.node());
         fields([
@@ -95,11 +102,15 @@ pub(crate) fn reserve(txn: &mut Txn<'_>, key: &[u8], units: u64) -> Result<u64, 
     }
     if !counter.book.spend(me, units) {
         queue(txn, key, units);
+        let (share, frozen) = (counter.book.share(me), counter.frozen());
+        let next_step = match () {
+            () if available - frozen >= units => "retry on this node shortly",
+            () if available - counter.retired() >= units => "retry when the frozen shares are back; see QUOTA.INFO",
+            () => "the shares of retired nodes never come back; see QUOTA.INFO and QUOTA.WRITEOFF key RETIRED",
+        };
         return Err(Error::Raised(format!(
-            "NOSHARE {units} requested, and this node's share has {} of the {available} left ({} frozen); nothing \
-                was reserved, retry shortly",
-            counter.book.share(me),
-            counter.frozen()
+            "NOSHARE {units} requested, and this node's share has {share} of the {available} left ({frozen} frozen); \
+                nothing was reserved, {next_step}"
         )));
     }
     own_account(&mut counter.book.accounts, (me, now_ms)).demand.grant(units);
@@ -125,10 +136,17 @@ pub(crate) fn write_off(txn: &mut Txn<'_>, key: &[u8], region: Option<&[u8]>) ->
     let in_region = |name: &[u8]| nodes.iter().filter(|it| it.region.as_bytes() == name).map(|it| it.replica).collect();
     let retired = || counter.book.replicas().into_iter().filter(|it| counter.holder(*it).is_none()).collect();
     let mut replicas: Vec<ReplicaId> = region.map_or_else(retired, in_region);
+    if region.is_some() && replicas.is_empty() {
+        let regions: BTreeSet<&str> = nodes.iter().map(|it| it.region.as_str()).collect();
+        return Err(Error::caller(format!(
+            "the counter is stored only in {}; nothing was written off, use RETIRED for a region that was removed",
+            Vec::from_iter(regions).join(", ")
+        )));
+    }
     replicas.retain(|replica| counter.is_frozen(*replica));
     if region.is_some() && replicas.is_empty() {
         return Err(Error::caller(
-            "that region has no unreachable node that stores the counter; nothing was written off, see QUOTA.INFO",
+            "that region has no frozen share, because its nodes are reachable; nothing was written off, see QUOTA.INFO",
         ));
     }
     let units = replicas.into_iter().map(|replica| counter.book.write_off(writer(txn).0, replica)).sum();

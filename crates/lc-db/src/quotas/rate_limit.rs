@@ -74,7 +74,7 @@ pub(crate) fn take(txn: &mut Txn<'_>, key: &[u8], rule: Rule, units: u64) -> Res
     }
     if !book.spend(me, units) {
         queue(txn, key, units);
-        let linked = || holders.iter().filter(|holder| holder.rtt_ms.is_some());
+        let linked = || holders.iter().filter(|holder| holder.is_available());
         let can_arrive = linked().map(|holder| book.share(holder.replica)).sum::<u64>() >= units;
         let rtt_ms = linked().filter_map(|holder| holder.rtt_ms).max().filter(|_| can_arrive);
         let retry_after_ms = rtt_ms.map_or(reset_after_ms, |rtt_ms| reset_after_ms.min(rtt_ms + TRANSFER_MS));

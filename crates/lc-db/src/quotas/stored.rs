@@ -76,7 +76,13 @@ impl Stored {
             return Err(Error::arriving());
         }
         stored.holders.retain(|holder| holder.replica.node() != replica.node());
-        stored.holders.push(Holder { replica, region: String::new(), is_local: true, rtt_ms: Some(0) });
+        stored.holders.push(Holder {
+            replica,
+            region: String::new(),
+            is_local: true,
+            rtt_ms: Some(0),
+            is_read_only: false,
+        });
         stored.holders.sort_by_key(|holder| holder.replica.node());
         Ok(stored)
     }
@@ -89,7 +95,11 @@ impl Stored {
 /// The replicas that transfers may go to. A recent request shows that a node is alive, even without a direct link.
 pub(super) fn reachable(holders: &[Holder], accounts: &Accounts, now_ms: u64) -> Vec<ReplicaId> {
     let is_asking = |holder: &Holder| accounts.get(&holder.replica).is_some_and(|it| it.demand.at(now_ms).need > 0);
-    holders.iter().filter(|holder| holder.rtt_ms.is_some() || is_asking(holder)).map(|it| it.replica).collect()
+    holders
+        .iter()
+        .filter(|holder| holder.is_available() || holder.rtt_ms.is_none() && is_asking(holder))
+        .map(|it| it.replica)
+        .collect()
 }
 
 /// The writer's replica and time. The hybrid logical clock never goes back, and is ahead of every applied write.

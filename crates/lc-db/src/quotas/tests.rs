@@ -29,6 +29,7 @@ fn connect(replica: &Replica, at: usize, down: Option<usize>) {
         region: REGIONS[other].to_owned(),
         is_local: other == at,
         rtt_ms: (Some(other) != down).then_some(100),
+        is_read_only: false,
     };
     replica.quotas.set_holders((0..3).map(holder).collect());
 }
@@ -92,7 +93,8 @@ fn units_move_before_a_busy_node_runs_out_and_not_for_a_single_sale() {
 #[test]
 fn a_node_that_returns_after_a_write_off_gives_up_the_rest_of_its_share() {
     let mut all = stocked(300);
-    assert_has(all[0].run("QUOTA.WRITEOFF stock REGION lima"), &["no unreachable node"]);
+    assert_has(all[0].run("QUOTA.WRITEOFF stock REGION lima"), &["no frozen share"]);
+    assert_has(all[0].run("QUOTA.WRITEOFF stock REGION nope"), &["only in lima, paris, tokyo"]);
     for (at, replica) in all.iter_mut().enumerate().take(2) {
         connect(replica, at, Some(2));
         assert_has(replica.run("QUOTA.INFO stock"), &["frozen=100"]);

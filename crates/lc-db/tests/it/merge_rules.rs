@@ -139,10 +139,7 @@ fn a_table_for_strings_refuses_other_types_and_says_where_they_go() {
     for line in ["HSET max:h f v", "SADD max:s x", "ZADD max:z 1 x", "HINCRBY max:h f 1", "ZINCRBY max:z 1 x"] {
         let refused = paris.run(line);
         assert!(refused.starts_with("ERR table 'max' has merge=max, which supports only strings"), "{line}: {refused}");
-        assert!(
-            refused.contains("store hashes, lists, sets and sorted sets in a table with merge=typed or lww"),
-            "{refused}"
-        );
+        assert!(refused.contains("store other types in a table with merge=typed or lww"), "{refused}");
     }
     assert!(paris.journal.is_empty());
 }

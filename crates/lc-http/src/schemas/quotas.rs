@@ -8,7 +8,7 @@ pub(super) fn all() -> Value {
     let (integer, boolean) = (json!({ "type": "integer" }), json!({ "type": "boolean" }));
     let share = json!({
         "node": integer, "incarnation": integer, "region": { "type": ["string", "null"] }, "units": integer,
-        "state": { "enum": ["local", "reachable", "unreachable", "retired", "unknown"] },
+        "state": { "enum": ["local", "reachable", "unreachable", "read_only", "retired", "unknown"] },
     });
     json!({
         "Units": exact(&["units"], json!({ "units": integer })),

@@ -360,7 +360,10 @@ impl Feed {
                 return Step::Waiting("a failover has discarded writes".to_owned());
             }
             CommitState::Pending => UNCOMMITTED,
-            CommitState::Committed if member.durable() < held.position => "the journal's sync has not finished",
+            CommitState::Committed if member.durable() < held.position => match member.room().is_used_up() {
+                true => "this node's disk is full",
+                false => "the journal's sync has not finished",
+            },
             CommitState::Committed => {
                 let table = &self.cursor.table;
                 self.next.shown.merge(&lowered(&held.applied, |replica| member.committed_upto(table, replica)));

@@ -33,18 +33,19 @@ impl Member {
         let peers = self.settings.peers.iter().filter(|peer| peer.node != self.settings.node).map(|peer| {
             let (reported, rtt) = self.replicator.link_to(peer.node);
             let replica = latest(peer.node).max(reported.unwrap_or(ReplicaId(0)));
-            (replica, &peer.region, rtt.map(|rtt| rtt.as_millis() as u64))
+            (replica, &peer.region, rtt.map(|rtt| rtt.as_millis() as u64), self.replicator.is_read_only(peer.node))
         });
-        let nodes = peers.chain([(self.me, &self.settings.region, Some(0))]);
-        if nodes.clone().eq(self.quotas.holders.iter().map(|it| (it.replica, &it.region, it.rtt_ms))) {
+        let nodes = peers.chain([(self.me, &self.settings.region, Some(0), self.is_read_only())]);
+        if nodes.clone().eq(self.quotas.holders.iter().map(|it| (it.replica, &it.region, it.rtt_ms, it.is_read_only))) {
             return;
         }
         let holders: Vec<Holder> = nodes
-            .map(|(replica, region, rtt_ms)| Holder {
+            .map(|(replica, region, rtt_ms, is_read_only)| Holder {
                 replica,
                 region: region.clone(),
                 is_local: replica == self.me,
                 rtt_ms,
+                is_read_only,
             })
             .collect();
         self.quotas.context.set_holders(holders.clone());

@@ -327,9 +327,10 @@ impl Member {
     }
 
     /// Reports to peers where this journal's entries begin, and whether they should send any.
-    pub(super) fn report_journal(&mut self, now: Time) {
+    pub(crate) fn report_journal(&mut self, now: Time) {
         let begins_after = begins_after(&self.write_path.journal, &self.state_transfer.adopted);
-        self.replicator.set_journal(now, JournalState { begins_after, paused: self.state_transfer.paused });
+        let (paused, is_read_only) = (self.state_transfer.paused, self.is_read_only());
+        self.replicator.set_journal(now, JournalState { begins_after, paused, is_read_only });
     }
 
     /// Handles a peer's message about records.

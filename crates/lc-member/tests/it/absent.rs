@@ -27,7 +27,7 @@ fn preparing(version: u64) -> Arc<Tables> {
 fn hello(replica: ReplicaId, begins_after: u64, placement: u64) -> Bytes {
     let vector: VersionVector = [(replica, 9)].into_iter().collect();
     let begins_after = [(replica, begins_after)].into_iter().collect();
-    let journal = Some(JournalState { begins_after, paused: false });
+    let journal = Some(JournalState { begins_after, ..JournalState::default() });
     lc_member::wire::encode(&Message::Hello { replica, durable: vector, placement, journal })
 }
 

@@ -4,13 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::{Dot, Fault, Hlc, NodeId, ReplicaId, VersionVector};
+use lc_core::{Dot, Fault, Hlc, Level, NodeId, ReplicaId, VersionVector};
 use lc_crdt::{Address, Entry, Op};
 use lc_db::{Error, Expiry, Reply};
 use lc_env::{Disk, MemoryDisk};
 use lc_member::{DiskBounds, Frame, Kept, Member, Outgoing, Peer, Settings, wire};
+use lc_policy::Tables;
 use lc_repl::Message;
 use lc_store::MemoryStore;
+
+use crate::long_writes::run;
+use crate::repair::cluster::Cluster;
 
 const WALL_MS: u64 = 1_800_000_000_000;
 
@@ -260,4 +264,42 @@ fn a_journal_that_cannot_be_read_for_a_peer_is_told_and_counted() {
     assert!(snapshot.counters.journal_read_errors > 0 && snapshot.counters.alarms == 1);
     assert!(snapshot.health.journal_damage().unwrap().contains(&oldest));
     scene.set("on it goes").unwrap();
+}
+
+#[test]
+fn a_node_catches_up_from_the_journals_after_a_full_disk() {
+    for members in [2, 3] {
+        let mut cluster = Cluster::of(members);
+        cluster.pass(1000);
+        cluster.fill_disk(Some(1));
+        for second in 0..60 {
+            cluster.set(0, &format!("key{second}"), "value");
+            cluster.pass_with(1000, |cluster| assert!(!cluster.members[1].is_transferring(), "after {second} s"));
+        }
+        assert_eq!(cluster.get(1, "key59"), None);
+        cluster.fill_disk(None);
+        cluster.pass_with(30_000, |cluster| assert!(!cluster.members[1].is_transferring()));
+        assert!(cluster.is_settled());
+    }
+}
+
+#[test]
+fn the_share_of_a_node_with_a_full_disk_is_frozen() {
+    let mut cluster = Cluster::under(2, Arc::new(Tables::default().at_level(Level::NEWEST)));
+    let reply = |cluster: &mut Cluster, line: &str| {
+        cluster.pass(2000);
+        let wall_ms = cluster.wall_ms();
+        format!("{:?}", cluster.members[0].write(wall_ms, 1, &mut |txn| run(txn, line)).0)
+    };
+    reply(&mut cluster, "QUOTA.CREATE stock 10");
+    cluster.pass(1000);
+    cluster.fill_disk(Some(1));
+    cluster.set(0, "fills", "the journal");
+    let refusal = reply(&mut cluster, "QUOTA.RESERVE stock 8");
+    assert!(refusal.contains("(5 frozen)") && refusal.contains("QUOTA.INFO"), "{refusal}");
+    assert!(reply(&mut cluster, "QUOTA.INFO stock").contains("read_only"));
+    cluster.fill_disk(None);
+    cluster.pass(20_000);
+    assert!(reply(&mut cluster, "QUOTA.RESERVE stock 8").contains("(0 frozen)"));
+    assert!(reply(&mut cluster, "QUOTA.RESERVE stock 8").starts_with("Ok"));
 }

@@ -16,6 +16,8 @@ pub(super) struct Gap {
     pub(super) turn: usize,
     /// How many peers in a row were asked in vain.
     pub(super) silent: usize,
+    /// When this replica last had no capacity for entries that arrived.
+    refused_at: Option<Time>,
     /// Set while every peer is asked at once: the number of such rounds.
     pub(super) everybody: Option<u32>,
 }
@@ -29,9 +31,12 @@ pub(super) const STUCK: Time = Time::from_millis(2000);
 /// After more rounds than this of asking every peer, their journals count as incomplete.
 pub(super) const IN_VAIN: u32 = 3;
 
+/// Longer than the longest pause between a sender's retries.
+const RESENT_WITHIN: Time = Time::from_secs(20);
+
 impl Gap {
     pub(super) fn new(now: Time, at_seq: u64) -> Gap {
-        Gap { since: now, at_seq, asked: None, turn: 0, silent: 0, everybody: None }
+        Gap { since: now, at_seq, asked: None, turn: 0, silent: 0, refused_at: None, everybody: None }
     }
 
     /// Whether every peer is to be asked now. The pauses grow, because the entries may be of no use before a region that is away has
@@ -46,6 +51,14 @@ impl Gap {
 }
 
 impl<P> Replicator<P> {
+    /// Records that an origin's entries arrived while this replica had no capacity for them, as on a full disk. Peers
+    /// then do not count as unable to send them, which would start a state transfer.
+    pub fn note_backpressure(&mut self, now: Time, origin: ReplicaId) {
+        if let Some(gap) = self.gaps.get_mut(&origin) {
+            (gap.refused_at, gap.silent) = (Some(now), 0);
+        }
+    }
+
     /// Requests an origin's next entry from every peer that has it, because it is unknown which journal has more of its parts.
     pub fn ask_everybody(&mut self, origin: ReplicaId) {
         if let Some(gap) = self.gaps.get_mut(&origin) {
@@ -111,7 +124,7 @@ impl<P> Replicator<P> {
         let Some(gap) = self.gaps.get_mut(&origin) else { return };
         if stuck {
             gap.turn += 1;
-            gap.silent += 1;
+            gap.silent += usize::from(gap.refused_at.is_none_or(|at| now.saturating_sub(at) >= RESENT_WITHIN));
             gap.since = now;
         }
         if let Some(&to) = able.get(gap.turn % able.len().max(1)) {

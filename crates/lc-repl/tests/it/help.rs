@@ -70,7 +70,7 @@ fn journals_that_send_nothing_do_not_keep_a_replica_from_records() {
     let mut replicator: Replicator<()> = Replicator::new(ReplicaId(1), has(4), Settings::default());
     for peer in [2, 4].map(NodeId) {
         step(&mut replicator, 1000, Input::Up { peer, rtt: Duration::from_millis(10) });
-        let journal = Some(JournalState { begins_after: has(2), paused: false });
+        let journal = Some(JournalState { begins_after: has(2), ..JournalState::default() });
         let message = Message::Hello { replica: ReplicaId::new(peer, 0), durable: has(10), placement: 0, journal };
         step(&mut replicator, 1000, Input::Message { peer, message });
     }

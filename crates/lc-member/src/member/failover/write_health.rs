@@ -49,6 +49,12 @@ impl Member {
         }
     }
 
+    /// Whether the disk makes this node refuse writes that add data.
+    pub(crate) fn is_read_only(&self) -> bool {
+        let room = &self.upkeep.room;
+        room.is_low() || room.is_used_up() || room.stalled.is_some() || self.health.disk_failure().is_some()
+    }
+
     /// True if this node has given up its lease because it cannot write.
     pub fn has_given_up_lease(&self) -> bool {
         self.failover.health.resigns
@@ -83,6 +89,9 @@ impl Member {
     /// Detects a stalled disk, and decides whether to give up the lease. Call with each tick.
     pub(crate) fn look_at_write_health(&mut self, now: Time) {
         self.look_for_stall(now);
+        if self.replicator.journal().is_read_only != self.is_read_only() {
+            self.report_journal(now);
+        }
         let readiness = self.readiness();
         let since = self.failover.health.fault_since;
         self.failover.health.fault_since = readiness.fault().map(|_| since.unwrap_or(now));

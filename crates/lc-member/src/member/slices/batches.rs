@@ -91,7 +91,7 @@ impl Member {
         if let Some(slices) = self.settings.slices {
             batch.summarize(&self.tables, &self.outlines, slices);
         }
-        let arrivals = self.arrivals(peer, wall_ms, batch.entries);
+        let arrivals = self.arrivals(peer, (now, wall_ms), batch.entries);
         self.replicate(now, Input::Entries { peer, arrivals, urgent: batch.urgent }, out);
         self.advance_all(now, out);
         self.advance_transactions(now, out);

@@ -22,6 +22,8 @@ pub struct Cluster {
     stores: Vec<MemoryStore>,
     disks: Vec<MemoryDisk>,
     cut: BTreeSet<(usize, usize)>,
+    /// The member whose disk is full.
+    full: Option<usize>,
     now_ms: u64,
     wire: VecDeque<(u64, usize, usize, Bytes)>,
 }
@@ -43,7 +45,7 @@ impl Cluster {
         let open = |at: usize| member(at, count, (&tables, adjust), (&disks[at], Arc::new(stores[at].clone())));
         let members = (0..count).map(open).collect();
         let (cut, wire) = (BTreeSet::new(), VecDeque::new());
-        let mut cluster = Cluster { tables, adjust, members, stores, disks, cut, now_ms: 0, wire };
+        let mut cluster = Cluster { tables, adjust, members, stores, disks, cut, full: None, now_ms: 0, wire };
         (0..count).for_each(|at| cluster.link(at));
         cluster
     }
@@ -163,6 +165,12 @@ impl Cluster {
         self.cut.insert((from, to));
     }
 
+    /// Fills one member's disk, and frees the others.
+    pub fn fill_disk(&mut self, full: Option<usize>) {
+        self.full = full;
+        self.disks.iter().enumerate().for_each(|(at, disk)| disk.set_full(full == Some(at)));
+    }
+
     pub fn heal(&mut self) {
         self.cut.clear();
         (0..self.members.len()).for_each(|at| self.link(at));
@@ -210,7 +218,8 @@ impl Cluster {
     fn sync(&mut self, at: usize) {
         if let Some(job) = self.members[at].begin_sync() {
             let (now, mut out) = (self.now(), Vec::new());
-            self.members[at].finish_sync(now, job.run(), &mut out).unwrap();
+            let synced = self.members[at].finish_sync(now, job.run(), &mut out);
+            assert!(synced.is_ok() || self.full == Some(at), "{synced:?}");
             self.send(at, out);
         }
     }

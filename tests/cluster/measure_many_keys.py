@@ -8,12 +8,13 @@
 import os
 import statistics
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Cluster
+from harness import Cluster, wait_until
 from harness.pipeline import Pipeline, encoded
 from primaries import create
-from test_large_commands import longest_wait
+from test_large_commands import longest_wait, write
 
 KEYS, ROUNDS = int(os.environ.get("KEYS", "300000")), int(os.environ.get("ROUNDS", "3"))
 
@@ -43,4 +44,59 @@ def test_longest_wait(start_cluster: Callable[..., Cluster], case: str) -> None:
 
             waits[name].append(1000 * longest_wait(cluster, send, regions, is_restricted))
     for name, each in waits.items():
-        print(f"\n{case} {name}: median {statistics.median(each):.0f} ms, {min(each):.0f} to {max(each):.0f} ms", end="")
+        report(f"{case} {name}", each)
+
+
+def report(name: str, waits_ms: list[float]) -> None:
+    print(f"\n{name}: median {statistics.median(waits_ms):.0f} ms, {min(waits_ms):.0f} to {max(waits_ms):.0f} ms", end="")
+
+
+def mset(prefix: str) -> bytes:
+    return encoded(["MSET", *(word for number in range(KEYS) for word in (f"{prefix}{number}", 1))])
+
+
+def run(cluster: Cluster, command: bytes) -> None:
+    with Pipeline(cluster.resp_port("us-east")) as client:
+        client.socket.sendall(command)
+        assert client.read() == b"OK"
+
+
+def test_counters_that_change_twice(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=["us-east"])
+    script = "for i = 1, ARGV[1] do redis.call('INCR', 'c' .. i) redis.call('INCR', 'c' .. i) end return {ok = 'OK'}"
+    command = encoded(["EVAL", script, 0, KEYS // 2])
+    report("counters", [1000 * longest_wait(cluster, lambda: run(cluster, command), ["us-east"]) for _ in range(ROUNDS)])
+
+
+def test_two_writes_at_once(start_cluster: Callable[..., Cluster]) -> None:
+    cluster, commands = start_cluster(regions=["us-east"]), [mset("a"), mset("b")]
+
+    def both() -> None:
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda command: run(cluster, command), commands))
+
+    report("two writes", [1000 * longest_wait(cluster, both, ["us-east"]) for _ in range(ROUNDS)])
+
+
+def test_a_restricted_write_that_is_sent_after_a_change_of_the_catalogue(start_cluster: Callable[..., Cluster]) -> None:
+    regions, waits = ["us-east", "eu-west", "ap-northeast"], []
+    cluster = start_cluster(regions=regions)
+    cluster.create_table("t", "--placement", "us-east,eu-west")
+    for number in range(ROUNDS):
+        cluster.fault("cut", "ap-northeast")
+        run(cluster, mset("t:"))
+        wait_until(lambda n=number: cluster.run("table", "create", f"u{n}").returncode == 0, "a table is created")
+        assert cluster.redis("eu-west", socket_timeout=60).get("t:1") == "1"
+        waits.append(1000 * longest_wait(cluster, lambda: cluster.fault("heal"), regions[:1], is_restricted=True))
+    report("sent later", waits)
+
+
+def test_a_write_during_a_state_transfer(start_cluster: Callable[..., Cluster]) -> None:
+    cluster, command, waits = start_cluster(regions=["us-east", "eu-west"]), mset("k"), []
+    for table in (f"t{number}" for number in range(ROUNDS)):
+        cluster.create_table(table, "--placement", "eu-west")
+        write(cluster, "hash", 1_000_000, f"{table}:big", "eu-west")
+        cluster.cli("table", "alter", table, "--placement", "us-east,eu-west")
+        wait_until(lambda: cluster.http("GET", "/status", node="us-east")[1]["filling"], "the transfer begins")
+        waits.append(1000 * longest_wait(cluster, lambda: run(cluster, command), ["us-east"], is_restricted=True))
+    report("state transfer", waits)

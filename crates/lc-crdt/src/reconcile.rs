@@ -12,6 +12,7 @@
 //!   *doubtful*: it keeps more increments rather than fewer, and has to be written anew ([`settling`]) so that all
 //!   replicas end equal.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -44,7 +45,7 @@ pub struct Incoming<'a> {
 /// were requested, and every context that the range got since ([`crate::Contexts::most`] of both). `since` holds the
 /// entries applied here after the request that `vector` does not cover, in their order. Afterwards the range has every
 /// entry that either side had applied.
-pub fn install(rows: &mut dyn Rows, incoming: &Incoming<'_>, since: &[&Entry]) -> Result<(), RowError> {
+pub fn install(rows: &mut dyn Rows, incoming: &Incoming<'_>, since: &[Cow<'_, Entry>]) -> Result<(), RowError> {
     incoming.each_key(rows, &mut |rows, met| {
         if incoming.replace_string(rows, &met) {
             return Ok(());

@@ -1,22 +1,42 @@
 //! The entries applied last: records from a state transfer may lack them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use lc_core::{Span, VersionVector};
 
-use crate::place::{key_of_place, key_span, place_at, place_of};
+use crate::place::{hash32_of, key_of_place, key_span, place_at, place_of};
+use crate::row::hash32;
 use crate::{Entry, Kind, Op};
 
 /// Entries in the order in which they were applied, bounded in bytes. A receiver takes a mark before it requests
 /// records; every entry after the mark is applied once more over the records that arrive.
 #[derive(Debug)]
 pub struct Tail {
-    entries: VecDeque<(Entry, usize)>,
+    entries: VecDeque<Kept>,
     first: u64,
     bytes: usize,
     bytes_max: usize,
+}
+
+#[derive(Debug)]
+struct Kept {
+    entry: Arc<Entry>,
+    bytes: usize,
+    /// Computed at its first use; `None` if the entry has few keys.
+    index: OnceLock<Option<KeyIndex>>,
+}
+
+/// Finds the ops of a range in an entry with many keys, so that no received range has to go through all of them.
+#[derive(Debug, Default)]
+struct KeyIndex {
+    /// For each run of ops on one key: the key's hash, then the index of the first op. Sorted.
+    runs: Vec<u64>,
+    /// The indexes of the ops without a key.
+    keyless: Vec<u32>,
 }
 
 impl Tail {
@@ -31,9 +51,9 @@ impl Tail {
     }
 
     /// Adds an entry that was just applied; `bytes` is its size.
-    pub fn push(&mut self, entry: Entry, bytes: usize) {
+    pub fn push(&mut self, entry: impl Into<Arc<Entry>>, bytes: usize) {
         self.bytes += bytes;
-        self.entries.push_back((entry, bytes));
+        self.entries.push_back(Kept { entry: entry.into(), bytes, index: OnceLock::new() });
         while self.bytes > self.bytes_max {
             self.drop_first();
         }
@@ -41,11 +61,12 @@ impl Tail {
 
     /// The entries after a mark that `vector` does not cover. `None` if some entries after the mark were dropped, or if
     /// an entry does not follow from `vector`: it was decided over records that came from another sender in between,
-    /// and the entries that it saw there would be applied after it.
-    pub fn since(&self, mark: u64, vector: &VersionVector) -> Option<Vec<&Entry>> {
+    /// and the entries that it saw there would be applied after it. Ops outside `span` may be left out.
+    pub fn since(&self, mark: u64, vector: &VersionVector, span: &Span) -> Option<Vec<Cow<'_, Entry>>> {
         let skip = mark.checked_sub(self.first)? as usize;
         let (mut covered, mut since) = (vector.clone(), Vec::new());
-        for (entry, _) in self.entries.iter().skip(skip) {
+        for kept in self.entries.iter().skip(skip) {
+            let entry = &*kept.entry;
             if covered.covers(entry.dot) {
                 continue;
             }
@@ -53,7 +74,10 @@ impl Tail {
                 return None;
             }
             covered.raise(entry.dot.replica, entry.dot.seq);
-            since.push(entry);
+            since.push(kept.index().map_or(Cow::Borrowed(entry), |index| {
+                let ops = runs_at(&entry.ops, &index.starts_in(&[span])).flatten().cloned().collect();
+                Cow::Owned(Entry { ops, deps: entry.deps.clone(), ..*entry })
+            }));
         }
         Some(since)
     }
@@ -64,13 +88,18 @@ impl Tail {
     /// A sender with this vector may report that such a cell is as it was here at the mark. The cell here may differ
     /// all the same: the sender has applied these entries too, and their effect was undone there since.
     pub fn touched(&self, mark: u64, vector: &VersionVector) -> Option<Touched> {
+        self.touched_in(mark, vector, &[&Span::all()])
+    }
+
+    /// Like [`Tail::touched`], but cells outside `spans` may be left out.
+    pub fn touched_in(&self, mark: u64, vector: &VersionVector, spans: &[&Span]) -> Option<Touched> {
         let skip = mark.checked_sub(self.first)? as usize;
         let mut touched = Touched::default();
-        let covered = self.entries.iter().skip(skip).filter(|(entry, _)| vector.covers(entry.dot));
-        for ops in covered.flat_map(|(entry, _)| entry.ops.chunk_by(|one, next| one.key() == next.key())) {
-            match ops[0].key() {
-                Some(key) if ops.len() > CELLS_PER_KEY_MAX => touched.add_key(key),
-                _ => ops.iter().for_each(|op| touched.add(op)),
+        for kept in self.entries.iter().skip(skip).filter(|kept| vector.covers(kept.entry.dot)) {
+            match kept.index().map(|index| index.starts_in(spans)) {
+                None => runs(&kept.entry.ops).for_each(|ops| touched.add_run(ops)),
+                Some(starts) if starts.len() > TOUCHED_KEYS_MAX => touched.all = true,
+                Some(starts) => runs_at(&kept.entry.ops, &starts).for_each(|ops| touched.add_run(ops)),
             }
         }
         Some(touched)
@@ -89,11 +118,60 @@ impl Tail {
     }
 
     fn drop_first(&mut self) {
-        if let Some((_, bytes)) = self.entries.pop_front() {
+        if let Some(kept) = self.entries.pop_front() {
             self.first += 1;
-            self.bytes -= bytes;
+            self.bytes -= kept.bytes;
         }
     }
+}
+
+impl Kept {
+    fn index(&self) -> Option<&KeyIndex> {
+        self.index.get_or_init(|| KeyIndex::of(&self.entry.ops)).as_ref()
+    }
+}
+
+impl KeyIndex {
+    fn of(ops: &[Op]) -> Option<KeyIndex> {
+        runs(ops).nth(INDEXED_KEYS_MIN)?;
+        let (mut index, mut start) = (KeyIndex::default(), 0);
+        for run in runs(ops) {
+            match run[0].key() {
+                Some(key) => index.runs.push(u64::from(u32::from_be_bytes(hash32(key))) << 32 | u64::from(start)),
+                None => index.keyless.push(start),
+            }
+            start += run.len() as u32;
+        }
+        index.runs.sort_unstable();
+        Some(index)
+    }
+
+    /// The first ops of the runs that may change these ranges, in the order of the entry.
+    fn starts_in(&self, spans: &[&Span]) -> Vec<u32> {
+        let mut starts = self.keyless.clone();
+        for span in spans {
+            let (first, last) = hashes_of(span);
+            let runs = &self.runs[self.runs.partition_point(|run| run >> 32 < u64::from(first))..];
+            starts.extend(runs.iter().take_while(|run| *run >> 32 <= u64::from(last)).map(|run| *run as u32));
+        }
+        starts.sort_unstable();
+        starts.dedup();
+        starts
+    }
+}
+
+/// The runs of consecutive ops on one key.
+fn runs(ops: &[Op]) -> impl Iterator<Item = &[Op]> {
+    ops.chunk_by(|one, next| one.key() == next.key())
+}
+
+fn runs_at<'a>(ops: &'a [Op], starts: &'a [u32]) -> impl Iterator<Item = &'a [Op]> {
+    starts.iter().filter_map(|start| runs(&ops[*start as usize..]).next())
+}
+
+/// The first and the last key hash that a range may have.
+fn hashes_of(span: &Span) -> (u32, u32) {
+    (key_of_place(&span.from).0, if span.to.is_empty() { u32::MAX } else { key_of_place(&span.to).0 })
 }
 
 /// The cells that some entries changed.
@@ -125,11 +203,22 @@ impl Touched {
         if self.all {
             return vec![span.clone()];
         }
-        let of_cells = self.cells.iter().map(|place| key_span(&key_of_place(place).1));
-        let of_keys = self.keys.iter().map(|(from, to)| Span { from: from.clone(), to: to.clone() });
+        let (first, last) = hashes_of(span);
+        let (first, is_near) = (Bytes::from(first.to_be_bytes().to_vec()), |place: &Bytes| hash32_of(place) <= last);
+        let of_cells = self.cells.range(first.clone()..).take_while(|place| is_near(place));
+        let of_cells = of_cells.map(|place| key_span(&key_of_place(place).1));
+        let of_keys = self.keys.range(first..).take_while(|(from, _)| is_near(from));
+        let of_keys = of_keys.map(|(from, to)| Span { from: from.clone(), to: to.clone() });
         let parts: BTreeMap<Bytes, Span> =
             of_cells.chain(of_keys).filter_map(|part| part.meet(span)).map(|part| (part.from.clone(), part)).collect();
         parts.into_values().collect()
+    }
+
+    fn add_run(&mut self, ops: &[Op]) {
+        match ops[0].key() {
+            Some(key) if ops.len() > CELLS_PER_KEY_MAX => self.add_key(key),
+            _ => ops.iter().for_each(|op| self.add(op)),
+        }
     }
 
     fn add_key(&mut self, key: &[u8]) {
@@ -158,13 +247,19 @@ impl Touched {
 
 /// A key with more changes in one entry counts as changed as a whole, because listing its cells would take long.
 const CELLS_PER_KEY_MAX: usize = 1024;
+/// An entry with more keys in the requested ranges counts as a change of every key, for the same reason.
+const TOUCHED_KEYS_MAX: usize = 50_000;
+const INDEXED_KEYS_MIN: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use lc_core::{Dot, Hlc, ReplicaId, VersionVector};
+    use std::borrow::Cow;
+
+    use lc_core::{Dot, Hlc, ReplicaId, Span, VersionVector};
 
     use super::Tail;
-    use crate::Entry;
+    use crate::place::{hash_span, key_span, place_at};
+    use crate::{Address, Entry, Op};
 
     fn entry(seq: u64) -> Entry {
         let dot = Dot::new(ReplicaId(1), seq);
@@ -177,10 +272,33 @@ mod tests {
         let begin = tail.mark();
         (1..=4).for_each(|seq| tail.push(entry(seq), 30));
         assert_eq!(tail.bytes(), 90);
-        assert!(tail.since(begin, &VersionVector::new()).is_none());
+        assert!(tail.since(begin, &VersionVector::new(), &Span::all()).is_none());
         let covered: VersionVector = [(ReplicaId(1), 3)].into_iter().collect();
-        assert_eq!(tail.since(begin + 1, &covered), Some(vec![&entry(4)]));
+        assert_eq!(tail.since(begin + 1, &covered, &Span::all()), Some(vec![Cow::Owned(entry(4))]));
         tail.release(tail.mark());
-        assert_eq!((tail.bytes(), tail.since(tail.mark(), &covered)), (0, Some(vec![])));
+        assert_eq!((tail.bytes(), tail.since(tail.mark(), &covered, &Span::all())), (0, Some(vec![])));
+    }
+
+    #[test]
+    fn an_entry_with_many_keys_yields_the_ops_of_a_range_in_their_order() {
+        let at = |number: usize| Address::string(format!("key{}", number / 2 % 300).into());
+        let put =
+            |number| Op::Put { at: at(number), value: format!("{number}").into(), expires_ms: None, resets: vec![] };
+        let mut ops: Vec<Op> = (0..1000).map(put).collect();
+        ops.insert(501, Op::Withheld { table: "t".into(), version: 1 });
+        let (mut tail, covered) = (Tail::new(100), [(ReplicaId(1), 1)].into_iter().collect());
+        tail.push(Entry { ops: ops.clone(), ..entry(1) }, 1);
+        let short = Span::new(vec![0x40], vec![0x80, 1]);
+        for span in [Span::all(), hash_span(0, Some(1 << 30)), hash_span(3 << 30, None), key_span(b"key7"), short] {
+            let is_in = |op: &&Op| op.key().is_none_or(|key| key_span(key).meet(&span).is_some());
+            let expected: Vec<Op> = ops.iter().filter(is_in).cloned().collect();
+            assert!(expected.len() > 2);
+            assert_eq!(tail.since(0, &VersionVector::new(), &span).expect("kept")[0].ops, expected);
+            let touched = tail.touched_in(0, &covered, &[&span]).expect("kept");
+            let places: Vec<_> = (0..600).step_by(2).map(|number| place_at(&at(number))).collect();
+            assert!(places.iter().all(|place| touched.contains(place) == span.contains(place)));
+            let parts = tail.touched(0, &covered).expect("kept").parts(&span);
+            assert_eq!(parts.len(), places.iter().filter(|place| span.contains(place)).count());
+        }
     }
 }

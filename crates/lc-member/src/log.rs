@@ -1,6 +1,7 @@
 //! The journal as replication reads it: one origin's entries after a sequence number.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Fault, NodeId, ReplicaId, VersionVector};
@@ -46,7 +47,7 @@ pub(crate) struct JournalLog<'a> {
     pub journal: &'a Journal,
     pub cursors: &'a Cursors,
     pub outlines: &'a Outlines,
-    pub tables: &'a Tables,
+    pub tables: &'a Arc<Tables>,
     pub peers: &'a [Peer],
     /// This region.
     pub here: &'a str,
@@ -116,7 +117,7 @@ impl JournalLog<'_> {
         let region = self.region_of(to);
         let strip = |(seq, bytes): (u64, Bytes)| {
             // An entry that does not decode here is refused there as well; residency comes first.
-            let outline = self.outlines.of(bytes.clone(), self.tables).ok()?;
+            let outline = self.outlines.if_ready(bytes.clone(), self.tables).ok()??;
             if !placement::lacks_for(&outline.entry, self.tables, region) {
                 return Some((seq, self.outlines.stripped(&outline, self.tables, region).unwrap_or(bytes)));
             }
@@ -133,6 +134,9 @@ impl JournalLog<'_> {
 
 impl Log for JournalLog<'_> {
     fn read(&self, to: NodeId, origin: ReplicaId, after: u64, max_bytes: usize) -> Vec<(u64, Bytes)> {
+        if self.outlines.is_requested_after(origin, after) {
+            return Vec::new();
+        }
         let mut after = after;
         if after < self.missing_before(origin) {
             // Later entries would leave a hole. But of a departed node's entries peers may have only parts, and they ask every node for the rest.

@@ -671,13 +671,13 @@ impl Member {
             let now = self.last_time();
             self.exchange.answered.applied(now, entry);
         }
-        self.quotas.context().note_ops(&entry.ops);
         self.note_uncommitted(entry, samples);
         if !is_deferred {
+            self.quotas.context().note_ops(&entry.ops);
             self.note_notices(entry, &ended);
+            self.state_transfer.ranges.applied(entry, bytes.len());
         }
         self.records.ignores_locks = false;
-        self.state_transfer.ranges.applied(entry, bytes.len());
         self.note_conflicts();
         let appended = applied.and_then(|()| {
             self.write_path.journal.append(entry.dot.replica.0, entry.dot.seq, bytes).map_err(|error| error.to_string())

@@ -8,8 +8,10 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use lc_core::ReplicaId;
 use lc_core::wire::{Malformed, Reader, put_varint, varint_of};
 use lc_crdt::{Entry, Op};
 use lc_policy::{Tables, is_global_copy, owner_key};
@@ -21,6 +23,18 @@ use crate::placement::entry_for;
 #[derive(Default)]
 pub struct Outlines {
     cached: Mutex<VecDeque<(CacheKey, Arc<Layout>)>>,
+    /// Whether some thread calls [`Outlines::compute_requested`].
+    has_worker: AtomicBool,
+    requested: Mutex<Option<Request>>,
+}
+
+/// An entry that waits for its outline.
+#[derive(Clone)]
+struct Request {
+    origin: ReplicaId,
+    prev_seq: u64,
+    encoded: Bytes,
+    tables: Arc<Tables>,
 }
 
 /// The hash of the encoded ops, and the version of the tables that grouped them.
@@ -58,6 +72,45 @@ impl Outlines {
         let (header, encoded) = Entry::decode_header(entry)?;
         let layout = self.layout(&encoded, tables)?;
         Ok(Outline { entry: Entry { ops: layout.samples.clone(), ..header }, layout, encoded })
+    }
+
+    /// Like [`Outlines::of`], for a caller that holds the member. `None` if that would take long: the outline is
+    /// requested then, and the caller tries again later.
+    pub(crate) fn if_ready(&self, entry: Bytes, tables: &Arc<Tables>) -> Result<Option<Outline>, Malformed> {
+        let (header, encoded) = Entry::decode_header(entry)?;
+        let layout = match op_count(&encoded) >= REQUESTED_OPS_MIN && self.has_worker.load(Ordering::Relaxed) {
+            true => self.find(cache_key(&encoded, tables)),
+            false => Some(self.layout(&encoded, tables)?),
+        };
+        let Some(layout) = layout else {
+            let request =
+                Request { origin: header.dot.replica, prev_seq: header.prev_seq, encoded, tables: tables.clone() };
+            self.requested.lock().get_or_insert(request);
+            return Ok(None);
+        };
+        Ok(Some(Outline { entry: Entry { ops: layout.samples.clone(), ..header }, layout, encoded }))
+    }
+
+    /// Promises that [`Outlines::compute_requested`] is called whenever [`crate::Member::has_slices`] is true.
+    pub fn enable_worker(&self) {
+        self.has_worker.store(true, Ordering::Relaxed);
+    }
+
+    /// Computes the requested outline, if there is one. Call it without holding the member.
+    pub fn compute_requested(&self) {
+        let Some(request) = self.requested.lock().clone() else { return };
+        // A malformed entry is requested again; its sender cannot pass it on either way.
+        let _ = self.layout(&request.encoded, &request.tables);
+        *self.requested.lock() = None;
+    }
+
+    pub(crate) fn has_request(&self) -> bool {
+        self.requested.lock().is_some()
+    }
+
+    /// Whether the entry after this one waits for its outline, so that reading it again would be in vain.
+    pub(crate) fn is_requested_after(&self, origin: ReplicaId, seq: u64) -> bool {
+        self.requested.lock().as_ref().is_some_and(|request| (request.origin, request.prev_seq) == (origin, seq))
     }
 
     /// Computes the outline of these encoded ops ahead of its use, if the tables make it necessary.
@@ -113,21 +166,26 @@ impl Outlines {
             return Ok(Arc::new(Layout::of(encoded, tables, false)?));
         }
         let key = cache_key(encoded, tables);
-        if let Some((_, layout)) = self.cached.lock().iter().find(|(cached, _)| *cached == key) {
-            return Ok(layout.clone());
+        if let Some(layout) = self.find(key) {
+            return Ok(layout);
         }
         let layout = Arc::new(Layout::of(encoded, tables, true)?);
         self.insert(key, layout.clone());
         Ok(layout)
     }
 
+    fn find(&self, key: CacheKey) -> Option<Arc<Layout>> {
+        self.cached.lock().iter().find(|(cached, _)| *cached == key).map(|(_, layout)| layout.clone())
+    }
+
+    /// Keeps the latest layout whatever its size, because a sender may be waiting for it.
     fn insert(&self, key: CacheKey, layout: Arc<Layout>) {
         let mut cached = self.cached.lock();
         if cached.iter().all(|(other, _)| *other != key) {
             cached.push_back((key, layout));
         }
         let mut bytes: usize = cached.iter().map(|(_, layout)| layout.bytes()).sum();
-        while bytes > CACHE_BYTES_MAX || cached.len() > CACHE_ENTRIES_MAX {
+        while bytes > CACHE_BYTES_MAX && cached.len() > 1 || cached.len() > CACHE_ENTRIES_MAX {
             bytes -= cached.pop_front().map_or(0, |(_, layout)| layout.bytes());
         }
     }
@@ -181,7 +239,11 @@ fn encoded(op: &Op, out: &mut Vec<u8>) -> Op {
 }
 
 fn has_many_ops(encoded_ops: &[u8]) -> bool {
-    varint_of(encoded_ops, "ops").is_ok_and(|(count, _)| count >= CACHED_OPS_MIN)
+    op_count(encoded_ops) >= CACHED_OPS_MIN
+}
+
+fn op_count(encoded_ops: &[u8]) -> u64 {
+    varint_of(encoded_ops, "ops").map_or(0, |(count, _)| count)
 }
 
 fn cache_key(encoded_ops: &[u8], tables: &Tables) -> CacheKey {
@@ -190,6 +252,7 @@ fn cache_key(encoded_ops: &[u8], tables: &Tables) -> CacheKey {
 
 /// Decoding this many ops takes about half a millisecond.
 const CACHED_OPS_MIN: u64 = 4096;
+const REQUESTED_OPS_MIN: u64 = 8 * CACHED_OPS_MIN;
 const CACHE_ENTRIES_MAX: usize = 256;
 /// A layout takes a few hundred bytes, unless the entry alternates between tables: then 16 bytes for each op.
 const CACHE_BYTES_MAX: usize = 16 << 20;
@@ -203,7 +266,7 @@ mod tests {
     use lc_crdt::{Address, ElementReset, Entry, Number, Op, Reset};
     use lc_policy::{Placement, Policy, Table, Tables};
 
-    use super::{CACHE_ENTRIES_MAX, CACHED_OPS_MIN, Outlines};
+    use super::{CACHE_ENTRIES_MAX, CACHED_OPS_MIN, Outlines, REQUESTED_OPS_MIN};
     use crate::placement::{encoded, stripped};
 
     fn tables(version: u64, restricted: &[(&str, &str)]) -> Tables {
@@ -265,6 +328,19 @@ mod tests {
         assert_eq!(prepared.samples.len(), 2);
         assert_eq!(outlines.of(bytes.clone(), &after).expect("valid").entry.ops.len(), 3);
         assert!(outlines.of(bytes.slice(..bytes.len() - 1), &before).is_err());
+    }
+
+    #[test]
+    fn the_outline_of_a_large_entry_is_left_to_the_worker() {
+        let (outlines, tables) = (Outlines::default(), Arc::new(tables(7, &[("a", "paris")])));
+        let is_ready = |count| outlines.if_ready(entry("ax", count).1, &tables).expect("valid").is_some();
+        let large = REQUESTED_OPS_MIN as usize;
+        assert!(is_ready(large + 1), "there is no worker");
+        outlines.enable_worker();
+        assert!(is_ready(large - 1) && !outlines.has_request());
+        assert!(!is_ready(large) && outlines.is_requested_after(ReplicaId(1), 2));
+        outlines.compute_requested();
+        assert!(is_ready(large) && !outlines.has_request());
     }
 
     #[test]

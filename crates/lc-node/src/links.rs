@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::NodeId;
-use lc_member::{EntryBatch, Member, Outgoing, SliceSettings, wire};
+use lc_member::{EntryBatch, Member, Outgoing, wire};
 use lc_net::{Address, Identity, LinkEvent, LinkShape, Links, WanEmulation};
 use parking_lot::RwLockWriteGuard;
 use tokio::sync::mpsc;
@@ -227,12 +227,7 @@ fn on_event(node: &Node, event: LinkEvent) {
         && frame.len() >= LONG_FRAME_BYTES
         && let Some(batches) = EntryBatch::split(frame)
     {
-        for mut batch in batches {
-            batch.summarize(&node.tables(), &node.outlines, SliceSettings::default());
-            let (mut member, mut frames) = (node.member.write(), Vec::new());
-            member.entries(node.now(), node.wall_ms(), NodeId(*peer), batch, &mut frames);
-            after_event(node, member, frames);
-        }
+        node.receive_entries(NodeId(*peer), batches);
         return;
     }
     let mut frames = Vec::new();

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lc_member::{LongJob, LongWrite, Member};
+use lc_core::NodeId;
+use lc_member::{EntryBatch, LongJob, LongWrite, Member, SliceSettings};
 use parking_lot::RwLockWriteGuard;
 use tokio::sync::watch;
 
@@ -31,11 +32,18 @@ impl Slices {
     }
 }
 
-/// Applies the backlog and starts jobs, until the node stops.
+/// The budgets of every node.
+pub(crate) fn settings() -> SliceSettings {
+    SliceSettings::default()
+}
+
+/// Applies the backlog, starts jobs and computes outlines, until the node stops.
 pub(crate) fn run(node: &Arc<Node>) {
+    node.outlines.enable_worker();
     while !node.stopping.load(Ordering::SeqCst) {
         node.slices.wakeup.wait();
         while !node.stopping.load(Ordering::SeqCst) && node.member.read().has_slices() {
+            node.outlines.compute_requested();
             let mut member = node.member.write();
             let (complete, jobs) = (member.apply_slice(), member.take_long_jobs());
             node.release_after_slice(member);
@@ -64,6 +72,16 @@ fn run_job(node: &Node, mut job: LongJob) {
 }
 
 impl Node {
+    /// Hands a peer's entries to the member. The work on many keys is done before each batch takes the lock.
+    pub(crate) fn receive_entries(&self, peer: NodeId, batches: Vec<EntryBatch>) {
+        for mut batch in batches {
+            batch.summarize(&self.tables(), &self.outlines, settings());
+            let (mut member, mut frames) = (self.member.write(), Vec::new());
+            member.entries(self.now(), self.wall_ms(), peer, batch, &mut frames);
+            crate::links::after_event(self, member, frames);
+        }
+    }
+
     /// Commits the part of a long write that has just run, unless it is the last one. Returns whether another part has
     /// to run. Blocks while the previous part is applied, and while flushes are behind.
     pub(crate) fn commit_part(&self, write: &mut LongWrite) -> bool {

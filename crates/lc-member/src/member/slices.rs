@@ -12,6 +12,7 @@
 mod backlog;
 pub(crate) mod batches;
 mod clearing;
+mod encoded_ops;
 pub(crate) mod jobs;
 pub(crate) mod key_set;
 pub(crate) mod long_write;
@@ -103,9 +104,9 @@ impl Member {
         self.has_locked_keys() || self.records.table.has_unfinished_gap()
     }
 
-    /// Whether [`Member::apply_slice`] or [`Member::take_long_jobs`] has work.
+    /// Whether [`Member::apply_slice`], [`Member::take_long_jobs`] or [`crate::Outlines::compute_requested`] has work.
     pub fn has_slices(&self) -> bool {
-        self.has_backlog() || !self.slices.jobs.lock().is_empty()
+        self.has_backlog() || !self.slices.jobs.lock().is_empty() || self.outlines.has_request()
     }
 
     /// Changes whenever keys are unlocked.

@@ -228,10 +228,12 @@ impl Member {
     pub(super) fn append_entry(&mut self, entry: &Entry) -> Result<Position, lc_db::Error> {
         self.write_path.scratch.clear();
         entry.encode(&mut self.write_path.scratch);
-        self.append_encoded(entry, &entry.ops)
+        let end = self.append_encoded(entry, &entry.ops)?;
+        self.state_transfer.ranges.applied(entry, self.write_path.scratch.len());
+        Ok(end)
     }
 
-    /// The same, for an entry whose bytes are in `scratch`. `samples` has an op for each key, or for each table if the
+    /// Appends an entry whose bytes are in `scratch`. The caller reports it to a state transfer. `samples` has an op for each key, or for each table if the
     /// keys are many.
     pub(super) fn append_encoded(&mut self, entry: &Entry, samples: &[lc_crdt::Op]) -> Result<Position, lc_db::Error> {
         let bytes = self.write_path.scratch.len();
@@ -262,7 +264,6 @@ impl Member {
         self.note_uncommitted(entry, samples);
         self.call_waiters();
         self.note_conflicts();
-        self.state_transfer.ranges.applied(entry, bytes);
         if let Some(heard) = &mut self.write_path.heard {
             heard.push((entry.dot, Bytes::copy_from_slice(&self.write_path.scratch)));
         }

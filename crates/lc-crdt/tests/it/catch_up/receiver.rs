@@ -271,7 +271,7 @@ impl World {
         if !vector.covers_all(&self.contexts.most(&question.span, &question.at_least)) {
             return;
         }
-        let Some(since) = self.tail.since(question.mark, vector) else { return };
+        let Some(since) = self.tail.since(question.mark, vector, incoming.span) else { return };
         if self.stale(question, vector, &same) {
             return;
         }

@@ -9,6 +9,7 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_crdt::{Entry, Op, RowError, Rows, remove_slice, rows_changed_by};
@@ -45,7 +46,8 @@ pub(in crate::member) enum Delayed {
 }
 
 struct Pending {
-    entry: Entry,
+    /// Shared with a state transfer.
+    entry: Arc<Entry>,
     bytes: usize,
     /// The index of the first op that is not applied.
     next: usize,
@@ -63,12 +65,12 @@ struct Pending {
 
 impl Pending {
     fn ops_left(&self) -> impl Iterator<Item = (&Entry, &Op)> {
-        self.entry.ops[self.next..].iter().map(|op| (&self.entry, op))
+        self.entry.ops[self.next..].iter().map(|op| (&*self.entry, op))
     }
 
     /// The entry with only the ops of the current part.
     fn part_entry(&self) -> Cow<'_, Entry> {
-        let Entry { dot, prev_seq, hlc, deps, ops } = &self.entry;
+        let Entry { dot, prev_seq, hlc, deps, ops } = &*self.entry;
         if self.part.len() == ops.len() {
             return Cow::Borrowed(&self.entry);
         }
@@ -91,7 +93,7 @@ impl Member {
 
     /// Applies a slice of the backlog. Returns the entries that are complete now. They take a while to drop, so drop
     /// them without holding the member.
-    pub fn apply_slice(&mut self) -> Vec<Entry> {
+    pub fn apply_slice(&mut self) -> Vec<Arc<Entry>> {
         let was_cold = std::mem::take(&mut self.slices.backlog.is_cold);
         let complete = self.apply_backlog(self.settings.slices.map_or(u64::MAX, |slices| slices.slice_rows));
         if self.slices.backlog.is_cold && !(was_cold && complete.is_empty()) {
@@ -155,6 +157,8 @@ impl Member {
 
     /// The same, for an entry whose keys are known already.
     pub(super) fn add_to_backlog_with(&mut self, EntryKeys { hashes, clears }: EntryKeys, entry: Entry, bytes: usize) {
+        let entry = Arc::new(entry);
+        self.state_transfer.ranges.applied_shared(&entry, bytes);
         self.records.locked.entry_added(hashes, !clears.is_empty());
         let is_in_parts = self.notices().tell_anything() && self.has_many_keys(&entry.ops);
         let part = if is_in_parts { self.part_from(&entry.ops, 0) } else { 0..entry.ops.len() };
@@ -209,7 +213,7 @@ impl Member {
         self.has_backlog() && Keys::of_ops(&entry.ops).any(|keys| self.records.locked.is_in_backlog(keys))
     }
 
-    fn apply_backlog(&mut self, rows_max: u64) -> Vec<Entry> {
+    fn apply_backlog(&mut self, rows_max: u64) -> Vec<Arc<Entry>> {
         let (mut left, mut complete) = (rows_max, Vec::new());
         let ignored_locks = std::mem::replace(&mut self.records.ignores_locks, true);
         // The backlog itself gets half of the slice or more.
@@ -279,6 +283,7 @@ impl Member {
         if !is_own {
             self.count_popped_twice(&pending.entry);
             self.note_fresh(self.last_time(), &pending.entry.ops[first..pending.next]);
+            self.quotas.context().note_ops(&pending.entry.ops[first..pending.next]);
         }
         self.note_conflicts();
         outcome
@@ -286,7 +291,7 @@ impl Member {
 
     /// Whether the next step of an entry needs rows from a bucket. Starts fetching them.
     fn is_next_op_cold(&self, pending: &Pending, slice_rows: u64) -> bool {
-        let (entry, cursor) = (&pending.entry, pending.cursor.as_deref());
+        let (entry, cursor) = (&*pending.entry, pending.cursor.as_deref());
         match (&entry.ops[pending.next], &pending.clearing) {
             (Op::Clear { resets }, Some(clearing)) => {
                 self.is_clear_cold((entry, resets), (clearing, cursor), slice_rows)

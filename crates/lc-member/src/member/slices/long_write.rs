@@ -18,6 +18,7 @@ use lc_policy::Tables;
 use lc_repl::Time;
 
 use super::SliceSettings;
+use super::encoded_ops::EncodedOps;
 use super::key_set::{EntryKeys, KeySet, Keys, first_of_each_key, sample_ops};
 use super::overlay::Overlay;
 use crate::Outlines;
@@ -63,8 +64,7 @@ struct Executed {
     samples: Vec<Op>,
     has_many_keys: bool,
     keys: EntryKeys,
-    /// The bytes of the ops, unless the commit has to change some of them.
-    encoded: Option<Bytes>,
+    encoded: EncodedOps,
     next: Option<Part>,
 }
 
@@ -129,15 +129,10 @@ impl LongWrite {
         let samples =
             if has_many_keys { sample_ops(&ops, &self.tables) } else { first_of_each_key(&ops).cloned().collect() };
         let keys = EntryKeys::of(&ops);
-        let mut is_final = keys.clears.is_empty();
-        ops.iter_mut().for_each(|op| each_own_seq(op, self.dot, |_| is_final = false));
-        let encoded = is_final.then(|| {
-            let mut bytes = Vec::new();
-            Entry::encode_ops(&ops, &mut bytes);
-            let bytes = Bytes::from(bytes);
-            self.outlines.prepare(&bytes, &self.tables);
-            bytes
-        });
+        let encoded = EncodedOps::of(&mut ops, self.dot);
+        if encoded.is_final() {
+            self.outlines.prepare(&encoded.bytes, &self.tables);
+        }
         Executed { reply, ops, samples, has_many_keys, keys, encoded, next }
     }
 
@@ -321,9 +316,9 @@ impl Member {
             return Ok((reply, None));
         }
         let dot = Dot::new(self.me, self.write_path.next_seq);
-        if encoded.is_none() {
-            ops.iter_mut().for_each(|op| each_own_seq(op, write.dot, |seq| *seq = dot.seq));
-            self.reset_later_increments(write.id, &mut ops)?;
+        encoded.renumber(&mut ops, write.dot, dot.seq);
+        if let Some(&first) = keys.clears.first() {
+            self.reset_later_increments(write.id, &mut ops[first])?;
         }
         let entry = Entry { dot, prev_seq: self.write_path.last_seq, hlc: write.hlc, deps: write.deps.clone(), ops };
         self.write_path.clock.recover(entry.hlc);
@@ -337,10 +332,7 @@ impl Member {
         let scratch = &mut self.write_path.scratch;
         scratch.clear();
         entry.encode_header(scratch);
-        match encoded {
-            Some(bytes) => scratch.extend_from_slice(&bytes),
-            None => Entry::encode_ops(&entry.ops, scratch),
-        }
+        encoded.finish(&entry.ops, scratch);
         let appended = self.append_encoded(&entry, &samples);
         self.write_path.part = None;
         let end = appended?;
@@ -354,38 +346,14 @@ impl Member {
 
     /// A `FLUSHALL` locks no key while it looks for increments, and removes all that this node has written before its
     /// entry. So it also has to name the counters that were incremented since its snapshot.
-    fn reset_later_increments(&self, id: u64, ops: &mut [Op]) -> Result<(), Error> {
-        let Some(Op::Clear { resets }) = ops.iter_mut().find(|op| matches!(op, Op::Clear { .. })) else {
-            return Ok(());
-        };
+    fn reset_later_increments(&self, id: u64, clear: &mut Op) -> Result<(), Error> {
+        let Op::Clear { resets } = clear else { return Ok(()) };
         let incremented = self.slices.locks.take_incremented(id).ok_or_else(RowError::locked)?;
         let (replica, seq) = (self.me, self.write_path.last_seq);
         resets.extend(
             incremented.into_iter().map(|(at, total)| ElementReset { at, reset: Reset { replica, seq, total } }),
         );
         Ok(())
-    }
-}
-
-/// Visits the sequence numbers by which an op refers to earlier ops of the same entry.
-fn each_own_seq(op: &mut Op, tentative: Dot, mut visit: impl FnMut(&mut u64)) {
-    let mut of_reset = |reset: &mut Reset| {
-        if Dot::new(reset.replica, reset.seq) == tentative {
-            visit(&mut reset.seq);
-        }
-    };
-    match op {
-        Op::Put { resets, .. } | Op::Collapse { resets, .. } | Op::Remove { resets, .. } => {
-            resets.iter_mut().for_each(of_reset);
-        }
-        Op::Delete { resets, .. } | Op::Clear { resets } => {
-            resets.iter_mut().for_each(|cell| of_reset(&mut cell.reset))
-        }
-        Op::Add { added, .. } if added.before_seq == tentative.seq => visit(&mut added.before_seq),
-        Op::PutOver { over, .. } => {
-            over.iter_mut().filter(|dot| **dot == tentative).for_each(|dot| visit(&mut dot.seq));
-        }
-        _ => {}
     }
 }
 

@@ -12,6 +12,7 @@ mod sending;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -379,6 +380,16 @@ impl Ranges {
     pub(crate) fn applied(&mut self, entry: &Entry, bytes: usize) {
         if self.work.is_some() || self.look.is_some() {
             self.tail.push(self.alone.without(entry).into_owned(), bytes);
+        }
+    }
+
+    /// Like [`Ranges::applied`], for an entry that may be too large to copy.
+    pub(crate) fn applied_shared(&mut self, entry: &Arc<Entry>, bytes: usize) {
+        if self.work.is_some() || self.look.is_some() {
+            match self.alone.without(entry) {
+                Cow::Borrowed(_) => self.tail.push(entry.clone(), bytes),
+                Cow::Owned(rest) => self.tail.push(rest, bytes),
+            }
         }
     }
 

@@ -320,7 +320,7 @@ impl Node {
         for (span, places) in &records.spans {
             let same = rows.same_among(places, offset);
             offset += places.len();
-            let since = self.tail.since(records.mark, &records.vector);
+            let since = self.tail.since(records.mark, &records.vector, span);
             let older = !records.vector.covers_all(&self.contexts.most(span, &records.at_least));
             let touched = self.tail.touched(records.mark, &records.vector);
             let stale = touched.is_none_or(|touched| same.iter().any(|place| touched.contains(place)));

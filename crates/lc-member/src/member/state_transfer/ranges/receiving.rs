@@ -142,7 +142,8 @@ impl Ranges {
         };
         let (table, catches_up, alone) = (work.table(), work.is_catch_up(), self.alone.clone());
         let (mut offset, mut doubtful) = (0, Vec::new());
-        let touched = self.tail.touched(records.mark, &records.vector);
+        let spans: Vec<&Span> = records.spans.iter().map(|(span, _)| span).collect();
+        let touched = self.tail.touched_in(records.mark, &records.vector, &spans);
         for (span, places) in &records.spans {
             let same = sent.same_among(places, offset);
             offset += places.len();
@@ -205,7 +206,7 @@ impl Ranges {
         if !records.vector.covers_all(&self.contexts.most(incoming.span, &records.at_least)) {
             return Ok(false);
         }
-        let Some(since) = self.tail.since(records.mark, &records.vector) else { return Ok(false) };
+        let Some(since) = self.tail.since(records.mark, &records.vector, incoming.span) else { return Ok(false) };
         install(rows, incoming, &since)?;
         if *purpose == Purpose::CatchUp {
             self.contexts.cover(rows, incoming.span, &records.vector)?;

@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from pathlib import Path
 
 import pytest
 import redis
@@ -108,3 +109,34 @@ def test_placements_homes_and_erasures(sites: Sites) -> None:
     wait_until(lambda: earth.redis().get("person") is None, "the late write is deleted without another bundle")
     wait_until(lambda: exchange(earth, mars) or erasure()["state"] == "purged", "bundles confirm it", timeout_s=90)
     assert mars.redis().get("person") is None
+
+
+def test_a_write_before_a_narrowing_is_imported_where_its_table_is_stored(sites: Sites) -> None:
+    earth = sites.node("earth")
+    venus = sites.node("venus", earth)
+    mars = sites.node("mars", earth, remote=True)
+    assert earth.run("table", "create", "t").returncode == 0
+    exchange(earth, mars)
+    assert "the bundle is for earth" in refusal(venus, export(mars, "earth"))
+    for key in ("before", "t:1", "after"):
+        mars.redis().set(key, 1)
+    wait_until(lambda: earth.run("table", "alter", "t", "--placement", "venus").returncode == 0, "t is narrowed")
+
+    def assert_blocked(file: Path, advice: str) -> None:
+        done = earth.run("bundle", "import", str(file))
+        assert done.returncode == 1 and "until venus has that write" in done.stderr and advice in done.stderr, done
+        assert earth.redis().mget("before", "after") == ["1", None]
+
+    early = export(mars, "earth")
+    assert_blocked(early, "import this file there")
+    load(mars, export(earth, "mars"))
+    assert_blocked(export(mars, "earth"), "--for venus")
+    for node in (earth, mars):
+        assert "--for venus" in node.run("bundle", "status").stdout
+        wait_until(lambda it=node: "remote:mars" in it.alarms(), "the alarm fires", timeout_s=60)
+    assert load(venus, early)[0]["applied"] == 2
+    wait_until(lambda: earth.redis().get("after") == "1", "venus passes the writes on")
+    assert venus.redis().get("t:1") == "1"
+    exchange(earth, mars)
+    for node in (earth, mars):
+        assert node.http("GET", "/v1/remote-regions")[1]["blocked"] == []

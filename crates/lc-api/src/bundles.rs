@@ -1,5 +1,7 @@
 //! `/v1/remote-regions` and `/v1/bundles`: remote regions, and replication through files.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 /// The part of `POST /v1/invitations` that makes the region a remote one.
@@ -19,6 +21,48 @@ pub struct RemoteRegions {
     pub is_remote: bool,
     /// The nodes at the other end of long links and bundles.
     pub nodes: Vec<DistantNode>,
+    /// The writes of remote regions that only certain other regions may import.
+    #[serde(default)]
+    pub blocked: Vec<BlockedWrite>,
+}
+
+/// A write that a remote region made before it learned of a narrower placement. Its later writes wait for this one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct BlockedWrite {
+    /// The remote region.
+    pub region: String,
+    /// The write's tables that have a restricted placement.
+    pub tables: Vec<String>,
+    /// The regions that store all of these tables.
+    pub stored_in: Vec<String>,
+    /// How long the responding node has known of it.
+    pub age_ms: u64,
+}
+
+impl BlockedWrite {
+    /// What an operator can do.
+    pub fn action(&self) -> String {
+        match self.stored_in.first() {
+            Some(other) => {
+                format!("on {}, run `lightcone bundle export --for {other}`, and import the file there", self.region)
+            }
+            None => "change a placement, so that one region stores all of these tables".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for BlockedWrite {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (region, tables) = (&self.region, self.tables.join(", "));
+        write!(
+            out,
+            "{region} wrote to {tables} before it learned of a narrower placement, and its later writes wait "
+        )?;
+        match self.stored_in.is_empty() {
+            true => write!(out, "because no region may import that write"),
+            false => write!(out, "until {} has that write", self.stored_in.join(" or ")),
+        }
+    }
 }
 
 /// A node at the other end of a long link or of bundles.
@@ -93,4 +137,6 @@ pub struct Imported {
     pub has_records: bool,
     /// Whether both nodes have the same records; absent unless they have applied the same writes.
     pub digests_agree: Option<bool>,
+    /// Why the sender's later writes cannot be imported in this region.
+    pub blocked: Option<String>,
 }

@@ -128,6 +128,7 @@ pub struct Member {
     erasing: lc_db::erasure::KeyHashes,
     foreign_rows: split::ForeignRows,
     quotas: quotas::Quotas,
+    blocked_writes: remote::blocked::BlockedWrites,
 }
 
 /// Commands and writes that wait for other regions, and what other regions ask this one.
@@ -496,7 +497,7 @@ impl Member {
             }
             if self.state_transfer.takes_no_entries()
                 || self.is_fenced(origin)
-                || self.cannot_pass_on(from, &entry)
+                || self.blocks_remote_entry(from, &entry)
                 || self.is_beyond_cut(entry.dot)
                 || self.health.writable().is_err()
             {

@@ -188,7 +188,8 @@ pub(crate) fn is_without(entry: &Entry, tables: &Tables, region: &str, lacks: &s
     notes(entry).all(|(table, _)| !holds(tables, lacks, table) || !table_named(tables, table).is_held_in(region))
 }
 
-fn notes(entry: &Entry) -> impl Iterator<Item = (&[u8], u64)> {
+/// The tables that were left out of an entry, each with the catalogue version that was used.
+pub(crate) fn notes(entry: &Entry) -> impl Iterator<Item = (&[u8], u64)> {
     entry.ops.iter().filter_map(|op| match op {
         Op::Withheld { table, version } => Some((table.as_ref(), *version)),
         _ => None,

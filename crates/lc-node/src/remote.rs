@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use lc_api::bundles::{DistantNode, NewRemote, RemoteRegions};
+use lc_api::bundles::{BlockedWrite, DistantNode, NewRemote, RemoteRegions};
 use lc_catalogue::{Change, Remote, Secret};
 use lc_core::NodeId;
 use lc_env::{Random, RealRandom};
@@ -43,6 +43,9 @@ struct Status {
     catalogue: u64,
     /// The changes that a remote node asks the recipient to propose.
     proposals: Vec<Change>,
+    /// The replica, sequence number and tables of the write before which a remote node's bundle had to end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    blocked: Option<(u16, u64, Vec<String>)>,
 }
 
 /// Exports or imports in progress, each with the time of its last request.
@@ -107,7 +110,7 @@ impl Node {
     pub fn remote_regions(&self) -> RemoteRegions {
         let (known, now_ms) = (self.known(), self.wall_ms());
         if known.distant.is_empty() {
-            return RemoteRegions { is_remote: known.is_remote, nodes: Vec::new() };
+            return RemoteRegions { is_remote: known.is_remote, nodes: Vec::new(), blocked: Vec::new() };
         }
         let member = self.member.read();
         let reports = member.reports();
@@ -126,12 +129,21 @@ impl Node {
                 absence_max_ms: remote.map_or(ABSENCE_MAX_MS, |remote| remote.absence_max_ms),
             }
         };
-        RemoteRegions { is_remote: known.is_remote, nodes: known.distant.iter().map(shown).collect() }
+        let blocked = known.tables.remotes().keys().filter_map(|node| member.blocked_write(*node));
+        let blocked = blocked.map(|write| self.describe_blocked(write)).collect();
+        RemoteRegions { is_remote: known.is_remote, nodes: known.distant.iter().map(shown).collect(), blocked }
+    }
+
+    fn describe_blocked(&self, write: lc_member::bundles::BlockedWrite) -> BlockedWrite {
+        let (known, node) = (self.known(), write.dot.replica.node().0);
+        let peer = known.distant.iter().find(|(peer, _)| peer.node_id == node);
+        let region = peer.map_or(&self.config.region, |(peer, _)| &peer.region).clone();
+        BlockedWrite { region, tables: write.tables, stored_in: write.regions, age_ms: write.age.as_millis() as u64 }
     }
 
     fn own_status(&self) -> Status {
         let (instance, catalogue) = (self.control_plane.instance(), self.control_plane.catalogue().version());
-        Status { instance, catalogue, proposals: self.remote_proposals() }
+        Status { instance, catalogue, proposals: self.remote_proposals(), blocked: None }
     }
 
     /// The key of the bundles between this node and another.

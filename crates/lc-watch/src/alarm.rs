@@ -73,7 +73,7 @@ pub enum Kind {
     Probe,
     /// Another shard is unreachable or lacks the definitions of shard 0, or the shards do not cover every slot once.
     Shard,
-    /// A remote region has been out of contact for long.
+    /// A remote region has been out of contact for long, or its writes are blocked.
     Remote,
     /// The node refuses connections at its limit.
     Clients,

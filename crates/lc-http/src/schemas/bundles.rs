@@ -14,6 +14,9 @@ pub(super) fn all() -> Value {
                 "node": whole, "region": name, "delay_ms": perhaps, "is_linked": flag, "report_age_ms": perhaps,
                 "has_all": flag, "absence_max_ms": whole,
             }))),
+            "blocked": list_of(object(&["region", "tables", "stored_in"], json!({
+                "region": name, "tables": list_of(name.clone()), "stored_in": list_of(name.clone()), "age_ms": whole,
+            }))),
         })),
         "NewExport": exact(&["region"], json!({ "region": text("The recipient."), "since_last": flag, "full": flag })),
         "BundleTransfer": object(&["id"], json!({
@@ -26,6 +29,7 @@ pub(super) fn all() -> Value {
         "Imported": object(&["region", "applied"], json!({
             "cluster": cluster(), "region": text("The sender."), "created_ms": whole, "applied": whole,
             "has_records": flag, "digests_agree": { "type": ["boolean", "null"] },
+            "blocked": { "type": ["string", "null"], "description": "Why later writes cannot be imported in this region." },
         })),
     })
 }

@@ -12,6 +12,7 @@ use lc_repl::{Report, Watermark};
 
 use crate::{Frame, FrameError, wire};
 
+pub use super::remote::blocked::BlockedWrite;
 pub use export::{Export, ExportStep, Start};
 
 /// Why a bundle cannot be written or applied.
@@ -142,3 +143,29 @@ pub fn decode_reports(reader: &mut Reader) -> Result<Vec<Report>, Malformed> {
 
 const ENTRIES: u8 = 0;
 const RECORDS: u8 = 1;
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use lc_core::wire::Reader;
+    use lc_core::{ReplicaId, VersionVector};
+    use lc_repl::{Report, Watermark};
+
+    use super::Manifest;
+
+    /// A bundle may travel for weeks, so every later release has to read these bytes.
+    const VERSION_1: &[u8] =
+        b"\x01\x09\x01\x01\x02\x01\x01\x03\x01\x01\x04\x05\x01\x01\x06\x10\x08\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x01\x07";
+
+    #[test]
+    fn the_manifest_of_version_1_stays_readable() {
+        let vector = |seq| [(ReplicaId(1), seq)].into_iter().collect::<VersionVector>();
+        let report = Report { watermark: Watermark { origin: ReplicaId(1), seq: 4, ended_ms: 5 }, durable: vector(6) };
+        let (after, upto, digest) = (vector(2), vector(3), Some((vector(7), 8)));
+        let manifest = Manifest { is_full: true, placement: 9, after, upto, reports: vec![report], digest };
+        let mut bytes = Vec::new();
+        manifest.encode(&mut bytes);
+        assert_eq!(bytes, VERSION_1);
+        assert_eq!(Manifest::decode(&mut Reader::new(Bytes::from_static(VERSION_1))), Ok(manifest));
+    }
+}

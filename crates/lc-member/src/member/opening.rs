@@ -72,6 +72,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         replicator,
         cursors: Cursors::default(),
         outlines: Arc::default(),
+        blocked_writes: Default::default(),
         clocks: super::Clocks::new(settings.max_offset_ms),
         health: Health::default(),
         counters: counters(&disk_repair, entries_replayed, recovery.cut_bytes),

@@ -1,15 +1,15 @@
 //! Remote regions. `settings.peers` never has a remote node, so no lease, quorum or commit point counts one. A remote
 //! node has the other nodes as ordinary peers, and takes no part in leases and failovers.
 
+pub(crate) mod blocked;
+
 use std::collections::BTreeMap;
 
 use lc_core::{NodeId, ReplicaId, VersionVector};
-use lc_crdt::{Entry, Op};
 use lc_policy::{RemoteNode, Votes, Writers};
 use lc_repl::{PeerView, Report, Time};
 
 use super::Member;
-use crate::placement;
 
 impl Member {
     /// This node's settings, if it is a remote one.
@@ -109,15 +109,5 @@ impl Member {
             (replica, nodes.iter().map(|(node, _)| has(*node)).chain([u64::MAX]).filter(is_final).max().unwrap_or(0))
         };
         nodes.iter().filter(is_primary).map(last_final).collect()
-    }
-
-    /// Whether this node must leave a remote node's entry to another node. The remote node wrote a table before it
-    /// learned of a narrower placement, and the regions of that table could not get the entry from here.
-    pub(super) fn cannot_pass_on(&self, from: NodeId, entry: &Entry) -> bool {
-        let is_partial = || {
-            entry.ops.iter().any(|op| matches!(op, Op::Withheld { .. }))
-                || placement::first_withheld(entry, &self.tables, &self.settings.region).is_some()
-        };
-        self.tables.remotes().contains_key(&from) && entry.dot.replica.node() == from && is_partial()
     }
 }

@@ -25,6 +25,8 @@ pub(super) struct Session {
     catalogue: u64,
     /// Set by the last piece: the entries and the catalogue that the recipient has after the import.
     outcome: Option<(VersionVector, u64)>,
+    /// The write before which the bundle ends.
+    blocked: Option<(u16, u64, Vec<String>)>,
     result: Exported,
 }
 
@@ -57,7 +59,8 @@ impl Node {
         let header = Header { cluster_id, sender: self.config.node_id, region: region.clone(), created_ms, salt };
         let writer = Some(Writer::new(header, &self.bundle_key(recipient)?));
         let result = Exported { region, ..Exported::default() };
-        let session = Session { recipient, export, writer, created_ms, catalogue, outcome: None, result };
+        let session =
+            Session { recipient, export, writer, created_ms, catalogue, outcome: None, blocked: None, result };
         Ok(Transfer { id: self.remote.exports.add(self.now(), session), file_name, needs_chunks: false })
     }
 
@@ -105,6 +108,15 @@ impl Node {
             match step {
                 Ok(ExportStep::Part(part)) => return Ok(Some(part)),
                 Ok(ExportStep::Done) => return Ok(None),
+                Ok(ExportStep::Blocked) => {
+                    let blocked = self.member.read().blocked_write(NodeId(self.config.node_id));
+                    session.blocked = blocked.as_ref().map(|it| (it.dot.replica.0, it.dot.seq, it.tables.clone()));
+                    let blocked = blocked.map(|write| self.describe_blocked(write));
+                    let confirmed = || "another region has the next write, and will pass it on".to_owned();
+                    session.result.held_back =
+                        Some(blocked.map_or_else(confirmed, |it| format!("{it}; {}", it.action())));
+                    return Ok(None);
+                }
                 Ok(ExportStep::Again) => {
                     since = self.now();
                     continue;
@@ -127,7 +139,8 @@ impl Node {
         let manifest = self.member.read().finish_export(&session.export);
         // Read last, so that it explains every entry that was stripped or discarded.
         let catalogue = self.control_plane.catalogue();
-        let status = super::Status { catalogue: catalogue.version(), ..self.own_status() };
+        let status =
+            super::Status { catalogue: catalogue.version(), blocked: session.blocked.clone(), ..self.own_status() };
         let has_catalogue = self.config.remote.is_none() && session.catalogue < catalogue.version();
         let mut bytes = Vec::new();
         manifest.encode(&mut bytes);

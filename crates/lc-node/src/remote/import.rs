@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use lc_api::bundles::{Imported, Transfer};
 use lc_bundle::{Cipher, Envelope, Header};
-use lc_core::NodeId;
 use lc_core::wire::{Malformed, Reader};
+use lc_core::{Dot, NodeId, ReplicaId};
 use lc_member::bundles::{BundleError, Manifest, Part};
 use lc_member::{EntryBatch, Member, Outgoing};
 
@@ -30,6 +30,11 @@ impl Node {
         let (region, header) = (self.check_envelope(&envelope)?, &envelope.header);
         let cipher = Cipher::new(&self.bundle_key(header.sender)?, &header.salt);
         let (manifest, status, catalogue) = decode(envelope.manifest(&cipher)?).map_err(lc_bundle::Error::from)?;
+        // Its sender could not know which region may import the bundle's writes.
+        let is_outdated = manifest.placement < self.tables().placement_version();
+        if header.region != self.config.region && !is_outdated {
+            return Err(self.misaddressed(header));
+        }
         let lacks_catalogue = catalogue.is_empty() && self.control_plane.catalogue().version() < status.catalogue;
         if lacks_catalogue && self.config.remote.is_some() {
             return Err(BundleError::Gap.into());
@@ -63,17 +68,28 @@ impl Node {
             Part::decode(bytes).map_err(|_| lc_bundle::Error::Damaged)
         })?;
         match part {
+            Part::Entries { .. } if session.result.blocked.is_some() => {}
             Part::Entries { frame, dots } => {
                 let (sender, new) = (NodeId(session.envelope.header.sender), self.member.read().count_lacking(&dots));
                 self.until_done(|| {
-                    for batch in EntryBatch::split(&frame).unwrap_or_default() {
-                        self.with_member(|member, out| member.entries(self.now(), self.wall_ms(), sender, batch, out));
-                    }
+                    self.receive_entries(sender, EntryBatch::split(&frame).unwrap_or_default());
                     let member = self.member.read();
-                    if member.count_lacking(&dots) == 0 { Ok(()) } else { Err(member.why_not_imported()) }
+                    let is_done = member.count_lacking(&dots) == 0 || member.blocked_among(sender, &dots).is_some();
+                    if is_done { Ok(()) } else { Err(member.why_not_imported()) }
                 })
                 .await?;
-                session.result.applied += new as u64;
+                let member = self.member.read();
+                session.result.applied += (new - member.count_lacking(&dots)) as u64;
+                if member.count_lacking(&dots) > 0 {
+                    let blocked = member.blocked_among(sender, &dots).ok_or_else(|| member.why_not_imported())?;
+                    let blocked = self.describe_blocked(blocked);
+                    let action = if blocked.stored_in.is_empty() {
+                        blocked.action()
+                    } else {
+                        "import this file there".to_owned()
+                    };
+                    session.result.blocked = Some(format!("{blocked}; {action}"));
+                }
             }
             Part::Records(range) => {
                 let manifest = &session.manifest;
@@ -97,8 +113,8 @@ impl Node {
             return Err(Refusal::invalid("the import is incomplete"));
         }
         let flushing = || BundleError::Busy("the records are still being written to the disk".to_owned());
-        self.until_done(|| self.member.read().has_applied(&session.manifest.upto).then_some(()).ok_or_else(flushing))
-            .await?;
+        let is_done = || session.result.blocked.is_some() || self.member.read().has_applied(&session.manifest.upto);
+        self.until_done(|| is_done().then_some(()).ok_or_else(flushing)).await?;
         self.sync_imported().await?;
         let sender = session.envelope.header.sender;
         let digests_agree = self.member.write().finish_import(NodeId(sender), &session.manifest);
@@ -112,7 +128,25 @@ impl Node {
         }
         crate::run_blocking(|| ledger::save(self)).map_err(Refusal::unavailable)?;
         self.remote.imports.remove(id);
-        Ok(Imported { digests_agree, ..session.result.clone() })
+        let blocked = session.result.blocked.clone().or_else(|| self.reported_block(sender, &session.status));
+        Ok(Imported { digests_agree, blocked, ..session.result.clone() })
+    }
+
+    /// Records the write that a remote node has left out of its bundle, and describes it unless it has arrived since.
+    fn reported_block(&self, sender: u16, status: &Status) -> Option<String> {
+        let (replica, seq, tables) = status.blocked.clone()?;
+        let (member, dot) = (self.member.read(), Dot::new(ReplicaId(replica), seq));
+        if dot.replica.node().0 != sender || member.count_lacking(&[dot]) == 0 {
+            return None;
+        }
+        member.note_blocked_write(dot, tables);
+        let blocked = self.describe_blocked(member.blocked_write(NodeId(sender))?);
+        Some(format!("{blocked}; {}", blocked.action()))
+    }
+
+    fn misaddressed(&self, header: &Header) -> Refusal {
+        let (region, here) = (&header.region, &self.config.region);
+        Refusal::invalid(format!("the bundle is for {region}, and this node is in {here}; nothing was imported"))
     }
 
     /// Checks the cluster, the recipient and the signature. Returns the sender's region.
@@ -127,8 +161,9 @@ impl Node {
         let signer = identity.and_then(|identity| identity.verify(&envelope.signed, &envelope.proof, *created_ms));
         let signer =
             signer.map_err(|error| refused(format!("the bundle is damaged or from another cluster: {error}")))?;
-        if *region != self.config.region {
-            return Err(refused(format!("the bundle is for {region}, and this node is in {}", self.config.region)));
+        let is_from_remote = self.config.remote.is_none() && self.tables().remotes().contains_key(&NodeId(*sender));
+        if *region != self.config.region && !is_from_remote {
+            return Err(self.misaddressed(&envelope.header));
         }
         let is_removed = catalogue.node(NodeId(*sender)).is_some_and(|node| !node.is_active());
         if signer.node_id() != *sender || is_removed {

@@ -14,6 +14,8 @@ pub struct Routing {
     pub shards: crate::Shards,
     /// The regions whose latest report is older than half of the time that a remote region may stay out of contact.
     pub overdue: Vec<String>,
+    /// The remote regions whose writes only another region may import, each with the reason and the remedy.
+    pub blocked: Vec<(String, String, String)>,
 }
 
 pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ {
@@ -22,7 +24,11 @@ pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ 
         let action = format!("fix the cause, then run `lightcone canary start {region}`: docs/routing/drain.md");
         Finding::new(Kind::Canary, Severity::Warning, region, text, &action)
     });
-    let overdue = routing.overdue.iter().map(|region| {
+    let blocked = routing.blocked.iter();
+    let blocked =
+        blocked.map(|(region, why, action)| Finding::new(Kind::Remote, Severity::Warning, region, why.clone(), action));
+    let overdue = routing.overdue.iter().filter(|region| routing.blocked.iter().all(|(other, ..)| other != *region));
+    let overdue = overdue.map(|region| {
         let text = format!("{region} has not reported for more than half of the permitted absence");
         Finding::new(Kind::Remote, Severity::Warning, region, text, "exchange bundles: docs/operate/remote-regions.md")
     });
@@ -31,5 +37,5 @@ pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ 
         let action = format!("`lightcone route show {service}` shows the regions that serve its users");
         Finding::new(Kind::Probe, Severity::Warning, service, text, &action)
     });
-    rollbacks.chain(probes).chain(overdue)
+    rollbacks.chain(probes).chain(blocked).chain(overdue)
 }

@@ -43,7 +43,7 @@ pub enum BundleAction {
         #[arg(long, conflicts_with = "since_last")]
         full: bool,
     },
-    /// Verify and apply bundles, oldest first. Exits with status 1 if any of them was not imported.
+    /// Verify and apply bundles, oldest first. Exits with status 1 if any of them was not imported completely.
     Import {
         /// The files, in any order. They are not changed or removed.
         #[arg(value_name = "FILE", required = true)]
@@ -84,11 +84,14 @@ async fn import(node: &NodeDoor, files: &[PathBuf], is_json: bool) -> Result<(),
             Ok(checked) => transfer::import(node, file, checked).await,
             Err(error) => Err(error),
         };
-        failures += usize::from(outcome.is_err());
+        failures += usize::from(!outcome.as_ref().is_ok_and(|done| done.blocked.is_none()));
         match outcome {
             Ok(done) if is_json => results.push(json!({ "file": file, "imported": done })),
             Err(error) if is_json => results.push(json!({ "file": file, "error": error.to_string() })),
-            Ok(done) => terminal::print(&imported(file, &done))?,
+            Ok(done) => {
+                terminal::print(&imported(file, &done))?;
+                done.blocked.iter().for_each(|why| eprintln!("{}: {why}", file.display()));
+            }
             Err(error) => eprintln!("{}: {error}", file.display()),
         }
     }
@@ -97,19 +100,22 @@ async fn import(node: &NodeDoor, files: &[PathBuf], is_json: bool) -> Result<(),
     }
     match failures {
         0 => Ok(()),
-        _ => Err(Error::Asked(format!("{failures} of {} bundles were not imported", files.len()))),
+        _ => Err(Error::Asked(format!("{failures} of {} bundles were not imported completely", files.len()))),
     }
 }
 
 fn imported(file: &Path, done: &Imported) -> String {
-    let records = if done.has_records { "all records and " } else { "" };
+    let writes = match done.has_records {
+        true => "merged all records".to_owned(),
+        false => format!("applied {} new writes", done.applied),
+    };
     let digests = match done.digests_agree {
         Some(true) => "; both regions have the same records",
         Some(false) => "; warning: both regions have the same writes but different records",
         None => "",
     };
     let (file, at) = (file.display(), utc::utc(done.created_ms));
-    format!("{file}: applied {records}{} new writes from {} as of {at}{digests}\n", done.applied, done.region)
+    format!("{file}: {writes} from {} as of {at}{digests}\n", done.region)
 }
 
 fn status(regions: &RemoteRegions) -> String {
@@ -127,5 +133,6 @@ fn status(regions: &RemoteRegions) -> String {
             if node.has_all { "yes" } else { "not confirmed" }.to_owned(),
         ]);
     }
-    table.text(terminal::bold())
+    let blocked = regions.blocked.iter().map(|it| format!("{it}; {}\n", it.action()));
+    table.text(terminal::bold()) + &blocked.collect::<String>()
 }

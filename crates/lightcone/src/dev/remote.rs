@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use lc_api::bundles::NewExport;
+use lc_api::bundles::{NewExport, RemoteRegions};
 use lc_env::{Clock, RealClock};
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
@@ -70,6 +70,10 @@ impl Remotes {
             let Remote { name, resp_port, http_port, delay, .. } = remote;
             let carrier = if remote.is_linked() { "a link" } else { "bundles" };
             text += &format!("{name} (remote): RESP {resp_port}, HTTP {http_port}, {delay:.1?} away by {carrier}\n");
+        }
+        for remote in &self.regions {
+            // A node without a link is healthy only after its first bundle.
+            wait_for(remote.http_port, if remote.is_linked() { "/healthz" } else { "/v1/remote-regions" }).await?;
         }
         Ok(text)
     }
@@ -136,6 +140,13 @@ impl Remotes {
         }
     }
 
+    /// The node for a remote region's next bundle: the first, unless only another region may import the next write.
+    async fn recipient(&self, remote: &Remote) -> &(u16, String, u16, u16) {
+        let blocked = remote_regions(remote.http_port).await.map(|regions| regions.blocked).unwrap_or_default();
+        let may_import = |node: &&(u16, String, u16, u16)| blocked.iter().all(|it| it.stored_in.contains(&node.1));
+        self.near.iter().find(may_import).unwrap_or(&self.near[0])
+    }
+
     /// Imports the bundles that have arrived, and sends one in each direction. `in_flight` has each bundle's arrival
     /// time, file and recipient's port. Errors need no handling: each bundle repeats all unconfirmed writes.
     async fn carry(&self, remote: &Remote, now: Duration, in_flight: &mut VecDeque<(Duration, PathBuf, u16)>) {
@@ -150,8 +161,9 @@ impl Remotes {
         if in_flight.back().is_some_and(|(arrives, ..)| now + remote.delay < *arrives + remote.delay / 8) {
             return;
         }
-        let (directory, (_, region, _, port)) = (remote.directory.join("in-flight"), &self.near[0]);
-        for (from, region, to) in [(*port, &remote.name, remote.http_port), (remote.http_port, region, *port)] {
+        let (directory, (_, region, _, port)) = (remote.directory.join("in-flight"), self.recipient(remote).await);
+        let outward = (self.near[0].3, &remote.name, remote.http_port);
+        for (from, region, to) in [outward, (remote.http_port, region, *port)] {
             let Ok(node) = endpoint(from) else { continue };
             for full in [false, true] {
                 let request = NewExport { region: region.clone(), since_last: false, full };
@@ -178,6 +190,24 @@ fn endpoint(port: u16) -> Result<NodeDoor, Error> {
     NodeDoor::at("--http-base", &format!("http://127.0.0.1:{port}"), Trust::Nobody, None)
 }
 
+async fn remote_regions(port: u16) -> Result<RemoteRegions, Error> {
+    endpoint(port)?.ask("GET", "/v1/remote-regions", None, &[]).await?.parse()
+}
+
+/// Waits until a node answers a route with success. After a timeout its log tells why it does not.
+async fn wait_for(port: u16, route: &str) -> Result<(), Error> {
+    let node = endpoint(port)?;
+    let answers = async {
+        while node.ask("GET", route, None, &[]).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    if tokio::time::timeout(START_TIMEOUT, answers).await.is_err() {
+        eprintln!("warning: the remote node on port {port} does not serve clients yet; see its node.log");
+    }
+    Ok(())
+}
+
 fn program() -> Result<PathBuf, Error> {
     std::env::current_exe().map_err(Error::system("find the path of this program"))
 }
@@ -193,6 +223,7 @@ fn spawn(directory: &Path, node_toml: &str) -> Result<Child, Error> {
     server.spawn().map_err(failed())
 }
 
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The one-way delays of light.
 const MOON: Duration = Duration::from_millis(1280);
 const MARS: Duration = Duration::from_secs(750);

@@ -12,7 +12,7 @@ use lc_repl::Message;
 use super::{BundleError, ENTRIES, Manifest, RECORDS};
 use crate::log::begins_after;
 use crate::member::Member;
-use crate::{Label, Outgoing, entry_for_archive, placement, wire};
+use crate::{Label, Outgoing, placement, wire};
 
 /// Where a bundle begins.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -48,6 +48,8 @@ pub enum ExportStep {
     Again,
     /// The next entry must not leave now, for this reason. A bundle without records may end here.
     Held(String),
+    /// The recipient may not take the next entry, which [`Member::blocked_write`] describes. The bundle ends here.
+    Blocked,
     /// The bundle is complete.
     Done,
 }
@@ -162,14 +164,17 @@ impl Member {
         let (mut entries, mut held) = (Vec::new(), None);
         for (dot, bytes, next) in records {
             if !export.covered.covers(dot) {
-                held = match limits.get(&dot.replica) {
-                    Some(last) if dot.seq > *last => Some(self.not_final(dot)),
-                    _ => self.why_withheld(&export.region, dot, &bytes)?,
+                let entry = match limits.get(&dot.replica) {
+                    Some(last) if dot.seq > *last => Err(ExportStep::Held(self.not_final(dot))),
+                    _ => self.entry_for_bundle(&export.region, bytes)?,
                 };
-                if held.is_some() {
-                    break;
+                match entry {
+                    Ok(bytes) => entries.push(bytes),
+                    Err(step) => {
+                        held = Some(step);
+                        break;
+                    }
                 }
-                entries.push(entry_for_archive(bytes, &self.tables, &export.region).map_err(failed)?);
                 export.covered.raise(dot.replica, dot.seq);
                 export.manifest.upto.raise(dot.replica, dot.seq);
             }
@@ -179,7 +184,7 @@ impl Member {
             export.position = export.position.max(next);
         }
         if entries.is_empty() {
-            return Ok(held.map_or(ExportStep::Again, ExportStep::Held));
+            return Ok(held.unwrap_or(ExportStep::Again));
         }
         export.entries += entries.len() as u64;
         let frame = wire::encode(&Message::Entries { entries: entries.into(), urgent: false });
@@ -192,21 +197,23 @@ impl Member {
         format!("a failover could still discard the latest writes of {}", self.region_of(dot.replica.node()))
     }
 
-    /// Why a region cannot take an entry from a remote node; `None` if it can.
-    fn why_withheld(&self, region: &str, dot: Dot, bytes: &Bytes) -> Result<Option<String>, BundleError> {
-        if self.tables.placement_version() == 0 {
-            return Ok(None);
+    /// An entry without the tables that a region does not store, or the reason why it cannot leave now.
+    fn entry_for_bundle(&self, region: &str, bytes: Bytes) -> Result<Result<Bytes, ExportStep>, BundleError> {
+        if self.tables.placement_version() == 0 && self.tables.restricted().is_empty() {
+            return Ok(Ok(bytes));
         }
-        let outline = self.outlines.of(bytes.clone(), &self.tables).map_err(failed)?.entry;
-        if self.as_remote().is_none() && placement::lacks_for(&outline, &self.tables, region) {
+        let Some(outline) = self.outlines.if_ready(bytes.clone(), &self.tables).map_err(failed)? else {
+            return Ok(Err(ExportStep::Held("a large write is still being prepared".to_owned())));
+        };
+        if self.as_remote().is_none() && placement::lacks_for(&outline.entry, &self.tables, region) {
             return Err(BundleError::NeedsFull(region.to_owned()));
         }
-        let is_own = self.as_remote().is_some() && dot.replica == self.me;
-        let key = placement::first_withheld(&outline, &self.tables, region).filter(|_| is_own);
-        Ok(key.map(|key| {
-            let table = &self.tables.of_key(key).name;
-            format!("the next write is to table {table}, which {region} does not store; export for a region that does")
-        }))
+        let stripped = self.outlines.stripped(&outline, &self.tables, region);
+        if stripped.is_some() && self.as_remote().is_some() && outline.entry.dot.replica == self.me {
+            self.note_blocked_write(outline.entry.dot, self.restricted_tables_of(&outline.entry));
+            return Ok(Err(ExportStep::Blocked));
+        }
+        Ok(Ok(stripped.unwrap_or(bytes)))
     }
 }
 

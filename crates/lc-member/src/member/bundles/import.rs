@@ -4,7 +4,7 @@ use lc_core::{Dot, NodeId};
 use lc_repl::Time;
 
 use super::export::failed;
-use super::{BundleError, Manifest, RecordRange};
+use super::{BlockedWrite, BundleError, Manifest, RecordRange};
 use crate::Outgoing;
 use crate::member::Member;
 
@@ -12,6 +12,9 @@ impl Member {
     /// Checks that a bundle can follow the entries that are applied here.
     pub fn check_bundle(&self, manifest: &Manifest) -> Result<(), BundleError> {
         self.health.writable().map_err(failed)?;
+        if self.upkeep.room.is_used_up() {
+            return Err(BundleError::Busy(DISK_FULL.to_owned()));
+        }
         if manifest.is_full && self.as_remote().is_none() {
             return Err(failed("only a remote node imports a full bundle"));
         }
@@ -28,13 +31,19 @@ impl Member {
         dots.iter().filter(|dot| !self.replicator.applied().covers(**dot)).count()
     }
 
+    /// The blocked write among a sender's entries, once all entries before it are applied.
+    pub fn blocked_among(&self, sender: NodeId, dots: &[Dot]) -> Option<BlockedWrite> {
+        let first = dots.iter().find(|dot| !self.replicator.applied().covers(**dot))?;
+        self.blocked_write(sender).filter(|blocked| blocked.dot == *first)
+    }
+
     /// The likeliest reason why entries of a bundle were not applied.
     pub fn why_not_imported(&self) -> BundleError {
         let why = match self.health.writable() {
             Err(why) => why,
-            Ok(()) if self.upkeep.room.is_used_up() => "the disk is full".to_owned(),
-            Ok(()) => "the next write depends on writes that this node lacks, has a timestamp ahead of this node's \
-                clock, or is to a table that this region does not store"
+            Ok(()) if self.upkeep.room.is_used_up() => DISK_FULL.to_owned(),
+            Ok(()) => "the next write depends on writes that this node lacks, or has a timestamp ahead of this node's \
+                clock"
                 .to_owned(),
         };
         BundleError::Busy(why)
@@ -93,3 +102,5 @@ impl Member {
         self.records.table.dirty_bytes() > self.settings.dirty_bytes_max.saturating_mul(2).max(1 << 20)
     }
 }
+
+const DISK_FULL: &str = "this node's disk is full; free some space";

@@ -64,7 +64,7 @@ impl BundleScenario {
                 ExportStep::Part(part) => parts.push(part),
                 ExportStep::Again => {}
                 ExportStep::Held(_) if export.is_full() => return None,
-                ExportStep::Held(_) | ExportStep::Done => break,
+                ExportStep::Held(_) | ExportStep::Blocked | ExportStep::Done => break,
             }
         }
         // A node would wait for this before it ends a full bundle.

@@ -59,6 +59,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
             failing_probes: failing_probes(&routes),
             shards: shards(node),
             overdue: overdue(node),
+            blocked: blocked(node),
         },
         oldest_lock_ms: status.homes.as_ref().map_or(0, |homes| homes.transactions.oldest_lock_ms),
         stranded_writes: node.stranded_counts(),
@@ -71,6 +72,12 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
 fn overdue(node: &Node) -> Vec<String> {
     let nodes = node.remote_regions().nodes.into_iter();
     nodes.filter(|it| it.report_age_ms.is_some_and(|age| age > it.absence_max_ms / 2)).map(|it| it.region).collect()
+}
+
+/// Over links, a region that stores the write's tables passes it on within a round trip.
+fn blocked(node: &Node) -> Vec<(String, String, String)> {
+    let blocked = node.remote_regions().blocked.into_iter().filter(|it| it.age_ms >= 10_000);
+    blocked.map(|it| (it.region.clone(), it.to_string(), it.action())).collect()
 }
 
 fn shards(node: &Node) -> lc_watch::Shards {

@@ -15,6 +15,7 @@ use cap::Cap;
 
 pub mod canary;
 pub mod catalogue;
+pub mod documents;
 pub mod entries;
 pub mod http_requests;
 pub mod journal_recovery;

@@ -141,12 +141,24 @@ def test_editors_restore_a_lost_hash_but_not_a_deleted_document(cluster, servers
     assert client.hgetall("notes:user") == {"name": "Ann"}
 
 
+@pytest.mark.parametrize("options", [["--merge", "siblings"], ["--placement", WEST]])
+def test_a_server_refuses_a_table_that_cannot_hold_documents(cluster, options):
+    table = options[0].removeprefix("--")
+    cluster.create_table(table, *options)
+    command = [cluster.program, "docs", "--table", table, "--no-tickets", "--listen", "127.0.0.1:0"]
+    node = f"redis://127.0.0.1:{cluster.resp_port(EAST)}"
+    done = subprocess.run([*command, "--of", node], capture_output=True, text=True, timeout=30)
+    assert done.returncode == 1 and "cannot hold documents" in done.stderr, done
+
+
 @pytest.mark.parametrize("servers", ["restricted"], indirect=True)
 def test_a_table_with_a_home_and_a_placement(cluster, servers, js):
     cluster.create_table("restricted", "--home", WEST, "--ack", "regions(2)", "--placement", f"{EAST},{WEST}")
     for region in REGIONS:
         js("open", region, *servers.editor(region, "1"))
-    js("scribble", [EAST, WEST], 130)
+    # Edits before the first sync would be stored as one update, and the compaction needs many.
+    wait_until(lambda: all(js("state", region)["synced"] for region in (EAST, WEST)), "the editors are synced")
+    js("scribble", [EAST, WEST], 150)
     for region in (EAST, WEST):
         wait_text(js, region, js("expected", [EAST, WEST])["text"])
     wait_until(lambda: any(name[0] == "s" for name in cluster.redis(WEST).hkeys("restricted:1")), "a compaction")

@@ -154,6 +154,7 @@ const ROOMS: &[Room] = &[
         ring: Ring::World,
         below: &[
             "lc-core",
+            "lc-docs",
             "lc-crdt",
             "lc-policy",
             "lc-catalogue",

@@ -17,6 +17,7 @@ mod outline;
 mod protocol;
 mod rendering;
 mod store;
+pub mod testing;
 mod ticket;
 
 pub use listener::{Listener, Settings};

@@ -32,6 +32,7 @@ use tokio::time::timeout;
 use crate::editor::{self, Outbox};
 use crate::hub::{self, Event};
 use crate::protocol::Close;
+use crate::store::check_table;
 use crate::{Access, Nodes, Secret, Ticket};
 
 /// The settings of a document server.
@@ -63,12 +64,12 @@ pub(crate) struct Server {
 }
 
 impl Listener {
-    /// Binds the address. It fails if a node refuses the login, but not if the nodes are down.
+    /// Binds the address. It fails if a node refuses the login or the table, but not if the nodes are down.
     pub async fn open(settings: Settings) -> io::Result<Listener> {
         match settings.nodes.connect().await {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Err(error),
             Err(error) => tracing::warn!(%error, "no node is reachable yet"),
-            Ok(_) => {}
+            Ok(client) => check_table(client, &settings.table).await?,
         }
         let cannot_listen = |error| io::Error::other(format!("cannot listen on {}: {error}", settings.listen));
         let socket = TcpListener::bind(settings.listen).await.map_err(cannot_listen)?;

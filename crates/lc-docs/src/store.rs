@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use lc_edge::{Address, NodeClient};
@@ -63,6 +64,22 @@ pub async fn delete(nodes: &Nodes, key: &str) -> Result<(), Error> {
     }
     store.save(&[(Bytes::from_static(DELETED), Bytes::from_static(b"1"))]).await?;
     store.purge().await
+}
+
+/// Fails if the node will never store documents in this table. Writes nothing.
+pub(crate) async fn check_table(mut client: NodeClient, table: &str) -> io::Result<()> {
+    // FXX makes it a write that is checked like any other, and then finds no field to change.
+    let key = format!("{table}:");
+    let probe: [&[u8]; 7] = [b"HSETEX", key.as_bytes(), b"FXX", b"FIELDS", b"1", b"lightcone-docs-probe", b""];
+    match tokio::time::timeout(PROBE_TIMEOUT, client.call(&[&probe])).await {
+        Ok(Ok(Err(why))) if why.starts_with("ERR table") || why.starts_with("ELSEWHERE") => {
+            return Err(io::Error::other(format!("--table {table} cannot hold documents: {why}")));
+        }
+        Ok(Ok(Ok(_))) => {}
+        Ok(Ok(Err(why))) => tracing::warn!(why, "cannot check the table"),
+        Ok(Err(_)) | Err(_) => tracing::warn!("cannot check the table: the node does not respond"),
+    }
+    Ok(())
 }
 
 /// Whether a name is that of the marker, or of an update or a snapshot: a letter and 24 hexadecimal digits.
@@ -200,3 +217,5 @@ impl Store {
 const DELETED: &[u8] = b"deleted";
 const FIELDS_PER_COMMAND: usize = 500;
 const READ_TRIES: usize = 10;
+/// A write to a table with a home may wait for a failover.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

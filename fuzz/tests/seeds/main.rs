@@ -2,6 +2,7 @@
 //! writes them anew after a format has changed; otherwise this fails where they are not what they should be.
 
 mod bytes_of_raft;
+mod documents;
 mod entries;
 mod frames;
 mod rdb;
@@ -20,6 +21,7 @@ type Target = fn(&[u8]);
 
 const TARGETS: &[(&str, Target)] = &[
     ("catalogue", lc_fuzz::catalogue::run),
+    ("documents", lc_fuzz::documents::run),
     ("entries", lc_fuzz::entries::run),
     ("http_requests", lc_fuzz::http_requests::run),
     ("journal_recovery", lc_fuzz::journal_recovery::run),
@@ -36,7 +38,16 @@ const TARGETS: &[(&str, Target)] = &[
 ];
 
 fn seeds() -> Vec<Seed> {
-    [texts::seeds(), stories::seeds(), entries::seeds(), frames::seeds(), bytes_of_raft::seeds(), rdb::seeds()].concat()
+    [
+        texts::seeds(),
+        stories::seeds(),
+        entries::seeds(),
+        frames::seeds(),
+        bytes_of_raft::seeds(),
+        rdb::seeds(),
+        documents::seeds(),
+    ]
+    .concat()
 }
 
 #[test]

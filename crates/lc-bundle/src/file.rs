@@ -118,10 +118,19 @@ mod tests {
 
     #[test]
     fn only_the_right_key_reads_a_bundle_and_only_in_order() {
-        let file = file();
+        read_parts(&file());
+    }
+
+    /// A bundle may travel for weeks, so every later release has to read this file.
+    #[test]
+    fn a_file_of_version_1_stays_readable() {
+        read_parts(include_bytes!("version-1.bundle"));
+    }
+
+    fn read_parts(file: &[u8]) {
         assert!(!file.windows(6).any(|window| window == b"secret"));
         let envelope = Envelope::decode(scan(&mut &file[..]).expect("whole")).expect("whole");
-        let (cipher, mut rest) = (Cipher::new(&[1; 32], &envelope.header.salt), &file[..]);
+        let (cipher, mut rest) = (Cipher::new(&[1; 32], &envelope.header.salt), file);
         open_chunks(&mut rest).expect("a bundle");
         let chunk = read_chunk(&mut rest).expect("whole").expect("a chunk");
         assert_eq!(envelope.part(&cipher, 0, &chunk).expect("the first"), b"first secret"[..]);

@@ -168,3 +168,32 @@ fn decode_units(reader: &mut Reader) -> Result<Units, Malformed> {
 }
 
 const VERSION: u8 = 1;
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use lc_core::ReplicaId;
+
+    use super::{Account, Definition, Demand, Ledger, Pool};
+
+    /// Nodes store these bytes, so every later release has to read them.
+    const DEFINITION_1: &[u8] = b"\x01\x00\xac\x02\x01\x02\x01\x05\x02\x04";
+    const ACCOUNT_1: &[u8] =
+        b"\x01\x04\x05\x01\x02\x03\x64\x01\x01\x07\x08\x0a\x0b\x0c\x0d\x0e\x01\x02\x0f\x01\x03\x10";
+
+    #[test]
+    fn the_bytes_of_version_1_stay_readable_and_no_part_of_them_decodes() {
+        let shares = [(ReplicaId(1), 5), (ReplicaId(2), 4)].into();
+        let definition = Definition { pool: Pool::Stock { hlc: 300, creator: ReplicaId(1) }, shares };
+        let (transferred, written_off) = ([(ReplicaId(2), 15)].into(), [(ReplicaId(3), 16)].into());
+        let ledger =
+            Ledger { claimed: 10, added: 11, spent: 12, forfeited: 13, confirmed: 14, transferred, written_off };
+        let demand = Demand { at_ms: 1, recent: 2, last: 3, need: 4, need_at_ms: 5 };
+        let account =
+            Account { limit: 100, demand, ledgers: [(Pool::Window { start_ms: 7, length_ms: 8 }, ledger)].into() };
+        assert_eq!((&definition.encode()[..], &account.encode()[..]), (DEFINITION_1, ACCOUNT_1));
+        assert_eq!(Definition::decode(Bytes::from_static(DEFINITION_1)), Ok(definition));
+        assert_eq!(Account::decode(Bytes::from_static(ACCOUNT_1)), Ok(account));
+        assert!((0..ACCOUNT_1.len()).all(|end| Account::decode(Bytes::from_static(&ACCOUNT_1[..end])).is_err()));
+    }
+}

@@ -95,6 +95,9 @@ async fn open(asked: &mut Asked) -> Result<Response, Problem> {
 fn check_shard(asked: &Asked, node: &Node, has_cursor: bool) -> Result<(), Problem> {
     let own = node.shard().map_or(0, |shard| shard.number);
     match asked.number("shard", 0, u16::MAX)? {
+        Some(shard) if shard != own && !node.shard_numbers().contains(&shard) => {
+            Err(Problem::invalid(format!("there is no shard {shard}; this node belongs to shard {own}")))
+        }
         Some(shard) if shard != own => Err(Problem::invalid(format!(
             "this node belongs to shard {own}; send this request directly to a node of shard {shard}"
         ))),

@@ -16,7 +16,7 @@ pub struct DoorOptions {
     /// Print the output as JSON.
     #[arg(long, global = true)]
     pub json: bool,
-    /// In a cluster with shards, the shard that the command is about. Any node relays the request to it.
+    /// In a cluster with shards, the shard that the command is about. Any node relays the request, except a change feed.
     #[arg(long, value_name = "N", global = true)]
     pub shard: Option<u16>,
     /// For HTTPS: the CA certificate (PEM) that signed the node's certificate.

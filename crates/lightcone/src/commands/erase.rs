@@ -129,6 +129,9 @@ fn check_reached(erasure: &Erasure, needs_purge: bool) -> Result<(), Error> {
 /// The nodes that hold the erasure up.
 fn pending(erasure: &Erasure) -> String {
     let is_pending = |node: &&NodeProgress| !["purged", "waiting", "deleted"].contains(&node.state.as_str());
+    // If no node is at work, the erasure waits for a remote region.
+    let has_workers = erasure.nodes.iter().any(|node| is_pending(&node));
+    let is_pending = |node: &&NodeProgress| if has_workers { is_pending(node) } else { node.why.contains("remote") };
     let shown = |node: &NodeProgress| match node.why.as_str() {
         "" => format!("{} {}", node.region, node.state),
         why => format!("{} {} ({why})", node.region, node.state),

@@ -30,6 +30,9 @@ def test_files_alone_give_equal_digests_despite_kills(sites: Sites) -> None:
     assert (mars.redis().get("counter"), mars.redis().dbsize()) == ("10", 401)
     assert load(mars, export(earth, "mars"))[0]["digests_agree"] is True
     assert mars.alarms() == earth.alarms() == {}
+    for command in (["QUOTA.CREATE", "stock", 9], ["RATELIMIT", "limit", 9, 1000]):
+        with pytest.raises(redis.ResponseError, match="remote region holds no shares"):
+            mars.redis().execute_command(*command)
     assert earth.http("GET", "/v1/remote-regions")[1]["nodes"][0]["report_age_ms"] is not None
 
 

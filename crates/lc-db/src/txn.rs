@@ -163,6 +163,11 @@ impl<'a> Txn<'a> {
         self.tables
     }
 
+    /// Whether the writer is in a remote region.
+    pub(crate) fn is_in_remote_region(&self) -> bool {
+        self.catalogue.is_some_and(|tables| tables.remotes().contains_key(&self.stamp().dot.replica.node()))
+    }
+
     /// The rule by which values of this key merge.
     pub fn merge_of(&self, key: &[u8]) -> &'a Merge {
         self.tables.map_or(&Merge::Typed, |tables| tables.merge_of(key))

@@ -64,7 +64,7 @@ impl Stored {
         }
         let replica = txn.stamp().dot.replica;
         // Other nodes give no shares to a remote node, and would count its account as retired.
-        if txn.tables().is_some_and(|tables| tables.remotes().contains_key(&replica.node())) {
+        if txn.is_in_remote_region() {
             return Err(Error::caller(
                 "a remote region holds no shares of quotas or rate limits; nothing was written, use another region",
             ));

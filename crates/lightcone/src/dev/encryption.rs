@@ -1,12 +1,12 @@
 //! `lightcone dev --encrypt`: a key file for each region.
 
 use super::frontends::write_secret;
-use super::plan::{Member, Plan};
+use super::plan::Plan;
 use crate::Error;
 
 /// The section `[encryption]` of a node. A region that has a key from an earlier run stays encrypted.
-pub(super) fn section(plan: &Plan, member: &Member) -> Result<String, Error> {
-    let name = format!("{}.region-key", member.place.region);
+pub(super) fn section(plan: &Plan, region: &str) -> Result<String, Error> {
+    let name = format!("{region}.region-key");
     let path = plan.directory.join(&name);
     if plan.encrypts {
         write_secret(&path).map_err(Error::system(format!("write {}", path.display())))?;

@@ -34,6 +34,8 @@ struct Remote {
     http_port: u16,
     delay: Duration,
     node_id: u64,
+    /// The section `[encryption]` of its settings, or nothing.
+    encryption: String,
 }
 
 impl Remotes {
@@ -43,19 +45,22 @@ impl Remotes {
             return Err(Error::Usage("--remote: a cluster with shards cannot have remote regions".to_owned()));
         }
         let names = ["moon", "mars"].into_iter().filter(|name| options.remote.iter().any(|it| it == name));
-        let remote = |(offset, name): (u16, &str)| Remote {
-            name: name.to_owned(),
-            directory: plan.directory.join(name),
-            resp_port: options.resp_base.saturating_add(offset),
-            http_port: options.http_base.saturating_add(offset),
-            delay: match name {
-                "moon" => MOON.mul_f64(options.rtt_scale).min(Duration::from_secs(10)),
-                _ => MARS / options.mars_speedup,
-            },
-            node_id: 0,
+        let remote = |(offset, name): (u16, &str)| {
+            Ok(Remote {
+                name: name.to_owned(),
+                directory: plan.directory.join(name),
+                resp_port: options.resp_base.saturating_add(offset),
+                http_port: options.http_base.saturating_add(offset),
+                delay: match name {
+                    "moon" => MOON.mul_f64(options.rtt_scale).min(Duration::from_secs(10)),
+                    _ => MARS / options.mars_speedup,
+                },
+                node_id: 0,
+                encryption: super::encryption::section(plan, name)?,
+            })
         };
         let near = plan.members.iter().map(|it| (it.node_id, it.place.region.clone(), it.link_port, it.http_port));
-        let regions = (plan.regions().len() as u16..).zip(names).map(remote).collect();
+        let regions = (plan.regions().len() as u16..).zip(names).map(remote).collect::<Result<_, Error>>()?;
         Ok(Remotes { regions, near: near.collect(), processes: Vec::new() })
     }
 
@@ -73,7 +78,7 @@ impl Remotes {
         }
         for remote in &self.regions {
             // A node without a link is healthy only after its first bundle.
-            wait_for(remote.http_port, if remote.is_linked() { "/healthz" } else { "/v1/remote-regions" }).await?;
+            wait_for(remote.http_port, if remote.is_linked() { "/health" } else { "/v1/remote-regions" }).await?;
         }
         Ok(text)
     }
@@ -124,7 +129,8 @@ impl Remotes {
              joined = true\ndata_dir = \"data\"\nemulation_allowed = true\n\n[resp]\nlisten = \"127.0.0.1:{resp_port}\"\n\n\
              [http]\nlisten = \"127.0.0.1:{http_port}\"\n\n[link]\nlisten = \"127.0.0.1:{link_port}\"\n\
              certificate_file = \"node.pem\"\nkey_file = \"node.key\"\nauthority_file = \"authority.pem\"\n\n\
-             [storage]\nmemory_percent = 10.0\n{}{}",
+             [storage]\nmemory_percent = 10.0\n{}{}{}",
+            remote.encryption,
             remote_toml(remote.link_delay_ms()),
             self.near.iter().map(peer).collect::<String>()
         )
@@ -167,10 +173,13 @@ impl Remotes {
             let Ok(node) = endpoint(from) else { continue };
             for full in [false, true] {
                 let request = NewExport { region: region.clone(), since_last: false, full };
-                if let Ok((file, _)) = transfer::export(&node, &request, &directory).await {
-                    in_flight.push_back((now + remote.delay, file, to));
-                    break;
+                match transfer::export(&node, &request, &directory).await {
+                    Ok((file, _)) => in_flight.push_back((now + remote.delay, file, to)),
+                    // A full bundle expires the recipient's feed cursors, so no other error leads to one.
+                    Err(error) if error.to_string().contains("export with --full") => continue,
+                    Err(_) => {}
                 }
+                break;
             }
         }
     }

@@ -187,7 +187,10 @@ impl World {
     fn spawn(&mut self, at: usize) -> Result<(), Error> {
         let member = &self.plan.members[at];
         let config = member.directory.join("node.toml");
-        write(&config, &(self.plan.node_toml(at, &self.faults) + &super::encryption::section(&self.plan, member)?))?;
+        write(
+            &config,
+            &(self.plan.node_toml(at, &self.faults) + &super::encryption::section(&self.plan, &member.place.region)?),
+        )?;
         let log = open_log(member)?;
         let errors = log.try_clone().map_err(Error::system("share the log file"))?;
         let child = Command::new(&self.executable)

@@ -1,6 +1,10 @@
 """A dev cluster with a Moon and a Mars."""
 
+import os
+import signal
+import socket
 import subprocess
+import time
 
 from harness import wait_until
 from sites import Sites
@@ -43,3 +47,28 @@ def test_the_moon_reconnects_and_does_not_stop_a_failover(sites: Sites) -> None:
         return all((it["applied"], it["digest"]) == (states[0]["applied"], states[0]["digest"]) for it in states)
 
     wait_until(has_converged, "all five regions have the same records", timeout_s=90)
+
+
+def test_a_write_to_two_narrowed_tables_arrives_once_a_region_stores_both(sites: Sites) -> None:
+    cluster = sites.dev(["us-east", "eu-west"], ["--remote", "moon", "--encrypt"])
+    moon, regions = cluster.redis("moon"), {"a": "us-east", "b": "eu-west"}
+    assert "[encryption]" in (cluster.directory("moon") / "node.toml").read_text()
+    for table in regions:
+        cluster.cli("table", "create", table)
+    wait_until(lambda: moon.set("ready", 1) and cluster.redis("us-east").get("ready"), "the Moon takes writes")
+    # The Moon learns of the changes only after its write, because it is paused meanwhile.
+    pid = int(moon.info("server")["process_id"])
+    with socket.create_connection(("127.0.0.1", cluster.resp_port("moon"))) as client:
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            client.sendall(b"MSET a:1 1 b:1 1\r\nSET later 1\r\n")
+            for table, region in regions.items():
+                cluster.cli("table", "alter", table, "--placement", region)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        assert client.recv(5) == b"+OK\r\n"
+    wait_until(lambda: "remote:moon" in cluster.cli("alarms"), "the alarm fires", timeout_s=60)
+    # By then the Moon's pauses between retries have grown beyond the timeout below.
+    time.sleep(60)
+    cluster.cli("table", "alter", "b", "--placement", "us-east,eu-west")
+    wait_until(lambda: cluster.redis("eu-west").mget("b:1", "later") == ["1", "1"], "the writes arrive", timeout_s=40)

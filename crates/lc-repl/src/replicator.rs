@@ -188,7 +188,9 @@ impl<P> Replicator<P> {
 
     /// Sets the placement version that this replica follows, for its next messages.
     pub fn set_placement(&mut self, version: u64) {
-        self.placement = version;
+        if std::mem::replace(&mut self.placement, version) != version {
+            self.peers.values_mut().flat_map(|peer| peer.streams.values_mut()).for_each(Stream::reset_backoff);
+        }
     }
 
     /// Sets the journal state that peers are told. The start or end of a pause is sent soon.

@@ -77,6 +77,11 @@ impl Stream {
         stalls
     }
 
+    /// Ends the backoff, because the peer may now take entries that it has refused.
+    pub(crate) fn reset_backoff(&mut self) {
+        self.stalls = 0;
+    }
+
     /// Goes back to `after`, because the peer lacks entries that it had acknowledged.
     pub(crate) fn go_back(&mut self, now: Time, after: u64) {
         self.acked = after;

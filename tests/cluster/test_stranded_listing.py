@@ -1,6 +1,9 @@
 """Writes that a failover discards: NOACK warns of it, and operators list, replay and drop them in pages."""
 
+import threading
+import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
@@ -114,3 +117,30 @@ def test_a_script_with_an_id_is_applied_once_by_a_retry_and_a_replay(cluster: Cl
     order(us, "after")
     for name in ("before", "after"):
         assert (us.get(f"t:{name}:count"), us.lrange(f"t:{name}:jobs", 0, -1)) == ("1", ["job"])
+
+
+@pytest.mark.long
+def test_writes_that_a_retry_has_applied_leave_no_alarm(cluster: Cluster) -> None:
+    cluster.create_table("t", "--home", "eu-west", "--ack", "majority", "--failover", "auto")
+    client, done = cluster.redis("us-east", socket_timeout=60), threading.Event()
+    wait_until(lambda: client.set("t:count", 0), "the table takes writes")
+
+    def count() -> None:
+        while not done.is_set():
+            client.incr("t:count")
+
+    with ThreadPoolExecutor(64) as pool:
+        try:
+            for _ in range(64):
+                pool.submit(count)
+                done.wait(0.005)
+            cluster.fault("cut", "eu-west")
+            wait_until(lambda: client.set("t:after", 1), "the failover completes")
+        finally:
+            done.set()
+    cluster.fault("heal")
+    wait_until(lambda: cluster.metric("lightcone_writes_stranded_total", "eu-west") > 0, "a write is discarded")
+    cluster.wait_converged()
+    # The alarm gets time to fire. A listing would remove the writes too, so the test asks for none.
+    time.sleep(5)
+    wait_until(lambda: "stranded:t" not in cluster.cli("alarms"), "the alarm is resolved")

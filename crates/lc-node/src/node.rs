@@ -176,6 +176,7 @@ impl Node {
         crate::routing::start(&node);
         tokio::spawn(crate::aggregates::follow(node.clone()));
         tokio::spawn(crate::global_copies::run(Arc::downgrade(&node)));
+        tokio::spawn(crate::admin::stranded::after_failover::listing::remove_retried(Arc::downgrade(&node)));
         tokio::spawn(crate::admin::ask_around(node.clone()));
         Ok(node)
     }

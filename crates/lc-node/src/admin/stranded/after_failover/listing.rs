@@ -1,7 +1,8 @@
 //! The list of stranded writes, in pages, oldest first.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use lc_api::stranded::{StrandedWrite, StrandedWrites, TableElsewhere};
 use lc_crdt::{Entry, Op};
@@ -81,6 +82,30 @@ impl Node {
             }
             cursor = next;
             tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Removes the writes that a retry has applied from the lists, until the node is dropped. Otherwise they would keep the
+/// alarm active, and look unapplied once their stored replies have expired.
+pub(crate) async fn remove_retried(node: Weak<Node>) {
+    let mut changed: BTreeMap<String, (u64, u64)> = BTreeMap::new();
+    for round in 0_u64.. {
+        tokio::time::sleep(REMOVAL_INTERVAL).await;
+        let Some(node) = node.upgrade() else { return };
+        let counts = node.stranded_counts();
+        changed.retain(|table, _| counts.contains_key(table));
+        for (table, count) in counts {
+            let (known, since) = changed.entry(table.clone()).or_insert((0, round));
+            if count > std::mem::replace(known, count) {
+                *since = round;
+            }
+            // A retry may come a little after the list has grown, so the pauses double.
+            let age = round - *since + 1;
+            if age.is_power_of_two() && age <= REMOVAL_ROUNDS {
+                // After an error, a later round or a listing removes them.
+                let _ = node.scan_stranded(&node.tables(), &table, &mut Page::new(None, 1, 0)).await;
+            }
         }
     }
 }
@@ -183,6 +208,8 @@ impl Page {
     }
 }
 
+const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
+const REMOVAL_ROUNDS: u64 = 64;
 const PAGE_WRITES: usize = 1000;
 /// Stored bytes of one page, and about those of one batch that is read.
 const PAGE_BYTES: usize = 2 << 20;

@@ -337,6 +337,7 @@ pub(crate) fn why_wait_of(node: &Node, member: &Member) -> Option<String> {
     match known {
         _ if control_plane.restored.is_pending() => Some(restored_tables::DECLARING.to_owned()),
         Some(known) if known == control_plane.instance() => None,
+        Some(_) if node.config.remote.is_some() => Some(format!("{COPIED}; {}", remote::COPY_REMEDY)),
         Some(_) => Some(format!("{COPIED}; {AMENDS}")),
         None if control_plane.founds_alone(&node.config) || member.last_dot().seq > 0 => None,
         None if control_plane.has_place(&control_plane.catalogue()) => None,

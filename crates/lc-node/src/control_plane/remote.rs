@@ -105,5 +105,8 @@ pub(super) fn follow(node: &Node) {
 /// The reason for refusing writes before the first contact.
 pub(super) const NO_CATALOGUE: &str =
     "it is a new remote node, and waits for its first contact: a link, or a bundle (lightcone bundle import)";
+/// The operator's choices for a data directory that is a copy.
+pub(super) const COPY_REMEDY: &str = "if the directory has no other copy, restart the node with `lightcone server \
+    --only-copy`; otherwise remove the region and invite it again";
 /// The name ends like those of Raft's snapshots, so that the file is encrypted with them.
 const FILE: &str = "remote-snapshot";

@@ -9,7 +9,7 @@ use lc_api::bundles::{Exported, Imported, NewExport, Transfer};
 use lc_bundle::Envelope;
 
 use crate::Error;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::{NextSteps, NodeDoor};
 use crate::client::http::segment;
 use crate::commands::backup::progress::Progress;
 
@@ -26,10 +26,10 @@ pub async fn export(node: &NodeDoor, request: &NewExport, directory: &Path) -> R
     fs::create_dir_all(directory).map_err(failed())?;
     let mut file = tempfile::Builder::new().prefix(".export-").tempfile_in(directory).map_err(failed())?;
     let begun: Transfer =
-        node.ask("POST", "/v1/bundles/exports", Some(&lc_api::to_json(request)), &[]).await?.parse()?;
+        node.ask("POST", "/v1/bundles/exports", Some(&lc_api::to_json(request)), NEXT_STEPS).await?.parse()?;
     let (route, mut progress) = (format!("/v1/bundles/exports/{}", segment(&begun.id)), Progress::new(0, None, false));
     loop {
-        let piece = node.fetch(&format!("{route}?offset={}", progress.bytes()), &[]).await?;
+        let piece = node.fetch(&format!("{route}?offset={}", progress.bytes()), NEXT_STEPS).await?;
         if piece.is_empty() {
             break;
         }
@@ -40,7 +40,11 @@ pub async fn export(node: &NodeDoor, request: &NewExport, directory: &Path) -> R
     file.as_file().sync_all().map_err(failed())?;
     file.persist_noclobber(&path).map_err(|error| failed()(error.error))?;
     File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed())?;
-    Ok((path, node.ask("POST", &format!("{route}/end"), None, &[]).await?.parse()?))
+    let unrecorded = |error| {
+        Error::Asked(format!("{} is complete, but --since-last will repeat its writes: {error}", path.display()))
+    };
+    let exported = node.ask("POST", &format!("{route}/end"), None, NEXT_STEPS).await.map_err(unrecorded)?.parse()?;
+    Ok((path, exported))
 }
 
 /// Reads the whole file once, so that a truncated or damaged one has no effect.
@@ -52,7 +56,7 @@ pub fn check(file: &Path) -> Result<Checked, Error> {
 
 /// Applies a bundle. If the future is dropped, a part of it stays applied, and the import can be repeated.
 pub async fn import(node: &NodeDoor, file: &Path, checked: Checked) -> Result<Imported, Error> {
-    let begun: Transfer = node.upload("/v1/bundles/imports", checked.envelope, &[]).await?.parse()?;
+    let begun: Transfer = node.upload("/v1/bundles/imports", checked.envelope, NEXT_STEPS).await?.parse()?;
     let route = format!("/v1/bundles/imports/{}", segment(&begun.id));
     let mut progress = Progress::new(fs::metadata(file).map_or(0, |it| it.len()), None, false);
     let mut reader = open(file)?;
@@ -61,9 +65,9 @@ pub async fn import(node: &NodeDoor, file: &Path, checked: Checked) -> Result<Im
         && let Some(chunk) = lc_bundle::read_chunk(&mut reader).map_err(unusable)?
     {
         progress.came(chunk.len()).await;
-        node.upload(&route, chunk, &[]).await?;
+        node.upload(&route, chunk, NEXT_STEPS).await?;
     }
-    node.ask("POST", &format!("{route}/end"), None, &[]).await?.parse()
+    node.ask("POST", &format!("{route}/end"), None, NEXT_STEPS).await?.parse()
 }
 
 fn open(file: &Path) -> Result<BufReader<File>, Error> {
@@ -73,3 +77,6 @@ fn open(file: &Path) -> Result<BufReader<File>, Error> {
 fn unusable(error: lc_bundle::Error) -> Error {
     Error::Asked(error.to_string())
 }
+
+/// The usual step points at links, which bundles do not need.
+const NEXT_STEPS: NextSteps<'static> = &[("unavailable", "the command is safe to repeat")];

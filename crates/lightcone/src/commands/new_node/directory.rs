@@ -1,4 +1,4 @@
-//! A directory that appears with all its files, or not at all.
+//! A directory that appears with all its files, or not at all. A mount point gets its files one by one.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -52,20 +52,28 @@ impl NewDirectory {
 
     /// Writes the files, which may be in directories of their own, readable only by their owner, and moves the directory to its path. Returns the absolute path.
     pub fn fill(self, files: &[(&str, &str)]) -> Result<PathBuf, Error> {
-        for (name, text) in files {
-            let folder = self.beside.path().join(name).parent().map(Path::to_owned).unwrap_or_default();
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder).map_err(unusable(&folder))?;
-            write(&self.beside.path().join(name), text).map_err(Error::system(format!("write {name}")))?;
-            sync(&folder).map_err(unusable(&folder))?;
-        }
-        sync(self.beside.path()).map_err(unusable(&self.path))?;
+        write_all(self.beside.path(), files)?;
         // `rename` replaces an empty directory and nothing else, in one step.
-        fs::rename(self.beside.path(), &self.path).map_err(unusable(&self.path))?;
+        match fs::rename(self.beside.path(), &self.path) {
+            // A mount point cannot be replaced.
+            Err(error) if error.kind() == ErrorKind::ResourceBusy => write_all(&self.path, files)?,
+            renamed => renamed.map_err(unusable(&self.path))?,
+        }
         if let Some(parent) = self.path.parent() {
             sync(parent).map_err(unusable(&self.path))?;
         }
         Ok(self.path)
     }
+}
+
+fn write_all(directory: &Path, files: &[(&str, &str)]) -> Result<(), Error> {
+    for (name, text) in files {
+        let folder = directory.join(name).parent().map(Path::to_owned).unwrap_or_default();
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder).map_err(unusable(&folder))?;
+        write(&directory.join(name), text).map_err(Error::system(format!("write {name}")))?;
+        sync(&folder).map_err(unusable(&folder))?;
+    }
+    sync(directory).map_err(unusable(directory))
 }
 
 fn write(path: &Path, text: &str) -> io::Result<()> {

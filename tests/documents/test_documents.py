@@ -147,7 +147,7 @@ def test_a_server_refuses_a_table_that_cannot_hold_documents(cluster, options):
     cluster.create_table(table, *options)
     command = [cluster.program, "docs", "--table", table, "--no-tickets", "--listen", "127.0.0.1:0"]
     node = f"redis://127.0.0.1:{cluster.resp_port(EAST)}"
-    done = subprocess.run([*command, "--of", node], capture_output=True, text=True, timeout=30)
+    done = subprocess.run([*command, "--of", node], check=False, capture_output=True, text=True, timeout=30)
     assert done.returncode == 1 and "cannot hold documents" in done.stderr, done
 
 

@@ -24,9 +24,21 @@ pub fn cargo() -> Command {
 /// `cargo VERB` for the profile by which the programs are built, so that nothing is built for another one as well.
 pub fn cargo_to(verb: &str) -> Command {
     let mut command = cargo();
-    command.args([verb, "--profile", workspace::profile()]);
+    command.args([verb, "--profile", workspace::profile()]).args(profile_overrides());
     command
 }
+
+/// Options for every build of a check that is not incremental. As one codegen unit, a large crate takes about 30 % less
+/// processor time, but a change then recompiles all of it.
+pub fn profile_overrides() -> Vec<String> {
+    let applies = workspace::profile() == "ci" && std::env::var_os("CARGO_INCREMENTAL").is_some_and(|it| it == "0");
+    let option = |name: &&str| format!("--config=profile.ci.package.{name}.codegen-units=1");
+    if applies { LARGE_CRATES.iter().map(option).collect() } else { Vec::new() }
+}
+
+/// The largest crates that the profile `ci` optimises.
+const LARGE_CRATES: &[&str] =
+    &["lc-crdt", "lc-db", "lc-member", "lc-net", "lc-policy", "lc-raft", "lc-repl", "lc-route", "lc-sim", "lc-store"];
 
 /// Builds `lightcone`, so that [`workspace::program`] is there and new.
 pub fn build_server() -> Result<(), Failure> {

@@ -336,9 +336,10 @@ fn tests(form: Form) -> Result<Tally, Failure> {
         let profile = if form == Form::Long { "long" } else { "default" };
         command.args(["nextest", "run", "--profile", profile, "--cargo-profile", workspace::profile()]);
         // Also those that take longer than the short form has time for.
-        command.args(["--workspace", "--no-fail-fast", "--status-level", "slow"]);
+        command.args(["--workspace", "--no-fail-fast", "--status-level", "slow"]).args(process::profile_overrides());
     } else {
         command.args(["test", "--profile", workspace::profile(), "--all-targets", "--workspace", "--no-fail-fast"]);
+        command.args(process::profile_overrides());
         if form == Form::Short {
             command.args(["--", "--skip", "long_form::"]);
         }

@@ -110,6 +110,11 @@ impl KeySet {
         }
     }
 
+    /// Whether any of these hashes is included by itself. Whole databases do not count.
+    pub(crate) fn has_any_hash(&self, hashes: &[u64]) -> bool {
+        hashes.iter().any(|hash| self.hashes.contains(hash))
+    }
+
     pub(crate) fn overlaps(&self, other: &KeySet) -> bool {
         self.whole & other.any != 0 || other.whole & self.any != 0 || !self.hashes.is_disjoint(&other.hashes)
     }

@@ -308,7 +308,11 @@ impl Member {
             self.check_ops(if checks_all { &executed.ops } else { &executed.samples })?;
             self.check_not_erasing(&executed.ops)?;
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
-            self.check_write_locks(Some(write.id), &executed.ops)?;
+            if !executed.has_many_keys || !executed.keys.clears.is_empty() {
+                self.check_write_locks(Some(write.id), &executed.ops)?;
+            } else if !self.slices.locks.admit_many(write.id, &executed.ops, &executed.keys.hashes) {
+                return Err(RowError::locked().into());
+            }
         }
         let Executed { reply, mut ops, samples, has_many_keys, keys, encoded, next } =
             std::mem::replace(&mut write.outcome, Err(RowError::locked().into()))?;

@@ -10,6 +10,7 @@ use lc_crdt::{Address, Op};
 use parking_lot::Mutex;
 
 use super::key_set::{KeySet, Keys};
+use crate::unsynced::key_hash;
 
 /// Clones share their state.
 #[derive(Clone, Default)]
@@ -21,6 +22,8 @@ struct Holder {
     locked: KeySet,
     /// The keys that local writes have changed since its snapshot.
     changed: KeySet,
+    /// The same for each write of many keys, as sorted hashes.
+    changed_in_bulk: Vec<Arc<[u64]>>,
     /// The counters that they have incremented, with their latest totals.
     incremented: BTreeMap<Address, lc_crdt::Number>,
     has_too_many_increments: bool,
@@ -62,7 +65,7 @@ impl WriteLocks {
         }
         let Some(own) = holders.get_mut(&id) else { return Locked::Taken };
         own.locked.insert(keys);
-        if own.changed.has_any(keys) { Locked::Outdated } else { Locked::Unchanged }
+        if own.has_changed(keys) { Locked::Outdated } else { Locked::Unchanged }
     }
 
     pub(super) fn is_locked(&self, key: &[u8]) -> bool {
@@ -82,6 +85,30 @@ impl WriteLocks {
             return false;
         }
         others.iter_mut().for_each(|holder| holder.record(ops));
+        true
+    }
+
+    /// Like [`WriteLocks::admit`], for a long write of many single keys, whose sorted hashes are known.
+    pub(super) fn admit_many(&self, own: u64, ops: &[Op], hashes: &[u64]) -> bool {
+        let mut holders = self.0.lock();
+        let mut others: Vec<&mut Holder> =
+            holders.iter_mut().filter(|(id, _)| **id != own).map(|(_, holder)| holder).collect();
+        let is_taken = |locked: &KeySet| match locked.whole_databases() {
+            0 => locked.has_any_hash(hashes) || locked_by(ops).any(|keys| locked.has_any(keys)),
+            _ => written_by(ops).any(|keys| locked.has_any(keys)),
+        };
+        if others.iter().any(|holder| is_taken(&holder.locked)) {
+            return false;
+        }
+        let mut shared: Option<Arc<[u64]>> = None;
+        for holder in &mut others {
+            match holder.changed_in_bulk.iter().map(|hashes| hashes.len()).sum::<usize>() < CHANGED_MAX {
+                true => holder.changed_in_bulk.push(shared.get_or_insert_with(|| Arc::from(hashes)).clone()),
+                false => holder.record_keys(Keys::ALL),
+            }
+            locked_by(ops).for_each(|keys| holder.record_keys(keys));
+            holder.record_increments(ops);
+        }
         true
     }
 
@@ -108,21 +135,37 @@ impl WriteLocks {
 
 /// The keys that ops change, and those that they lock for a transaction over several primaries.
 fn written_by(ops: &[Op]) -> impl Iterator<Item = Keys<'_>> {
-    let locked = ops.iter().filter_map(|op| match op {
+    Keys::of_ops(ops).chain(locked_by(ops))
+}
+
+fn locked_by(ops: &[Op]) -> impl Iterator<Item = Keys<'_>> {
+    ops.iter().filter_map(|op| match op {
         // The name of a lock is a byte for its scope, and the key.
-        Op::Put { at, .. } if lc_policy::is_locks(&at.key) => at.field.get(1..).map(Keys::One),
+        Op::Put { at, .. } if !at.field.is_empty() && lc_policy::is_locks(&at.key) => Some(Keys::One(&at.field[1..])),
         _ => None,
-    });
-    Keys::of_ops(ops).chain(locked)
+    })
 }
 
 impl Holder {
+    fn has_changed(&self, keys: Keys<'_>) -> bool {
+        let is_in = |hashes: &Arc<[u64]>| match keys {
+            Keys::One(key) => hashes.binary_search(&key_hash(key)).is_ok(),
+            // Hashes do not tell the database.
+            Keys::Databases(_) => true,
+        };
+        self.changed.has_any(keys) || self.changed_in_bulk.iter().any(is_in)
+    }
+
     fn record_keys(&mut self, keys: Keys<'_>) {
         self.changed.insert(if self.changed.hashes().len() < CHANGED_MAX { keys } else { Keys::ALL });
     }
 
     fn record(&mut self, ops: &[Op]) {
         written_by(ops).for_each(|keys| self.record_keys(keys));
+        self.record_increments(ops);
+    }
+
+    fn record_increments(&mut self, ops: &[Op]) {
         for op in ops {
             let Op::Add { at, added } = op else { continue };
             // An address takes up to 48 KiB, so long ones count as too many.
@@ -135,7 +178,30 @@ impl Holder {
     }
 }
 
-/// Beyond this many keys (4 MiB), all keys count as changed.
+/// Beyond this many keys (4 MiB) of small writes, or of writes of many keys, all keys count as changed.
 const CHANGED_MAX: usize = 400_000;
 const INCREMENTED_MAX: usize = 16_384;
 const ADDRESS_BYTES_MAX: usize = 512;
+
+#[cfg(test)]
+mod tests {
+    use lc_crdt::Op;
+
+    use super::super::key_set::{EntryKeys, KeySet, Keys};
+    use super::{Locked, WriteLocks};
+
+    #[test]
+    fn a_write_of_many_keys_respects_the_locks_of_others_and_outdates_their_snapshots() {
+        let ops = ["a", "b", "c"].map(|key| Op::Delete { key: key.into(), resets: Vec::new() });
+        let hashes = EntryKeys::of(&ops).hashes;
+        for (taken, is_admitted) in [(Keys::One(b"b"), false), (Keys::Databases(1), false), (Keys::One(b"x"), true)] {
+            let locks = WriteLocks::default();
+            assert!(locks.begin(1, &KeySet::default()) && locks.begin(2, &KeySet::default()));
+            assert!(locks.lock(2, taken) == Locked::Unchanged);
+            assert_eq!(locks.admit_many(1, &ops, &hashes), is_admitted);
+            assert_eq!(locks.lock(2, Keys::One(b"c")) == Locked::Outdated, is_admitted);
+            assert!(locks.lock(2, Keys::One(b"y")) == Locked::Unchanged);
+            assert_eq!(locks.lock(2, Keys::ALL) == Locked::Outdated, is_admitted);
+        }
+    }
+}

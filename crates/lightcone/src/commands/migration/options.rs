@@ -1,5 +1,10 @@
 //! The command lines of `lightcone import` and `lightcone export`.
 
+#![allow(
+    rustdoc::broken_intra_doc_links,
+    reason = "the comments are help texts, in which brackets mark optional parts"
+)]
+
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};

@@ -11,6 +11,28 @@ pub fn spawn_thread<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Sen
     thread.spawn(run).expect("the system has room for a thread")
 }
 
+/// Makes the calling thread, and the threads that it starts, give way to those that serve clients. It cannot be undone.
+pub fn lower_thread_priority() {
+    // Elsewhere the priority belongs to the whole process. The call fails if the priority is lower already.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::setpriority_process(None, BACKGROUND_NICE);
+}
+
+/// Runs long work on a thread with a low priority, and waits for it. The work must take no lock that clients wait for.
+pub fn run_in_background<T: Send>(run: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| {
+        let thread = scope.spawn(|| {
+            lower_thread_priority();
+            run()
+        });
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+/// Such a thread gets a tenth of a core beside a busy thread.
+#[cfg(target_os = "linux")]
+const BACKGROUND_NICE: i32 = 10;
+
 /// Lets the calling thread sleep. For engine threads only: in an async task it would stop the whole runtime.
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
 pub fn pause(duration: Duration) {
@@ -39,6 +61,14 @@ mod tests {
     use std::time::Duration;
 
     use super::{pause, spawn_thread};
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn background_work_has_a_low_priority_and_its_caller_keeps_its_own() {
+        let nice = || rustix::process::getpriority_process(None).unwrap();
+        let before = nice();
+        assert_eq!((super::run_in_background(nice), nice()), (before.max(super::BACKGROUND_NICE), before));
+    }
 
     #[test]
     fn a_thread_bears_its_name_and_hands_back_its_result() {

@@ -56,6 +56,7 @@ const ROOMS: &[Room] = &[
     },
     // It belongs to the world, because openraft runs its timers and tasks on tokio; lc-catalogue applies the commands that were agreed on.
     Room { name: "lc-raft", ring: Ring::World, below: &["lc-core", "lc-env", "lc-journal"] },
+    Room { name: "lc-alloc", ring: Ring::World, below: &["lc-env"] },
     Room { name: "lc-keys", ring: Ring::World, below: &["lc-env"] },
     Room { name: "lc-bucket", ring: Ring::World, below: &["lc-env", "lc-store"] },
     Room { name: "lc-bundle", ring: Ring::World, below: &["lc-core"] },
@@ -122,6 +123,7 @@ const ROOMS: &[Room] = &[
         name: "lightcone",
         ring: Ring::World,
         below: &[
+            "lc-alloc",
             "lc-audit",
             "lc-api",
             "lc-bucket",
@@ -179,6 +181,7 @@ const ROOMS: &[Room] = &[
 
 /// One vendor, one crate.
 const OWNERS: &[(&str, &str)] = &[
+    ("mimalloc", "lc-alloc"),
     ("mlua", "lc-script"),
     ("quinn", "lc-net"),
     ("rustls", "lc-net"),

@@ -6,9 +6,8 @@
 //! Proof: config/tests.rs, unit tests beside each file; the black-box tests start this binary.
 //! Start: `main` below, then server.rs for a node and dev.rs for a world.
 
-/// Half of a write's cost is small allocations that cross threads; measured against the system's allocator.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: lc_alloc::Allocator = lc_alloc::Allocator;
 
 mod archive;
 mod cli;

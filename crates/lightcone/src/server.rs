@@ -38,6 +38,7 @@ use traces::Exporter;
 
 /// Runs a node. Dropping the future half-way is like killing the process: no acknowledged write is lost.
 pub async fn run(options: &ServerOptions) -> Result<(), Error> {
+    lc_alloc::release_in_background();
     // Installed first, so that SIGHUP does not end a node that is still starting.
     let hangups = stop_signal::hangups()?;
     let mut config = config::load(&options.config)?;

@@ -100,7 +100,12 @@ impl EncryptedStore {
             merging: RwLock::default(),
             interruptions: AtomicU64::new(0),
         });
-        let start = |shared: Arc<Shared>| lc_env::spawn_thread("row-compact", move || shared.compact_until_closed());
+        let start = |shared: Arc<Shared>| {
+            lc_env::spawn_thread("row-compact", move || {
+                lc_env::lower_thread_priority();
+                shared.compact_until_closed();
+            })
+        };
         Ok(EncryptedStore { threads: vec![start(shared.clone()), start(shared.clone())], shared })
     }
 

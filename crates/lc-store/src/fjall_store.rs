@@ -321,12 +321,13 @@ impl Store for FjallStore {
 
 impl Open {
     fn new(dir: &Path, options: &FjallOptions) -> Result<Open, fjall::Error> {
-        let database = Database::builder(dir)
+        let builder = Database::builder(dir)
             .cache_size(options.cache_bytes)
             .max_cached_files(Some(options.open_files_max))
             // One thread: with more, fjall's first keeps a core busy handing compactions to the others.
-            .worker_threads(1)
-            .open()?;
+            .worker_threads(1);
+        // The compaction thread inherits the low priority.
+        let database = lc_env::run_in_background(|| builder.open())?;
         let partitions = options.cache_bytes < WHOLE_FILTERS_CACHE_BYTES_MIN;
         let keyspace = |number| of_number(&database, number, partitions);
         let mut numbers: Vec<u64> = database.list_keyspace_names().iter().filter_map(|name| number_of(name)).collect();

@@ -14,6 +14,7 @@ mod packed;
 mod prefetch;
 mod scan;
 mod slots;
+mod small_ranges;
 mod snapshot;
 
 use std::sync::Arc;
@@ -34,6 +35,7 @@ use merge::Base;
 use packed::Packed;
 pub use prefetch::PREFETCH_ROWS;
 use scan::{Scan, Stack};
+use small_ranges::SmallRanges;
 pub use snapshot::Snapshot;
 
 /// The keys from `start` up to but without `end`.
@@ -71,6 +73,7 @@ pub struct RowTable<S: ?Sized> {
     /// The flush under way. Its layers are the first of `sealed`.
     flushing: Option<Arc<Batch>>,
     gaps: Mutex<Gaps>,
+    small_ranges: Mutex<SmallRanges>,
     ranges_removed: u64,
     /// Row changes since the last flush began.
     changes: u64,
@@ -94,6 +97,7 @@ impl<S: Store + ?Sized> RowTable<S> {
             sealed: Vec::new(),
             flushing: None,
             gaps: Mutex::default(),
+            small_ranges: Mutex::default(),
             ranges_removed: 0,
             changes: 0,
             again: false,
@@ -115,7 +119,7 @@ impl<S: Store + ?Sized> RowTable<S> {
         let stored = self.store.get(key)?;
         // This row cannot have changed meanwhile: a write needs the table to itself, and a flush holds other rows.
         match &stored {
-            Some(value) => self.cache.put(hash, Packed::new(key, Some(value))),
+            Some(value) => self.cache.offer(hash, Packed::new(key, Some(value))),
             None => self.cache.put_absent(hash, key),
         }
         Ok(stored)
@@ -160,7 +164,7 @@ impl<S: Store + ?Sized> RowTable<S> {
     pub fn restore_ranges(&mut self) {
         let before = self.sealed.pop().and_then(Arc::into_inner).filter(|_| !self.active.removed.is_empty());
         self.active = before.expect("the ranges were removed by the last change of the layers");
-        *self.gaps.get_mut() = Gaps::default();
+        self.forget_scans();
     }
 
     /// Whether a snapshot may be taken or ranges removed. Each adds a layer that slows reads down until it is flushed.
@@ -186,7 +190,12 @@ impl<S: Store + ?Sized> RowTable<S> {
         })
     }
 
+    fn forget_scans(&mut self) {
+        (self.gaps, self.small_ranges) = Default::default();
+    }
+
     fn seal(&mut self) {
+        self.small_ranges = Mutex::default();
         let layer = std::mem::replace(&mut self.active, Layer::new(self.hasher.clone()));
         let gaps = self.gaps.get_mut();
         // The flush will turn the rows of these ranges into tombstones, which no scan has counted.
@@ -263,7 +272,8 @@ impl<S: Store + ?Sized> RowTable<S> {
     }
 
     fn rows(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> Option<Scan<'_>> {
-        let stack = Stack { active: &self.active, sealed: &self.sealed, base: &self.store, gaps: &self.gaps };
+        let RowTable { active, sealed, store: base, gaps, small_ranges, .. } = self;
+        let stack = Stack { active, sealed, base, gaps, small_ranges };
         is_span(from, to).then(|| Scan::new(stack, from, to, down))
     }
 
@@ -339,7 +349,7 @@ impl<S: Store + ?Sized> RowTable<S> {
 
     /// Empties the cache, because the store may hold other rows than it did.
     pub fn forget_clean(&mut self) {
-        *self.gaps.get_mut() = Gaps::default();
+        self.forget_scans();
         self.cache = Arc::new(Cache::new(self.cache_bytes));
     }
 

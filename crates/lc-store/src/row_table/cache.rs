@@ -1,5 +1,7 @@
 //! Clean rows in memory, limited in bytes: rows that were read, and rows that were just flushed. Eviction follows the
 //! CLOCK algorithm. A small table remembers recent misses, because a write looks a new key up several times.
+//!
+//! Readers never wait for the cache. A flush has a low priority, and may be descheduled while it holds a shard.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -26,18 +28,26 @@ impl Cache {
 
     /// The row as the cache knows it: `None` if it does not, `Some(None)` if the row is absent.
     pub(super) fn get(&self, hash: u64, key: &[u8]) -> Option<Option<Bytes>> {
-        self.shard(hash).read().get(hash as u32, key)
+        try_briefly(|| self.shard(hash).try_read())?.get(hash as u32, key)
     }
 
-    /// Remembers a row as it is in the store.
+    /// Remembers a row that was read from the store, unless its shard is in use.
+    pub(super) fn offer(&self, hash: u64, row: Packed) {
+        if let Some(mut shard) = try_briefly(|| self.shard(hash).try_write()) {
+            shard.put(hash as u32, row, self.shard_bytes_max);
+        }
+    }
+
+    /// Remembers a row that a flush writes.
     pub(super) fn put(&self, hash: u64, row: Packed) {
         self.shard(hash).write().put(hash as u32, row, self.shard_bytes_max);
     }
 
     /// Remembers for a short while that the store lacks a row.
     pub(super) fn put_absent(&self, hash: u64, key: &[u8]) {
-        if key.len() <= ABSENT_KEY_BYTES_MAX {
-            let mut shard = self.shard(hash).write();
+        if key.len() <= ABSENT_KEY_BYTES_MAX
+            && let Some(mut shard) = try_briefly(|| self.shard(hash).try_write())
+        {
             shard.absent.resize_with(ABSENT_KEYS, Vec::new);
             key.clone_into(&mut shard.absent[hash as usize % ABSENT_KEYS]);
         }
@@ -52,15 +62,26 @@ impl Cache {
         self.shards.iter().map(|shard| shard.read().bytes).sum()
     }
 
-    /// The caller may hold several shards, and one several times, because a writer holds only one.
-    pub(super) fn lock_shard(&self, hash: u64) -> RwLockReadGuard<'_, Shard> {
-        self.shard(hash).read_recursive()
+    /// The caller may hold several shards, and one several times. `None` if a writer has the shard.
+    pub(super) fn try_lock_shard(&self, hash: u64) -> Option<RwLockReadGuard<'_, Shard>> {
+        self.shard(hash).try_read_recursive()
     }
 
     fn shard(&self, hash: u64) -> &RwLock<Shard> {
         // The table inside uses the low half of the hash.
         &self.shards[(hash >> 40) as usize & (self.shards.len() - 1)]
     }
+}
+
+/// Tries for a few microseconds, which is longer than a running thread holds a shard.
+#[inline]
+fn try_briefly<G>(try_lock: impl Fn() -> Option<G>) -> Option<G> {
+    (0..LOCK_TRIES).find_map(|_| {
+        try_lock().or_else(|| {
+            std::hint::spin_loop();
+            None
+        })
+    })
 }
 
 #[derive(Default)]
@@ -154,6 +175,7 @@ impl Shard {
 const SHARDS: usize = 32;
 const SHARD_BYTES: usize = 16 << 20;
 const SHARDS_MAX: usize = 1 << 16;
+const LOCK_TRIES: usize = 100;
 const HAND_STRIDE: usize = 0x9e37_79b1;
 /// Absent keys in each shard.
 const ABSENT_KEYS: usize = 64;
@@ -196,6 +218,18 @@ mod tests {
         assert!(cache.bytes() <= SHARDS * 2000 && cache.bytes() > SHARDS * 1000, "{}", cache.bytes());
         let held = (0..20_000).filter(|number| get(&cache, *number).is_some()).count();
         assert!(held < 1000, "{held}");
+    }
+
+    #[test]
+    fn a_reader_does_without_a_shard_that_a_flush_holds() {
+        let (cache, hash) = (Cache::new(1 << 20), hash(&key(1)));
+        put(&cache, 1, Some(b"old"));
+        let held = cache.shard(hash).write();
+        assert_eq!(get(&cache, 1), None);
+        cache.offer(hash, Packed::new(&key(1), Some(b"offered")));
+        put(&cache, 1, None);
+        drop(held);
+        assert_eq!(get(&cache, 1), Some(Some(Bytes::from_static(b"old"))));
     }
 
     #[test]

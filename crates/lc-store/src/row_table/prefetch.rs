@@ -17,7 +17,7 @@ impl<S: Store + ?Sized> RowTable<S> {
         let hashes: [Option<u64>; PREFETCH_ROWS] =
             std::array::from_fn(|at| keys.get(at).map(|key| key_hash(&self.hasher, key)));
         // Taking a lock waits for all earlier loads, so the locks come first.
-        let shards = hashes.map(|hash| hash.map(|hash| self.cache.lock_shard(hash)));
+        let shards = hashes.map(|hash| self.cache.try_lock_shard(hash?));
         let rows: [Option<&Packed>; PREFETCH_ROWS] = std::array::from_fn(|at| {
             let (hash, shard) = hashes[at].zip(shards[at].as_ref())?;
             self.active.row_with_hash(hash).or_else(|| shard.row_with_hash(hash))

@@ -12,6 +12,7 @@ use super::gaps::{DEAD_ROWS_MIN, Gaps, behind};
 use super::layer::{Layer, Range};
 use super::merge::{Base, Bounds, Found, Merge};
 use super::slots::Slot;
+use super::small_ranges::{Collected, Lookup, Rows, SmallRanges};
 use crate::Error;
 
 /// The parts of a table that a scan reads.
@@ -21,6 +22,7 @@ pub(super) struct Stack<'a> {
     pub sealed: &'a [Arc<Layer>],
     pub base: &'a dyn Base,
     pub gaps: &'a Mutex<Gaps>,
+    pub small_ranges: &'a Mutex<SmallRanges>,
 }
 
 pub(super) struct Scan<'a> {
@@ -93,15 +95,29 @@ struct Below<'a> {
     last: Vec<u8>,
     dead_rows_left: u64,
     stopped_at: Option<Bytes>,
+    /// The rows of a small range that is known, and the index of the next one. They replace `rows`.
+    known: Option<(Rows, usize)>,
+    /// Set while the rows are collected for later scans.
+    collected: Option<Collected>,
 }
 
 impl<'a> Below<'a> {
     fn new(stack: Stack<'a>, from: &[u8], to: Option<&[u8]>, down: bool) -> Below<'a> {
         let (bounds, last) = (Bounds::new(from, to), Vec::new());
-        let mut below = Below { stack, down, bounds, rows: None, last, dead_rows_left: u64::MAX, stopped_at: None };
+        let (rows, stopped_at, known, collected) = (None, None, None, None);
+        let mut below =
+            Below { stack, down, bounds, rows, last, dead_rows_left: u64::MAX, stopped_at, known, collected };
         let start = if down { to } else { Some(from) };
         let past_gap = start.and_then(|start| stack.gaps.lock().skip(start, down));
-        below.seek(past_gap);
+        let has_rows = |to: &&[u8]| !down && past_gap.as_ref().is_none_or(|edge| edge < to);
+        match to.filter(has_rows).map_or(Lookup::Unwanted, |to| stack.small_ranges.lock().look_up(from, to)) {
+            Lookup::Known(rows) => below.known = Some((rows, 0)),
+            Lookup::Wanted(collected) => below.collected = Some(collected),
+            Lookup::Unwanted => {}
+        }
+        if below.known.is_none() {
+            below.seek(past_gap);
+        }
         below
     }
 
@@ -119,6 +135,23 @@ impl<'a> Below<'a> {
     }
 
     fn next(&mut self) -> Result<Option<Found<'a>>, Error> {
+        if let Some((rows, next)) = &mut self.known {
+            let mut rest = rows[*next..].iter().inspect(|_| *next += 1);
+            let row = rest.find(|(key, _)| !self.stack.active.has_tombstone(key));
+            return Ok(row.map(|(key, value)| Found::Stored(key.clone(), Some(value.clone()))));
+        }
+        let row = self.next_merged();
+        match (self.collected.take(), &row) {
+            (Some(collected), Ok(Some(row))) => self.collected = collected.with(row.key(), row.value()),
+            (Some(collected), Ok(None)) if self.stopped_at.is_none() => {
+                self.stack.small_ranges.lock().insert(collected)
+            }
+            _ => {}
+        }
+        row
+    }
+
+    fn next_merged(&mut self) -> Result<Option<Found<'a>>, Error> {
         let mut dead_rows = 0;
         while let Some(rows) = &mut self.rows {
             let Some((row, is_visible)) = rows.next().transpose().inspect_err(|_| self.rows = None)? else {

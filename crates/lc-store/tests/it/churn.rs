@@ -88,6 +88,24 @@ fn removed_rows_between_the_remaining_ones_are_passed_once() {
 }
 
 #[test]
+fn a_small_range_that_is_scanned_often_is_not_read_from_the_store() {
+    let mut table = filled();
+    let row = |number: u8| [&b"quota"[..], &[number]].concat();
+    let scan = |table: &RowTable<Counting>| {
+        let values: Vec<Bytes> = table.scan(&row(0), Some(&row(9))).map(|row| row.unwrap().1).collect();
+        (values.concat(), table.store().yielded.swap(0, Ordering::Relaxed))
+    };
+    (0..3).for_each(|number| table.insert(&row(number), b"a"));
+    flush(&mut table);
+    assert_eq!([scan(&table).1, scan(&table).1, scan(&table).1], [3, 3, 0]);
+    table.put(row(0), None);
+    table.put(row(1), Some(Bytes::from_static(b"b")));
+    assert_eq!(scan(&table), (b"ba".to_vec(), 0));
+    flush(&mut table);
+    assert_eq!(scan(&table).0, b"ba");
+}
+
+#[test]
 fn a_limited_scan_stops_within_removed_rows_and_the_rest_is_passed_in_steps() {
     for down in [false, true] {
         let mut table = filled();

@@ -45,9 +45,10 @@ impl Run {
         self.random.u64() % limit
     }
 
-    /// Keys of both ordered indexes, close enough to form long runs of removed rows.
+    /// Keys of both ordered indexes, close enough to form long runs of removed rows. They share enough bytes to
+    /// count as the rows of one key.
     fn key_at(number: u64) -> Bytes {
-        vec![[b'e', b'h', b'i'][(number / 100) as usize], (number % 100) as u8].into()
+        vec![[b'e', b'h', b'i'][(number / 100) as usize], 0, 0, 0, 0, (number % 100) as u8].into()
     }
 
     fn range(&self, length_max: u64) -> std::ops::Range<u64> {
@@ -100,7 +101,10 @@ impl Run {
     }
 
     fn read(&self) {
-        let (numbers, down) = (self.range(200), self.below(2) == 0);
+        // Some small ranges are read often, so that the table keeps their rows.
+        let numbers =
+            if self.below(2) == 0 { self.range(200) } else { [10..25, 120..135][self.below(2) as usize].clone() };
+        let down = self.below(3) == 0;
         let (from, to) = (Run::key_at(numbers.start), Run::key_at(numbers.end));
         let wanted = [1, 3, 1000][self.below(3) as usize];
         let expected = |model: &Model| {

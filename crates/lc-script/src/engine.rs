@@ -151,7 +151,7 @@ impl Engine {
     ) -> Result<std::result::Result<Value, Failure>> {
         self.lua.scope(|scope| {
             let command = scope.create_function_mut(|lua, words: Variadic<Lu>| {
-                let refusal = |text: &str| Value::Error(format!("ERR {text}").into_bytes()).into_lua(lua);
+                let refusal = |text: &str| Ok((Value::Error(format!("ERR {text}").into_bytes()).into_lua(lua)?, false));
                 let words = match words_of(&words) {
                     Err(error) if !is_memory(&error) => return refusal(&message_of(&error)),
                     words => words?,
@@ -160,7 +160,10 @@ impl Engine {
                 if words.is_empty() {
                     return refusal("Please specify at least one argument for this redis.call() call");
                 }
-                call(&words).into_lua(lua)
+                match call(&words) {
+                    Value::Status(word) if word == b"OK" => Ok((Lu::Nil, true)),
+                    value => Ok((value.into_lua(lua)?, false)),
+                }
             })?;
             let (keys, arguments) = (self.list(script.keys)?, self.list(script.arguments)?);
             let (is_well, value): (bool, Lu) = self.attempt.call((function, command, keys, arguments))?;

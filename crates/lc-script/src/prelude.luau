@@ -3,7 +3,7 @@
 local natives = ...
 local as_text = natives.as_text
 local error, pcall, type, rawset, string = error, pcall, type, rawset, string
--- Runs a command for the present script.
+-- Runs a command for the present script. Its second result stands for the reply OK, whose table Lua builds much faster.
 local command
 
 local function reply_of_error(text)
@@ -14,9 +14,14 @@ local function reply_of_error(text)
 end
 
 local redis = table.freeze({
-    pcall = function(...) return command(...) end,
+    pcall = function(...)
+        local reply, is_ok = command(...)
+        if is_ok then return { ok = "OK" } end
+        return reply
+    end,
     call = function(...)
-        local reply = command(...)
+        local reply, is_ok = command(...)
+        if is_ok then return { ok = "OK" } end
         if type(reply) == "table" and reply.err then error(reply, 0) end
         return reply
     end,

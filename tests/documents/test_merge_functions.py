@@ -118,3 +118,17 @@ def test_one_command_reads_and_one_rewrites_thousands_of_conflicts(cluster):
     cluster.redis(WEST).eval(script, len(keys), *keys)
     cluster.wait_converged()
     assert cluster.redis(ASIA).mget(keys) == ["a+b!"] * len(keys)
+
+
+def test_merged_writes_raise_no_alarm_about_lost_writes(cluster):
+    cluster.create_table("kept", "--merge", joining("+"))
+    cluster.create_table("lost")
+    rounds = iter(range(1000))
+
+    def alarms_after_conflicts() -> str:
+        attempt = next(rounds)
+        keys = [f"{table}:{attempt}:{number}" for table in ("kept", "lost") for number in range(200)]
+        conflict(cluster, dict.fromkeys(keys, ("a", "b")))
+        return text if "conflicts:lost" in (text := cluster.run("alarms").stdout) else ""
+
+    assert "conflicts:kept" not in wait_until(alarms_after_conflicts, "the table without a function has an alarm", 90)

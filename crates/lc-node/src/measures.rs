@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
+use lc_crdt::Merge;
 use lc_db::Outcome;
 use lc_policy::{Copies, Policy};
 use serde::{Deserialize, Serialize};
@@ -70,11 +71,14 @@ impl Node {
         counts
     }
 
-    /// For every table, the number of writes that this node has ever seen lose a conflict.
+    /// For every table, the number of writes that this node has ever seen lose a conflict. A table with a merge
+    /// function is left out: its ledger lists the function's inputs, and the function decides what is lost.
     pub fn conflict_counts(&self) -> BTreeMap<String, u64> {
         let mut counts = self.for_each_table();
         let totals = self.member.read().conflict_totals();
         counts.extend(totals.into_iter().map(|(table, totals)| (table, totals.noted_total)));
+        let tables = self.tables();
+        counts.retain(|table, _| !matches!(tables.named_or_enclosing(table).policy.merge, Merge::Function(_)));
         counts
     }
 

@@ -172,3 +172,10 @@ def test_a_new_table_takes_its_keys_out_of_the_default_feed(server, follow):
     assert server.run("table", "create", "u").returncode == 0
     follower.wait_for(event="redefined")
     wait_until(lambda: set(copy_of(follower.events())) == {"plain"}, "a new snapshot")
+
+
+def test_a_metric_counts_the_open_feeds(server, follow):
+    follower = follow([server.url], "t")
+    assert server.metric("lightcone_change_feeds") == 1
+    follower.stop()
+    wait_until(lambda: server.metric("lightcone_change_feeds") == 0, "the feed is closed")

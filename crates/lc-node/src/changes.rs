@@ -24,6 +24,12 @@ pub(crate) struct Feeds {
     announce_at_ms: AtomicU64,
 }
 
+impl Feeds {
+    pub(crate) fn open_count(&self) -> usize {
+        self.open.load(Ordering::Relaxed)
+    }
+}
+
 /// A consumer's request.
 #[derive(Clone, Debug, Default)]
 pub struct FeedRequest {

@@ -1,6 +1,7 @@
 //! A node's metrics: one list, from which the page for Prometheus, alert rules and dashboards are made.
 
 mod caches;
+mod changes;
 mod of_others;
 mod own;
 mod remote;
@@ -117,7 +118,8 @@ pub enum SampleKind {
 /// Every metric of a node.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
     let of_node = own::METRICS.iter().chain(transactions::METRICS).chain(routing::METRICS).chain(shards::METRICS);
-    of_node.chain(remote::METRICS).chain(caches::METRICS).chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
+    let of_node = of_node.chain(remote::METRICS).chain(caches::METRICS).chain(changes::METRICS);
+    of_node.chain(MANY).chain(of_others::PEERS).chain(of_others::TABLES)
 }
 
 impl Node {

@@ -1,11 +1,14 @@
 //! The two threads that wait for the disk: one syncs the journal, the other flushes rows.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use lc_core::Fault;
+use lc_journal::SyncJob;
+use lc_member::Member;
 use parking_lot::{Condvar, Mutex};
 
 use crate::Node;
@@ -75,37 +78,58 @@ fn sync_loop(node: &Node) {
     loop {
         node.wakeup.wait();
         let stopping = node.stopping.load(Ordering::SeqCst);
-        let mut group = 0;
-        loop {
-            gather(node, group);
-            group = node.member.read().unsynced_entries();
-            if !sync_once(node) {
-                break;
-            }
-        }
+        sync_all(node);
         if stopping {
             return;
         }
     }
 }
 
+/// The entries that share a sync.
+struct Group {
+    job: SyncJob,
+    entries: usize,
+}
+
+impl Group {
+    fn begin(member: &mut Member) -> Option<Group> {
+        Some(Group { entries: member.unsynced_entries(), job: member.begin_sync()? })
+    }
+}
+
+/// Syncs until no appended entry is left, or a sync fails. Returns whether any has succeeded.
+fn sync_all(node: &Node) -> bool {
+    let (mut next, mut has_synced) = (Group::begin(&mut node.member.write()), false);
+    while let Some(group) = next {
+        let entries = group.entries;
+        let ControlFlow::Continue(begun) = sync(node, group) else { break };
+        has_synced = true;
+        next = begun.or_else(|| {
+            gather(node, entries);
+            Group::begin(&mut node.member.write())
+        });
+    }
+    has_synced
+}
+
 /// Lets clients share a sync. Those of the last group have just been answered and most of them write again, so a moment's wait gathers their writes, where
 /// the first few would have a sync to themselves. A lone client never waits.
 fn gather(node: &Node, last_group: usize) {
-    if last_group < GATHER_FROM {
-        return;
-    }
     for _ in 0..GATHER_ROUNDS {
-        if node.member.read().unsynced_entries() * 2 >= last_group {
+        if has_gathered(&node.member.read(), last_group) {
             return;
         }
         lc_env::pause(GATHER_ROUND);
     }
 }
 
-/// Syncs the appended entries; returns whether there were any.
-fn sync_once(node: &Node) -> bool {
-    let Some(job) = node.member.write().begin_sync() else { return false };
+fn has_gathered(member: &Member, last_group: usize) -> bool {
+    last_group < GATHER_FROM || member.unsynced_entries() * 2 >= last_group
+}
+
+/// Syncs a group. If the next one is ready, begins it in the same hold of the lock: on a busy node, each wait for the
+/// lock can add milliseconds to every write.
+fn sync(node: &Node, Group { job, entries }: Group) -> ControlFlow<(), Option<Group>> {
     let began = node.now();
     let done = job.run();
     node.note_sync(began);
@@ -121,20 +145,21 @@ fn sync_once(node: &Node) -> bool {
     node.send(frames);
     // A write can be committed by its copy here.
     node.deliver_settled(&mut member);
+    let next = if outcome.is_ok() && has_gathered(&member, entries) { Group::begin(&mut member) } else { None };
     drop(member);
     match outcome {
         Ok(durable) => {
             node.deliver_late();
             node.tell_traced(durable);
-            true
+            ControlFlow::Continue(next)
         }
         Err(error) if error.fault() == Fault::Unavailable => {
             wait_for_disk(node, &Waits { why: error.to_string(), for_room: error.is_full() });
-            false
+            ControlFlow::Break(())
         }
         Err(error) => {
             node.fail(&error.to_string());
-            false
+            ControlFlow::Break(())
         }
     }
 }
@@ -188,13 +213,16 @@ fn flush_once(node: &Node, even_if_small: bool) -> bool {
         node.wakeup.urgent();
         // Do not wait on a full disk: this thread also truncates the journal, which gives room back.
         let goes = wait_durable(node, position) && has_room_for(node, job.bytes());
-        let done = if goes { job.run() } else { job.put_off(why_put_off(node)) };
+        let done = if goes { lc_env::run_in_background(|| job.run()) } else { job.put_off(why_put_off(node)) };
         // Bound to a name, so that the flushed rows are dropped after the lock is released.
         let flushed = node.member.write().finish_flush(done);
         match flushed {
             Err(error) if error.fault() == Fault::Unavailable => flush_waits(node),
             Err(error) => node.fail(&error.to_string()),
-            Ok(_) => has_flushed = true,
+            Ok(rows) => {
+                lc_env::run_in_background(|| drop(rows));
+                has_flushed = true;
+            }
         }
     }
     let dirty = node.member.read().dirty_bytes();
@@ -261,7 +289,7 @@ fn wait_durable(node: &Node, position: lc_journal::Position) -> bool {
         }
         lc_env::pause(Duration::from_millis(1));
         // While the node stops, the syncing thread may have ended already.
-        if node.stopping.load(Ordering::SeqCst) && !sync_once(node) && node.durable.borrow().position < position {
+        if node.stopping.load(Ordering::SeqCst) && !sync_all(node) && node.durable.borrow().position < position {
             return false;
         }
     }

@@ -262,8 +262,18 @@ fn on_event(node: &Node, event: LinkEvent) {
     after_event(node, member, frames);
 }
 
+impl Node {
+    /// Hands an event from outside to the member, and acts on the outcome.
+    pub(crate) fn with_member<T>(&self, run: impl FnOnce(&mut Member, &mut Vec<Outgoing>) -> T) -> T {
+        let (mut member, mut frames) = (self.member.write(), Vec::new());
+        let outcome = run(&mut member, &mut frames);
+        after_event(self, member, frames);
+        outcome
+    }
+}
+
 /// Sends the member's frames, releases it, and wakes the tasks and threads that have work now.
-pub(crate) fn after_event(node: &Node, mut member: RwLockWriteGuard<'_, Member>, frames: Vec<Outgoing>) {
+fn after_event(node: &Node, mut member: RwLockWriteGuard<'_, Member>, frames: Vec<Outgoing>) {
     node.send(frames);
     node.deliver_settled(&mut member);
     let (wants_sync, hurried) = (member.wants_sync(), member.is_hurried());

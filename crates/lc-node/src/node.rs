@@ -430,7 +430,7 @@ fn settings(config: &Config, known: &Known) -> Settings {
         max_offset_ms: config.max_offset_ms,
         dirty_bytes_max: config.dirty_bytes_max,
         bulk_removal_rows_min: lc_member::BULK_REMOVAL_ROWS_MIN,
-        slices: Some(crate::slices::settings()),
+        slices: Some(lc_member::SliceSettings::default()),
         disk: lc_member::DiskBounds {
             reserve_bytes: config.disk_reserve_bytes,
             journal_truncate: config.journal_truncate,

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::NodeId;
+use lc_crdt::Entry;
 use lc_member::{EntryBatch, LongJob, LongWrite, Member, SliceSettings};
 use parking_lot::RwLockWriteGuard;
 use tokio::sync::watch;
@@ -32,22 +33,21 @@ impl Slices {
     }
 }
 
-/// The budgets of every node.
-pub(crate) fn settings() -> SliceSettings {
-    SliceSettings::default()
-}
-
 /// Applies the backlog, starts jobs and computes outlines, until the node stops.
 pub(crate) fn run(node: &Arc<Node>) {
     node.outlines.enable_worker();
+    // A large entry takes tens of milliseconds to free. A state transfer may share it, and must not be its last owner.
+    let mut applied = Vec::new();
     while !node.stopping.load(Ordering::SeqCst) {
         node.slices.wakeup.wait();
+        applied.retain(is_shared);
         while !node.stopping.load(Ordering::SeqCst) && node.member.read().has_slices() {
             node.outlines.compute_requested();
             let mut member = node.member.write();
             let (complete, jobs) = (member.apply_slice(), member.take_long_jobs());
             node.release_after_slice(member);
-            drop(complete);
+            applied.extend(complete);
+            applied.retain(is_shared);
             for job in jobs {
                 let node = node.clone();
                 // The member limits how many run at once. A job that outlives the node is refused when it commits.
@@ -56,6 +56,10 @@ pub(crate) fn run(node: &Arc<Node>) {
             lc_env::pause(SLICE_PAUSE);
         }
     }
+}
+
+fn is_shared(entry: &Arc<Entry>) -> bool {
+    Arc::strong_count(entry) > 1
 }
 
 fn run_job(node: &Node, mut job: LongJob) {
@@ -75,10 +79,8 @@ impl Node {
     /// Hands a peer's entries to the member. The work on many keys is done before each batch takes the lock.
     pub(crate) fn receive_entries(&self, peer: NodeId, batches: Vec<EntryBatch>) {
         for mut batch in batches {
-            batch.summarize(&self.tables(), &self.outlines, settings());
-            let (mut member, mut frames) = (self.member.write(), Vec::new());
-            member.entries(self.now(), self.wall_ms(), peer, batch, &mut frames);
-            crate::links::after_event(self, member, frames);
+            batch.summarize(&self.tables(), &self.outlines, SliceSettings::default());
+            self.with_member(|member, frames| member.entries(self.now(), self.wall_ms(), peer, batch, frames));
         }
     }
 

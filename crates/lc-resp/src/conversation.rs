@@ -277,7 +277,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             self.client.begins(&mut self.session);
             loop {
                 push_invalidations(&self.invalidations, &self.session, &mut self.output);
-                let next = self.execute_batch();
+                let mut next = Next::Read;
+                match self.input.len() > LONG_INPUT_BYTES {
+                    true => C::run_blocking(|| next = self.execute_batch()),
+                    false => next = self.execute_batch(),
+                }
                 self.answer().await?;
                 self.client.answered(&mut self.session);
                 self.send_messages().await?;
@@ -875,6 +879,8 @@ const PREFETCH_EVERY: usize = 16;
 const PROGRESS_BYTES: usize = 1024 * 1024;
 /// Encoding and freeing a reply with more elements takes milliseconds. A few large values are quick.
 const MANY_ELEMENTS: usize = 50_000;
+/// Parsing more input and checking its keys can take several milliseconds.
+const LONG_INPUT_BYTES: usize = 1024 * 1024;
 /// Smallest buffer for a read: enough for a pipeline of sixteen small writes.
 const READ_BYTES_MIN: usize = 8 * 1024;
 /// Largest buffer that is added for one read.

@@ -52,11 +52,15 @@ impl Counter {
     }
 
     fn frozen(&self) -> u64 {
-        self.book.replicas().into_iter().filter(|it| self.is_frozen(*it)).map(|it| self.book.share(it)).sum()
+        self.units_of(|replica| self.is_frozen(replica))
     }
 
     fn retired(&self) -> u64 {
-        self.book.replicas().into_iter().filter(|it| self.holder(*it).is_none()).map(|it| self.book.share(it)).sum()
+        self.units_of(|replica| self.holder(replica).is_none())
+    }
+
+    fn units_of(&self, is_counted: impl Fn(ReplicaId) -> bool) -> u64 {
+        self.book.replicas().into_iter().filter(|it| is_counted(*it)).map(|it| self.book.share(it)).sum()
     }
 
     fn describe_share(&self, replica: ReplicaId) -> Reply {

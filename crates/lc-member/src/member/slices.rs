@@ -28,6 +28,7 @@ use super::Member;
 use backlog::Backlog;
 pub(super) use backlog::Delayed;
 use jobs::LongJob;
+pub(super) use write_locks::Changes;
 use write_locks::WriteLocks;
 
 /// How much work may be done in one hold of the member.
@@ -43,9 +44,9 @@ pub struct SliceSettings {
 }
 
 impl Default for SliceSettings {
-    /// About 15 ms, 10 ms and 2 ms.
+    /// About 10 ms, 10 ms and 2 ms.
     fn default() -> SliceSettings {
-        SliceSettings { write_budget: 48_000, entry_rows_max: 4096, slice_rows: 512 }
+        SliceSettings { write_budget: 32_000, entry_rows_max: 4096, slice_rows: 512 }
     }
 }
 
@@ -121,8 +122,8 @@ impl Member {
 
     /// Refuses a local write of keys that another long write than `own` has locked. Otherwise the long writes learn
     /// that their snapshots of these keys are outdated.
-    pub(super) fn check_write_locks(&self, own: Option<u64>, ops: &[Op]) -> Result<(), lc_db::Error> {
-        match self.slices.locking == 0 || self.slices.locks.admit(own, ops) {
+    pub(super) fn check_write_locks(&self, own: Option<u64>, changes: Changes<'_>) -> Result<(), lc_db::Error> {
+        match self.slices.locking == 0 || self.slices.locks.admit(own, changes) {
             true => Ok(()),
             false => Err(lc_crdt::RowError::locked().into()),
         }

@@ -380,9 +380,13 @@ impl Member {
         self.settle_contexts();
         for _ in 0..POSTPONED_AT_ONCE.min(self.state_transfer.postponed.len()) {
             let Some((from, message, bytes)) = self.state_transfer.postponed.pop_front() else { break };
-            match self.is_message_cold(&message) {
-                true => self.state_transfer.postponed.push_back((from, message, bytes)),
-                false => self.hear_ranges(now, from, message, out),
+            if self.is_message_cold(&message) {
+                self.state_transfer.postponed.push_back((from, message, bytes));
+                continue;
+            }
+            self.hear_ranges(now, from, message, out);
+            if bytes > ranges::INSTALLED_BYTES_AT_ONCE {
+                break;
             }
         }
         let mut todo = Vec::new();
@@ -864,7 +868,7 @@ const ADOPTED_VERSION: u8 = 1;
 const POSTPONED_BYTES_MAX: usize = 32 << 20;
 /// A smaller answer counts as this much, which limits their number.
 const POSTPONED_BYTES_MIN: usize = 32 << 10;
-/// A few milliseconds.
+/// Postponed messages that one tick handles, if they are small.
 const POSTPONED_AT_ONCE: usize = 4;
 /// How often a member checks whether it needs a state transfer.
 const LOOK_EVERY: Time = Time::from_millis(50);

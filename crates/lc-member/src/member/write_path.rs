@@ -8,6 +8,7 @@ use lc_journal::{Journal, Position, SyncDone, SyncJob};
 use lc_policy::Tables;
 use lc_repl::{Input, Time};
 
+use super::slices::Changes;
 use super::slices::key_set::Keys;
 use super::{Member, Outgoing};
 use crate::unsynced::Unsynced;
@@ -186,7 +187,7 @@ impl Member {
                 continue;
             }
             let checked = self.check_ops(&ops).and_then(|()| self.check_space_for(&ops, (part, next)));
-            if let Err(error) = checked.and_then(|()| self.check_write_locks(None, &ops)) {
+            if let Err(error) = checked.and_then(|()| self.check_write_locks(None, Changes::Few(&ops))) {
                 self.records.undo();
                 return Err(error);
             }
@@ -233,8 +234,8 @@ impl Member {
         Ok(end)
     }
 
-    /// Appends an entry whose bytes are in `scratch`. The caller reports it to a state transfer. `samples` has an op for each key, or for each table if the
-    /// keys are many.
+    /// Appends an entry whose bytes are in `scratch`. The caller reports it to a state transfer. `samples` has an op
+    /// for each key, or for each table if the keys are many.
     pub(super) fn append_encoded(&mut self, entry: &Entry, samples: &[lc_crdt::Op]) -> Result<Position, lc_db::Error> {
         let bytes = self.write_path.scratch.len();
         let appended = match bytes > limits::ENTRY_BYTES_MAX {

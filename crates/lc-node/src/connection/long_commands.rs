@@ -14,11 +14,18 @@ use super::{Connection, Next, Part};
 pub(super) struct LongCommand {
     /// Set once the command is known to be a long write.
     attempts: Option<Box<Attempts>>,
+    /// Whether it has so many words that a first attempt under the lock would be wasted.
+    has_many_words: bool,
     /// Set while it waits for keys to be unlocked.
     unlocked: Option<watch::Receiver<()>>,
 }
 
 impl LongCommand {
+    #[inline]
+    pub(super) fn note_words(&mut self, count: usize) {
+        self.has_many_words = count > SHORT_WORDS_MAX;
+    }
+
     pub(super) fn is_waiting(&self) -> bool {
         self.unlocked.is_some()
     }
@@ -42,7 +49,7 @@ impl Connection {
         watched: &[(Bytes, WatchStamp)],
         run: &mut Write<'_>,
     ) -> Result<Option<Reply>, Error> {
-        if self.long.attempts.is_none() {
+        if self.long.attempts.is_none() && !self.long.has_many_words {
             let mut fetches = Vec::new();
             let outcome = self.decide(|member, wall_ms, seed| {
                 let written = member.within_budget(|member| member.write_if_unchanged(wall_ms, seed, watched, run));
@@ -142,4 +149,5 @@ impl Connection {
 
 /// Checking so many keys takes about 3 ms.
 pub(super) const UNSAMPLED_KEYS_MAX: usize = 16_384;
+const SHORT_WORDS_MAX: usize = 32_768;
 const RETRY_AFTER: Duration = Duration::from_millis(100);

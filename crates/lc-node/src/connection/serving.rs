@@ -51,6 +51,7 @@ impl Connection {
         // A blocked client waits for as long as it likes, so that time is not the command's.
         let began = since.filter(|_| !session.is_waiting()).unwrap_or(now);
         session.waits_for_replicas = false;
+        self.long.note_words(words.len());
         let mut reply = self.execute(session, words, may_defer);
         if let Some(wait) = call.as_ref().and_then(ReplicaWait::of)
             && matches!(reply, Some(Reply::Int(_) | Reply::Array(_)))

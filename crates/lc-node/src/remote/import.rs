@@ -5,8 +5,8 @@ use lc_api::bundles::{Imported, Transfer};
 use lc_bundle::{Cipher, Envelope, Header};
 use lc_core::wire::{Malformed, Reader};
 use lc_core::{Dot, NodeId, ReplicaId};
+use lc_member::EntryBatch;
 use lc_member::bundles::{BundleError, Manifest, Part};
-use lc_member::{EntryBatch, Member, Outgoing};
 
 use super::{RETRY, STEP_TIMEOUT, Status, ledger};
 use crate::Node;
@@ -79,8 +79,9 @@ impl Node {
                 })
                 .await?;
                 let member = self.member.read();
-                session.result.applied += (new - member.count_lacking(&dots)) as u64;
-                if member.count_lacking(&dots) > 0 {
+                let lacking = member.count_lacking(&dots);
+                session.result.applied += (new - lacking) as u64;
+                if lacking > 0 {
                     let blocked = member.blocked_among(sender, &dots).ok_or_else(|| member.why_not_imported())?;
                     let blocked = self.describe_blocked(blocked);
                     let action = if blocked.stored_in.is_empty() {
@@ -183,13 +184,6 @@ impl Node {
             ))),
             None => proposed.and(Err(Refusal::unavailable("the sender is not registered yet; retry"))),
         }
-    }
-
-    fn with_member<T>(&self, run: impl FnOnce(&mut Member, &mut Vec<Outgoing>) -> T) -> T {
-        let (mut member, mut frames) = (self.member.write(), Vec::new());
-        let outcome = run(&mut member, &mut frames);
-        crate::links::after_event(self, member, frames);
-        outcome
     }
 
     /// Repeats a step while the member is busy.

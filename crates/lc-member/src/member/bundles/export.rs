@@ -165,16 +165,14 @@ impl Member {
         for (dot, bytes, next) in records {
             if !export.covered.covers(dot) {
                 let entry = match limits.get(&dot.replica) {
-                    Some(last) if dot.seq > *last => Err(ExportStep::Held(self.not_final(dot))),
+                    Some(last) if dot.seq > *last => ExportStep::Held(self.not_final(dot)),
                     _ => self.entry_for_bundle(&export.region, bytes)?,
                 };
-                match entry {
-                    Ok(bytes) => entries.push(bytes),
-                    Err(step) => {
-                        held = Some(step);
-                        break;
-                    }
-                }
+                let ExportStep::Part(bytes) = entry else {
+                    held = Some(entry);
+                    break;
+                };
+                entries.push(bytes);
                 export.covered.raise(dot.replica, dot.seq);
                 export.manifest.upto.raise(dot.replica, dot.seq);
             }
@@ -197,13 +195,13 @@ impl Member {
         format!("a failover could still discard the latest writes of {}", self.region_of(dot.replica.node()))
     }
 
-    /// An entry without the tables that a region does not store, or the reason why it cannot leave now.
-    fn entry_for_bundle(&self, region: &str, bytes: Bytes) -> Result<Result<Bytes, ExportStep>, BundleError> {
+    /// A part with an entry, without the tables that a region does not store; or the reason why it cannot leave now.
+    fn entry_for_bundle(&self, region: &str, bytes: Bytes) -> Result<ExportStep, BundleError> {
         if self.tables.placement_version() == 0 && self.tables.restricted().is_empty() {
-            return Ok(Ok(bytes));
+            return Ok(ExportStep::Part(bytes));
         }
         let Some(outline) = self.outlines.if_ready(bytes.clone(), &self.tables).map_err(failed)? else {
-            return Ok(Err(ExportStep::Held("a large write is still being prepared".to_owned())));
+            return Ok(ExportStep::Held("a large write is still being prepared".to_owned()));
         };
         if self.as_remote().is_none() && placement::lacks_for(&outline.entry, &self.tables, region) {
             return Err(BundleError::NeedsFull(region.to_owned()));
@@ -211,9 +209,9 @@ impl Member {
         let stripped = self.outlines.stripped(&outline, &self.tables, region);
         if stripped.is_some() && self.as_remote().is_some() && outline.entry.dot.replica == self.me {
             self.note_blocked_write(outline.entry.dot, self.restricted_tables_of(&outline.entry));
-            return Ok(Err(ExportStep::Blocked));
+            return Ok(ExportStep::Blocked);
         }
-        Ok(Ok(stripped.unwrap_or(bytes)))
+        Ok(ExportStep::Part(stripped.unwrap_or(bytes)))
     }
 }
 

@@ -112,10 +112,10 @@ impl Member {
     /// needs rows from a bucket.
     pub(in crate::member) fn goes_to_backlog(&mut self, entry: &Entry) -> bool {
         let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return false };
-        if self.has_many_keys(&entry.ops) || self.records.is_entry_cold(entry) {
+        if entry.ops.len() as u64 > rows_max || self.records.is_entry_cold(entry) {
             return true;
         }
-        if self.records.locked.has_clear() && entry.ops.len() as u64 <= rows_max {
+        if self.records.locked.has_clear() {
             entry.ops.iter().filter_map(Op::key).for_each(|key| _ = self.clear_early(key));
         }
         if self.follows_backlog(entry) {
@@ -158,7 +158,7 @@ impl Member {
     /// The same, for an entry whose keys are known already.
     pub(super) fn add_to_backlog_with(&mut self, EntryKeys { hashes, clears }: EntryKeys, entry: Entry, bytes: usize) {
         let entry = Arc::new(entry);
-        self.state_transfer.ranges.applied_shared(&entry, bytes);
+        self.state_transfer.ranges.applied(&entry, bytes);
         self.records.locked.entry_added(hashes, !clears.is_empty());
         let is_in_parts = self.notices().tell_anything() && self.has_many_keys(&entry.ops);
         let part = if is_in_parts { self.part_from(&entry.ops, 0) } else { 0..entry.ops.len() };

@@ -129,6 +129,6 @@ impl KeySet {
     }
 }
 
-fn database_bit(key: &[u8]) -> u16 {
+pub(super) fn database_bit(key: &[u8]) -> u16 {
     1 << lc_db::Txn::database_of(key)
 }

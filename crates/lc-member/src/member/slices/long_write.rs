@@ -21,6 +21,7 @@ use super::SliceSettings;
 use super::encoded_ops::EncodedOps;
 use super::key_set::{EntryKeys, KeySet, Keys, first_of_each_key, sample_ops};
 use super::overlay::Overlay;
+use super::write_locks::{Changes, ManyKeys};
 use crate::Outlines;
 use crate::member::Member;
 use crate::member::state_transfer::claims::Claims;
@@ -62,7 +63,7 @@ struct Executed {
     /// One op for each key, for the checks that depend only on keys. If the keys are many, one op for each table and
     /// primary.
     samples: Vec<Op>,
-    has_many_keys: bool,
+    many_keys: Option<Arc<ManyKeys>>,
     keys: EntryKeys,
     encoded: EncodedOps,
     next: Option<Part>,
@@ -129,11 +130,12 @@ impl LongWrite {
         let samples =
             if has_many_keys { sample_ops(&ops, &self.tables) } else { first_of_each_key(&ops).cloned().collect() };
         let keys = EntryKeys::of(&ops);
+        let many_keys = has_many_keys.then(|| Arc::new(ManyKeys::of(&ops, &keys)));
         let encoded = EncodedOps::of(&mut ops, self.dot);
         if encoded.is_final() {
             self.outlines.prepare(&encoded.bytes, &self.tables);
         }
-        Executed { reply, ops, samples, has_many_keys, keys, encoded, next }
+        Executed { reply, ops, samples, many_keys, keys, encoded, next }
     }
 
     /// Whether the part that has run is not the last one. It goes to [`Member::commit_part`] then.
@@ -304,17 +306,14 @@ impl Member {
                 return Err(RowError::locked().into());
             }
             // Any key may have a lock of a transaction.
-            let checks_all = executed.has_many_keys && (self.records.may_have_locks || write.attempt.is_some());
+            let checks_all = executed.many_keys.is_some() && (self.records.may_have_locks || write.attempt.is_some());
             self.check_ops(if checks_all { &executed.ops } else { &executed.samples })?;
             self.check_not_erasing(&executed.ops)?;
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
-            if !executed.has_many_keys || !executed.keys.clears.is_empty() {
-                self.check_write_locks(Some(write.id), &executed.ops)?;
-            } else if !self.slices.locks.admit_many(write.id, &executed.ops, &executed.keys.hashes) {
-                return Err(RowError::locked().into());
-            }
+            let changes = executed.many_keys.as_ref().map_or(Changes::Few(&executed.ops), Changes::Many);
+            self.check_write_locks(Some(write.id), changes)?;
         }
-        let Executed { reply, mut ops, samples, has_many_keys, keys, encoded, next } =
+        let Executed { reply, mut ops, samples, many_keys, keys, encoded, next } =
             std::mem::replace(&mut write.outcome, Err(RowError::locked().into()))?;
         if ops.is_empty() {
             return Ok((reply, None));
@@ -329,7 +328,7 @@ impl Member {
         self.records.begin();
         Keys::of_ops(&samples)
             .for_each(|keys| self.records.touched(if let Keys::One(key) = keys { Some(key) } else { None }));
-        if has_many_keys {
+        if many_keys.is_some() {
             self.records.touched(None);
         }
         self.write_path.part = write.part;

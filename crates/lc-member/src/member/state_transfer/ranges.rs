@@ -12,7 +12,7 @@ mod sending;
 #[cfg(test)]
 mod tests;
 
-use std::borrow::Cow;
+use std::borrow::{Borrow, Cow};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -376,17 +376,11 @@ impl Ranges {
         self.contexts.tear(rows, &self.alone.without(entry), applied)
     }
 
-    /// Records an applied entry, local or remote. `bytes` is its approximate size.
-    pub(crate) fn applied(&mut self, entry: &Entry, bytes: usize) {
+    /// Records an applied entry, local or remote. `bytes` is its approximate size. A large entry should be in an
+    /// `Arc`, so that it is not copied.
+    pub(crate) fn applied(&mut self, entry: &(impl Borrow<Entry> + Clone + Into<Arc<Entry>>), bytes: usize) {
         if self.work.is_some() || self.look.is_some() {
-            self.tail.push(self.alone.without(entry).into_owned(), bytes);
-        }
-    }
-
-    /// Like [`Ranges::applied`], for an entry that may be too large to copy.
-    pub(crate) fn applied_shared(&mut self, entry: &Arc<Entry>, bytes: usize) {
-        if self.work.is_some() || self.look.is_some() {
-            match self.alone.without(entry) {
+            match self.alone.without(entry.borrow()) {
                 Cow::Borrowed(_) => self.tail.push(entry.clone(), bytes),
                 Cow::Owned(rest) => self.tail.push(rest, bytes),
             }
@@ -551,5 +545,7 @@ const TAIL_BYTES_MAX: usize = 64 << 20;
 const KNOWN_CELLS_MAX: usize = 256;
 /// Cells that one answer reads: a few milliseconds.
 const CELLS_AT_ONCE: usize = 20_000;
+/// After so many bytes of waiting answers, a tick installs no further one. A full answer of short cells takes 15 ms.
+pub(super) const INSTALLED_BYTES_AT_ONCE: usize = 128 << 10;
 /// Rows that one tick scans: a million in two seconds.
 const ROWS_AT_ONCE: usize = 5_000;

@@ -114,6 +114,7 @@ impl Ranges {
 
     pub(super) fn install_ahead(&mut self, here: &mut Here<'_>, out: &mut Vec<Do>) -> Result<(), RowError> {
         let Some(mut work) = self.work.take() else { return Ok(()) };
+        let enough = work.ahead_bytes.saturating_sub(super::INSTALLED_BYTES_AT_ONCE);
         for _ in 0..INSTALLS_AT_ONCE {
             let ready = work.ahead.iter().position(|records| here.applied.covers_all(&records.vector));
             let Some(records) = ready.and_then(|at| work.ahead.remove(at)) else { break };
@@ -123,6 +124,9 @@ impl Ranges {
             }
             work.ahead_bytes -= records.rows.len();
             self.install(records, &mut work, here, out)?;
+            if work.ahead_bytes < enough {
+                break;
+            }
         }
         self.work = Some(work);
         Ok(())
@@ -267,5 +271,5 @@ impl Ranges {
     }
 }
 
-/// Waiting answers that one tick installs: about 10 ms, and 100 MB/s.
+/// Waiting answers that one tick installs, if they are small.
 const INSTALLS_AT_ONCE: usize = 4;

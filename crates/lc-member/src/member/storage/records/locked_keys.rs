@@ -16,8 +16,8 @@ pub(crate) struct LockedKeys {
     /// was applied.
     added: u64,
     applied: u64,
-    /// The last entry that changes each key, by the key's hash.
-    last_of_key: HashMap<u64, u64, FixedState>,
+    /// The last entry that changes each key, by the key's hash. In parts, because a hash table grows all at once.
+    last_of_key: [HashMap<u64, u64, FixedState>; PARTS],
     /// The entries with too many keys for that map, each with its sorted hashes. Sorting is several times faster.
     large: Vec<(u64, Arc<Vec<u64>>)>,
     /// The last entry that changes all keys.
@@ -63,7 +63,7 @@ impl LockedKeys {
 
     /// Whether an entry of the backlog has an op on the key with this hash.
     fn is_named(&self, hash: u64) -> bool {
-        self.last_of_key.get(&hash).is_some_and(|last| *last > self.applied)
+        self.last_of_key[hash as usize % PARTS].get(&hash).is_some_and(|last| *last > self.applied)
             || self.large.iter().any(|(_, hashes)| hashes.binary_search(&hash).is_ok())
     }
 
@@ -108,7 +108,7 @@ impl LockedKeys {
             (self.last_of_all, self.cleared, self.cleared_bytes) = (self.added, Arc::default(), 0);
         }
         if hashes.len() < LARGE_KEYS_MIN {
-            self.last_of_key.extend(hashes.into_iter().map(|hash| (hash, self.added)));
+            hashes.into_iter().for_each(|hash| _ = self.last_of_key[hash as usize % PARTS].insert(hash, self.added));
         } else {
             self.large.push((self.added, Arc::new(hashes)));
         }
@@ -122,7 +122,7 @@ impl LockedKeys {
             (self.cleared, self.cleared_bytes, self.wanted) = Default::default();
         }
         if self.applied == self.added {
-            self.last_of_key = HashMap::default();
+            self.last_of_key = Default::default();
         }
     }
 
@@ -141,6 +141,7 @@ impl LockedKeys {
     }
 }
 
+const PARTS: usize = 32;
 const LARGE_KEYS_MIN: usize = 16_384;
 const CLEARED_BYTES_MAX: usize = 2 << 20;
 /// At most 4 MiB. Further commands ask again when they are next woken.

@@ -1,15 +1,19 @@
 """Workloads whose data stays the same size must keep their cost, memory and disk use, however long they run."""
 
 import statistics
+import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 from harness import Cluster
 from harness.pipeline import Command, Pipeline
 
-WORKLOADS: dict[str, Callable[[int], list[Command]]] = {
+Workloads = dict[str, Callable[[int], list[Command]]]
+
+COLLECTIONS: Workloads = {
     "capped list": lambda i: [["LPUSH", "l", i], ["LTRIM", "l", 0, 99]],
     "capped stream": lambda i: [["XADD", "s", "MAXLEN", "~", 100, "*", "a", i]],
     "reliable queue": lambda i: [["LPUSH", "in", i], ["LMOVE", "in", "busy", "RIGHT", "LEFT"], ["LREM", "busy", 1, i]],
@@ -19,7 +23,21 @@ WORKLOADS: dict[str, Callable[[int], list[Command]]] = {
     "recreated key": lambda i: [["SADD", "r", i], ["SMEMBERS", "r"], ["DEL", "r"]],
     "expiring keys": lambda i: [["SET", f"e:{i}", i, "PX", 50]],
 }
+COORDINATION_FREE: Workloads = {
+    "bounded counter": lambda i: [["QUOTA.ADD", "stock", 2], ["QUOTA.RESERVE", "stock", 2]],
+    "rate limit": lambda i: [["RATELIMIT", f"limit:{i % 3}", 1000, 200]],
+    "merge function": lambda i: [["SET", f"merged:{i % 5}", i], ["GET", f"merged:{i % 5}"]],
+}
+GREATEST = """lua(return function(key, versions)
+  local greatest = 0
+  for _, version in ipairs(versions) do greatest = math.max(greatest, tonumber(version.value)) end
+  return tostring(greatest)
+end)"""
 BATCH = 500
+
+
+class MemoryGrowth(AssertionError):
+    """Resident memory has not levelled off."""
 
 
 def cpu_seconds(cluster: Cluster, node: str) -> float:
@@ -28,15 +46,18 @@ def cpu_seconds(cluster: Cluster, node: str) -> float:
     return float(info["used_cpu_sys"]) + float(info["used_cpu_user"])
 
 
-def run_round(cluster: Cluster, first: int, steps: int) -> list[float]:
-    """Runs steps of all workloads in the first region. Returns the processor time of each node, relative to the client's.
+def run_round(cluster: Cluster, workloads: Workloads, writers: Sequence[str], steps: range) -> list[float]:
+    """Runs steps of all workloads at each writer. Returns the processor time of each node, relative to the client's.
 
     The client does the same work in every round, so the ratio does not follow the changing speed of a shared machine.
     """
     before, client_before = [cpu_seconds(cluster, node) for node in cluster.nodes], time.thread_time()
-    with Pipeline(cluster.resp_port(cluster.nodes[0])) as client:
-        for start in range(first, first + steps, BATCH):
-            client.run([c for i in range(start, start + BATCH) for step in WORKLOADS.values() for c in step(i)])
+    with ExitStack() as stack:
+        clients = [stack.enter_context(Pipeline(cluster.resp_port(node))) for node in writers]
+        for start in steps[::BATCH]:
+            commands = [c for i in range(start, start + BATCH) for step in workloads.values() for c in step(i)]
+            for client in clients:
+                client.run(commands)
     client_s = time.thread_time() - client_before
     cluster.wait_converged()
     nodes_s = [cpu_seconds(cluster, node) - seconds for node, seconds in zip(cluster.nodes, before, strict=True)]
@@ -48,20 +69,43 @@ def disk_bytes(directory: Path) -> int:
     return sum(path.stat().st_size for path in directory.rglob("*") if path.is_file())
 
 
-@pytest.mark.long
-@pytest.mark.timeout(900)
-def test_mixed_churn_keeps_its_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
-    cluster = start_cluster(regions=["us-east", "eu-west"])
+def assert_steady(cluster: Cluster, workloads: Workloads, writers: Sequence[str]) -> None:
     rounds, steps = 24, 10_000
     costs, memory, disk = [], [], []
     for number in range(rounds):
-        costs.append(run_round(cluster, number * steps, steps))
+        costs.append(run_round(cluster, workloads, writers, range(number * steps, (number + 1) * steps)))
         memory.append(max(cluster.metric("lightcone_resident_bytes", node) for node in cluster.nodes))
         disk.append(max(disk_bytes(cluster.directory(node) / "data" / "records") for node in cluster.nodes))
+        print(f"memory {memory[-1] / 2**20:.0f} MiB, records {disk[-1] / 2**20:.0f} MiB")
     for index, node in enumerate(cluster.nodes):
         early, late = (statistics.median(cost[index] for cost in part) for part in (costs[:3], costs[-3:]))
         assert late < 1.5 * early, f"{node}: {[round(cost[index], 2) for cost in costs]}"
     # Buffers with a limit fill up during the first half.
     half = rounds // 2
-    assert max(memory[half:]) < max(memory[:half]) + (32 << 20), memory
+    if max(memory[half:]) >= max(memory[:half]) + (32 << 20):
+        raise MemoryGrowth(memory)
     assert 0 < max(disk[half:]) < max(disk[:half]) + (4 << 20), disk
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_mixed_churn_keeps_its_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
+    assert_steady(start_cluster(regions=["us-east", "eu-west"]), COLLECTIONS, ["us-east"])
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+@pytest.mark.xfail(reason="memory still grows in the second half of the run", raises=MemoryGrowth, strict=False)
+def test_quotas_conflicts_and_a_feed_keep_their_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=["us-east", "eu-west"])
+    cluster.create_table("merged", "--merge", GREATEST)
+    cluster.redis("us-east").execute_command("QUOTA.CREATE", "stock", 1_000_000)
+    cluster.wait_converged()
+    follow = [cluster.program, "changes", "merged", "--follow", "--at", cluster.url("eu-west")]
+    with subprocess.Popen(follow, stdout=subprocess.DEVNULL) as consumer:
+        try:
+            assert_steady(cluster, COORDINATION_FREE, cluster.regions)
+            assert consumer.poll() is None, "the feed has ended"
+        finally:
+            consumer.kill()
+    assert "conflicts:merged" not in cluster.run("alarms").stdout

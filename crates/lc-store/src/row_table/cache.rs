@@ -3,7 +3,7 @@
 //!
 //! Readers never wait for the cache. A flush has a low priority, and may be descheduled while it holds a shard.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use hashbrown::HashTable;
@@ -17,13 +17,15 @@ use super::packed::Packed;
 pub(super) struct Cache {
     shards: Box<[RwLock<Shard>]>,
     shard_bytes_max: usize,
+    /// The sum over all shards, so that a status request takes none of their locks.
+    bytes: AtomicUsize,
 }
 
 impl Cache {
     pub(super) fn new(bytes_max: usize) -> Cache {
         let count = (bytes_max / SHARD_BYTES).next_power_of_two().clamp(SHARDS, SHARDS_MAX);
         let shards = (0..count).map(|_| RwLock::new(Shard::default())).collect();
-        Cache { shards, shard_bytes_max: bytes_max / count }
+        Cache { shards, shard_bytes_max: bytes_max / count, bytes: AtomicUsize::new(0) }
     }
 
     /// The row as the cache knows it: `None` if it does not, `Some(None)` if the row is absent.
@@ -34,13 +36,13 @@ impl Cache {
     /// Remembers a row that was read from the store, unless its shard is in use.
     pub(super) fn offer(&self, hash: u64, row: Packed) {
         if let Some(mut shard) = try_briefly(|| self.shard(hash).try_write()) {
-            shard.put(hash as u32, row, self.shard_bytes_max);
+            self.change(&mut shard, |shard| shard.put(hash as u32, row, self.shard_bytes_max));
         }
     }
 
     /// Remembers a row that a flush writes.
     pub(super) fn put(&self, hash: u64, row: Packed) {
-        self.shard(hash).write().put(hash as u32, row, self.shard_bytes_max);
+        self.change(&mut self.shard(hash).write(), |shard| shard.put(hash as u32, row, self.shard_bytes_max));
     }
 
     /// Remembers for a short while that the store lacks a row.
@@ -55,11 +57,19 @@ impl Cache {
 
     /// Forgets a row, or its absence.
     pub(super) fn forget(&self, hash: u64, key: &[u8]) {
-        self.shard(hash).write().forget(hash as u32, key);
+        self.change(&mut self.shard(hash).write(), |shard| shard.forget(hash as u32, key));
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.shards.iter().map(|shard| shard.read().bytes).sum()
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    fn change(&self, shard: &mut Shard, change: impl FnOnce(&mut Shard)) {
+        let before = shard.bytes;
+        change(shard);
+        if shard.bytes != before {
+            self.bytes.fetch_add(shard.bytes.wrapping_sub(before), Ordering::Relaxed);
+        }
     }
 
     /// The caller may hold several shards, and one several times. `None` if a writer has the shard.
@@ -224,8 +234,8 @@ mod tests {
     fn a_reader_does_without_a_shard_that_a_flush_holds() {
         let (cache, hash) = (Cache::new(1 << 20), hash(&key(1)));
         put(&cache, 1, Some(b"old"));
-        let held = cache.shard(hash).write();
-        assert_eq!(get(&cache, 1), None);
+        let (bytes, held) = (cache.bytes(), cache.shard(hash).write());
+        assert_eq!((get(&cache, 1), cache.bytes()), (None, bytes));
         cache.offer(hash, Packed::new(&key(1), Some(b"offered")));
         put(&cache, 1, None);
         drop(held);

@@ -14,6 +14,7 @@ mod purge;
 mod reclaim;
 mod table_file;
 mod table_list;
+mod upkeep;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,10 +27,11 @@ use fjall::config::PartitioningPolicy;
 use fjall::{Database, Guard, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
-use crate::store::{KeyCheck, is_span};
+use crate::store::{KeyCheck, UNSYNCED_BYTES_MAX, is_span};
 use crate::{Aside, ChangeIter, Error, Frozen, Row, RowChange, RowIter, Sink, Store};
 use frozen::FrozenRows;
 use table_list::TableList;
+use upkeep::Upkeep;
 
 /// Sizes of a [`FjallStore`].
 #[derive(Clone, Debug)]
@@ -73,6 +75,7 @@ struct Open {
     tables: RwLock<Arc<TableList>>,
     /// Held while `tables` is replaced, so that an older list never replaces a newer one.
     refreshing: Mutex<()>,
+    upkeep: Mutex<Upkeep>,
     rows: Keyspace,
     /// The number of that keyspace.
     number: u64,
@@ -185,9 +188,14 @@ impl FjallStore {
         let keyspace = rows_of(&open);
         wait_for_compaction(open.as_ref().expect("now() has looked"));
         let mut ingestion = keyspace.start_ingestion().map_err(failed("begin a commit"))?;
-        let mut keys = KeyCheck::default();
+        let (mut keys, mut unsynced) = (KeyCheck::default(), 0);
         produce(&mut |key, value| {
             keys.check(key)?;
+            unsynced += (key.len() + value.map_or(0, <[u8]>::len)) as u64;
+            if unsynced >= UNSYNCED_BYTES_MAX {
+                unsynced = 0;
+                opened(&open).sync_growing_tables();
+            }
             let written = match value {
                 Some(value) => ingestion.write(key, value),
                 None => ingestion.write_tombstone(key),
@@ -224,7 +232,7 @@ impl Store for FjallStore {
     }
 
     fn refresh(&self) {
-        self.open.read_recursive().iter().for_each(Open::refresh);
+        self.open.read_recursive().iter().for_each(Open::follow_compaction);
     }
 
     fn look(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
@@ -255,7 +263,7 @@ impl Store for FjallStore {
     }
 
     fn approximate_bytes(&self) -> u64 {
-        self.open.read_recursive().as_ref().map_or(0, |open| open.rows.disk_space())
+        self.open.read_recursive().as_ref().map_or(0, |open| open.tables().bytes())
     }
 
     fn mend(&self) -> Result<(), Error> {
@@ -346,7 +354,8 @@ impl Open {
             database.delete_keyspace(keyspace(other)?)?;
         }
         let tables = RwLock::new(Arc::new(TableList::of(&rows)));
-        Ok(Open { tables, refreshing: Mutex::default(), rows, number: current, partitions, database })
+        let (refreshing, upkeep) = Default::default();
+        Ok(Open { tables, refreshing, upkeep, rows, number: current, partitions, database })
     }
 
     fn tables(&self) -> Arc<TableList> {

@@ -197,3 +197,7 @@ impl KeyCheck {
 pub(crate) fn is_span(from: &[u8], to: Option<&[u8]>) -> bool {
     to.is_none_or(|to| from < to)
 }
+
+/// A store syncs a growing file in steps of this size. The journal's syncs wait for the disk meanwhile, which takes
+/// about 80 ms for a whole file of 64 MiB.
+pub(crate) const UNSYNCED_BYTES_MAX: u64 = 2 << 20;

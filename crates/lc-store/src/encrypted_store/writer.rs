@@ -9,7 +9,7 @@ use super::block::{Builder, Place, key_hash};
 use super::failed;
 use super::run::{LZ4, RunInfo, UNCOMPRESSED, file_name};
 use crate::Error;
-use crate::store::KeyCheck;
+use crate::store::{KeyCheck, UNSYNCED_BYTES_MAX};
 
 pub(super) struct RunWriter {
     info: RunInfo,
@@ -126,6 +126,4 @@ const DATA_BLOCK_BYTES: usize = 4096;
 /// About 80 data blocks. The block's filter adds 10 bits for each of their rows.
 const INDEX_BLOCK_BYTES: usize = 4096;
 const BUFFER_BYTES: usize = 256 << 10;
-/// One sync of a whole large file would delay the journal's syncs.
-const UNSYNCED_BYTES_MAX: u64 = 32 << 20;
 const WRITING: &str = "write encrypted rows";

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
 
-use fjall::{AbstractTree, Keyspace};
+use fjall::Keyspace;
 
-use super::{FjallStore, failed, opened};
+use super::{FjallStore, TableList, failed, opened};
 use crate::Error;
 
 impl FjallStore {
@@ -30,14 +30,13 @@ impl FjallStore {
         let open = self.now(DOING)?;
         let open = opened(&open);
         open.let_go_of_tables()?;
-        let version = open.rows.tree.current_version();
-        let current: BTreeSet<OsString> = version.iter_tables().map(|table| table.id().to_string().into()).collect();
+        let current = TableList::of(&open.rows).names();
         let files = table_files(&open.rows)?;
         Ok(self.files_at_purge.lock().intersection(&files).all(|file| current.contains(file)))
     }
 }
 
-fn table_files(rows: &Keyspace) -> Result<BTreeSet<OsString>, Error> {
+pub(super) fn table_files(rows: &Keyspace) -> Result<BTreeSet<OsString>, Error> {
     let list = || -> io::Result<_> {
         std::fs::read_dir(rows.path().join("tables"))?.map(|file| Ok(file?.file_name())).collect()
     };

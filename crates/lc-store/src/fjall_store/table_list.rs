@@ -6,6 +6,8 @@
 //!
 //! Every commit is an ingestion and fjall's memtables stay empty, so the table files have all rows.
 
+use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -21,7 +23,7 @@ use crate::Error;
 /// The tables of a keyspace at one moment. Their files are not deleted while the list or one of its scans exists.
 pub(super) struct TableList {
     /// The engine's number for this state of the keyspace.
-    version: u64,
+    pub version: u64,
     /// Newest first. The tables of a run are sorted, and do not overlap.
     runs: Vec<Vec<Table>>,
 }
@@ -37,6 +39,16 @@ impl TableList {
     /// Waits for the engine's lock.
     pub(super) fn is_current(&self, rows: &Keyspace) -> bool {
         rows.tree.current_version().id() == self.version
+    }
+
+    /// The size of the files.
+    pub(super) fn bytes(&self) -> u64 {
+        self.runs.iter().flatten().map(|table| table.metadata.file_size).sum()
+    }
+
+    /// The names of the files.
+    pub(super) fn names(&self) -> BTreeSet<OsString> {
+        self.runs.iter().flatten().map(|table| table.id().to_string().into()).collect()
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {

@@ -64,7 +64,7 @@ impl Connection {
         let reply = self.run(&mut session, &word("EXEC")).await;
         let (wait, hold) = (self.take_wait(), self.take_hold());
         if let Some(wait) = wait {
-            self.node.clone().durable(wait).await?;
+            self.durable(wait).await?;
         }
         if let Some(hold) = hold {
             self.held(hold).await?;
@@ -94,7 +94,7 @@ impl Connection {
         let mut reply = self.run(&mut session, words).await;
         let (wait, hold) = (self.take_wait(), self.take_hold());
         if let Some(wait) = wait
-            && let Err(error) = self.node.clone().durable(wait).await
+            && let Err(error) = self.durable(wait).await
         {
             session.tally.retract(&error);
             self.answered(&mut session);
@@ -113,7 +113,7 @@ impl Connection {
         // The token may name writes of others that are not durable yet.
         let token = session.token(self).ok();
         if let Some(wait) = self.take_wait() {
-            self.node.clone().durable(wait).await?;
+            self.durable(wait).await?;
         }
         Ok(Answered { reply, session: token, receipt })
     }

@@ -47,6 +47,8 @@ pub struct Connection {
     long: long_commands::LongCommand,
     cold: ColdReads,
     serving: serving::Serving,
+    /// The journal bytes of the writes whose replies have not been sent yet.
+    written_bytes: u64,
     /// When the requests began to be executed whose replies have not been sent yet.
     began: Duration,
     /// The last sampled write among those requests.
@@ -63,6 +65,7 @@ impl Connection {
         let request = Request::new(node.config.queues.journal_wait);
         Connection {
             began: node.now(),
+            written_bytes: 0,
             sampled_write: None,
             forwarder: None,
             http: None,
@@ -88,6 +91,13 @@ impl Connection {
     /// The journal position that must be durable before the replies made so far may leave.
     pub fn take_wait(&mut self) -> Option<Wait> {
         self.request.take_wait()
+    }
+
+    /// Like [`Node::durable`]. While flushes are behind, it takes longer the more this client has written.
+    pub async fn durable(&mut self, wait: Wait) -> Result<(), Error> {
+        self.node.durable(wait).await?;
+        self.node.wait_for_flush(std::mem::take(&mut self.written_bytes)).await;
+        Ok(())
     }
 
     /// The acknowledgements of other regions that the reply of the last command waits for.
@@ -275,7 +285,7 @@ impl Connection {
     ) -> Result<T, Error> {
         let (wall_ms, seed) = (self.node.wall_ms(), self.node.seed());
         let mut member = self.node.member.write();
-        let (now, before) = (self.node.now(), member.last_dot());
+        let (now, before, appended) = (self.node.now(), member.last_dot(), member.appended());
         let outcome = self
             .request
             .write(&mut member, now, |member| as_writer(member, self.client.id, |member| run(member, wall_ms, seed)));
@@ -289,6 +299,7 @@ impl Connection {
         self.slot = None;
         if member.last_dot() != before {
             self.serving.last_write = Some(member.last_dot());
+            self.written_bytes += member.appended().0.saturating_sub(appended.0);
         }
         // Registered with the member locked: no acknowledgement can settle the ticket before its waiter exists.
         let hold = self.request.take_hold();

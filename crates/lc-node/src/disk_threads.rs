@@ -225,8 +225,7 @@ fn flush_once(node: &Node, even_if_small: bool) -> bool {
             }
         }
     }
-    let dirty = node.member.read().dirty_bytes();
-    node.dirty_bytes.store(dirty as u64, Ordering::Relaxed);
+    node.note_dirty_bytes(&node.member.read());
     has_flushed
 }
 

@@ -13,6 +13,7 @@ mod aggregates;
 pub mod archive;
 mod audience;
 mod audit;
+mod backpressure;
 mod blocking;
 mod bucket;
 mod call;

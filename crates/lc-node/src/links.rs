@@ -317,6 +317,7 @@ fn tick_once(node: &Node, apart: bool, commands: u64) -> bool {
     let mut member = node.member.write();
     member.set_commands(commands);
     member.tick(node.now(), node.wall_ms(), &mut frames);
+    node.note_dirty_bytes(&member);
     let apart = tell_of_clock(apart, member.health().clock_apart());
     node.send(frames);
     node.deliver_settled(&mut member);
@@ -349,6 +350,6 @@ const EVENTS_MAX: usize = 4096;
 const TICK: Duration = Duration::from_millis(10);
 /// Half of the interval between heartbeats, by which peers judge this node.
 const TICK_IDLE: Duration = Duration::from_millis(50);
-/// Decoding the records of a frame of this size takes a millisecond or more.
-const LONG_FRAME_BYTES: usize = 64 * 1024;
+/// A frame of this size can have a thousand ops, which take milliseconds to apply.
+const LONG_FRAME_BYTES: usize = 16 * 1024;
 const LONG_TICK: Duration = Duration::from_millis(2);

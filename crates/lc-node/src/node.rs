@@ -210,7 +210,7 @@ impl Node {
             // Boxed, because it is rare: otherwise the future of every waiting client would reserve room for it.
             Box::pin(self.durable_late(durable, position, waits)).await?;
         }
-        self.room_in_memory().await;
+        self.wait_for_flush(0).await;
         Ok(())
     }
 
@@ -235,14 +235,6 @@ impl Node {
             return Ok(());
         }
         Err(lc_db::Error::Unavailable(why.unwrap_or_else(|| "the node is stopping".to_owned())))
-    }
-
-    /// Back-pressure: while too many changed rows wait for the store, writing clients wait, so that memory does not grow.
-    async fn room_in_memory(&self) {
-        let limit = (self.config.dirty_bytes_max as u64).saturating_mul(DIRTY_TIMES_MAX);
-        while self.dirty_bytes.load(Ordering::Relaxed) > limit && !self.stopping.load(Ordering::Relaxed) {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
     }
 
     /// A connection was turned away because there are too many.
@@ -472,5 +464,3 @@ fn in_doubt(Waits { why, for_room }: &Waits) -> lc_db::Error {
 
 /// A write that was decided just before the journal had to wait for the disk waits this long before its client is told.
 const ROOM_PATIENCE: Duration = Duration::from_secs(2);
-/// Changed rows may grow to this many times their flush size before writers wait.
-const DIRTY_TIMES_MAX: u64 = 2;

@@ -80,7 +80,15 @@ impl Node {
     pub(crate) fn receive_entries(&self, peer: NodeId, batches: Vec<EntryBatch>) {
         for mut batch in batches {
             batch.summarize(&self.tables(), &self.outlines, SliceSettings::default());
-            self.with_member(|member, frames| member.entries(self.now(), self.wall_ms(), peer, batch, frames));
+            let held = self.with_member(|member, frames| {
+                let began = self.now();
+                member.entries(began, self.wall_ms(), peer, batch, frames);
+                self.now().saturating_sub(began)
+            });
+            // A client's write takes the lock three times, and must not wait for a batch each time.
+            if held >= LONG_HOLD {
+                lc_env::pause(if self.is_flush_behind() { held.min(FLUSH_PAUSE_MAX) } else { SLICE_PAUSE });
+            }
         }
     }
 
@@ -113,6 +121,9 @@ impl Node {
 
 /// Leaves other clients a fifth of the member's time or more.
 const SLICE_PAUSE: Duration = Duration::from_micros(400);
+const LONG_HOLD: Duration = Duration::from_millis(2);
+/// Leaves the processor to a flush that is behind. Other frames wait meanwhile.
+const FLUSH_PAUSE_MAX: Duration = Duration::from_millis(10);
 const PART_POLL: Duration = Duration::from_millis(2);
 /// A disk that is full or has stalled makes the commit fail by then.
 const PART_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -34,7 +34,7 @@ impl Connect for Clients {
             local_address: ends.local_address,
             descriptor: Some(ends.descriptor),
         });
-        NodeClient { node: self.0.clone(), connection, kind: self.1 }
+        NodeClient { connection, kind: self.1 }
     }
 
     fn refused(&self, _address: SocketAddr) {
@@ -44,7 +44,6 @@ impl Connect for Clients {
 
 /// One client of the RESP door.
 pub struct NodeClient {
-    node: Arc<Node>,
     connection: Connection,
     kind: lc_db::ClientKind,
 }
@@ -77,7 +76,7 @@ impl Client for NodeClient {
     }
 
     async fn durable(&mut self, wait: Wait) -> Result<(), lc_db::Error> {
-        self.node.durable(wait).await
+        self.connection.durable(wait).await
     }
 
     type Hold = lc_node::Hold;

@@ -45,9 +45,9 @@ impl EntryBatch {
     /// entries, which goes to [`Member::frame`].
     pub fn split(frame: &Bytes) -> Option<Vec<EntryBatch>> {
         let Ok(wire::Frame::Entries { entries, urgent }) = wire::decode(frame.clone()) else { return None };
-        let (mut batches, mut ops) = (Vec::<EntryBatch>::new(), BATCH_OPS);
+        let (mut batches, mut ops) = (Vec::<EntryBatch>::new(), 0);
         for decoded in EntryBatch::decode(entries, urgent).ok()?.entries {
-            if ops >= BATCH_OPS {
+            if batches.is_empty() || ops + decoded.entry.ops.len() > BATCH_OPS {
                 batches.push(EntryBatch { entries: Vec::new(), urgent });
                 ops = 0;
             }
@@ -125,4 +125,5 @@ impl Member {
     }
 }
 
-const BATCH_OPS: usize = 1024;
+/// Only a batch of one entry has more.
+const BATCH_OPS: usize = 512;

@@ -216,6 +216,9 @@ pub struct DevOptions {
     /// Bandwidth of each link in each direction, in megabits per second. Default: unlimited.
     #[arg(long, value_name = "MBIT")]
     pub bandwidth_mbit: Option<f64>,
+    /// Share of the machine's memory that the regions' nodes divide among them, in percent.
+    #[arg(long, value_name = "PERCENT", default_value_t = 50.0)]
+    pub memory_percent: f64,
     /// Encrypt the files of all nodes, with a key file for each region in the data directory.
     #[arg(long)]
     pub encrypt: bool,

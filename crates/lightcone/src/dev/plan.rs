@@ -28,6 +28,8 @@ pub struct Plan {
     pub encrypts: bool,
     /// The port on which the world takes orders.
     control_port: u16,
+    /// Share of the machine's memory for all nodes together.
+    memory_percent: f64,
 }
 
 /// One node, one process.
@@ -103,6 +105,7 @@ impl Plan {
             Plan {
                 members,
                 directory: directory.to_owned(),
+                memory_percent: within("--memory-percent", options.memory_percent, MEMORY_PERCENT_MIN, 95.0)?,
                 routing: (*options.routing).clone(),
                 encrypts: options.encrypt,
                 control_port,
@@ -192,7 +195,7 @@ impl Plan {
             own.cluster_port().map(|port| format!("cluster_listen = \"127.0.0.1:{port}\"\n")).unwrap_or_default(),
             own.http_port,
             own.link_port,
-            MEMORY_PERCENT / self.members.len() as f64,
+            (self.memory_percent / self.members.len() as f64).max(MEMORY_PERCENT_MIN),
         );
         text += &self.routing.dns_toml(own.resp_port - self.members[0].resp_port);
         text += &self.shard_toml(own);
@@ -317,11 +320,14 @@ fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<V
     seats.zip(links).map(member).collect()
 }
 
-fn weather(options: &DevOptions) -> Result<Weather, Error> {
-    let within = |name: &str, value: f64, min: f64, max: f64| match (min..=max).contains(&value) {
+fn within(name: &str, value: f64, min: f64, max: f64) -> Result<f64, Error> {
+    match (min..=max).contains(&value) {
         true => Ok(value),
         false => Err(Error::Usage(format!("{name} {value}: must be from {min} to {max}"))),
-    };
+    }
+}
+
+fn weather(options: &DevOptions) -> Result<Weather, Error> {
     within("--rtt-scale", options.rtt_scale, 0.0, 100.0)?;
     let bandwidth = options.bandwidth_mbit.map(|mbit| within("--bandwidth-mbit", mbit, 0.01, 100_000.0)).transpose()?;
     Ok(Weather {
@@ -372,8 +378,8 @@ pub(super) fn free_link_ports(count: usize) -> Result<Vec<u16>, Error> {
 
 /// Between a node's two Redis ports.
 const CLUSTER_PORT_OFFSET: u16 = 25;
-/// Share of the machine's memory for all nodes together; the rest is left to the developer's other programs.
-const MEMORY_PERCENT: f64 = 50.0;
+/// The least that a node's configuration accepts.
+const MEMORY_PERCENT_MIN: f64 = 0.1;
 /// Node ids end at 63, so that an id fits into one byte with its flags.
 const NODES_MAX: usize = 63;
 /// More than there can be regions, and little enough that nine nodes of a region end before the default ports of the next door.

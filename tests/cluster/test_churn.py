@@ -36,10 +36,6 @@ end)"""
 BATCH = 500
 
 
-class MemoryGrowth(AssertionError):
-    """Resident memory has not levelled off."""
-
-
 def cpu_seconds(cluster: Cluster, node: str) -> float:
     """Processor time, which does not depend on the machine's other work as elapsed time does."""
     info = cluster.redis(node).info("cpu")
@@ -69,8 +65,9 @@ def disk_bytes(directory: Path) -> int:
     return sum(path.stat().st_size for path in directory.rglob("*") if path.is_file())
 
 
-def assert_steady(cluster: Cluster, workloads: Workloads, writers: Sequence[str]) -> None:
-    rounds, steps = 24, 10_000
+def assert_steady(cluster: Cluster, workloads: Workloads, writers: Sequence[str], rounds: int, slack_mib: int) -> None:
+    """`slack_mib` is the room that a running compaction may take on the disk."""
+    steps = 10_000
     costs, memory, disk = [], [], []
     for number in range(rounds):
         costs.append(run_round(cluster, workloads, writers, range(number * steps, (number + 1) * steps)))
@@ -82,29 +79,28 @@ def assert_steady(cluster: Cluster, workloads: Workloads, writers: Sequence[str]
         assert late < 1.5 * early, f"{node}: {[round(cost[index], 2) for cost in costs]}"
     # Buffers with a limit fill up during the first half.
     half = rounds // 2
-    if max(memory[half:]) >= max(memory[:half]) + (32 << 20):
-        raise MemoryGrowth(memory)
-    assert 0 < max(disk[half:]) < max(disk[:half]) + (4 << 20), disk
+    assert max(memory[half:]) < max(memory[:half]) + (32 << 20), memory
+    assert 0 < max(disk[half:]) < max(disk[:half]) + (slack_mib << 20), disk
 
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
 def test_mixed_churn_keeps_its_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
-    assert_steady(start_cluster(regions=["us-east", "eu-west"]), COLLECTIONS, ["us-east"])
+    assert_steady(start_cluster(regions=["us-east", "eu-west"]), COLLECTIONS, ["us-east"], rounds=24, slack_mib=4)
 
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-@pytest.mark.xfail(reason="memory still grows in the second half of the run", raises=MemoryGrowth, strict=False)
 def test_quotas_conflicts_and_a_feed_keep_their_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
-    cluster = start_cluster(regions=["us-east", "eu-west"])
+    # With small limits, the caches fill up and the store is compacted within the first half of the run.
+    cluster = start_cluster(regions=["us-east", "eu-west"], options=["--memory-percent", "0.2"])
     cluster.create_table("merged", "--merge", GREATEST)
     cluster.redis("us-east").execute_command("QUOTA.CREATE", "stock", 1_000_000)
     cluster.wait_converged()
     follow = [cluster.program, "changes", "merged", "--follow", "--at", cluster.url("eu-west")]
     with subprocess.Popen(follow, stdout=subprocess.DEVNULL) as consumer:
         try:
-            assert_steady(cluster, COORDINATION_FREE, cluster.regions)
+            assert_steady(cluster, COORDINATION_FREE, cluster.regions, rounds=40, slack_mib=16)
             assert consumer.poll() is None, "the feed has ended"
         finally:
             consumer.kill()

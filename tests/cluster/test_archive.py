@@ -232,6 +232,9 @@ def test_every_region_restores_the_same_moment_of_running_transactions(nodes: No
 @pytest.mark.long
 def test_writes_that_a_failover_discarded_are_not_restored(nodes: Nodes, archive: Path) -> None:
     us, eu, ap = three_regions(nodes, archive)
+    # Otherwise us-east and ap-northeast have no majority after their restart.
+    for node in (us, ap):
+        wait_until(lambda node=node: len(node.get("/status")["control_plane"]["voters"]) == 3, "three nodes vote")
     us.cli("table", "create", "orders", "--writers", "home(eu-west)", "--ack", "local", "--failover", "manual")
     wait_until(lambda: us.redis.set("orders:kept", 1), "a write")
     wait_agreeing(us, eu, ap)

@@ -1,11 +1,6 @@
 //! Removes the bytes of deleted and overwritten rows from the disk, by a compaction of all tables.
 
-use std::collections::BTreeSet;
-use std::ffi::OsString;
-use std::io;
-
-use fjall::Keyspace;
-
+use super::table_list::table_files;
 use super::{FjallStore, TableList, failed, opened};
 use crate::Error;
 
@@ -34,13 +29,6 @@ impl FjallStore {
         let files = table_files(&open.rows)?;
         Ok(self.files_at_purge.lock().intersection(&files).all(|file| current.contains(file)))
     }
-}
-
-pub(super) fn table_files(rows: &Keyspace) -> Result<BTreeSet<OsString>, Error> {
-    let list = || -> io::Result<_> {
-        std::fs::read_dir(rows.path().join("tables"))?.map(|file| Ok(file?.file_name())).collect()
-    };
-    list().map_err(|error| failed(DOING)(error.into()))
 }
 
 const DOING: &str = "purge deleted rows";

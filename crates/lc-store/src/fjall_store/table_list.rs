@@ -17,7 +17,7 @@ use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::{BoxedIterator, SeqNo, Slice, Table};
 
-use super::{Step, unread};
+use super::{Step, failed, unread};
 use crate::Error;
 
 /// The tables of a keyspace at one moment. Their files are not deleted while the list or one of its scans exists.
@@ -81,6 +81,14 @@ impl TableList {
             }))
         })
     }
+}
+
+/// The names of all files in the keyspace's folder of tables, including those that are unfinished or compacted.
+pub(super) fn table_files(rows: &Keyspace) -> Result<BTreeSet<OsString>, Error> {
+    let list = || -> std::io::Result<_> {
+        std::fs::read_dir(rows.path().join("tables"))?.map(|file| Ok(file?.file_name())).collect()
+    };
+    list().map_err(|error| failed("list table files")(error.into()))
 }
 
 /// The tables of a run that may have keys from `first` to `last`, both included.

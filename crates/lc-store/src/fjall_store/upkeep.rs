@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::fs::File;
 
 use super::Open;
-use super::purge::table_files;
+use super::table_list::table_files;
 use crate::store::UNSYNCED_BYTES_MAX;
 
 #[derive(Default)]

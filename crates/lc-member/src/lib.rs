@@ -45,6 +45,7 @@ pub use member::slices::SliceSettings;
 pub use member::slices::batches::EntryBatch;
 pub use member::slices::jobs::LongJob;
 pub use member::slices::long_write::{Attempts, Begun, LongWrite};
+pub use member::storage::dirty_limits::DirtyLimits;
 pub use member::storage::salvage::{open_encrypted_records, open_records};
 pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,

@@ -482,6 +482,7 @@ impl Member {
     ) -> Vec<Arrival<Received>> {
         let room = self.settings.journal.pending_bytes_max.saturating_sub(self.write_path.journal.pending_bytes());
         let (mut arrivals, mut taken, mut waits) = (Vec::with_capacity(entries.len()), 0, false);
+        let is_full = self.upkeep.room.is_used_up() || self.must_peers_wait_for_flush();
         for Received { mut entry, mut bytes, mut summary } in entries {
             taken += bytes.len() + RECORD_OVERHEAD_BYTES;
             let origin = entry.dot.replica.node();
@@ -489,8 +490,7 @@ impl Member {
                 self.counters.entries_of_strangers += 1;
                 continue;
             }
-            if self.upkeep.room.is_used_up() || taken > room || self.backlog_refuses(&entry) || self.is_upload_behind()
-            {
+            if is_full || taken > room || self.backlog_refuses(&entry) {
                 self.replicator.note_backpressure(now, entry.dot.replica);
                 self.counters.entries_put_off += 1;
                 break;

@@ -1,19 +1,19 @@
 //! Slows writers down while flushes are behind, so that unflushed rows do not fill the memory.
 //!
-//! Above 1.5 times `dirty_bytes_max`, a reply is delayed in proportion to the bytes that its client has written. A bulk
-//! load thus leaves the processor to the flush, and small writes hardly notice. Above twice that size, all writers wait.
+//! Between the first two [`DirtyLimits`], a reply is delayed in proportion to the bytes that its client has written. A
+//! bulk load thus leaves the processor to the flush, and small writes hardly notice. Above them, all writers wait.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lc_member::Member;
+use lc_member::{DirtyLimits, Member};
 
 use crate::Node;
 
 impl Node {
     /// Publishes the size of the unflushed rows, for tasks that do not hold the member.
     pub(crate) fn note_dirty_bytes(&self, member: &Member) {
-        self.dirty_bytes.store(member.dirty_bytes() as u64, Ordering::Relaxed);
+        self.dirty_bytes.store(member.dirty_bytes(), Ordering::Relaxed);
     }
 
     pub(crate) fn is_flush_behind(&self) -> bool {
@@ -35,18 +35,18 @@ impl Node {
     }
 
     fn delay_for(&self, written_bytes: u64) -> Option<Duration> {
-        delay(self.dirty_bytes.load(Ordering::Relaxed), self.config.dirty_bytes_max as u64, written_bytes)
+        delay(self.dirty_bytes.load(Ordering::Relaxed), DirtyLimits::of(self.config.dirty_bytes_max), written_bytes)
     }
 }
 
 /// `None` unless the flush is behind.
-fn delay(dirty_bytes: u64, dirty_bytes_max: u64, written_bytes: u64) -> Option<Duration> {
-    let half = (dirty_bytes_max / 2).max(1);
-    let excess = dirty_bytes.checked_sub(half.saturating_mul(3)).filter(|excess| *excess > 0)?;
-    if excess > half {
+fn delay(dirty_bytes: usize, limits: DirtyLimits, written_bytes: u64) -> Option<Duration> {
+    let excess = dirty_bytes.checked_sub(limits.slow_writers).filter(|excess| *excess > 0)?;
+    if dirty_bytes > limits.stop_writers {
         return Some(Duration::MAX);
     }
-    Some(DELAY_PER_BYTE_MAX.mul_f64(written_bytes as f64 * excess as f64 / half as f64))
+    let share = excess as f64 / (limits.stop_writers - limits.slow_writers) as f64;
+    Some(DELAY_PER_BYTE_MAX.mul_f64(written_bytes as f64 * share))
 }
 
 /// Just below the hard limit, a connection writes 50 kB a second.
@@ -57,14 +57,15 @@ const POLL: Duration = Duration::from_millis(2);
 mod tests {
     use std::time::Duration;
 
-    use super::delay;
+    use super::{DirtyLimits, delay};
 
     #[test]
     fn the_delay_grows_with_the_unflushed_rows_and_the_size_of_the_write() {
-        let ms = |dirty, written| delay(dirty, 1000, written).map(|it| (it.as_secs_f64() * 1000.0).round() as u64);
+        let limits = DirtyLimits::of(1000);
+        let ms = |dirty, written| delay(dirty, limits, written).map(|it| (it.as_secs_f64() * 1000.0).round() as u64);
         assert_eq!([ms(0, 10_000), ms(1500, 10_000)], [None, None]);
         assert_eq!([ms(1750, 10_000), ms(2000, 10_000)], [Some(100), Some(200)]);
         assert_eq!([ms(2000, 0), ms(2000, 100)], [Some(0), Some(2)]);
-        assert_eq!(delay(2001, 1000, 0), Some(Duration::MAX));
+        assert_eq!(delay(2001, limits, 0), Some(Duration::MAX));
     }
 }

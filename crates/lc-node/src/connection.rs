@@ -95,9 +95,7 @@ impl Connection {
 
     /// Like [`Node::durable`]. While flushes are behind, it takes longer the more this client has written.
     pub async fn durable(&mut self, wait: Wait) -> Result<(), Error> {
-        self.node.durable(wait).await?;
-        self.node.wait_for_flush(std::mem::take(&mut self.written_bytes)).await;
-        Ok(())
+        self.node.durable_after(wait, std::mem::take(&mut self.written_bytes)).await
     }
 
     /// The acknowledgements of other regions that the reply of the last command waits for.

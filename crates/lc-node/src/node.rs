@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use lc_core::{NodeId, VersionVector};
@@ -42,7 +42,7 @@ pub struct Node {
     pub(crate) durable: watch::Sender<Durable>,
     pub(crate) stopping: AtomicBool,
     /// Bytes of changed rows, by which writers are slowed down when the store cannot keep up.
-    pub(crate) dirty_bytes: AtomicU64,
+    pub(crate) dirty_bytes: AtomicUsize,
     pub(crate) store: Arc<dyn Store>,
     /// Earliest time of the next truncation of the journal after one failed, ms since the start.
     pub(crate) truncate_again_at: AtomicU64,
@@ -123,7 +123,7 @@ impl Node {
             activity: Activity::default(),
             durable: watch::Sender::new(durable),
             stopping: AtomicBool::new(false),
-            dirty_bytes: AtomicU64::new(0),
+            dirty_bytes: AtomicUsize::new(0),
             store,
             truncate_again_at: AtomicU64::new(0),
             waiting: Waiting::default(),
@@ -197,7 +197,12 @@ impl Node {
     }
 
     /// Returns once the journal is durable up to `position`, or with an error when it never will be. Safe to drop: it only ends the wait.
-    pub async fn durable(&self, position: Position) -> Result<(), lc_db::Error> {
+    pub fn durable(&self, position: Position) -> impl Future<Output = Result<(), lc_db::Error>> {
+        self.durable_after(position, 0)
+    }
+
+    /// The same for a client that has written `written_bytes`, which lengthen its wait while flushes are behind.
+    pub(crate) async fn durable_after(&self, position: Position, written_bytes: u64) -> Result<(), lc_db::Error> {
         let mut durable = self.durable.subscribe();
         let settled =
             |durable: &Durable| durable.position >= position || durable.failed.is_some() || durable.waits.is_some();
@@ -210,7 +215,7 @@ impl Node {
             // Boxed, because it is rare: otherwise the future of every waiting client would reserve room for it.
             Box::pin(self.durable_late(durable, position, waits)).await?;
         }
-        self.wait_for_flush(0).await;
+        self.wait_for_flush(written_bytes).await;
         Ok(())
     }
 

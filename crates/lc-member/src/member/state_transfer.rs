@@ -352,7 +352,7 @@ impl Member {
         }
         // A request is only queued, and reads no rows yet.
         let is_request = matches!(message, RangeMessage::Ask(_) | RangeMessage::SumsAsk(_));
-        if is_request || !self.has_backlog() && !self.is_message_cold(&message) {
+        if is_request || !self.has_backlog() && !self.must_postpone(&message) {
             return self.hear_ranges(now, from, message, out);
         }
         let postponed = &mut self.state_transfer.postponed;
@@ -361,8 +361,10 @@ impl Member {
         }
     }
 
-    fn is_message_cold(&mut self, message: &RangeMessage) -> bool {
-        self.records.is_remote && self.lend(|ranges, here| ranges.is_message_cold(&*here.rows, message))
+    /// Whether an answer has to wait for a flush, or for rows from a bucket.
+    fn must_postpone(&mut self, message: &RangeMessage) -> bool {
+        self.must_peers_wait_for_flush()
+            || self.records.is_remote && self.lend(|ranges, here| ranges.is_message_cold(&*here.rows, message))
     }
 
     fn hear_ranges(&mut self, now: Time, from: NodeId, message: RangeMessage, out: &mut Vec<Outgoing>) {
@@ -380,7 +382,7 @@ impl Member {
         self.settle_contexts();
         for _ in 0..POSTPONED_AT_ONCE.min(self.state_transfer.postponed.len()) {
             let Some((from, message, bytes)) = self.state_transfer.postponed.pop_front() else { break };
-            if self.is_message_cold(&message) {
+            if self.must_postpone(&message) {
                 self.state_transfer.postponed.push_back((from, message, bytes));
                 continue;
             }

@@ -1,5 +1,6 @@
 //! Records on disk: flushes, journal retention, free space, scrubbing and repair.
 
+pub(crate) mod dirty_limits;
 pub(crate) mod disk;
 pub(crate) mod disk_repair;
 pub(crate) mod flush;

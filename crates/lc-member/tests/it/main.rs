@@ -9,6 +9,7 @@ mod cluster;
 mod commit_point;
 mod companions;
 mod departed;
+mod dirty_limits;
 mod ending_keys;
 mod eviction;
 mod far_future;

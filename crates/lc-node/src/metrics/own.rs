@@ -47,7 +47,7 @@ pub(super) const METRICS: &[Metric] = &[
     counter(
         Section::Writes,
         "lightcone_entries_put_off_total",
-        "Replicated writes deferred because the journal was behind. Their sender retransmits them.",
+        "Replicated writes deferred because the journal or a flush was behind. Their sender retransmits them.",
         |_, status| Some(status.counters.entries_put_off as f64),
     ),
     counter(

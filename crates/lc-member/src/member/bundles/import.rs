@@ -63,7 +63,12 @@ impl Member {
             return Err(failed("a placement change or a failover has outdated this full bundle; export another one"));
         }
         let is_busy = self.state_transfer.takes_no_entries() || self.state_transfer.ranges.progress().is_some();
-        if is_busy || self.has_backlog() || self.has_locked_keys() || self.is_rebuilding() || self.wants_flush_first() {
+        if is_busy
+            || self.has_backlog()
+            || self.has_locked_keys()
+            || self.is_rebuilding()
+            || self.must_peers_wait_for_flush()
+        {
             return Err(BundleError::Busy("this node is still storing earlier records or writes".to_owned()));
         }
         let latest_ms = self.clocks.latest(wall_ms);
@@ -95,11 +100,6 @@ impl Member {
     pub(super) fn digest_with(&self, node: NodeId) -> Option<u128> {
         let digests = self.digests();
         digests.apart.get(&node).copied().unwrap_or(digests.shared)
-    }
-
-    /// Backpressure: true while more changed rows wait for the store than writers would allow.
-    fn wants_flush_first(&self) -> bool {
-        self.records.table.dirty_bytes() > self.settings.dirty_bytes_max.saturating_mul(2).max(1 << 20)
     }
 }
 

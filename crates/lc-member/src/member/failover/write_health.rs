@@ -102,8 +102,8 @@ impl Member {
     fn look_for_stall(&mut self, now: Time) {
         let is_trying = self.health.writable().is_ok() && !self.upkeep.room.is_used_up();
         let sync = (is_trying && self.wants_sync()).then(|| self.durable());
-        let holds_writers_back = self.dirty_bytes() > self.settings.dirty_bytes_max.saturating_mul(2);
-        let flush = (is_trying && holds_writers_back && !self.is_rebuilding()).then_some(self.counters.flushes);
+        let holds_writers_back = self.must_writers_wait_for_flush() && !self.is_rebuilding();
+        let flush = (is_trying && holds_writers_back).then_some(self.counters.flushes);
         let health = &mut self.failover.health;
         // A pause of the whole process says nothing about the disk.
         let step = now.saturating_sub(health.looked_at.replace(now).unwrap_or(now)).min(STEP_MAX);

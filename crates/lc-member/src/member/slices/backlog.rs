@@ -204,11 +204,6 @@ impl Member {
         self.slices.backlog.flush_waits_since.is_some() && self.health.writable().is_ok()
     }
 
-    /// Clients' replies wait at twice `dirty_bytes_max`, so long writes pause well below that.
-    pub(super) fn is_flush_behind(&self) -> bool {
-        self.dirty_bytes() > self.settings.dirty_bytes_max / 2 * 3
-    }
-
     fn follows_backlog(&self, entry: &Entry) -> bool {
         self.has_backlog() && Keys::of_ops(&entry.ops).any(|keys| self.records.locked.is_in_backlog(keys))
     }

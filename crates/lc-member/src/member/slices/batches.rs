@@ -119,7 +119,8 @@ impl Member {
 
     /// Applies the next batch of the entries whose dependencies have arrived.
     pub(in crate::member) fn apply_ready_entries(&mut self, now: Time, out: &mut Vec<Outgoing>) {
-        if self.replicator.has_ready() && !self.state_transfer.takes_no_entries() && self.health.writable().is_ok() {
+        let must_wait = || self.state_transfer.takes_no_entries() || self.must_peers_wait_for_flush();
+        if self.replicator.has_ready() && !must_wait() && self.health.writable().is_ok() {
             self.replicate(now, Input::Deliver, out);
         }
     }

@@ -107,11 +107,6 @@ impl Member {
         self.note_remote_losses();
     }
 
-    /// Whether changed rows have piled up so that peers' entries must wait, as clients' replies already do.
-    pub(crate) fn is_upload_behind(&self) -> bool {
-        self.records.is_remote && self.dirty_bytes() > self.settings.dirty_bytes_max.saturating_mul(3)
-    }
-
     /// Adds losses to the conflict ledger, in order, as far as its rows are in memory.
     pub(crate) fn note_remote_losses(&mut self) {
         let losses = &mut self.upkeep.remote.losses;

@@ -566,7 +566,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, 1 << 40),
         absent: Absent::Memory("a 24th of the node's memory, 16 to 256 MiB"),
         example: "268435456",
-        text: "Size of modified rows in memory that triggers a flush to the record store. Large writes are slowed down above 1.5 times this size, and all writes wait at twice this size.",
+        text: "Size of modified rows in memory that triggers a flush to the record store. Large writes are slowed down above 1.5 times this size, all writes wait at twice this size, and replication to this node pauses at three times.",
     },
     Setting {
         section: "storage",

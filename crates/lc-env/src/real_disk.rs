@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::freeing::{STEP_BYTES, free_in_steps};
 use crate::{Disk, DiskFile, Error, Result};
 
 /// A directory of the file system, made if missing.
@@ -61,11 +62,22 @@ impl Disk for RealDisk {
     fn open(&self, name: &str) -> Result<Arc<dyn DiskFile>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(self.whole(name));
         let file = file.map_err(|source| self.error("open", name, source))?;
+        // Tells `remove` that the file is in use. Where locks are not supported, its own lock fails too.
+        drop(file.try_lock_shared());
         Ok(Arc::new(RealFile { file, name: self.whole(name).display().to_string() }))
     }
 
     fn remove(&self, name: &str) -> Result<()> {
-        std::fs::remove_file(self.whole(name)).map_err(|source| self.error("remove", name, source))
+        let path = self.whole(name);
+        let is_large = path.symlink_metadata().is_ok_and(|found| found.len() > STEP_BYTES);
+        let large = is_large.then(|| OpenOptions::new().write(true).open(&path).ok()).flatten();
+        std::fs::remove_file(path).map_err(|source| self.error("remove", name, source))?;
+        if let Some(unused) = large.filter(|file| file.try_lock().is_ok()) {
+            // A crash must not bring back a shortened file.
+            self.sync_dir()?;
+            free_in_steps(unused);
+        }
+        Ok(())
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
@@ -160,7 +172,20 @@ static ZEROS: [u8; 64 * 1024] = [0; 64 * 1024];
 
 #[cfg(test)]
 mod tests {
-    use super::{Disk, Error, RealDisk};
+    use super::{Disk, Error, File, RealDisk, STEP_BYTES};
+
+    #[test]
+    fn a_large_file_is_freed_in_steps_unless_it_is_open_or_has_another_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open(dir.path()).unwrap();
+        let names = ["unused", "open", "linked"];
+        names.iter().for_each(|name| disk.open(name).unwrap().truncate(3 * STEP_BYTES).unwrap());
+        let observers = names.map(|name| File::open(dir.path().join(name)).unwrap());
+        let _reader = disk.open("open").unwrap();
+        std::fs::hard_link(dir.path().join("linked"), dir.path().join("link")).unwrap();
+        names.iter().for_each(|name| disk.remove(name).unwrap());
+        assert_eq!(observers.map(|file| file.metadata().unwrap().len() / STEP_BYTES), [1, 3, 3]);
+    }
 
     #[test]
     fn a_second_process_is_refused_by_name_until_the_first_is_gone() {

@@ -28,9 +28,19 @@ impl Open {
         self.refresh();
         let version = self.tables().version;
         if std::mem::replace(&mut self.upkeep.lock().cleaned_version, version) != version {
-            // Files that stay, after an error or for an open snapshot, are deleted after the next commit.
-            drop(self.let_go_of_tables());
+            self.delete_compacted_tables();
         }
+    }
+
+    /// fjall deletes a table once nothing reads it any more. Holding the file open meanwhile lets it be freed in steps.
+    fn delete_compacted_tables(&self) {
+        let (folder, files) = (self.rows.path().join("tables"), table_files(&self.rows).unwrap_or_default());
+        let open = |name| File::options().write(true).open(folder.join(name)).ok();
+        let unlisted: Vec<File> =
+            (&files - &self.tables().names()).into_iter().take(HELD_MAX).filter_map(open).collect();
+        // Files that stay, after an error or for an open snapshot, are deleted after the next commit.
+        drop(self.let_go_of_tables());
+        unlisted.into_iter().for_each(lc_env::free_in_steps);
     }
 
     /// Errors are left to fjall's own sync, which reports them again.
@@ -47,6 +57,9 @@ impl Open {
         }
     }
 }
+
+/// Bounds the open files, and the time for which the next flush waits. Further tables are freed at once.
+const HELD_MAX: usize = 16;
 
 #[cfg(test)]
 mod tests {

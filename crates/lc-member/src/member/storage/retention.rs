@@ -129,7 +129,9 @@ impl Member {
         if !self.wants_truncate() {
             return None;
         }
-        let job = self.write_path.journal.begin_truncate(self.upkeep.retention.before);
+        let journal = &mut self.write_path.journal;
+        let limit = Position(journal.spans().next()?.end.0 + TRUNCATED_BYTES_MAX);
+        let job = journal.begin_truncate(self.upkeep.retention.before.min(limit));
         self.upkeep.retention.truncating = job.is_some();
         job
     }
@@ -350,6 +352,8 @@ const LOOK_EVERY: Time = Time::from_secs(2);
 const AGES_AT_ONCE: usize = 64;
 /// A restart replays all of it, which takes a few seconds.
 const UNFLUSHED_BYTES_MAX: u64 = 256 << 20;
+/// One truncation drops a segment and at most this much more, because no flush begins while the files are freed.
+const TRUNCATED_BYTES_MAX: u64 = 256 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -1,5 +1,8 @@
 //! A node whose flushes are behind stops taking data from its peers, and continues after a flush.
 
+use lc_db::{Expiry, Txn};
+use lc_member::SliceSettings;
+
 use crate::cluster::Cluster;
 
 const SENDER: usize = 0;
@@ -18,9 +21,15 @@ fn catch_up(entries: usize, is_state_transfer: bool) {
     cluster.pass(3000);
     assert_eq!(cluster.members[RECEIVER].is_transferring(), is_state_transfer);
     assert!(cluster.members[RECEIVER].dirty_bytes() > 3 * MIB);
+    flush_until_settled(&mut cluster);
+}
 
-    for _ in 0..100 {
+fn flush_until_settled(cluster: &mut Cluster) {
+    for _ in 0..200 {
         let receiver = &mut cluster.members[RECEIVER];
+        while receiver.has_backlog() {
+            receiver.apply_slice();
+        }
         assert!(receiver.dirty_bytes() < 5 * MIB, "{}", receiver.dirty_bytes());
         if let Some((job, _)) = receiver.begin_flush(false) {
             receiver.finish_flush(job.run()).unwrap();
@@ -38,4 +47,22 @@ fn entries_wait_for_a_flush() {
 #[test]
 fn a_state_transfer_waits_for_a_flush() {
     catch_up(5000, true);
+}
+
+/// No flush can run while large entries are queued, so their rows have to count before they are applied.
+#[test]
+fn large_entries_wait_before_they_are_applied() {
+    let mut cluster = Cluster::with(2, |settings| {
+        settings.slices = Some(SliceSettings { entry_rows_max: 8, ..SliceSettings::default() });
+    });
+    cluster.unlink(RECEIVER);
+    let value = [b'v'; 10_000];
+    for entry in 0..200 {
+        let keys = || (0..10).map(|number| format!("key{entry}:{number}"));
+        let write =
+            &mut |txn: &mut Txn<'_>| keys().try_for_each(|key| txn.set_string(key.as_bytes(), &value, Expiry::Never));
+        cluster.write(SENDER, write).unwrap();
+    }
+    cluster.link(RECEIVER);
+    flush_until_settled(&mut cluster);
 }

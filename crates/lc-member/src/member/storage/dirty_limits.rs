@@ -40,11 +40,19 @@ impl Member {
     /// Whether the entries, records and bundles of other nodes have to wait for a flush. They do not wait while a
     /// disk repair prevents flushes, because the repair may need them.
     pub(crate) fn must_peers_wait_for_flush(&self) -> bool {
-        self.dirty_bytes() > self.dirty_limits().stop_peers.max(STOP_PEERS_BYTES_MIN)
+        self.must_peers_wait_after(0)
+    }
+
+    /// The same, once entries of this encoded size have been applied too.
+    pub(crate) fn must_peers_wait_after(&self, entry_bytes: usize) -> bool {
+        self.dirty_bytes() + entry_bytes * ROW_BYTES_PER_ENTRY_BYTE
+            > self.dirty_limits().stop_peers.max(STOP_PEERS_BYTES_MIN)
             && !self.is_rebuilding()
             && !self.upkeep.disk_repair.blocks_flush
     }
 }
 
+/// For short elements. Long values make fewer.
+const ROW_BYTES_PER_ENTRY_BYTE: usize = 8;
 /// The simulator flushes after every change, and must not wait for each of these flushes.
 const STOP_PEERS_BYTES_MIN: usize = 1 << 20;

@@ -482,7 +482,7 @@ impl Member {
     ) -> Vec<Arrival<Received>> {
         let room = self.settings.journal.pending_bytes_max.saturating_sub(self.write_path.journal.pending_bytes());
         let (mut arrivals, mut taken, mut waits) = (Vec::with_capacity(entries.len()), 0, false);
-        let is_full = self.upkeep.room.is_used_up() || self.must_peers_wait_for_flush();
+        let is_full = self.refuses_all_entries();
         for Received { mut entry, mut bytes, mut summary } in entries {
             taken += bytes.len() + RECORD_OVERHEAD_BYTES;
             let origin = entry.dot.replica.node();
@@ -491,7 +491,7 @@ impl Member {
                 continue;
             }
             if is_full || taken > room || self.backlog_refuses(&entry) {
-                self.replicator.note_backpressure(now, entry.dot.replica);
+                self.replicator.note_backpressure(now, from, entry.dot, entry.prev_seq);
                 self.counters.entries_put_off += 1;
                 break;
             }
@@ -547,6 +547,7 @@ impl Member {
         self.limit_remote_streams();
         self.replicate(now, Input::Tick { hlc, wall_ms, digests }, out);
         self.apply_ready_entries(now, out);
+        self.request_dropped_entries(now, out);
         self.look_at_write_health(now);
         self.tick_failover(now, out);
         self.roll_back_discarded();

@@ -270,8 +270,9 @@ pub fn encode(message: &Message) -> Bytes {
             }),
             ..Control::default()
         },
-        Message::Want { origin, after } => {
-            Control { want: Some(Want { origin: origin.0.into(), after: *after }), ..Control::default() }
+        Message::Want { origin, after } | Message::Resend { origin, after } => {
+            let resend = matches!(message, Message::Resend { .. });
+            Control { want: Some(Want { origin: origin.0.into(), after: *after, resend }), ..Control::default() }
         }
     };
     control.frame()
@@ -454,6 +455,9 @@ fn decode_control(bytes: Bytes) -> Result<Frame, FrameError> {
         return have.decoded().map(Frame::Control);
     }
     match control.want {
+        Some(Want { origin, after, resend: true }) => {
+            Ok(Frame::Control(Message::Resend { origin: replica(origin)?, after }))
+        }
         Some(want) => Ok(Frame::Control(Message::Want { origin: replica(want.origin)?, after: want.after })),
         None => Err(Malformed::Unknown("control message").into()),
     }
@@ -719,6 +723,8 @@ struct Want {
     origin: u32,
     #[prost(uint64, tag = "2")]
     after: u64,
+    #[prost(bool, tag = "3")]
+    resend: bool,
 }
 
 #[cfg(test)]
@@ -761,6 +767,7 @@ mod tests {
                 watermarks: Vec::new(),
             },
             Message::Want { origin: ReplicaId(2), after: 0 },
+            Message::Resend { origin: ReplicaId(2), after: 7 },
         ] {
             assert!(matches!(decode(encode(&message)), Ok(Frame::Control(back)) if back == message), "{message:?}");
         }

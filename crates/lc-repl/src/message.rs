@@ -84,4 +84,11 @@ pub enum Message {
         /// The sequence number before the first wanted entry.
         after: u64,
     },
+    /// The speaker dropped entries of a stream for lack of capacity, and can take them now.
+    Resend {
+        /// The replica that wrote the entries.
+        origin: ReplicaId,
+        /// The speaker's last applied entry of that origin, which may not be durable yet.
+        after: u64,
+    },
 }

@@ -1,5 +1,6 @@
 //! Decides which messages go to which peer, and which entries may be applied.
 
+mod backpressure;
 mod relay;
 mod remote;
 mod routes;
@@ -22,6 +23,7 @@ use crate::peer::{Peer, PeerView, Reception};
 use crate::stream::Stream;
 use crate::watermarks::{Settled, Watermark, Watermarks};
 
+use backpressure::Dropped;
 use relay::Gap;
 pub use remote::Report;
 use routes::Routes;
@@ -43,6 +45,7 @@ pub struct Replicator<P> {
     peers: BTreeMap<NodeId, Peer>,
     routes: Routes,
     gaps: BTreeMap<ReplicaId, Gap>,
+    dropped: BTreeMap<ReplicaId, Dropped>,
     /// When the oldest entry became durable that peers have not been told of.
     untold_since: Option<Time>,
     /// The digests at the last tick, and the version vector at which they were taken.
@@ -80,6 +83,7 @@ impl<P> Replicator<P> {
             peers: BTreeMap::new(),
             routes: Routes::default(),
             gaps: BTreeMap::new(),
+            dropped: BTreeMap::new(),
             untold_since: None,
             digest_now: None,
             freshness: Freshness::default(),
@@ -259,6 +263,7 @@ impl<P> Replicator<P> {
                 self.on_entries(now, peer, arrivals, out);
             }
             Input::Deliver => self.deliver(0, out),
+            Input::Resume => self.request_dropped(out),
             Input::Hurry { seq } => self.hurried = self.hurried.max(seq),
             Input::Help { peer, has } => self.on_help(now, peer, &has, log, out),
             Input::Adopted { applied } => self.on_adopted(now, &applied, log, out),
@@ -339,6 +344,11 @@ impl<P> Replicator<P> {
                     stream.go_back(now, after);
                 }
                 self.relay(now, from, origin, after);
+            }
+            Message::Resend { origin, after } => {
+                if let Some(stream) = peer.streams.get_mut(&origin) {
+                    stream.resend(now, after);
+                }
             }
             // Entries arrive decoded, as `Input::Entries`.
             Message::Entries { .. } => {}
@@ -627,7 +637,7 @@ fn pump_peer<P>(
     let audience = log.audience(to);
     for (&origin, stream) in &mut peer.streams {
         let limit = peer.limits.get(&origin).copied().unwrap_or(u64::MAX);
-        while stream.sent < durable.get(origin).min(limit) && stream.in_flight_bytes() < settings.window_bytes {
+        while stream.sent < durable.get(origin).min(limit) && stream.may_send(settings.window_bytes) {
             let fits = |batch: &Batch| {
                 batch.origin == origin
                     && batch.after == stream.sent

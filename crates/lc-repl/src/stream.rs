@@ -16,6 +16,8 @@ pub(crate) struct Stream {
     pub until: Option<Time>,
     in_flight: VecDeque<(u64, usize)>,
     in_flight_bytes: usize,
+    /// Shrinks when the peer drops entries, and grows with its acknowledgements.
+    window_bytes: usize,
     progress_at: Time,
     stalls: u32,
 }
@@ -28,6 +30,7 @@ impl Stream {
             until,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
+            window_bytes: usize::MAX,
             progress_at: now,
             stalls: 0,
         }
@@ -35,6 +38,10 @@ impl Stream {
 
     pub(crate) fn in_flight_bytes(&self) -> usize {
         self.in_flight_bytes
+    }
+
+    pub(crate) fn may_send(&self, window_bytes_max: usize) -> bool {
+        self.in_flight_bytes < self.window_bytes.min(window_bytes_max)
     }
 
     pub(crate) fn on_sent(&mut self, now: Time, last: u64, bytes: usize) {
@@ -61,6 +68,7 @@ impl Stream {
             }
             self.in_flight.pop_front();
             self.in_flight_bytes -= bytes;
+            self.window_bytes = self.window_bytes.saturating_add(bytes / 4);
         }
         true
     }
@@ -82,6 +90,16 @@ impl Stream {
         self.stalls = 0;
     }
 
+    /// Sends the entries after `after` again, because the peer has dropped them. The window is halved, so that it drops
+    /// fewer next time.
+    pub(crate) fn resend(&mut self, now: Time, after: u64) {
+        if (self.acked..self.sent).contains(&after) {
+            self.window_bytes = (self.in_flight_bytes / 2).max(WINDOW_BYTES_MIN);
+            self.rewind(now, after);
+            self.reset_backoff();
+        }
+    }
+
     /// Goes back to `after`, because the peer lacks entries that it had acknowledged.
     pub(crate) fn go_back(&mut self, now: Time, after: u64) {
         self.acked = after;
@@ -97,5 +115,6 @@ impl Stream {
     }
 }
 
+const WINDOW_BYTES_MIN: usize = 1 << 20;
 /// The pause between two attempts grows to at most 16 times `patience`.
 const STALL_DOUBLINGS_MAX: u32 = 4;

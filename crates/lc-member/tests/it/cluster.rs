@@ -340,7 +340,6 @@ fn place(index: usize, count: usize, change: &dyn Fn(&mut Settings)) -> (Setting
     let peer = |other: usize| Peer { node: node(other), region: format!("region-{other}"), zone: None };
     let mut settings = Settings {
         peers: (0..count).filter(|&other| other != index).map(peer).collect(),
-        dirty_bytes_max: 1 << 20,
         ..Settings::new("test", node(index), &format!("region-{index}"))
     };
     change(&mut settings);

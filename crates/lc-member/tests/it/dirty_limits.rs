@@ -11,7 +11,7 @@ const MIB: usize = 1 << 20;
 
 /// The receiver gets 20 MiB, and may have three times its `dirty_bytes_max` of 1 MiB.
 fn catch_up(entries: usize, is_state_transfer: bool) {
-    let mut cluster = Cluster::of(2);
+    let mut cluster = Cluster::with(2, |settings| settings.dirty_bytes_max = MIB);
     cluster.unlink(RECEIVER);
     let value = "v".repeat(20 * MIB / entries);
     for number in 0..entries {
@@ -44,6 +44,23 @@ fn entries_wait_for_a_flush() {
     catch_up(1000, false);
 }
 
+/// The sender's own timeout has grown to 16 s by then.
+#[test]
+fn dropped_entries_arrive_one_round_trip_after_the_flush() {
+    let mut cluster = Cluster::with(2, |settings| settings.dirty_bytes_max = MIB);
+    cluster.set(SENDER, "large", &"v".repeat(4 * MIB)).unwrap();
+    cluster.pass(500);
+    cluster.set(SENDER, "dropped", "1").unwrap();
+    cluster.pass(17_000);
+    assert_eq!(cluster.get(RECEIVER, "dropped"), None);
+
+    let receiver = &mut cluster.members[RECEIVER];
+    let (job, _) = receiver.begin_flush(false).unwrap();
+    receiver.finish_flush(job.run()).unwrap();
+    cluster.pass(60);
+    assert_eq!(cluster.get(RECEIVER, "dropped").as_deref(), Some("1"));
+}
+
 #[test]
 fn a_state_transfer_waits_for_a_flush() {
     catch_up(5000, true);
@@ -53,6 +70,7 @@ fn a_state_transfer_waits_for_a_flush() {
 #[test]
 fn large_entries_wait_before_they_are_applied() {
     let mut cluster = Cluster::with(2, |settings| {
+        settings.dirty_bytes_max = MIB;
         settings.slices = Some(SliceSettings { entry_rows_max: 8, ..SliceSettings::default() });
     });
     cluster.unlink(RECEIVER);

@@ -32,6 +32,8 @@ fn a_hello_and_a_want() {
     assert_eq!((replica, durable, placement), (ReplicaId(3), vector(), 8));
     let Frame::Control(want) = golden("control_1_want") else { panic!("another message") };
     assert_eq!(want, Message::Want { origin: ReplicaId(2), after: 70 });
+    let resend = wire::encode(&Message::Resend { origin: ReplicaId(2), after: 70 });
+    assert_eq!(resend[..], [1, 0x1a, 6, 0x08, 2, 0x10, 70, 0x18, 1]);
 }
 
 #[test]

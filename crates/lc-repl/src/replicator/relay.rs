@@ -39,6 +39,12 @@ impl Gap {
         Gap { since: now, at_seq, asked: None, turn: 0, silent: 0, refused_at: None, everybody: None }
     }
 
+    /// Entries arrived, but were dropped. Peers then do not count as unable to send them, which would start a state
+    /// transfer.
+    pub(super) fn note_refusal(&mut self, now: Time) {
+        (self.refused_at, self.silent) = (Some(now), 0);
+    }
+
     /// Whether every peer is to be asked now. The pauses grow, because the entries may be of no use before a region that is away has
     /// returned.
     pub(super) fn asks_everybody(&mut self, now: Time) -> Option<bool> {
@@ -51,14 +57,6 @@ impl Gap {
 }
 
 impl<P> Replicator<P> {
-    /// Records that an origin's entries arrived while this replica had no capacity for them, as on a full disk. Peers
-    /// then do not count as unable to send them, which would start a state transfer.
-    pub fn note_backpressure(&mut self, now: Time, origin: ReplicaId) {
-        if let Some(gap) = self.gaps.get_mut(&origin) {
-            (gap.refused_at, gap.silent) = (Some(now), 0);
-        }
-    }
-
     /// Requests an origin's next entry from every peer that has it, because it is unknown which journal has more of its parts.
     pub fn ask_everybody(&mut self, origin: ReplicaId) {
         if let Some(gap) = self.gaps.get_mut(&origin) {

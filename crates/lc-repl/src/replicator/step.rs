@@ -89,6 +89,8 @@ pub enum Input<P> {
     },
     /// Applies the next waiting entries, while [`Replicator::has_ready`](crate::Replicator::has_ready) holds.
     Deliver,
+    /// The replica has capacity again, while [`Replicator::has_dropped`](crate::Replicator::has_dropped) holds.
+    Resume,
     /// A client waits until peers have this replica's entries up to `seq`.
     Hurry {
         /// The sequence of the last entry that the client waits for.

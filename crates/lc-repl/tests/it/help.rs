@@ -63,6 +63,16 @@ fn a_peer_that_has_lost_what_it_had_applied_when_it_asked_is_sent_that_again() {
     assert_eq!(step(&mut replicator, 1500, want(4)).as_deref(), Some(&b"5"[..]));
 }
 
+#[test]
+fn dropped_entries_are_resent_on_request_unless_the_request_is_outdated() {
+    let resend = |after| Input::Message { peer: PEER, message: Message::Resend { origin: ORIGIN, after } };
+    let mut replicator = greeted();
+    step(&mut replicator, 1000, Input::Help { peer: PEER, has: has(4) });
+    assert_eq!(step(&mut replicator, 1010, resend(6)).as_deref(), Some(&b"7"[..]));
+    assert_eq!(step(&mut replicator, 1020, resend(3)), None);
+    assert_eq!(step(&mut replicator, 1030, resend(4)).as_deref(), Some(&b"5"[..]), "a request acknowledges nothing");
+}
+
 /// Other regions still have the missing entries, but without the parts that this region should have, so that they cannot
 /// send them. The region must not wait for as long as journals are kept.
 #[test]

@@ -145,14 +145,22 @@ impl Member {
     /// Whether an entry of another node has to be sent again later, because the backlog must shrink first.
     pub(in crate::member) fn backlog_refuses(&self, entry: &Entry) -> bool {
         let is_large = self.settings.slices.is_some_and(|slices| entry.ops.len() as u64 > slices.entry_rows_max);
-        // No flush runs until the backlog is empty, and the inbox can fill the backlog at once. The entry that the
-        // inbox waits for must not be refused because of the inbox.
-        let queues =
+        let is_slow = || is_large || self.records.is_entry_cold(entry);
+        if self.is_backlog_full() {
+            return is_slow() || self.follows_backlog(entry);
+        }
+        self.is_backlog_overdue() && is_slow() || self.would_queue_too_many_rows(entry, is_large)
+    }
+
+    /// No flush runs until the backlog is empty, and the inbox can fill the backlog at once. So the rows of both count
+    /// as unflushed.
+    fn would_queue_too_many_rows(&self, entry: &Entry, is_large: bool) -> bool {
+        // The entry that the inbox waits for must not be refused because of the inbox.
+        let is_queued =
             self.has_backlog() || is_large && entry.prev_seq > self.replicator.applied().get(entry.dot.replica);
-        let queued_bytes = self.slices.backlog.bytes + self.replicator.inbox_bytes();
-        let is_full = self.is_backlog_full() || queues && self.must_peers_wait_after(queued_bytes);
-        is_full && (is_large || self.follows_backlog(entry))
-            || (self.is_backlog_full() || self.is_backlog_overdue()) && (is_large || self.records.is_entry_cold(entry))
+        is_queued
+            && self.must_peers_wait_after(self.slices.backlog.bytes + self.replicator.inbox_bytes())
+            && (is_large || self.follows_backlog(entry))
     }
 
     /// Takes an entry that has been appended to the journal.

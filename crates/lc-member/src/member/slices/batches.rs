@@ -117,6 +117,21 @@ impl Member {
         Received { entry: kept.0, bytes: kept.1, summary: None }
     }
 
+    pub(in crate::member) fn refuses_all_entries(&self) -> bool {
+        self.upkeep.room.is_used_up() || self.must_peers_wait_for_flush()
+    }
+
+    /// Asks for the entries that this node had no capacity for, once it has.
+    pub(in crate::member) fn request_dropped_entries(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        if self.replicator.has_dropped()
+            && !self.refuses_all_entries()
+            && !self.has_backlog()
+            && self.write_path.journal.pending_bytes() <= self.settings.journal.pending_bytes_max / 2
+        {
+            self.replicate(now, Input::Resume, out);
+        }
+    }
+
     /// Applies the next batch of the entries whose dependencies have arrived.
     pub(in crate::member) fn apply_ready_entries(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let must_wait = || self.state_transfer.takes_no_entries() || self.must_peers_wait_for_flush();

@@ -12,6 +12,7 @@ pub(crate) fn frame_bytes(message: &Message) -> usize {
     match message {
         Message::Entries { entries, .. } => 2 + entries.len() * (1 + ENTRY_BYTES),
         Message::Want { origin, after } => 3 + number(origin.0.into()) + number(*after),
+        Message::Resend { origin, after } => 5 + number(origin.0.into()) + number(*after),
         Message::Hello { durable, .. } => 7 + vector(durable),
         Message::Have { replica, durable, journal, applied, pulse, known, watermarks, .. } => {
             let stamps = 9 * (2 + usize::from(pulse.echo.is_some())) + pulse.echo.map_or(0, |(_, held)| number(held));

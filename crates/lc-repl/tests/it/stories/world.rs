@@ -328,7 +328,7 @@ impl World {
         let text = match &message {
             Message::Hello { durable, .. } => format!("hello, I have {}", self.named(durable)),
             Message::Have { durable, .. } => format!("I have {}", self.named(durable)),
-            Message::Want { origin, after } => {
+            Message::Want { origin, after } | Message::Resend { origin, after } => {
                 format!("send me {} after {after}", self.nodes[usize::from(origin.0) - 1].name)
             }
             Message::Entries { entries, urgent } => {

@@ -9,7 +9,7 @@ use mlua::chunk::ChunkMode;
 use mlua::{Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value as Lu, Variadic, VmState};
 
 use crate::budget::{self, Limits};
-use crate::value::{Text, Value, set_resp3, words_of};
+use crate::value::{LUA_VALUE_BYTES, Text, Value, set_resp3, words_of};
 use crate::{bits, compile, json, library, message_pack, patterns, structs};
 
 /// A script and everything that it is given.
@@ -150,7 +150,7 @@ impl Engine {
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> Result<std::result::Result<Value, Failure>> {
         self.lua.scope(|scope| {
-            let command = scope.create_function_mut(|lua, words: Variadic<Lu>| {
+            let command = |lua: &Lua, words: Variadic<Lu>| {
                 let refusal = |text: &str| Ok((Value::Error(format!("ERR {text}").into_bytes()).into_lua(lua)?, false));
                 let words = match words_of(&words) {
                     Err(error) if !is_memory(&error) => return refusal(&message_of(&error)),
@@ -162,13 +162,17 @@ impl Engine {
                 }
                 match call(&words) {
                     Value::Status(word) if word == b"OK" => Ok((Lu::Nil, true)),
-                    value => Ok((value.into_lua(lua)?, false)),
+                    value => Ok((allocate(lua, value.lua_bytes(), || value.into_lua(lua))?, false)),
                 }
+            };
+            let bytes = script.keys.iter().chain(script.arguments).map(|word| word.len() + LUA_VALUE_BYTES).sum();
+            let (command, keys, arguments) = allocate(&self.lua, bytes, || {
+                Ok((scope.create_function_mut(command)?, self.list(script.keys)?, self.list(script.arguments)?))
             })?;
-            let (keys, arguments) = (self.list(script.keys)?, self.list(script.arguments)?);
             let (is_well, value): (bool, Lu) = self.attempt.call((function, command, keys, arguments))?;
             if is_well {
-                return Value::returned(&value).map(Ok);
+                // This allocates only the names of fields in the Lua state.
+                return allocate(&self.lua, 0, || Value::returned(&value)).map(Ok);
             }
             match value {
                 Lu::Error(error) if is_memory(&error) => Err(*error),
@@ -181,6 +185,20 @@ impl Engine {
     fn list(&self, items: &[&[u8]]) -> Result<Table> {
         self.lua.create_sequence_from(items.iter().map(|item| Text(item)))
     }
+}
+
+/// Runs Rust code that allocates about `bytes` in the Lua state, and calls no Lua code.
+///
+/// Under a memory limit, mlua wraps each allocation in a protected call, which costs several times as much as the
+/// allocation. So the limit is lifted while the state is far from it.
+fn allocate<T>(lua: &Lua, bytes: usize, build: impl FnOnce() -> Result<T>) -> Result<T> {
+    if lua.used_memory() + bytes > budget::memory_bytes() / 2 {
+        return build();
+    }
+    let limit = lua.set_memory_limit(0)?;
+    let built = build();
+    lua.set_memory_limit(limit)?;
+    built
 }
 
 /// The Rust functions that the prelude builds on.

@@ -34,6 +34,9 @@ pub enum Value {
 /// The deepest nesting of lists that a script may return.
 pub const DEPTH_MAX: usize = 30;
 
+/// More than a Lua value takes beside its text: a slot in a table, a header, and a table around it.
+pub(crate) const LUA_VALUE_BYTES: usize = 256;
+
 thread_local! {
     static IS_RESP3: Cell<bool> = const { Cell::new(false) };
 }
@@ -48,6 +51,17 @@ pub(crate) fn set_resp3(is_resp3: bool) {
 }
 
 impl Value {
+    /// About the memory that [`Value::into_lua`] allocates.
+    pub(crate) fn lua_bytes(&self) -> usize {
+        let content = match self {
+            Value::Nil | Value::Int(_) | Value::Bool(_) | Value::Double(_) => 0,
+            Value::Bulk(text) | Value::Status(text) | Value::Error(text) => text.len(),
+            Value::Array(items) | Value::Set(items) => items.iter().map(Value::lua_bytes).sum(),
+            Value::Map(pairs) => pairs.iter().map(|(key, value)| key.lua_bytes() + value.lua_bytes()).sum(),
+        };
+        LUA_VALUE_BYTES + content
+    }
+
     pub(crate) fn into_lua(self, lua: &Lua) -> Result<Lu> {
         let field = |name: &str, value: Lu| lua.create_table_from([(name, value)]).map(Lu::Table);
         let keyed = |name: &str, pairs: Vec<(Value, Value)>| {

@@ -299,6 +299,23 @@ fn searches_in_long_texts_take_linear_time() {
     assert_eq!(answer("return (('a'):rep(4e6)):find(('a'):rep(2e6) .. 'b')"), "nil");
 }
 
+/// The table is allocated first, so that only the replies need memory afterwards.
+#[test]
+fn replies_and_arguments_count_towards_the_memory_limit() {
+    let limits = Limits { memory_bytes: 4 << 20, ..Limits::default() };
+    let text = b"local t = table.create(1000, 0) for i = 1, 1000 do t[i] = redis.call('GET') end";
+    let mut calls = 0;
+    let outcome = run(&Script { text, keys: &[], arguments: &[] }, limits, &mut |_| {
+        calls += 1;
+        Value::Bulk(vec![b'x'; 100_000 + calls])
+    });
+    assert_eq!(outcome, Err(Failure::MemoryFull));
+    assert!((20..43).contains(&calls), "{calls}");
+
+    let script = Script { text: b"return 1", keys: &[], arguments: &[&vec![b'x'; 5 << 20]] };
+    assert_eq!(run(&script, limits, &mut |_| Value::Nil), Err(Failure::MemoryFull));
+}
+
 #[test]
 fn folded_constants_count_towards_the_memory_limit() {
     let doubling = format!("local s = 'x' {} return #s", "local s = s .. s ".repeat(40));

@@ -54,13 +54,14 @@ def a_system_without_descriptors(scene: Any) -> None:
     """For a while not a single file can be opened: writes wait or are refused, and go on by themselves."""
     node: Node = scene.small
     pid, writer = node.process.pid, client(node)
-    writer.ping()
+    # Puts the row into memory. A read from the record store would wait for a descriptor instead of failing.
+    writer.set("no descriptor", VALUE)
     usual = resource.prlimit(pid, resource.RLIMIT_NOFILE)
     # What is open stays open.
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (5, usual[1]))
     told, deadline = [], time.monotonic() + 20
     while not told and time.monotonic() < deadline:
-        if error := write(writer, f"no descriptor{len(told) % 100}"):
+        if error := write(writer, "no descriptor"):
             told.append(error)
     time.sleep(3)
     resource.prlimit(pid, resource.RLIMIT_NOFILE, usual)

@@ -272,11 +272,11 @@ STORIES = [
     the_reserve_is_kept,
     a_disk_without_a_byte,
     killed_while_full,
-    more_clients_than_files,
-    a_system_without_descriptors,
 ]
 # Filling a disk with usual sizes takes a minute.
 LONG = [everything_is_deleted]
+# These enlarge the disk, so they run last.
+DESCRIPTORS = [more_clients_than_files, a_system_without_descriptors]
 
 
 def main() -> int:
@@ -288,7 +288,7 @@ def main() -> int:
     checks = Checks()
     scene = Scene(options.binary, options.data, checks)
     try:
-        for story in STORIES + (LONG if options.long else []):
+        for story in STORIES + (LONG if options.long else []) + DESCRIPTORS:
             print(f"-- {story.__name__.replace('_', ' ')}: {story.__doc__}", flush=True)
             story(scene)
     except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure

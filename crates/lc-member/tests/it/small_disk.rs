@@ -299,7 +299,7 @@ fn the_share_of_a_node_with_a_full_disk_is_frozen() {
     assert!(refusal.contains("(5 frozen)") && refusal.contains("QUOTA.INFO"), "{refusal}");
     assert!(reply(&mut cluster, "QUOTA.INFO stock").contains("read_only"));
     cluster.fill_disk(None);
-    cluster.pass(20_000);
-    assert!(reply(&mut cluster, "QUOTA.RESERVE stock 8").contains("(0 frozen)"));
+    // The node asks for the dropped request at once, and hands its share over.
     assert!(reply(&mut cluster, "QUOTA.RESERVE stock 8").starts_with("Ok"));
+    assert!(!reply(&mut cluster, "QUOTA.INFO stock").contains("read_only"));
 }

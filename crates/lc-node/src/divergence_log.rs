@@ -49,7 +49,8 @@ impl DivergenceLog {
             return;
         }
         if let Some(what) = &self.filling {
-            tracing::info!(what, "state transfer finished");
+            // It may have been interrupted.
+            tracing::info!(what, "state transfer ended");
         }
         if let Some((what, filling)) = now.as_ref().zip(filling) {
             let from = filling.from.as_deref().unwrap_or("not chosen yet");

@@ -5,6 +5,7 @@
 //! answer is right, because rows only move downwards, and a flush updates the cache before its layers are dropped.
 
 mod cache;
+mod first_rows;
 mod flush;
 mod gaps;
 mod layer;
@@ -183,6 +184,7 @@ impl<S: Store + ?Sized> RowTable<S> {
             self.seal();
         }
         Ok(Snapshot {
+            first_rows: first_rows::FirstRows::default(),
             layers: self.sealed.clone(),
             stored,
             hasher: self.hasher.clone(),

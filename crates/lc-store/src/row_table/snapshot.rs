@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 
+use super::first_rows::FirstRows;
 use super::gaps::Gaps;
 use super::layer::{Layer, key_hash};
 use super::merge::{Base, Bounds, Found, Merge};
@@ -14,6 +15,7 @@ use crate::{ChangeIter, Error, Frozen, RowChange, RowIter, Store};
 /// The rows as they were when [`super::RowTable::snapshot`] was called. It keeps the table's layers and the store's
 /// files of that moment alive, so drop it soon.
 pub struct Snapshot {
+    pub(super) first_rows: FirstRows,
     pub(super) layers: Vec<Arc<Layer>>,
     pub(super) stored: Arc<dyn Frozen>,
     pub(super) hasher: FixedState,
@@ -82,6 +84,10 @@ impl Store for Snapshot {
 
 impl Base for Snapshot {
     fn changes(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> ChangeIter<'_> {
-        Box::new(self.stored.range(from, to, down).map(|row| row.map(|(key, value)| (key, Some(value)))))
+        let rows = match to {
+            Some(end) if !down => self.first_rows.scan(from, end, |from| self.stored.range(from, to, false)),
+            _ => self.stored.range(from, to, down),
+        };
+        Box::new(rows.map(|row| row.map(|(key, value)| (key, Some(value)))))
     }
 }

@@ -8,6 +8,8 @@ use lc_core::Dot;
 use lc_crdt::{Entry, Op};
 use lc_policy::{Copies, Read};
 
+use crate::silences::Silences;
+
 /// The actions of clients and nodes as they were seen, for the checkers.
 #[derive(Default)]
 pub(crate) struct History {
@@ -44,6 +46,8 @@ pub(crate) struct History {
     pub refused_in_calm: Vec<String>,
     /// Writes that only a machine had which was lost for good.
     pub lost: BTreeSet<Dot>,
+    /// The silences of nodes that share their region with another node.
+    pub silences: Silences,
 }
 
 impl History {

@@ -24,6 +24,7 @@ mod rng;
 mod roamer;
 mod scenarios;
 mod settings;
+mod silences;
 mod store;
 mod tables;
 mod trace;

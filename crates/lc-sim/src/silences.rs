@@ -1,0 +1,44 @@
+//! The periods in which no frame of a node reached any other node.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use lc_core::NodeId;
+
+/// For each node its long silences, and then the one since its last frame.
+#[derive(Default)]
+pub(crate) struct Silences(BTreeMap<NodeId, Vec<Range<Duration>>>);
+
+impl Silences {
+    pub(crate) fn note_frame(&mut self, from: NodeId, now: Duration) {
+        let silences = self.0.entry(from).or_default();
+        let ended = silences.pop().map(|last| last.start..now);
+        silences.extend(ended.filter(|ended| ended.start + IGNORED_AFTER <= now));
+        silences.push(now..Duration::MAX);
+    }
+
+    /// Whether a node was silent from a write until a read, and for so long that the read may ignore it.
+    pub(crate) fn hides(&self, node: NodeId, written_at: Duration, read: &Range<Duration>) -> bool {
+        self.0.get(&node).into_iter().flatten().any(|silence| {
+            silence.contains(&written_at) && silence.contains(&read.start) && silence.start + IGNORED_AFTER <= read.end
+        })
+    }
+}
+
+/// Nodes count three seconds from a moment that can be a round trip before the last frame arrived.
+const IGNORED_AFTER: Duration = Duration::from_millis(2500);
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, NodeId, Silences};
+
+    #[test]
+    fn only_a_long_silence_around_the_write_and_the_read_hides_a_write() {
+        let (mut silences, s) = (Silences::default(), Duration::from_secs);
+        [1, 2, 9].into_iter().for_each(|at| silences.note_frame(NodeId(1), s(at)));
+        let hides = |node, written, read| silences.hides(NodeId(node), s(written), &(s(read)..s(read)));
+        assert!(hides(1, 3, 6) && hides(1, 10, 13));
+        assert_eq!([hides(1, 1, 6), hides(1, 3, 4), hides(1, 3, 13), hides(2, 3, 6)], [false; 4]);
+    }
+}

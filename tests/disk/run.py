@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-# What the stories about crashes and presets share with this: a cluster of our own, spare ports.
+# What the scenarios about crashes and presets share with this: a cluster of our own, spare ports.
 sys.path[:0] = [str(TESTS), str(TESTS / "crash"), str(TESTS / "presets")]
 
 import redis
@@ -266,7 +266,7 @@ def fill(scene: Scene, name: str, at_most: int = 20_000) -> redis.RedisError | N
     return None
 
 
-STORIES = [
+SCENARIOS = [
     journal_stays_small,
     journal_waits_for_the_absent,
     the_reserve_is_kept,
@@ -288,12 +288,12 @@ def main() -> int:
     checks = Checks()
     scene = Scene(options.binary, options.data, checks)
     try:
-        for story in STORIES + (LONG if options.long else []) + DESCRIPTORS:
-            print(f"-- {story.__name__.replace('_', ' ')}: {story.__doc__}", flush=True)
-            story(scene)
+        for scenario in SCENARIOS + (LONG if options.long else []) + DESCRIPTORS:
+            print(f"-- {scenario.__name__.replace('_', ' ')}: {scenario.__doc__}", flush=True)
+            scenario(scene)
     except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
         traceback.print_exc(limit=-4, chain=False)
-        checks.hold(False, f"all stories: broke off with {type(error).__name__}: {error}")
+        checks.hold(False, f"all scenarios: broke off with {type(error).__name__}: {error}")
     finally:
         scene.cluster.end()
         if checks.failed:

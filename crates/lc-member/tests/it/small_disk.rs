@@ -302,4 +302,7 @@ fn the_share_of_a_node_with_a_full_disk_is_frozen() {
     // The node asks for the dropped request at once, and hands its share over.
     assert!(reply(&mut cluster, "QUOTA.RESERVE stock 8").starts_with("Ok"));
     assert!(!reply(&mut cluster, "QUOTA.INFO stock").contains("read_only"));
+    reply(&mut cluster, "QUOTA.CREATE other 10");
+    cluster.pass(1000);
+    assert!(reply(&mut cluster, "QUOTA.RESERVE other 8").contains("(0 frozen)"));
 }

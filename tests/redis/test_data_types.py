@@ -81,6 +81,20 @@ def test_forwarded_writes_work_and_stranded_ones_are_replayed(cluster: Cluster) 
     assert us.hexpiretime("t:hash", "f") == [4_000_000_000]
 
 
+def test_a_hash_whose_two_expiries_come_from_one_write_reaches_other_regions(cluster: Cluster) -> None:
+    cluster.create_table("t", "--placement", "us-east,eu-west")
+    us, far = cluster.redis("us-east"), cluster.redis("ap-northeast")
+    wait_until(lambda: us.hset("t:hash", "f", "v"), "the table takes writes")
+    us.pipeline().hexpireat("t:hash", 4_000_000_000, "f").expireat("t:hash", 4_100_000_000).execute()
+    us.copy("t:hash", "t:copy")
+    wait_until(lambda: cluster.redis("eu-west").exists("t:copy"), "the writes arrive")
+    assert us.execute_command("WITH", "READ", "quorum(2)", "EXPIRETIME", "t:copy") == 4_100_000_000
+    cluster.cli("table", "alter", "t", "--placement", "everywhere")
+    wait_until(lambda: far.dbsize() == 2, "the state transfer brings both hashes")
+    for key in ("t:hash", "t:copy"):
+        assert (far.hexpiretime(key, "f"), far.expiretime(key)) == ([4_000_000_000], 4_100_000_000)
+
+
 def test_a_global_field_cannot_expire_and_other_fields_leave_its_copy_alone(cluster: Cluster) -> None:
     cluster.create_table("c", "--placement", "eu-west", "--global-fields", "plan")
     us, eu = cluster.redis("us-east"), cluster.redis("eu-west")

@@ -2,8 +2,8 @@
 //!
 //! The timer is in the head, so that the index of keys by due time finds the hash, and readers of a hash without due
 //! fields look no further. It is written by [`crate::Op::Expire`] and stored among the key's choices of expiry, with
-//! the highest bit set. So joins, state transfers and deletions need no rule of their own for it. A timer replaces
-//! only timers, and of concurrent timers the earliest counts.
+//! the highest bit set. A timer replaces only timers, so it can share its dot with an expiry of the key. Of concurrent
+//! timers the earliest counts.
 
 use lc_core::Dot;
 

@@ -19,12 +19,19 @@ pub struct ExpirySibling {
     pub at_ms: Option<u64>,
 }
 
+impl ExpirySibling {
+    /// Whether this is a [`FieldTimer`], and not the key's own expiry.
+    pub fn is_field_timer(&self) -> bool {
+        FieldTimer::decode(self.at_ms).is_some()
+    }
+}
+
 /// The state of a key as a whole. An empty head has no row.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Head {
     /// The string or counter.
     pub string: Cell,
-    /// Concurrent choices of expiry and [`FieldTimer`]s, sorted by dot.
+    /// Concurrent choices of expiry and [`FieldTimer`]s, sorted by dot. One write can leave one of each, its later op first.
     pub expiry: Vec<ExpirySibling>,
     /// Elements of each of [`Kind::COLLECTIONS`].
     pub lengths: Lengths,
@@ -84,7 +91,7 @@ impl Head {
 
     /// The concurrent choices of `EXPIRE` and `PERSIST`.
     pub fn key_expiry(&self) -> impl Iterator<Item = &ExpirySibling> {
-        self.expiry.iter().filter(|choice| FieldTimer::decode(choice.at_ms).is_none())
+        self.expiry.iter().filter(|choice| !choice.is_field_timer())
     }
 
     /// Whether the key has ended at `now_ms`.
@@ -112,7 +119,7 @@ impl Head {
 
     pub(crate) fn expire(&mut self, stamp: &Stamp<'_>, at_ms: Option<u64>) {
         let is_timer = FieldTimer::decode(at_ms).is_some();
-        self.expiry.retain(|choice| !stamp.saw(choice.dot) || FieldTimer::decode(choice.at_ms).is_some() != is_timer);
+        self.expiry.retain(|choice| !stamp.saw(choice.dot) || choice.is_field_timer() != is_timer);
         for sibling in self.string.siblings.iter_mut().filter(|sibling| !is_timer && stamp.saw(sibling.dot)) {
             sibling.expiry_replaced = true;
             sibling.expires_ms = None;

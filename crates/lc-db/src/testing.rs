@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use lc_core::wire::Reader;
 use lc_core::{Dot, HlcClock, Level, ReplicaId, VersionVector};
-use lc_crdt::{Digest, Entry, RowError, RowKind, Rows, Stamp, StoredHead, apply};
+use lc_crdt::{Digest, Entry, KeyRows, Op, RowError, RowKind, Rows, Stamp, StoredHead, apply};
 use lc_policy::{Policy, Table, Tables, merge_text};
 
 use crate::{
@@ -351,6 +352,19 @@ macro_rules! single_node_engine {
     };
 }
 
+/// Whatever a command stores must pass the checks of a node that receives it by state transfer or in a quorum read.
+fn assert_peers_accept(rows: &MapRows, ops: &[Op]) {
+    let visited = rows.visited();
+    for key in ops.chunk_by(|one, next| one.key() == next.key()).filter_map(|ops| ops[0].key()) {
+        // Larger keys would make the tests slow.
+        let Ok(stored) = KeyRows::read(rows, key, 8 << 10) else { continue };
+        let mut bytes = Vec::new();
+        stored.encode(&mut bytes);
+        assert_eq!(KeyRows::decode(&mut Reader::new(bytes.into())), Ok(stored), "{key:?}");
+    }
+    rows.visited.store(visited, Ordering::Relaxed);
+}
+
 impl Engine for Replica {
     single_node_engine!();
 
@@ -397,6 +411,7 @@ impl Engine for Replica {
                 return outcome;
             }
             if !ops.is_empty() {
+                assert_peers_accept(&self.rows, &ops);
                 self.vector.raise(self.id, seq);
                 self.journal.push(Entry { dot, prev_seq: seq - 1, hlc, deps, ops });
             }

@@ -17,6 +17,11 @@ pub(super) fn join(sides: &[(&VersionVector, &Cell)]) -> (Cell, bool) {
 pub(super) trait Dotted: Clone {
     fn dot(&self) -> Dot;
 
+    /// Whether both are copies of one item.
+    fn is_same(&self, other: &Self) -> bool {
+        self.dot() == other.dot()
+    }
+
     /// Takes over the marks that another replica has set on the item.
     fn note(&mut self, other: &Self);
 }
@@ -39,25 +44,33 @@ impl Dotted for ExpirySibling {
         self.dot
     }
 
+    fn is_same(&self, other: &ExpirySibling) -> bool {
+        self.dot == other.dot && self.is_field_timer() == other.is_field_timer()
+    }
+
     fn note(&mut self, _other: &ExpirySibling) {}
 }
 
-/// The items that stand after the join. Each side's items must be sorted by dot, and so is the result.
+/// The items that stand after the join. Each side's items must be sorted by dot, and so is the result. The items of
+/// one write keep their order.
 pub(super) fn standing<T: Dotted>(sides: &[(&VersionVector, &[T])]) -> Vec<T> {
     let mut found: Vec<T> = sides.iter().flat_map(|(_, items)| items.iter().cloned()).collect();
     found.sort_by_key(T::dot);
     let mut standing: Vec<T> = Vec::with_capacity(found.len());
     for item in found {
-        match standing.last_mut() {
-            Some(last) if last.dot() == item.dot() => last.note(&item),
-            _ => standing.push(item),
+        let mut of_write = standing.iter_mut().rev().take_while(|kept| kept.dot() == item.dot());
+        match of_write.find(|kept| kept.is_same(&item)) {
+            Some(kept) => kept.note(&item),
+            None => standing.push(item),
         }
     }
-    standing.retain(|item| sides.iter().all(|(applied, items)| agrees(applied, items, item.dot())));
+    standing.retain(|item| sides.iter().all(|(applied, items)| agrees(applied, items, item)));
     standing
 }
 
 /// Whether a side has not seen the write's value replaced.
-fn agrees<T: Dotted>(applied: &VersionVector, items: &[T], dot: Dot) -> bool {
-    !applied.covers(dot) || items.binary_search_by_key(&dot, T::dot).is_ok()
+fn agrees<T: Dotted>(applied: &VersionVector, items: &[T], item: &T) -> bool {
+    let first = items.partition_point(|own| own.dot() < item.dot());
+    let mut of_write = items[first..].iter().take_while(|own| own.dot() == item.dot());
+    !applied.covers(item.dot()) || of_write.any(|own| own.is_same(item))
 }

@@ -120,7 +120,11 @@ fn checked_lengths(bytes: &Bytes) -> Result<Lengths, Malformed> {
         return if seq > 0 { Ok(Lengths::default()) } else { Err(Malformed::OutOfBounds("cell")) };
     }
     let head = Head::decode(bytes.clone())?;
-    let in_order = head.expiry.is_sorted_by(|one, other| one.dot < other.dot);
+    let are_distinct = |is_timer: bool| {
+        let of_kind = head.expiry.iter().filter(|choice| choice.is_field_timer() == is_timer);
+        of_kind.is_sorted_by(|one, other| one.dot < other.dot)
+    };
+    let in_order = head.expiry.is_sorted_by_key(|choice| choice.dot) && are_distinct(false) && are_distinct(true);
     if head.is_empty() || !in_order {
         return Err(Malformed::OutOfBounds("head row"));
     }

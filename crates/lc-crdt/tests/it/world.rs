@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::{Dot, Hlc, ReplicaId, VersionVector};
 use lc_crdt::{
-    Added, Address, Cell, ElementReset, Entry, Head, KeyRows, Kind, Number, Op, RowError, Rows, Stamp, apply, apply_op,
-    element_row, head_of, head_row, head_span,
+    Added, Address, Cell, ElementReset, Entry, FieldTimer, Head, KeyRows, Kind, Number, Op, RowError, Rows, Stamp,
+    apply, apply_op, element_row, head_of, head_row, head_span,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -371,7 +371,6 @@ const AMOUNTS: &[Number] =
 pub fn intents() -> impl Strategy<Value = Intent> {
     let key = || select(KEYS);
     let amount = || select(AMOUNTS);
-    let ends = || option::of(select(&[1_500u64, 2_500, 9_000][..]));
     let element = |kinds: &'static [Kind]| {
         (key(), select(kinds), select(FIELDS)).prop_map(|(key, kind, field)| Element { key, kind, field })
     };
@@ -384,9 +383,19 @@ pub fn intents() -> impl Strategy<Value = Intent> {
         5 => (element(summed), amount()).prop_map(|(at, amount)| Intent::AddTo { at, amount }),
         3 => element(&Kind::COLLECTIONS).prop_map(|at| Intent::Remove { at }),
         3 => key().prop_map(|key| Intent::Delete { key }),
-        3 => (key(), ends()).prop_map(|(key, at_ms)| Intent::Expire { key, at_ms }),
+        4 => expiries(),
         1 => Just(Intent::Clear),
     ]
+}
+
+fn ends() -> impl Strategy<Value = Option<u64>> {
+    option::of(select(&[1_500u64, 2_500, 9_000][..]))
+}
+
+/// The expiry of a key, or its field timer.
+fn expiries() -> impl Strategy<Value = Intent> {
+    let at_ms = prop_oneof![3 => ends(), 2 => ends().prop_map(|at_ms| FieldTimer(at_ms).encode())];
+    (select(KEYS), at_ms).prop_map(|(key, at_ms)| Intent::Expire { key, at_ms })
 }
 
 /// Histories of up to seventy steps; now and then an entry has several ops.
@@ -396,7 +405,7 @@ pub fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 /// One step.
 pub fn step() -> impl Strategy<Value = Step> {
-    let entry = prop_oneof![5 => vec(intents(), 1..2), 1 => vec(intents(), 2..5)];
+    let entry = prop_oneof![10 => vec(intents(), 1..2), 2 => vec(intents(), 2..5), 1 => vec(expiries(), 2..4)];
     prop_oneof![
         2 => (0..3usize, entry).prop_map(|(at, intents)| Step::Write { at, intents }),
         1 => (0..3usize, 0..64usize).prop_map(|(to, pick)| Step::Carry { to, pick }),

@@ -44,7 +44,7 @@ impl Contents {
 #[derive(Default)]
 struct Expected {
     cells: BTreeMap<Address, Contents>,
-    expiry: BTreeMap<Bytes, BTreeMap<Dot, Option<u64>>>,
+    expiry: BTreeMap<Bytes, BTreeSet<(Dot, Option<u64>)>>,
 }
 
 /// An op, with its entry and its place there.
@@ -152,7 +152,7 @@ impl Expected {
                     self.add_standing(act, at, acts)
                 }
                 Op::Expire { at_ms, .. } if !gone(act, acts, |other| other.removes_expiry(key, act)) => {
-                    self.expiry.entry(key.clone()).or_default().insert(act.entry.dot, *at_ms);
+                    self.expiry.entry(key.clone()).or_default().insert((act.entry.dot, *at_ms));
                 }
                 _ => {}
             }
@@ -302,7 +302,7 @@ impl Expected {
                 wrong.insert(format!("{at:?} is {is:?}, should be {should:?}"));
             }
         }
-        let none = BTreeMap::new();
+        let none = BTreeSet::new();
         for key in self.expiry.keys().chain(expected.expiry.keys()) {
             let (is, should) = (self.expiry.get(key).unwrap_or(&none), expected.expiry.get(key).unwrap_or(&none));
             if is != should {

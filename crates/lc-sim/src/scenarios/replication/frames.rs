@@ -29,7 +29,7 @@ impl Frames for ReplicationScenario {
 
     fn on_frame(&mut self, from: usize, to: usize, frame: Bytes) -> Vec<Outgoing> {
         if self.sim.layout.nodes_per_region > 1 {
-            self.history.silences.note_frame(self.regions[from].node, self.sim.now);
+            self.history.silences.note_frame(self.regions[from].node, self.sim.layout.region_of(from), self.sim.now);
         }
         let Some(member) = &self.regions[to].machine.member else { return Vec::new() };
         let frame = match self.options.bug {

@@ -94,6 +94,14 @@ def test_no_region_shows_a_part_of_a_long_write(start_cluster: Callable[..., Clu
     cluster.wait_converged()
 
 
+def test_dbsize_counts_the_whole_of_a_long_write(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS[:1])
+    with Pipeline(cluster.resp_port(REGIONS[0])) as client:
+        client.run([["SET", "db1:other", 1]])
+        replies = client.run([["MSET", *twice(range(40_000))], ["DBSIZE"], ["FLUSHDB"], ["DBSIZE"]])
+    assert replies[1::2] == [40_000, 0]
+
+
 SPIN = """redis.call('INCR', KEYS[1]) for i = 1, 5000000 do end
     return {redis.call('INCR', KEYS[1]), redis.call('TIME')}"""
 STAND_BY = "redis.call('INCR', KEYS[2]) return {redis.call('EXISTS', KEYS[1]), redis.call('TIME')}"

@@ -297,9 +297,7 @@ impl Session {
                 run(self, engine.host(), args)
             }
             _ if self.queue.is_some() => self.enqueue(command, args),
-            Run::Session(_) if command.name == "dbsize" && counts_keys_by_reading(engine) => {
-                engine.read(&[], &mut |view| view.key_count(0).map(|count| Reply::Int(count as i64)))
-            }
+            Run::Session(_) if command.name == "dbsize" => count_keys(engine),
             Run::Session(run) => run(self, engine.host(), args),
             _ if command.group == Group::Blocking || command.reads_streams() => self.run_or_wait(command, args, engine),
             _ if !self.is_plain(engine) => self.run_by_dials(command, args, engine),
@@ -764,7 +762,10 @@ pub(crate) const FORWARDED: Bounds = Bounds {
     copy_entry_bytes: COPY_ENTRY_BYTES,
 };
 
-/// Whether `DBSIZE` must be a read: the count may depend on uncommitted writes, or is not known yet.
-fn counts_keys_by_reading(engine: &mut dyn Engine) -> bool {
-    engine.tables().has_primaries() || engine.host().key_count().is_none()
+/// `DBSIZE`. It is a read if the count may depend on uncommitted writes, or is not known yet.
+fn count_keys(engine: &mut dyn Engine) -> Result<Reply, Error> {
+    match engine.host().key_count().filter(|_| !engine.tables().has_primaries()) {
+        Some(count) => Ok(Reply::Int(count as i64)),
+        None => engine.read(&[], &mut |view| view.key_count(0).map(|count| Reply::Int(count as i64))),
+    }
 }

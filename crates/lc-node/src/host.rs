@@ -162,7 +162,7 @@ impl Host for Node {
     }
 
     fn key_count(&self) -> Option<u64> {
-        self.member.read().keys_by_database().map(|keys| keys[0])
+        self.member.read().settled_keys_by_database().map(|keys| keys[0])
     }
 
     fn monitoring(&self) -> Option<&lc_db::Monitoring> {

@@ -65,7 +65,8 @@ pub trait Host {
         let _ = (id, with_error);
         false
     }
-    /// The number of keys in database 0, as [`View::key_count`]; `None` if the node has to count them.
+    /// The number of keys in database 0, as [`View::key_count`]; `None` if the node has to count them, or is still
+    /// applying a long write.
     fn key_count(&self) -> Option<u64> {
         None
     }

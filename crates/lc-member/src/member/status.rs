@@ -377,6 +377,11 @@ impl Member {
         lc_store::without_waiting_if(self.records.is_remote, || self.records.keys_by_database()).0
     }
 
+    /// The same, but also `None` while the numbers include only a part of a long write.
+    pub fn settled_keys_by_database(&self) -> Option<[u64; 16]> {
+        self.keys_by_database().filter(|_| self.records.locked.is_empty())
+    }
+
     /// For each database, the number of keys with an expiry and their average time to live in ms; `None` while they are
     /// being counted.
     pub fn expiries_by_database(&self, wall_ms: u64) -> Option<[(u64, u64); 16]> {

@@ -483,7 +483,8 @@ impl Member {
         let room = self.settings.journal.pending_bytes_max.saturating_sub(self.write_path.journal.pending_bytes());
         let (mut arrivals, mut taken, mut waits) = (Vec::with_capacity(entries.len()), 0, false);
         let is_full = self.refuses_all_entries();
-        for Received { mut entry, mut bytes, mut summary } in entries {
+        let mut entries = entries.into_iter();
+        while let Some(Received { mut entry, mut bytes, mut summary }) = entries.next() {
             taken += bytes.len() + RECORD_OVERHEAD_BYTES;
             let origin = entry.dot.replica.node();
             if !self.knows(origin) {
@@ -491,7 +492,7 @@ impl Member {
                 continue;
             }
             if is_full || taken > room || self.backlog_refuses(&entry) {
-                self.replicator.note_backpressure(now, from, entry.dot, entry.prev_seq);
+                self.note_dropped(now, from, std::iter::once(entry).chain(entries.map(|rest| rest.entry)));
                 self.counters.entries_put_off += 1;
                 break;
             }

@@ -118,3 +118,31 @@ impl Stream {
 const WINDOW_BYTES_MIN: usize = 1 << 20;
 /// The pause between two attempts grows to at most 16 times `patience`.
 const STALL_DOUBLINGS_MAX: u32 = 4;
+
+#[cfg(test)]
+mod tests {
+    use super::{Stream, Time};
+
+    /// Sends entries of 1 MiB until the window is full, and returns their number.
+    fn fill(stream: &mut Stream) -> u64 {
+        let first = stream.sent;
+        while stream.may_send(16 << 20) {
+            stream.on_sent(Time::ZERO, stream.sent + 1, 1 << 20);
+        }
+        stream.sent - first
+    }
+
+    #[test]
+    fn a_resend_halves_the_window_and_acknowledgements_restore_it() {
+        let mut stream = Stream::new(0, None, Time::ZERO);
+        for window in [16, 8, 4, 2, 1, 1] {
+            assert_eq!(fill(&mut stream), window);
+            stream.resend(Time::ZERO, 0);
+        }
+        for _ in 0..12 {
+            fill(&mut stream);
+            stream.on_acked(Time::ZERO, stream.sent);
+        }
+        assert_eq!(fill(&mut stream), 16);
+    }
+}

@@ -121,6 +121,15 @@ impl Member {
         self.upkeep.room.is_used_up() || self.must_peers_wait_for_flush()
     }
 
+    /// Records every dropped entry of a batch, because the first ones may be duplicates that need no resend.
+    pub(in crate::member) fn note_dropped(&mut self, now: Time, sender: NodeId, entries: impl Iterator<Item = Entry>) {
+        for entry in entries {
+            if self.knows(entry.dot.replica.node()) {
+                self.replicator.note_backpressure(now, sender, entry.dot, entry.prev_seq);
+            }
+        }
+    }
+
     /// Asks for the entries that this node had no capacity for, once it has.
     pub(in crate::member) fn request_dropped_entries(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         if self.replicator.has_dropped()

@@ -43,7 +43,7 @@ impl Node {
 fn delay(dirty_bytes: usize, limits: DirtyLimits, written_bytes: u64) -> Option<Duration> {
     let excess = dirty_bytes.checked_sub(limits.slow_writers).filter(|excess| *excess > 0)?;
     if dirty_bytes > limits.stop_writers {
-        return Some(Duration::MAX);
+        return Some(DELAY_MAX);
     }
     let share = excess as f64 / (limits.stop_writers - limits.slow_writers) as f64;
     Some(DELAY_PER_BYTE_MAX.mul_f64(written_bytes as f64 * share))
@@ -51,6 +51,9 @@ fn delay(dirty_bytes: usize, limits: DirtyLimits, written_bytes: u64) -> Option<
 
 /// Just below the hard limit, a connection writes 50 kB a second.
 const DELAY_PER_BYTE_MAX: Duration = Duration::from_micros(20);
+/// The write is durable, so its reply need not wait for a flush that never ends. After a minute without a flush the node
+/// refuses new writes, which bounds its memory from then on.
+const DELAY_MAX: Duration = Duration::from_secs(65);
 const POLL: Duration = Duration::from_millis(2);
 
 #[cfg(test)]
@@ -66,6 +69,6 @@ mod tests {
         assert_eq!([ms(0, 10_000), ms(1500, 10_000)], [None, None]);
         assert_eq!([ms(1750, 10_000), ms(2000, 10_000)], [Some(100), Some(200)]);
         assert_eq!([ms(2000, 0), ms(2000, 100)], [Some(0), Some(2)]);
-        assert_eq!(delay(2001, limits, 0), Some(Duration::MAX));
+        assert_eq!(delay(2001, limits, 0), Some(Duration::from_secs(65)));
     }
 }

@@ -59,38 +59,41 @@ pub fn run(options: &Options) -> Result<String, Failure> {
         }
         for command in *commands {
             await_replication(ports)?;
-            let (took, [here, there]) = measure(ports, &command.split(' ').collect::<Vec<_>>())?;
+            let (took, [here, there, reader]) = measure(ports, &command.split(' ').collect::<Vec<_>>())?;
             let command = command.replace('\t', " ");
-            let [took, here, there] = [took, here, there].map(|time| time.as_secs_f64() * 1000.0);
+            let [took, here, there, reader] = [took, here, there, reader].map(|time| time.as_secs_f64() * 1000.0);
             results.push(format!(
-                r#"{{"kind": "{kind}", "command": "{command}", "took_ms": {took:.1}, "here_ms": {here:.1}, "there_ms": {there:.1}}}"#
+                r#"{{"kind": "{kind}", "command": "{command}", "took_ms": {took:.1}, "here_ms": {here:.1}, "there_ms": {there:.1}, "reader_ms": {reader:.1}}}"#
             ));
         }
     }
     Ok(format!("{{\"commands\": [{}]}}", results.join(", ")))
 }
 
-/// The command's latency, and the longest wait of a bystander at each port until the command has been replicated.
-fn measure(ports: [u16; 2], words: &[&str]) -> Result<(Duration, [Duration; 2]), Failure> {
+/// The command's latency, and the longest waits until it has been replicated: of a writer at each port, and of a reader at
+/// the first. Only the writers wait for the disk too, so the reader tells a held lock from a slow sync.
+fn measure(ports: [u16; 2], words: &[&str]) -> Result<(Duration, [Duration; 3]), Failure> {
     let done = &AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let bystanders = ports.map(|port| scope.spawn(move || longest_wait(port, done)));
+        let bystanders = [(ports[0], "DEL"), (ports[1], "DEL"), (ports[0], "EXISTS")]
+            .map(|(port, command)| scope.spawn(move || longest_wait(port, command, done)));
         let start = Instant::now();
         let took = Client::open(ports[0]).and_then(|mut client| client.call(words)).map(|_| start.elapsed());
         let replicated = await_replication(ports);
         done.store(true, Ordering::Relaxed);
-        let [here, there] = bystanders.map(|bystander| bystander.join().expect("a bystander returns its failure"));
-        replicated.and(Ok((took?, [here?, there?])))
+        let [here, there, reader] =
+            bystanders.map(|bystander| bystander.join().expect("a bystander returns its failure"));
+        replicated.and(Ok((took?, [here?, there?, reader?])))
     })
 }
 
-/// The bystander deletes a key that does not exist. That takes the node's lock as any write does, and stores nothing.
+/// The bystander's key does not exist. Deleting it takes the node's lock as any write does, and stores nothing.
 /// The key is in database 1, which no case flushes alone.
-fn longest_wait(port: u16, done: &AtomicBool) -> Result<Duration, Failure> {
+fn longest_wait(port: u16, command: &str, done: &AtomicBool) -> Result<Duration, Failure> {
     let (mut client, mut longest) = (Client::open(port)?, Duration::ZERO);
     while !done.load(Ordering::Relaxed) {
         let start = Instant::now();
-        client.call(&["DEL", "db1:absent"])?;
+        client.call(&[command, "db1:absent"])?;
         longest = longest.max(start.elapsed());
         std::thread::sleep(Duration::from_millis(1));
     }

@@ -13,15 +13,16 @@ pub fn stalls(world: &World, plan: &Plan) -> Result<Vec<Row>, Failure> {
     let measured = probe::load("stalls", &[("port", here), ("other-port", there), ("keys", plan.keys)])?;
     let row = |measured: &serde_json::Value| {
         let [kind, command] = ["kind", "command"].map(|name| measured[name].as_str().unwrap_or_default());
-        let [took, here, there] =
-            ["took_ms", "here_ms", "there_ms"].map(|name| measured[name].as_f64().unwrap_or(f64::NAN));
+        let [took, here, there, reader] =
+            ["took_ms", "here_ms", "there_ms", "reader_ms"].map(|name| measured[name].as_f64().unwrap_or(f64::NAN));
+        let longest = here.max(there).max(reader);
         Row {
             work: format!("longest wait of another client during `{command}`, {kind} of {}", plan.keys),
-            lightcone: format!("{here:.0} ms; {there:.0} ms in another region"),
+            lightcone: format!("write {here:.0} ms, read {reader:.0} ms; {there:.0} ms in another region"),
             redis: String::new(),
-            result: format!("{:.0} ms", here.max(there)),
+            result: format!("{longest:.0} ms"),
             target: "<= 50 ms".to_owned(),
-            met: here <= 50.0 && there <= 50.0,
+            met: [here, there, reader].iter().all(|ms| *ms <= 50.0),
             note: format!("the command took {took:.0} ms"),
         }
     };

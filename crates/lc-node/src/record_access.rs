@@ -1,6 +1,7 @@
-//! Reads and writes of records for admin requests and background tasks. If the rows are in a bucket, they wait without
-//! the node's lock, and run again.
+//! Reads and writes of records for admin requests and background tasks. If the rows are in a bucket, or a long
+//! write has locked them, they wait without the node's lock, and run again.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_member::Member;
@@ -9,14 +10,14 @@ use lc_store::Fetch;
 use crate::Node;
 
 impl Node {
-    /// Runs `read`, which may be repeated. During an outage of the bucket its last, failed result is returned.
-    pub(crate) fn read_records<T>(&self, mut read: impl FnMut(&Member) -> T) -> T {
-        self.until_fetched(|| lc_store::without_waiting(|| read(&self.member.read())))
+    /// Runs `read`, which may be repeated. After a timeout its last, failed result is returned.
+    pub(crate) fn read_records<T: Outcome>(&self, mut read: impl FnMut(&Member) -> T) -> T {
+        self.until_available(|| lc_store::without_waiting(|| read(&self.member.read())))
     }
 
     /// The same for a write of one entry, which is repeated only if it was undone.
-    pub(crate) fn write_records<T>(&self, mut write: impl FnMut(&mut Member) -> T) -> T {
-        self.until_fetched(|| self.member.write().write_without_waiting(&mut write))
+    pub(crate) fn write_records<T: Outcome>(&self, mut write: impl FnMut(&mut Member) -> T) -> T {
+        self.until_available(|| self.member.write().write_without_waiting(&mut write))
     }
 
     /// One step of [`Member::census`], which visits each row once.
@@ -32,22 +33,51 @@ impl Node {
         self.member.read().census(self.wall_ms(), with_elements, from, visit)
     }
 
-    fn until_fetched<T>(&self, mut run: impl FnMut() -> (T, Vec<Fetch>)) -> T {
-        let mut deadline = None;
+    fn until_available<T: Outcome>(&self, mut run: impl FnMut() -> (T, Vec<Fetch>)) -> T {
+        let mut began = None;
         loop {
             let (outcome, fetches) = run();
-            if fetches.is_empty() {
+            if fetches.is_empty() && !outcome.is_locked() {
                 return outcome;
             }
-            let deadline = *deadline.get_or_insert_with(|| self.now() + TIMEOUT);
-            if self.now() >= deadline {
+            let timeout = if fetches.is_empty() { LOCK_TIMEOUT } else { FETCH_TIMEOUT };
+            let deadline = *began.get_or_insert_with(|| self.now()) + timeout;
+            if self.now() >= deadline || self.stopping.load(Ordering::Relaxed) {
                 return outcome;
             }
-            crate::run_blocking(|| {
-                fetches.iter().for_each(|fetch| fetch.wait_for(deadline.saturating_sub(self.now())))
+            crate::run_blocking(|| match fetches.is_empty() {
+                true => lc_env::pause(LOCK_POLL),
+                false => fetches.iter().for_each(|fetch| fetch.wait_for(deadline.saturating_sub(self.now()))),
             });
         }
     }
 }
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// The result of an access to records.
+pub(crate) trait Outcome {
+    /// Whether the access has met a locked key, and has changed nothing.
+    fn is_locked(&self) -> bool;
+}
+
+impl<T> Outcome for Result<T, lc_db::Error> {
+    fn is_locked(&self) -> bool {
+        self.as_ref().is_err_and(lc_db::Error::is_locked)
+    }
+}
+
+impl<T> Outcome for Result<T, lc_member::Error> {
+    fn is_locked(&self) -> bool {
+        matches!(self, Err(lc_member::Error::Rows(error)) if error.is_locked())
+    }
+}
+
+/// A result with the position that must be durable.
+impl<T: Outcome, P> Outcome for (T, P) {
+    fn is_locked(&self) -> bool {
+        self.0.is_locked()
+    }
+}
+
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+const LOCK_POLL: Duration = Duration::from_millis(5);

@@ -109,9 +109,15 @@ impl ReplyCache {
 
 impl Member {
     /// Whether a stranded write was applied after all, because its sender retried it at the new primary.
-    pub fn counts_after_all(&self, stranded: &Entry) -> bool {
-        let is_noted = |mark| View::new(&self.records, NEVER_ENDED, 0).string(mark).is_ok_and(|reply| reply.is_some());
-        stranded.ops.iter().any(|op| if let Op::Answered { key, .. } = op { is_noted(key) } else { false })
+    pub fn counts_after_all(&self, stranded: &Entry) -> Result<bool, lc_db::Error> {
+        for op in &stranded.ops {
+            if let Op::Answered { key, .. } = op
+                && View::new(&self.records, NEVER_ENDED, 0).string(key)?.is_some()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The earlier outcome of a write that was sent to a previous process of this node `asked_ms` ago. `None` if it is

@@ -95,13 +95,18 @@ impl Node {
             Reply::Bulk(bytes) => {
                 let entry = Entry::decode(bytes).map_err(|error| Refusal::unavailable(error.to_string()))?;
                 let is_hidden = !listing::may_show(&self.tables(), &self.config.region, &entry);
-                match is_hidden || self.read_records(|member| member.counts_after_all(&entry)) {
+                match is_hidden || self.was_applied_by_retry(&entry)? {
                     true => Err(no_such_write(table, id)),
                     false => Ok(entry),
                 }
             }
             _ => Err(no_such_write(table, id)),
         }
+    }
+
+    fn was_applied_by_retry(&self, stranded: &Entry) -> Result<bool, Refusal> {
+        self.read_records(|member| member.counts_after_all(stranded))
+            .map_err(|error| Refusal::unavailable(error.to_string()))
     }
 
     async fn of_notes(self: &Arc<Node>, words: &[Vec<u8>]) -> Result<Reply, Refusal> {

@@ -67,7 +67,7 @@ impl Node {
             count = (count * PAGE_BYTES / bytes.max(1)).clamp(1, BATCH_WRITES_MAX.min(count * 4));
             let mut applied = vec![b"HDEL".to_vec(), stranded_key(table)];
             for (id, entry, bytes) in found {
-                if self.read_records(|member| member.counts_after_all(&entry)) {
+                if self.was_applied_by_retry(&entry)? {
                     applied.push(id.into_bytes());
                 } else if may_show(tables, &self.config.region, &entry) {
                     page.offer(Cursor { hlc: entry.hlc.0, id, table: table.to_owned() }, entry, bytes);

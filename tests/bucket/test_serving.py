@@ -120,10 +120,18 @@ def test_a_new_node_clones_its_neighbour_and_another_region_copies_from_it(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
 ) -> None:
     first = new_node()
-    configure(first, bucket=s3.settings(f"{prefix}/first"), storage=SMALL)
+    configure(first, bucket=s3.settings(f"{prefix}/first"), storage={**SMALL, "dirty_bytes_max": 64 * MIB})
     first.start()
     fill(first, 5000)
-    restart(first)
+
+    def is_compacted() -> bool:
+        first.redis().incr("flushes")
+        restart(first)
+        time.sleep(3)
+        return s3.stored_bytes(f"{prefix}%2Ffirst") > 9 * MIB
+
+    # A clone would compact the 5 MiB too, and store the result under its own prefix.
+    wait_until(is_compacted, "the first node has rewritten its records", 120)
     first.redis().set("unflushed", "yes")
     clone = new_node("us-east", first)
     source = {"clone_from": s3.settings(f"{prefix}/first")["url"]}

@@ -3,12 +3,12 @@
 import threading
 import time
 from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 from harness import Cluster, wait_until
 from harness.pipeline import Command, Pipeline
-from primaries import create
+from primaries import create, incr
 
 REGIONS = ["us-east", "eu-west"]
 FILLS: dict[str, Callable[[range], list[Command]]] = {
@@ -100,6 +100,42 @@ def test_dbsize_counts_the_whole_of_a_long_write(start_cluster: Callable[..., Cl
         client.run([["SET", "db1:other", 1]])
         replies = client.run([["MSET", *twice(range(40_000))], ["DBSIZE"], ["FLUSHDB"], ["DBSIZE"]])
     assert replies[1::2] == [40_000, 0]
+
+
+def begin_copy_of_several_entries(cluster: Cluster, pool: ThreadPoolExecutor) -> Future:
+    near, far = (cluster.redis(region, socket_timeout=120) for region in REGIONS)
+    for _ in range(150):
+        near.rpush("t:big", *["x" * 200] * 1000)
+    near.set("t:copy", "old")
+    cluster.wait_converged()
+    copying = pool.submit(near.copy, "t:big", "t:copy", replace=True)
+    while far.execute_command("WITH", "READ", "eventual", "TYPE", "t:copy") == "string" and not copying.done():
+        time.sleep(0.005)
+    return copying
+
+
+@pytest.mark.long
+def test_the_destination_of_an_interrupted_copy_keeps_later_writes(cluster: Cluster) -> None:
+    create(cluster, "t", REGIONS[0], "--ack", "majority")
+    with ThreadPoolExecutor() as pool:
+        copying = begin_copy_of_several_entries(cluster, pool)
+        time.sleep(0.1)
+        cluster.fault("kill", REGIONS[0])
+        assert copying.exception()
+    incr(cluster, REGIONS[1], "t:count")
+    assert cluster.redis(REGIONS[1]).rpush("t:copy", "job") == 1
+    cluster.fault("start", REGIONS[0])
+    cluster.wait_converged()
+    assert cluster.redis(REGIONS[1]).lrange("t:copy", 0, -1) == ["job"]
+
+
+@pytest.mark.long
+def test_a_change_of_the_merge_rule_waits_for_a_long_write(cluster: Cluster) -> None:
+    cluster.create_table("t")
+    with ThreadPoolExecutor() as pool:
+        copying = begin_copy_of_several_entries(cluster, pool)
+        cluster.cli("table", "alter", "t", "--merge", "lww", "--collapse")
+        assert copying.result()
 
 
 SPIN = """redis.call('INCR', KEYS[1]) for i = 1, 5000000 do end

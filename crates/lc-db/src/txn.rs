@@ -470,7 +470,8 @@ impl<'a> Txn<'a> {
     /// Deletes a key with all its values. Returns whether it existed and had not expired.
     pub fn delete(&mut self, key: &[u8]) -> Result<bool, Error> {
         let existed = self.view().exists(key)?;
-        if self.view().stored_head(key)?.is_some() {
+        if let Some(head) = self.view().stored_head(key)? {
+            self.check_may_discard(key, &head)?;
             self.emit_delete(key)?;
         }
         Ok(existed)
@@ -513,7 +514,7 @@ impl<'a> Txn<'a> {
         let (from, to) = head_span(0);
         self.rows.scan(&from, &to, &mut |row, bytes| {
             // Plain strings have no increments, and are not even decoded. An undecodable head fails below.
-            let is_without = |head: Head| head.string.counts.is_empty() && !head.has_elements();
+            let is_without = |head: Head| head.string.counts.is_empty() && !head.has_elements() && !head.is_hidden();
             if !Cell::is_plain_row(bytes) && !Head::decode(bytes.clone()).is_ok_and(is_without) {
                 keys.push(Bytes::copy_from_slice(head_of(row)));
             }
@@ -521,22 +522,23 @@ impl<'a> Txn<'a> {
         })?;
         let mut resets = Vec::new();
         for key in keys {
+            self.check_may_discard(&key, &self.view().stored_head(&key)?.unwrap_or_default())?;
             self.collect_resets(&key, &mut resets)?;
         }
         self.emit(Op::Clear { resets })
     }
 
-    /// Refuses a key that is too long, and removes old state that a write must not revive: a value that has expired, or
-    /// a choice of expiry whose key was deleted concurrently in another region.
+    /// Refuses a key that is too long, and removes old state that a write must not revive: a value that has expired, an
+    /// interrupted copy, or a choice of expiry whose key was deleted concurrently in another region.
     fn prepare(&mut self, key: &[u8]) -> Result<StoredHead, Error> {
         // The limit of records, not the node's own: existing keys stay usable under a lower limit.
         check("key", key.len(), KEY_BYTES_MAX)?;
         let stored = StoredHead::read(self.rows, key)?;
-        // A key that is hidden while its parts arrive is about to be shown, so it keeps them.
         let is_emptied =
             stored.head.has_due_fields(self.now_ms) && self.view().has_only_expired_fields(key, &stored.head)?;
-        let ended = (is_emptied || stored.head.expired(self.now_ms)) && !stored.head.is_hidden();
-        if stored.is_stored() && (!stored.head.exists() || ended) {
+        let ended = is_emptied || stored.head.expired(self.now_ms);
+        if stored.is_stored() && (!stored.head.exists() || ended) && !self.is_copying_to(&stored.head) {
+            self.check_no_copy_arrives(key, &stored.head)?;
             self.emit_delete(key)?;
             return Ok(StoredHead::read(self.rows, key)?);
         }

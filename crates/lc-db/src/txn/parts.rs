@@ -4,11 +4,16 @@
 //! replica hides the key; the last one sets the right end and thereby shows all elements at once. If the node stops in between, the hidden key is
 //! removed like any other key that has ended.
 //!
+//! Another write must neither add to a hidden key, because its elements would be removed with an interrupted copy, nor delete
+//! the parts that have arrived, because the remaining ones would be shown alone. So it is refused while the copy may be
+//! running on another node, and deletes the key first otherwise.
+//!
 //! A part may read the heads that earlier parts have written, but none of their elements or deletions: a write that runs on
 //! a snapshot does not keep those.
 
 use bytes::Bytes;
-use lc_crdt::{HIDDEN_FOR_MS, Kind, Op, Stamp};
+use lc_crdt::{HIDDEN_FOR_MS, Head, Kind, Op, Stamp};
+use lc_policy::Writers;
 
 use super::{Txn, address};
 use crate::Error;
@@ -84,12 +89,42 @@ impl Txn<'_> {
         self.emit(Op::Expire { key: Bytes::copy_from_slice(key), at_ms: Some(hlc.ms().saturating_sub(HIDDEN_FOR_MS)) })
     }
 
+    /// Whether this is a later part of the copy that has hidden the key.
+    pub(super) fn is_copying_to(&self, head: &Head) -> bool {
+        self.parts.at.is_some() && head.is_hidden()
+    }
+
+    /// Refuses a write to a key that another node may still be copying to.
+    pub(super) fn check_no_copy_arrives(&self, key: &[u8], head: &Head) -> Result<(), Error> {
+        self.arriving_since_ms(key, head).map_or(Ok(()), |_| Err(arriving()))
+    }
+
+    /// The same for a deletion. It is allowed after a while, so that a node that stays down does not block the key.
+    pub(super) fn check_may_discard(&self, key: &[u8], head: &Head) -> Result<(), Error> {
+        match self.arriving_since_ms(key, head) {
+            Some(since_ms) if self.now_ms < since_ms + DISCARD_AFTER_MINUTES * 60_000 => Err(arriving()),
+            _ => Ok(()),
+        }
+    }
+
+    /// When another node began a copy to this key that it may yet complete.
+    fn arriving_since_ms(&self, key: &[u8], head: &Head) -> Option<u64> {
+        // A concurrent SET makes a hidden key visible. A global copy only follows its record.
+        if !head.is_hidden() || !head.expired(self.now_ms) || lc_policy::is_mark(key) {
+            return None;
+        }
+        // A running copy locks its keys on its own node and at their primary, so a write there meets only interrupted ones.
+        let has_primary = self.catalogue.is_some_and(|tables| tables.of_key(key).policy.writers != Writers::Any);
+        let of_others = head.key_expiry().filter(|hide| hide.dot.replica.node() != self.stamp.dot.replica.node());
+        of_others.map(|hide| hide.hlc.ms()).max().filter(|_| !has_primary)
+    }
+
     /// Puts a copied element under a key that was emptied or hidden before. The value is as in [`Op::Put`].
     pub(crate) fn put_copied(&mut self, key: &[u8], kind: Kind, field: &[u8], value: Bytes) -> Result<(), Error> {
         self.emit(Op::Put { at: address(key, kind, field), value, expires_ms: None, resets: Vec::new() })
     }
 
-    /// Like [`Txn::put_copied`], at the right end of a list. An ordinary push would show a hidden key that is still empty.
+    /// Like [`Txn::put_copied`], at the right end of a list.
     pub(crate) fn push_copied(&mut self, key: &[u8], value: Bytes) -> Result<(), Error> {
         let place = at_end(End::Right, self.stamp.hlc, self.stamp.dot, self.ops.len());
         self.put_copied(key, Kind::List, &place, value)
@@ -108,6 +143,15 @@ impl Txn<'_> {
     }
 }
 
+fn arriving() -> Error {
+    Error::Unavailable(format!(
+        "a large COPY or RENAME from another node is still writing one of these keys; nothing was changed, retry. If that \
+         node stays down, DEL frees the key after {DISCARD_AFTER_MINUTES} minutes"
+    ))
+}
+
+/// Much longer than the largest copy takes.
+const DISCARD_AFTER_MINUTES: u64 = 10;
 /// More than a reset takes beside its address.
 const RESET_BYTES: usize = 64;
 const PART_LENGTH_MAX: usize = 8192;

@@ -19,8 +19,9 @@ pub(crate) static COMMAND: Command = Command {
     syntax: "source destination [DB destination-db] [REPLACE]",
     summary: "Copies a value of any type, up to 64 MiB, with its expiry; returns 1 if it did. Commands on the two keys wait while a large value is written. Values above 12 MiB cannot be copied inside MULTI.",
     concurrent: "Replicates as a DEL and new writes at the destination, which other regions apply atomically. Above 12 \
-        MiB, the destination is missing in other regions until all of it has arrived. Increments become plain values \
-        in the copy. Concurrent writes to the source in other regions are not copied.",
+        MiB, the destination is missing in other regions until all of it has arrived, and writes to it there get \
+        UNAVAILABLE. Increments become plain values in the copy. \
+        Concurrent writes to the source in other regions are not copied.",
     run: Run::Write(run),
 };
 
@@ -335,20 +336,66 @@ mod tests {
         assert!((0..4).all(|number| tokyo.run(&format!("LINDEX other {number}")).starts_with(&number.to_string())));
     }
 
-    #[test]
-    fn an_element_added_while_the_parts_arrive_is_kept_with_them() {
-        let (mut paris, mut tokyo) = (album(), Replica::new(2));
-        tokyo.pull(&paris);
+    /// Paris after `RENAME album other`, and a replica that has only the first entries of that command.
+    fn partly_renamed(id: u16, entries: usize) -> (Replica, Replica) {
+        let (mut paris, mut other) = (album(), Replica::new(id));
         let before = paris.journal.len();
         paris.run("RENAME album other");
-        let (last, parts) =
-            paris.journal[before..].split_last().map(|(last, parts)| (last.clone(), parts.to_vec())).unwrap();
-        parts.iter().for_each(|part| tokyo.receive(part));
-        tokyo.run("HSET other e 1");
-        tokyo.receive(&last);
-        paris.pull(&tokyo);
-        assert_eq!((tokyo.run("HLEN other"), paris.run("HLEN other")), ("5".into(), "5".into()));
-        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
+        paris.journal[..before + entries].iter().for_each(|entry| other.receive(entry));
+        (paris, other)
+    }
+
+    fn tables_with_writers(writers: &str) -> lc_policy::Tables {
+        let policy = lc_policy::Policy::from_words([("writers", writers)]).expect("valid");
+        let table = lc_policy::Table { name: "default".into(), version: 1, policy, placement_version: 0, target: None };
+        let homes = lc_policy::Homes { nodes: [("paris".into(), lc_core::NodeId(1))].into(), ..Default::default() };
+        lc_policy::Tables::new(1, vec![table]).decided_by(homes)
+    }
+
+    const WRITES: [(&str, &str); 9] = [
+        ("HSET other e 1", "HLEN other"),
+        ("HINCRBY other e 1", "HLEN other"),
+        ("SADD other e", "SCARD other"),
+        ("ZADD other 1 e", "ZCARD other"),
+        ("RPUSH other e", "LLEN other"),
+        ("XADD other * e 1", "XLEN other"),
+        ("SET other 1 KEEPTTL", "GET other"),
+        ("INCR other", "GET other"),
+        ("SETBIT other 7 1", "BITCOUNT other"),
+    ];
+
+    #[test]
+    fn a_copy_that_is_arriving_can_be_neither_changed_nor_cut() {
+        for entries in [1, 2] {
+            let (paris, mut tokyo) = partly_renamed(2, entries);
+            let deletions = ["DEL other", "FLUSHALL", "COPY album other", "SUNIONSTORE other none"];
+            for line in WRITES.map(|(write, _)| write).into_iter().chain(deletions) {
+                assert!(tokyo.run(line).starts_with("UNAVAILABLE a large COPY"), "{line}");
+            }
+            tokyo.pull(&paris);
+            assert_eq!(paris.rows.digest(), tokyo.rows.digest());
+            assert_eq!(["HSET other e 1", "HLEN other"].map(|line| tokyo.run(line)), ["1", "5"]);
+        }
+    }
+
+    #[test]
+    fn a_write_replaces_an_interrupted_copy_on_the_same_node_and_at_a_new_primary() {
+        for (id, writers) in [(1, "any"), (2, "home(paris)")] {
+            for (write, count) in WRITES {
+                let (_, mut replica) = partly_renamed(id, 2);
+                replica.tables = tables_with_writers(writers).at_level(replica.tables.level()).into();
+                let reply = replica.run(write);
+                assert_eq!([count, "TTL other"].map(|line| replica.run(line)), ["1", "-1"], "{write}: {reply}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_deletion_frees_the_destination_of_a_node_that_stays_down() {
+        let (_, mut tokyo) = partly_renamed(2, 2);
+        tokyo.now_ms += 601_000;
+        assert!(tokyo.run("HSET other e 1").starts_with("UNAVAILABLE"));
+        assert_eq!(["DEL other", "HSET other e 1", "HLEN other"].map(|line| tokyo.run(line)), ["0", "1", "1"]);
     }
 
     #[test]
@@ -367,13 +414,9 @@ mod tests {
 
     #[test]
     fn a_value_of_several_entries_replaces_no_key_of_a_consensus_table() {
-        let policy = lc_policy::Policy::from_words([("writers", "consensus(paris)")]).expect("valid");
-        let table = lc_policy::Table { name: "default".into(), version: 1, policy, placement_version: 0, target: None };
-        let homes = lc_policy::Homes { nodes: [("paris".into(), lc_core::NodeId(1))].into(), ..Default::default() };
         let mut paris = album();
         paris.run("SET other old");
-        let plain =
-            std::mem::replace(&mut paris.tables, lc_policy::Tables::new(1, vec![table]).decided_by(homes).into());
+        let plain = std::mem::replace(&mut paris.tables, tables_with_writers("consensus(paris)").into());
         for line in ["COPY album other REPLACE", "RENAME album other"] {
             let reply = paris.run(line);
             assert!(reply.contains("delete the destination first"), "{line}: {reply}");

@@ -10,11 +10,11 @@ use lc_policy::{Placement, Policy, Table, Tables};
 
 use crate::repair::cluster::Cluster;
 
-fn restricted_cluster() -> Cluster {
+fn restricted_tables() -> Arc<Tables> {
     let placement = Placement::Regions(vec!["region-0".to_owned(), "region-1".to_owned()]);
     let policy = Policy { placement, ..Policy::default() };
     let restricted = Table { name: "eu".to_owned(), version: 1, policy, placement_version: 1, target: None };
-    Cluster::under(3, Arc::new(Tables::new(1, vec![restricted]).at_level(Level::NEWEST)))
+    Arc::new(Tables::new(1, vec![restricted]).at_level(Level::NEWEST))
 }
 
 fn plain_cluster() -> Cluster {
@@ -100,10 +100,25 @@ fn replicas_that_remove_in_bulk_have_the_same_rows_as_one_that_does_not() {
 #[test]
 fn digests_of_restricted_tables_stay_comparable() {
     for seed in 0..6 {
-        let mut cluster = restricted_cluster();
+        let mut cluster = Cluster::under(3, restricted_tables());
         churn(&mut cluster, seed, &["", "eu:"]);
         assert_eq!(cluster.stored_rows(0, b"ehxz"), cluster.stored_rows(1, b"ehxz"), "seed {seed}");
     }
+}
+
+/// The third member gets a placement that excludes it. Its expiry job and a client both try deletions meanwhile.
+#[test]
+fn refused_deletions_do_not_keep_records_outside_their_placement() {
+    let mut cluster = plain_cluster();
+    let mut lines: Vec<String> = (0..40_000).map(|number| format!("SADD big {number}")).collect();
+    lines.extend(["SADD eu:large a b c", "PEXPIRE eu:large 3000"].map(String::from));
+    run(&mut cluster, 2, &lines, false).unwrap();
+    cluster.pass(2980);
+    cluster.members.iter_mut().for_each(|member| member.set_tables(restricted_tables()));
+    cluster.pass_with(3000, |cluster| assert!(run(cluster, 2, &["DEL big".to_owned()], true).is_err()));
+    assert!(cluster.members[2].placement_settled().is_some());
+    assert_eq!(cluster.stored_rows(2, b"eh").len(), 40_001);
+    assert!(cluster.members.iter().all(|member| member.counters().alarms == 0));
 }
 
 /// The deletion is concurrent with a write to the same key, and lands in the middle of a scrub.

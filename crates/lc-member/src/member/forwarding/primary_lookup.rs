@@ -48,7 +48,7 @@ impl Member {
 
     /// Whether this node may execute writes of a key now.
     pub(crate) fn executes_writes(&self, key: &[u8]) -> bool {
-        self.check_keys(&[key], LockMode::Exclusive).is_ok()
+        self.tables.may_hold(&self.settings.region, key) && self.check_keys(&[key], LockMode::Exclusive).is_ok()
     }
 
     pub(crate) fn executor_of(&self, keys: &[&[u8]]) -> Result<Executor, lc_db::Error> {

@@ -82,15 +82,16 @@ impl Records {
         let Some(&(rows, pending)) = self.undo.bulk_removals.first() else { return };
         self.undo.rows.truncate(rows);
         self.range_counts = RangeCounts::default();
-        self.bulk.pending.truncate(pending);
+        // The background passes continue: a deletion that is refused again and again must not keep them from ending.
+        let nothing_freed = self.bulk.pending[pending..].iter().map(|&id| (id, 0)).collect();
+        self.settle_digests(&nothing_freed);
         self.undo.bulk_removals.drain(..).for_each(|_| self.table.restore_ranges());
-        self.undo.shares.clear();
-        self.restart_passes();
     }
 
     /// Restarts the two passes that sum rows in the background.
     fn restart_passes(&mut self) {
         self.shares.restart();
+        self.undo.shares.clear();
         self.scrub_pass = None;
     }
 

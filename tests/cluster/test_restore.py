@@ -142,6 +142,9 @@ def test_a_consumer_group_gets_an_entry_that_arrived_late(start_cluster: Callabl
 def test_a_cluster_outlives_the_machine_with_the_ca_key(nodes: Nodes) -> None:
     lost = nodes.init("us-east").start()
     eu, ap = nodes.join(lost, "eu-west").start(), nodes.join(lost, "ap-northeast").start()
+    wait_until(lambda: all(len(it.get("/status")["control_plane"]["voter_nodes"]) == 3 for it in (eu, ap)), "three voters")
+    # A later change commits only after the change of voters.
+    eu.cli("table", "create", "barrier")
     eu.redis.set("greeting", "hello")
     old_authority = (eu.directory / "authority.pem").read_text()
     assert "nothing to recover" in lightcone("certificate", "recover-authority", "--config", lost.config).stderr

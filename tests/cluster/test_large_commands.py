@@ -130,6 +130,25 @@ def test_the_destination_of_an_interrupted_copy_keeps_later_writes(cluster: Clus
 
 
 @pytest.mark.long
+def test_a_stranded_rename_of_several_entries_is_listed_once_and_not_replayed(cluster: Cluster) -> None:
+    create(cluster, "t", REGIONS[0], "--failover", "manual")
+    near, far = (cluster.redis(region) for region in REGIONS)
+    for _ in range(16):
+        near.rpush("t:big", "x" * (1 << 20))
+    cluster.wait_converged()
+    cluster.fault("cut", REGIONS[0])
+    near.rename("t:big", "t:copy")
+    take = ("home", "take", "t", "--to", REGIONS[1], "--accept-loss")
+    wait_until(lambda: cluster.run(*take, node=REGIONS[1]).returncode == 0, "the failover")
+    cluster.fault("heal")
+    wait_until(lambda: "large COPY or RENAME to t:copy" in cluster.run("stranded", "list").stdout, "the write is listed", 120)
+    cluster.wait_converged()
+    assert "repeat that command manually" in cluster.cli("stranded", "replay", "--over")
+    assert len(cluster.http("GET", "/v1/stranded-writes")[1]["writes"]) == 1
+    assert (far.llen("t:big"), far.exists("t:copy")) == (16, 0)
+
+
+@pytest.mark.long
 def test_a_change_of_the_merge_rule_waits_for_a_long_write(cluster: Cluster) -> None:
     cluster.create_table("t")
     with ThreadPoolExecutor() as pool:

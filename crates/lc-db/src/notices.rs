@@ -160,6 +160,7 @@ fn events_of_ops(ops: &[Op], hlc: Hlc, exists: &dyn Fn(&[u8]) -> bool) -> Vec<Ev
         }
     }
     let removals = ops.iter().filter(|op| matches!(op, Op::Delete { .. } | Op::Remove { .. } | Op::RemoveSpan { .. }));
+    let removals = removals.filter(|op| crate::CopyMarker::of(op).is_none());
     removals.filter_map(Op::key).filter(|key| !exists(key)).for_each(|key| add(key, DEL));
     events
 }

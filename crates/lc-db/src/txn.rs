@@ -29,7 +29,7 @@ mod rewriting;
 mod streams;
 
 pub use field_expiry::Removable;
-pub use parts::Part;
+pub use parts::{CopyMarker, Part};
 pub(crate) use streams::Kept;
 
 /// One entry being decided. If it fails, its owner restores the rows, so a command takes effect as a whole or not at

@@ -12,6 +12,7 @@
 //! a snapshot does not keep those.
 
 use bytes::Bytes;
+use lc_core::Level;
 use lc_crdt::{HIDDEN_FOR_MS, Head, Kind, Op, Stamp};
 use lc_policy::Writers;
 
@@ -26,6 +27,27 @@ pub enum Part {
     From(u32),
     /// With the last entry.
     Last,
+}
+
+/// Identifies an entry as a part of a copy, which must not be replayed without the other parts.
+///
+/// It is stored as the removal of a list element whose name has one byte. No such element exists, so it changes no row.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CopyMarker {
+    /// More entries follow.
+    Unfinished = 0,
+    /// This entry shows the destination.
+    Last = 1,
+}
+
+impl CopyMarker {
+    /// `None` for any other op. The op's key is the destination.
+    pub fn of(op: &Op) -> Option<CopyMarker> {
+        let Op::Remove { at, .. } = op else { return None };
+        [CopyMarker::Unfinished, CopyMarker::Last]
+            .into_iter()
+            .find(|marker| at.kind == Kind::List && at.field[..] == [*marker as u8])
+    }
 }
 
 /// The progress of a write that may need several entries.
@@ -85,8 +107,17 @@ impl Txn<'_> {
     /// Empties the key and hides from readers what the next parts put there.
     pub(crate) fn hide(&mut self, key: &[u8]) -> Result<(), Error> {
         self.delete(key)?;
+        self.mark_copy(key, CopyMarker::Unfinished)?;
         let Stamp { hlc, .. } = self.stamp;
         self.emit(Op::Expire { key: Bytes::copy_from_slice(key), at_ms: Some(hlc.ms().saturating_sub(HIDDEN_FOR_MS)) })
+    }
+
+    /// Marks this entry as a part of a copy, unless an earlier release would report the marker as a change.
+    pub(crate) fn mark_copy(&mut self, key: &[u8], marker: CopyMarker) -> Result<(), Error> {
+        if self.level < Level::CONSENSUS {
+            return Ok(());
+        }
+        self.emit(Op::Remove { at: address(key, Kind::List, &[marker as u8]), resets: Vec::new() })
     }
 
     /// Whether this is a later part of the copy that has hidden the key.
@@ -132,7 +163,8 @@ impl Txn<'_> {
 
     /// Shows a key that was hidden, and sets its end.
     pub(crate) fn show(&mut self, key: &[u8], expires_ms: Option<u64>) -> Result<(), Error> {
-        self.emit(Op::Expire { key: Bytes::copy_from_slice(key), at_ms: expires_ms })
+        self.emit(Op::Expire { key: Bytes::copy_from_slice(key), at_ms: expires_ms })?;
+        self.mark_copy(key, CopyMarker::Last)
     }
 
     /// About how many bytes the increments under a key add to the entry that deletes the key.

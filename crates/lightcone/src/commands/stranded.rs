@@ -211,6 +211,10 @@ fn outcome(done: &Value) -> &'static str {
     match done["replayed"].as_u64() {
         None => "dropped",
         Some(_) if left_out.is_empty() => "replayed",
+        Some(_) if left_out[0]["part_of_copy"] == true => {
+            "not replayed, because it is only the end of a large COPY or RENAME; repeat that command manually, then \
+             discard the write with `stranded drop`"
+        }
         Some(_) if left_out.iter().any(is_positional) => {
             "not replayed, because it changes existing elements of a list or stream; repeat it manually, then \
              discard it with `stranded drop`"

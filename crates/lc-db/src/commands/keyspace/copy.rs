@@ -9,7 +9,7 @@ use lc_crdt::{Cell, Kind};
 
 use crate::arguments::{Args, is};
 use crate::view::text_of;
-use crate::{Arity, Command, Error, Expiry, Group, KeySpec, Part, Reply, Run, Txn, View};
+use crate::{Arity, Command, CopyMarker, Error, Expiry, Group, KeySpec, Part, Reply, Run, Txn, View};
 
 pub(crate) static COMMAND: Command = Command {
     name: "copy",
@@ -135,6 +135,7 @@ impl Transfer<'_> {
         let page = self.page(txn, kind, hash, txn.part_length_max().max(length / ORDERED_PARTS))?;
         let next = page.next.map_or(Part::Last, Part::From);
         self.put_page(txn, kind, page)?;
+        txn.mark_copy(self.destination, CopyMarker::Unfinished)?;
         txn.go_on_with(next)
     }
 
@@ -388,6 +389,16 @@ mod tests {
                 assert_eq!([count, "TTL other"].map(|line| replica.run(line)), ["1", "-1"], "{write}: {reply}");
             }
         }
+    }
+
+    #[test]
+    fn each_entry_of_a_copy_has_a_marker() {
+        use crate::CopyMarker::{self, Last, Unfinished};
+        let mut paris = album();
+        paris.journal.clear();
+        paris.run("RENAME album other");
+        let markers: Vec<_> = paris.journal.iter().map(|entry| entry.ops.iter().find_map(CopyMarker::of)).collect();
+        assert_eq!(markers, [Unfinished, Unfinished, Unfinished, Last].map(Some));
     }
 
     #[test]

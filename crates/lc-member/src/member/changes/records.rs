@@ -42,6 +42,10 @@ pub(super) enum Part {
 impl Part {
     /// The part of its key that an op may change.
     pub(super) fn changed_by(op: &Op) -> Option<Part> {
+        if let Some(marker) = lc_db::CopyMarker::of(op) {
+            // The elements of the earlier entries were hidden until now.
+            return (marker == lc_db::CopyMarker::Last).then_some(Part::Whole);
+        }
         Some(match op {
             Op::Put { at, .. } | Op::Add { at, .. } | Op::Remove { at, .. } => match at.kind {
                 Kind::Hash | Kind::Set | Kind::Sorted | Kind::List | Kind::Stream => {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Dot, NodeId, Span, VersionVector, limits};
 use lc_crdt::{Entry, Kind, Op, key_span};
-use lc_db::{Bounds, Reply};
+use lc_db::{Bounds, CopyMarker, Reply};
 use lc_policy::{DiscardedRange, is_mark, stranded_key};
 use lc_repl::PeerView;
 
@@ -194,10 +194,7 @@ impl Member {
                     spans.extend(ops.iter().filter_map(|op| op.key()).map(|key| key_span(key)));
                     // A replay of the record's ops updates its global copy again.
                     ops.retain(|op| !op.key().is_some_and(|key| lc_policy::is_global_copy(key)));
-                    // An entry that only stores a reply again is not a write of its own.
-                    let is_write = ops.iter().any(|op| op.key().is_some_and(|key| !is_mark(key)));
-                    // A discarded transaction over several primaries was never acknowledged.
-                    if is_write && entry.anchor().is_none() && self.tables.lists_as_stranded(table, dot) {
+                    if is_listed(&entry, &ops) && self.tables.lists_as_stranded(table, dot) {
                         let (_, bytes) = encoded(Entry { ops, deps: VersionVector::new(), ..entry });
                         notes.push((table.to_owned(), format!("{}-{}", dot.replica.0, dot.seq).into(), bytes));
                     }
@@ -256,6 +253,17 @@ impl Member {
         self.upkeep.rollback.done.extend(noted);
         self.records.table.put(Bytes::from_static(ROLLBACK_ROW), Some(self.upkeep.rollback.encode()));
     }
+}
+
+/// Whether the ops of a discarded entry on one table are listed as a stranded write.
+fn is_listed(entry: &Entry, ops: &[Op]) -> bool {
+    // An entry that only stores a reply again is not a write of its own.
+    let is_write = ops.iter().any(|op| op.key().is_some_and(|key| !is_mark(key)));
+    // A copy of several entries is listed once, in the table of its destination, if it was completed.
+    let marker_in = |ops: &[Op]| ops.iter().find_map(CopyMarker::of);
+    let is_part = marker_in(&entry.ops).is_some() && marker_in(ops) != Some(CopyMarker::Last);
+    // A discarded transaction over several primaries was never acknowledged.
+    is_write && !is_part && entry.anchor().is_none()
 }
 
 /// The row that lists the ranges that were rolled back.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
-use lc_db::{ConsistencyOverride, End, Reply, pushed_at};
+use lc_db::{ConsistencyOverride, CopyMarker, End, Reply, pushed_at};
 use lc_policy::{Ack, Read, stranded_key};
 use serde_json::{Value, json};
 
@@ -24,6 +24,7 @@ impl Node {
         let entry = self.stranded_write(table, id).await?;
         let over = body["over"].as_bool().unwrap_or(false);
         let (mut commands, mut left_out, mut client_id) = (Vec::new(), Vec::new(), None);
+        let ends_copy = entry.ops.iter().any(|op| CopyMarker::of(op).is_some());
         for op in entry.ops.iter().filter(|op| !lc_db::is_bookkeeping(op)) {
             if let Some((mark, given)) = op.key().and_then(|key| Some((key, lc_policy::id_of_mark(key)?))) {
                 // The client's own id goes with the write: if the client repeats the request as well, it counts once.
@@ -34,12 +35,15 @@ impl Node {
             let later = self.read_records(|member| member.has_later(op, &entry));
             if !over && later.map_err(|error| Refusal::unavailable(error.to_string()))? {
                 left_out.extend(line(op));
-            } else if changes_place(op, entry.hlc) {
-                // No command names an element of a list by its place.
+            } else if ends_copy || changes_place(op, entry.hlc) {
+                // The end of a RENAME would only delete its source. No command names an element of a list by its place.
                 left_out.extend(line(op));
             } else {
                 commands.extend(command_of(op, entry.hlc));
             }
+        }
+        if ends_copy {
+            left_out.iter_mut().for_each(|operation| operation["part_of_copy"] = true.into());
         }
         if body["check"] == true {
             return Ok(json!({ "id": id, "table": table, "replayed": 0, "left_out": left_out, "checked": true }));

@@ -19,6 +19,9 @@ pub(super) fn commands(ops: &[&Op], hlc: Hlc) -> Vec<String> {
 
 /// `None`: the operation is internal bookkeeping.
 pub(in crate::admin) fn command(op: &Op, hlc: Hlc) -> Option<String> {
+    if lc_db::CopyMarker::of(op) == Some(lc_db::CopyMarker::Last) {
+        return Some(format!("(complete a large COPY or RENAME to {})", quoted(op.key()?)));
+    }
     if lc_db::is_bookkeeping(op) {
         return None;
     }

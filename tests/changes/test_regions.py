@@ -163,3 +163,18 @@ def test_each_shard_has_its_own_feed(tmp_path):
             events = lines(cluster.run("changes", "default", "--snapshot", "--shard", str(shard), node=nodes[shard]))
             assert list(copy_of(events)) == [keys[shard]]
         assert "belongs to shard 1" in cluster.run("changes", "default", "--cursor", events[-1]["cursor"]).stderr
+
+
+def test_records_show_a_rename_of_several_entries_in_another_region(shared, follow):
+    shared.create_table("large")
+    near, far = shared.redis(US, socket_timeout=120), shared.redis(EU)
+    for first in range(0, 60_000, 1000):
+        near.hset("source", mapping=dict.fromkeys(range(first, first + 1000), "x" * 250))
+    wait_until(lambda: far.hlen("source") == 60_000, "the source arrives")
+    follower = follow([shared.url(EU)], "large", "--snapshot")
+    near.rename("source", "large:moved")
+    near.set("large:end", 1)
+    follower.wait_for(key="large:end")
+    expected = contents(far, "large")
+    assert len(expected["large:moved"][1]) == 60_000
+    wait_until(lambda: copy_of(follower.events()) == expected, "the consumer has every field")

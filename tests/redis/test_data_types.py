@@ -90,7 +90,7 @@ def test_a_hash_whose_two_expiries_come_from_one_write_reaches_other_regions(clu
     wait_until(lambda: cluster.redis("eu-west").exists("t:copy"), "the writes arrive")
     assert us.execute_command("WITH", "READ", "quorum(2)", "EXPIRETIME", "t:copy") == 4_100_000_000
     cluster.cli("table", "alter", "t", "--placement", "everywhere")
-    wait_until(lambda: far.dbsize() == 2, "the state transfer brings both hashes")
+    wait_until(lambda: far.exists("t:hash", "t:copy") == 2, "the state transfer brings both hashes")
     for key in ("t:hash", "t:copy"):
         assert (far.hexpiretime(key, "f"), far.expiretime(key)) == ([4_000_000_000], 4_100_000_000)
 

@@ -9,6 +9,7 @@ import redis
 from harness import Cluster, Node, wait_until
 
 LIMIT = 200_000
+VALUE_BYTES = 850
 
 
 def size(client: redis.Redis) -> dict[str, int]:
@@ -18,14 +19,16 @@ def size(client: redis.Redis) -> dict[str, int]:
 def fill(client: redis.Redis, numbers: range) -> None:
     with client.pipeline(transaction=False) as pipeline:
         for number in numbers:
-            pipeline.set(f"pages:{number}", "x" * 850)
+            pipeline.set(f"pages:{number}", "x" * VALUE_BYTES)
         pipeline.execute()
 
 
 def wait_within_limit(client: redis.Redis) -> None:
     def fits() -> bool:
-        now = size(client)
-        return now.get("keys") == len(client.keys("pages:*")) and LIMIT * 0.8 < now["bytes"] <= LIMIT
+        now, keys = size(client), len(client.keys("pages:*"))
+        # A new key is counted at once, and its bytes a tick later.
+        is_measured = now.get("keys") == keys and now["bytes"] > keys * VALUE_BYTES
+        return is_measured and LIMIT * 0.8 < now["bytes"] <= LIMIT
 
     wait_until(fits, "the table returns to its limit")
 
@@ -46,6 +49,7 @@ def test_keys_that_another_region_reads_are_kept(start_cluster: Callable[..., Cl
     time.sleep(0.5)
     fill(writer, range(180, 280))
     wait_within_limit(writer)
+    wait_until(lambda: reader.keys("pages:279"), "the new keys arrive")
     wait_within_limit(reader)
     assert writer.exists(*hot, "orders:1") == 21
     assert sum(cluster.metric("lightcone_keys_evicted_total", node) for node in cluster.nodes) >= 80

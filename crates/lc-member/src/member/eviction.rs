@@ -219,7 +219,7 @@ impl Records {
             {
                 let is_own = index.cache_of(&key).is_some_and(|own| std::ptr::eq(own, cache));
                 rows += 1;
-                match if is_own { self.measure(&key, &mut rows) } else { Ok(None) } {
+                match if is_own { self.measure(&key, now_ms, &mut rows) } else { Ok(None) } {
                     Ok(size) => {
                         table.measured(size.map(|it| Measurement { written_ms: it.written_ms.min(now_ms), ..it }))
                     }
@@ -234,10 +234,14 @@ impl Records {
     }
 
     /// The bytes of a key's rows. A large collection is estimated from its first elements.
-    fn measure(&self, key: &[u8], rows: &mut usize) -> Result<Option<Measurement>, RowError> {
+    fn measure(&self, key: &[u8], now_ms: u64, rows: &mut usize) -> Result<Option<Measurement>, RowError> {
         let Some(stored) = self.get(&head_row(key))? else { return Ok(None) };
         let written_ms = |cell: &Cell| cell.winner().map_or(0, |sibling| sibling.hlc.ms());
         let (mut bytes, head) = ((key.len() + stored.len()) as u64 + KEY_OVERHEAD_BYTES, Head::decode(stored)?);
+        // The destination of an unfinished copy may not be deleted, so as a victim it would fail every eviction.
+        if head.is_hidden() && head.expired(now_ms) {
+            return Ok(None);
+        }
         let mut latest_ms = written_ms(&head.string);
         for kind in Kind::COLLECTIONS.into_iter().filter(|&kind| head.length(kind) > 0) {
             let prefix = element_prefix(key, kind);

@@ -6,6 +6,7 @@ use lc_core::Level;
 use lc_policy::{Policy, Table, Tables};
 
 use crate::cluster::Cluster;
+use crate::long_writes::run;
 
 fn with_cache(count: usize, cache: &str) -> Cluster {
     let mut cluster = Cluster::of(count);
@@ -84,4 +85,34 @@ fn existing_keys_are_counted_when_a_table_becomes_a_cache() {
     declare(&mut cluster, 2, "lru(100KB)");
     cluster.pass(500);
     assert_eq!((cluster.members_of(0, "c:set"), kept(&cluster, 0, 0..50)), (0, 50));
+}
+
+/// The destination is the least recently used key, but the evicting node may not delete it.
+#[test]
+fn an_unfinished_copy_of_another_node_does_not_stop_eviction() {
+    let mut cluster = with_cache(2, "lru(100KB)");
+    (0..20).for_each(|member| cluster.add(1, "source", &format!("{member:050}")).unwrap());
+    cluster.pass(500);
+    let mut entries = 0;
+    let interrupted = cluster.write(1, &mut |txn| {
+        entries += 1;
+        if entries > 3 { Err(lc_db::Error::Syntax) } else { run(txn, "COPY source c:copy").map(drop) }
+    });
+    assert!(interrupted.is_err() && entries == 4);
+    cluster.cut_off = Some(1);
+    cluster.pass(500);
+    fill(&mut cluster, 0, 0..150);
+    cluster.pass(2000);
+    let refusal = cluster.write(0, &mut |txn| run(txn, "DEL c:copy").map(drop)).unwrap_err();
+    assert!(refusal.contains("a large COPY"), "{refusal}");
+    assert!(bytes(&cluster, 0) <= 100_000, "{}", bytes(&cluster, 0));
+}
+
+#[test]
+fn a_copy_of_several_entries_counts_once_it_is_complete() {
+    let mut cluster = with_cache(2, "lru(100KB)");
+    (0..20).for_each(|member| cluster.add(1, "source", &format!("{member:050}")).unwrap());
+    cluster.write(1, &mut |txn| run(txn, "COPY source c:copy").map(drop)).unwrap();
+    cluster.pass(500);
+    assert!(bytes(&cluster, 0) > 20 * 50);
 }

@@ -28,7 +28,8 @@ def server_facts(words: Words, theirs: Reply, ours: Reply) -> bool:
 
 def later_versions(words: Words, theirs: Reply, _ours: Reply) -> bool:
     if words[:2] in ([b"COMMAND", b"GETKEYS"], [b"COMMAND", b"GETKEYSANDFLAGS"]):
-        return theirs[0] == "-" and "number of arguments" in theirs[1]
+        has_no_source = words[2:-1] == [b"PFMERGE"]
+        return theirs[0] == "-" and ("number of arguments" in theirs[1] or has_no_source)
     if words[0] == b"CLIENT":
         return words[1] in (b"SETINFO", b"NO-TOUCH") and theirs[1].startswith("unknown subcommand", 4)
     if words[0] == b"HSCAN" and b"NOVALUES" in words or words[0] == b"XREAD" and b"+" in words:

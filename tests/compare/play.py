@@ -61,10 +61,12 @@ class Stage:
                 asked = list(zip(queue, reply[1], other[1], strict=True))
             if name in (b"EXEC", b"DISCARD", b"RESET"):
                 queue.clear()
-            differing = [one for one in asked if not alike(*one)]
-            found += [self.difference(at, name, *one) for one in differing]
-            if found and found[-1].lines == at and any(one.parts_data for one in found if one.lines == at):
-                break
+            for one in asked:
+                if not alike(*one):
+                    found.append(self.difference(at, name, *one))
+                    # The rest of a transaction runs on different data, too.
+                    if found[-1].parts_data:
+                        return found
         return found
 
     def difference(self, at: int, name: bytes, words: Words, theirs: Reply, ours: Reply) -> Difference:

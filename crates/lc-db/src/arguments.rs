@@ -44,7 +44,7 @@ pub fn is(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
 }
 
-/// The argument as text for an error message: at most 128 bytes, only printable characters.
+/// The argument as text for an error message: at most 128 bytes, with spaces for control characters.
 pub fn shown(argument: &[u8]) -> String {
-    String::from_utf8_lossy(&argument[..argument.len().min(128)]).chars().filter(|c| !c.is_control()).collect()
+    String::from_utf8_lossy(&argument[..argument.len().min(128)]).replace(char::is_control, " ")
 }

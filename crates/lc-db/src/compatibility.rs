@@ -171,7 +171,7 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ),
     (
         "options of later versions",
-        "`ZRANK` and `ZREVRANK` take `WITHSCORE`, `CLIENT` takes `SETINFO` and `NO-TOUCH`, and `COMMAND GETKEYS` a command without arguments, as Redis 7.2 does. `XREAD` with too few ids names itself. `HSCAN` takes `NOVALUES` and `XREAD` the id `+`, as in Redis 7.4, and `BITOP` has the operations of Redis 8.2.",
+        "`ZRANK` and `ZREVRANK` take `WITHSCORE`, `CLIENT` takes `SETINFO` and `NO-TOUCH`, and `COMMAND GETKEYS` a command without arguments, as Redis 7.2 does. `XREAD` with too few ids names itself. `HSCAN` takes `NOVALUES` and `XREAD` the id `+`, as in Redis 7.4, and `BITOP` has the operations of Redis 8.2. `COMMAND GETKEYSANDFLAGS` accepts a `PFMERGE` without sources, as Redis 8.8 does.",
     ),
     (
         "malformed decimal numbers",

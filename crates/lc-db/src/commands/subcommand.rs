@@ -29,6 +29,8 @@ impl Subcommands {
         let sub = Subcommand::new(self.of, args);
         match self.offered.iter().find(|(name, _)| is(sub.name, name)) {
             Some((_, arity)) if arity.allows(sub.args.len()) => Ok(sub),
+            // Redis' arities have no upper limit, so it reports surplus optional arguments differently.
+            Some((_, Arity::Between(_, most))) if sub.args.len() > *most => Err(sub.wrong_arguments()),
             Some(_) => Err(sub.wrong_count()),
             None => Err(match self.left_out.iter().find(|(names, _)| names.iter().any(|name| is(sub.name, name))) {
                 Some((_, why)) => sub.not_offered(why),

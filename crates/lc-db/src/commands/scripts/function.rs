@@ -160,13 +160,14 @@ fn dump(view: &View<'_>) -> Result<Reply, Error> {
 }
 
 fn restore(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+    let policy = args.get(1).copied().unwrap_or(b"APPEND");
+    if !["flush", "append", "replace"].iter().any(|name| is(policy, name)) {
+        return Err(Error::caller("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."));
+    }
     let wrong = || Error::caller("DUMP payload version or checksum are wrong");
     let mut reader = Reader::new(Bytes::copy_from_slice(args[0].strip_prefix(DUMP).ok_or_else(wrong)?));
-    let policy = args.get(1).copied().unwrap_or(b"APPEND");
-    match policy {
-        _ if is(policy, "flush") => flush(txn)?,
-        _ if is(policy, "append") || is(policy, "replace") => {}
-        _ => return Err(Error::caller("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")),
+    if is(policy, "flush") {
+        flush(txn)?;
     }
     while reader.remaining() > 0 {
         let code = reader.bytes(VALUE_BYTES_MAX, "library").map_err(|_| wrong())?;

@@ -14,10 +14,7 @@ pub(super) fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Res
             _ => Ok(Reply::OK),
         };
     }
-    let filter = Filter::parse(args)?;
-    if let Some(user) = filter.user.map(shown).filter(|user| host.access().directory().user(user).is_none()) {
-        return Err(Error::caller(format!("No such user '{user}'")));
-    }
+    let filter = Filter::parse(host, args)?;
     Ok(Reply::count(end(session, host, &filter)))
 }
 
@@ -46,7 +43,7 @@ struct Filter<'a> {
 }
 
 impl<'a> Filter<'a> {
-    fn parse(args: Args<'a>) -> Result<Filter<'a>, Error> {
+    fn parse(host: &dyn Host, args: Args<'a>) -> Result<Filter<'a>, Error> {
         let mut filter = Filter::default();
         for pair in args.chunks(2) {
             let &[word, value] = pair else { return Err(Error::Syntax) };
@@ -57,7 +54,12 @@ impl<'a> Filter<'a> {
                 }
                 _ if is(word, "addr") => filter.address = Some(value),
                 _ if is(word, "laddr") => filter.local_address = Some(value),
-                _ if is(word, "user") => filter.user = Some(value),
+                _ if is(word, "user") => {
+                    if host.access().directory().user(&shown(value)).is_none() {
+                        return Err(Error::caller(format!("No such user '{}'", shown(value))));
+                    }
+                    filter.user = Some(value);
+                }
                 _ if is(word, "type") => {
                     check_kind(value)?;
                     filter.kind = Some(value);

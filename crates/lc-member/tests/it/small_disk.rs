@@ -167,6 +167,7 @@ fn below_the_reserve_a_copy_of_several_entries_leaves_its_destination_alone() {
         write.0
     };
     let mut scene = Scene::new();
+    scene.member.set_tables(Arc::new(Tables::default().at_level(Level::NEWEST)));
     scene.set("destination").unwrap();
     run(&mut scene, "SADD source a b c d e f g h i j k l m n o p").unwrap();
     scene.sync().unwrap();

@@ -4,7 +4,8 @@
 //! regions see the copy once the last one has arrived.
 
 use bytes::Bytes;
-use lc_core::limits::{COPY_BYTES_MAX, COPY_ENTRY_BYTES};
+use lc_core::Level;
+use lc_core::limits::{COPY_BYTES_MAX, COPY_ENTRY_BYTES, ENTRY_BYTES_MAX};
 use lc_crdt::{Cell, Kind};
 
 use crate::arguments::{Args, is};
@@ -98,18 +99,16 @@ impl Transfer<'_> {
 
     /// Writes a whole collection, or the beginning of one that needs several entries.
     fn put_collection(&self, txn: &mut Txn<'_>, kind: Kind, expires_ms: Option<u64>) -> Result<(), Error> {
+        // The first release takes a hidden key for an expired one, and removes the parts that it has received.
+        if txn.level() == Level::FIRST {
+            let page = self.only_page(txn, kind)?;
+            return self.put_whole(txn, kind, page, expires_ms);
+        }
         let page = self.page(txn, kind, 0, usize::MAX)?;
         let source_bytes = if self.removes_source { txn.deletion_bytes(self.source)? } else { 0 };
         let deletions = txn.deletion_bytes(self.destination)?.max(source_bytes);
         if page.next.is_none() && page.bytes + 2 * deletions <= txn.bounds().copy_entry_bytes {
-            txn.delete(self.destination)?;
-            txn.check_elements(self.destination, kind, [])?;
-            self.put_page(txn, kind, page)?;
-            self.put_groups(txn, kind)?;
-            if expires_ms.is_some() {
-                txn.expire(self.destination, expires_ms)?;
-            }
-            return self.end(txn);
+            return self.put_whole(txn, kind, page, expires_ms);
         }
         let bytes = total_bytes(&txn.view(), self.source, kind)?.max(deletions);
         if bytes > COPY_BYTES_MAX || deletions > COPY_ENTRY_BYTES {
@@ -122,6 +121,17 @@ impl Transfer<'_> {
         txn.go_on_with(Part::From(0))?;
         txn.hide(self.destination)?;
         txn.check_elements(self.destination, kind, [])
+    }
+
+    fn put_whole(&self, txn: &mut Txn<'_>, kind: Kind, page: Page, expires_ms: Option<u64>) -> Result<(), Error> {
+        txn.delete(self.destination)?;
+        txn.check_elements(self.destination, kind, [])?;
+        self.put_page(txn, kind, page)?;
+        self.put_groups(txn, kind)?;
+        if expires_ms.is_some() {
+            txn.expire(self.destination, expires_ms)?;
+        }
+        self.end(txn)
     }
 
     fn put_part(&self, txn: &mut Txn<'_>, kind: Kind, part: Part, expires_ms: Option<u64>) -> Result<(), Error> {
@@ -166,6 +176,16 @@ impl Transfer<'_> {
             true
         })?;
         known.into_iter().try_for_each(|(name, value)| txn.put_copied(self.destination, Kind::Group, &name, value))
+    }
+
+    /// All elements of the source, unless they are certain to exceed one entry.
+    fn only_page(&self, txn: &Txn<'_>, kind: Kind) -> Result<Page, Error> {
+        let page = Page::read(&txn.view(), self.source, kind, 0, (self.destination.len(), COPY_BYTES_MAX, usize::MAX))?;
+        if page.next.is_some() || page.bytes > ENTRY_BYTES_MAX {
+            let what = "until every node is upgraded, a copy";
+            return Err(Error::TooLarge { what, bytes: page.bytes, max: ENTRY_BYTES_MAX });
+        }
+        Ok(page)
     }
 
     /// The elements of the source, from this hash on, that fit into one entry of the destination.
@@ -350,7 +370,7 @@ mod tests {
         let policy = lc_policy::Policy::from_words([("writers", writers)]).expect("valid");
         let table = lc_policy::Table { name: "default".into(), version: 1, policy, placement_version: 0, target: None };
         let homes = lc_policy::Homes { nodes: [("paris".into(), lc_core::NodeId(1))].into(), ..Default::default() };
-        lc_policy::Tables::new(1, vec![table]).decided_by(homes)
+        lc_policy::Tables::new(1, vec![table]).at_level(lc_core::Level::NEWEST).decided_by(homes)
     }
 
     const WRITES: [(&str, &str); 9] = [
@@ -384,11 +404,26 @@ mod tests {
         for (id, writers) in [(1, "any"), (2, "home(paris)")] {
             for (write, count) in WRITES {
                 let (_, mut replica) = partly_renamed(id, 2);
-                replica.tables = tables_with_writers(writers).at_level(replica.tables.level()).into();
+                replica.tables = tables_with_writers(writers).into();
                 let reply = replica.run(write);
                 assert_eq!([count, "TTL other"].map(|line| replica.run(line)), ["1", "-1"], "{write}: {reply}");
             }
         }
+    }
+
+    #[test]
+    fn beside_the_first_release_a_copy_has_one_entry_or_is_refused() {
+        let mut paris = album().at_level(lc_core::Level::FIRST);
+        paris.run("SET other old");
+        for line in ["COPY album other REPLACE", "RENAME album other"] {
+            assert!(paris.run(line).starts_with("TOOLARGE until every node is upgraded"), "{line}");
+        }
+        assert_eq!(["HLEN album", "GET other"].map(|line| paris.run(line)), ["4", "old"]);
+        // 11.5 MiB: that release copies it, and later levels use several entries.
+        paris.run(&format!("HSET album c {} d x", "x".repeat(7 << 19)));
+        paris.journal.clear();
+        assert_eq!(["RENAME album other", "HLEN other", "TTL other"].map(|line| paris.run(line)), ["OK", "4", "900"]);
+        assert_eq!(paris.journal.len(), 1);
     }
 
     #[test]

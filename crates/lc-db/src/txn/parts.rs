@@ -13,7 +13,7 @@
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_crdt::{HIDDEN_FOR_MS, Head, Kind, Op, Stamp};
+use lc_crdt::{Address, HIDDEN_FOR_MS, Head, Kind, Op, Stamp};
 use lc_policy::Writers;
 
 use super::{Txn, address};
@@ -44,6 +44,11 @@ impl CopyMarker {
     /// `None` for any other op. The op's key is the destination.
     pub fn of(op: &Op) -> Option<CopyMarker> {
         let Op::Remove { at, .. } = op else { return None };
+        CopyMarker::at(at)
+    }
+
+    /// The marker that a removal at this address is, if any.
+    pub fn at(at: &Address) -> Option<CopyMarker> {
         [CopyMarker::Unfinished, CopyMarker::Last]
             .into_iter()
             .find(|marker| at.kind == Kind::List && at.field[..] == [*marker as u8])

@@ -479,3 +479,19 @@ fn a_write_of_many_keys_is_announced_slice_by_slice_and_each_key_once() {
     // The second member uses no slices.
     assert_eq!(announced.iter().map(|batches| batches.len() > 1).collect::<Vec<_>>(), [true, false, true]);
 }
+
+#[test]
+fn the_markers_of_a_copy_are_not_counted_as_duplicate_pops() {
+    let mut cluster = Cluster::under(2, Arc::new(Tables::default().at_level(Level::NEWEST)));
+    let mut write_on = |members: &[usize], line: &str| {
+        let wall_ms = cluster.wall_ms();
+        for &at in members {
+            cluster.members[at].write(wall_ms, 1, &mut |txn| run(txn, line)).0.unwrap();
+        }
+        cluster.pass(1000);
+        cluster.members[1].popped_twice().values().map(|popped| popped.elements).sum::<u64>()
+    };
+    write_on(&[0], "RPUSH source a b c d e f g h i j k l m n o p");
+    assert_eq!(write_on(&[0], "COPY source copy"), 0);
+    assert_eq!(write_on(&[0, 1], "LPOP copy"), 1);
+}

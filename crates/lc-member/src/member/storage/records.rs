@@ -680,7 +680,8 @@ impl Rows for Records {
     }
 
     fn removed_again(&mut self, at: &Address) {
-        if let Some(lists) = self.popped_twice.as_mut().filter(|_| at.kind == Kind::List) {
+        let is_element = at.kind == Kind::List && lc_db::CopyMarker::at(at).is_none();
+        if let Some(lists) = self.popped_twice.as_mut().filter(|_| is_element) {
             lists.push(at.key.clone());
         }
     }

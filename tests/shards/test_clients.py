@@ -5,6 +5,7 @@ import signal
 import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 import redis
@@ -188,6 +189,20 @@ def test_a_table_with_a_home_works_from_another_region_and_shard(cluster: Sharde
     _, receipt = receipts.execute_command("INCRBY", cluster.key(1, "db9:"), 1)
     assert (receipt["ack"], receipt["decided-by"]) == ("regions(2)", "eu-west")
     assert client.flushdb() and client.dbsize() == 0
+
+
+@pytest.mark.parametrize("command", ["FLUSHALL", "FLUSHDB"])
+def test_a_flush_empties_the_home_tables_of_every_shard(tmp_path: Path, command: str) -> None:
+    homes = {"near": "us-east", "far": "eu-west", "hashed": "hash", "named": "segment(2)"}
+    keys = [f"{table}:{region}:{n}" for table in [*homes, "plain"] for region in ("us-east", "eu-west") for n in range(4)]
+    with sharded(tmp_path) as cluster:
+        for table, home in homes.items():
+            cluster.create_table(table, "--home", home)
+        for node in HERE, THERE:
+            client = cluster.redis(node)
+            assert all(client.set(key, 1) for key in keys)
+            assert client.execute_command(command)
+            assert client.keys() == []
 
 
 def test_a_lost_shard_fails_only_its_keys_and_loses_no_acknowledged_write(cluster: Sharded) -> None:

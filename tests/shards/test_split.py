@@ -181,6 +181,25 @@ def test_every_kind_of_table_counts_each_write_once_through_a_split(six_nodes: C
         assert not [it for it in cluster.http("GET", "/v1/alarms", node=node)[1]["alarms"] if "diverge" in it["id"]]
 
 
+def test_a_flush_that_succeeds_during_a_split_leaves_no_key_in_either_half(six_nodes: Cluster) -> None:
+    six_nodes.create_table("far", "--home", "ap-northeast", "--ack", "all")
+    enable_shards(six_nodes)
+    fill = "for n = 1, 10000 do redis.call('SET', KEYS[1] .. n, 1) end"
+    for tag in range(12):
+        six_nodes.redis("ap-northeast/1").eval(fill, 1, f"far:{{{tag}}}")
+    wait_until(lambda: six_nodes.run("shard", "split", "--dry-run").returncode == 0, "the shard can be split")
+    client = six_nodes.redis("eu-west/1", socket_timeout=60, single_connection_client=True)
+    with ThreadPoolExecutor(1) as pool:
+        # Fifteen steps of two round trips each outlast the start of the split.
+        flush = pool.submit(client.flushall)
+        wait_until(lambda: six_nodes.run("shard", "split").stdout, "the split succeeds", timeout_s=60)
+        if error := flush.exception():
+            assert "may have deleted only some keys" in str(error)
+            wait_until(client.flushall, "the repeated flush succeeds")
+    wait_until(lambda: client.dbsize() == 0, "both halves are empty")
+    assert client.set("db1:kept", 1) and client.flushdb() and client.get("db1:kept") == "1"
+
+
 def test_a_split_is_refused_while_a_node_is_down(six_nodes: Cluster) -> None:
     enable_shards(six_nodes)
     six_nodes.fault("kill", "eu-west/2")

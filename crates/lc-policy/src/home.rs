@@ -42,7 +42,11 @@ impl Home {
 
     /// The position of a key's home in a `hash` rule over `count` regions.
     pub(crate) fn position(key: &[u8], count: usize) -> usize {
-        usize::from(Slot::of(key).number()) * count / usize::from(Slot::COUNT)
+        Home::position_of_slot(Slot::of(key).number(), count)
+    }
+
+    fn position_of_slot(slot: u16, count: usize) -> usize {
+        usize::from(slot) * count / usize::from(Slot::COUNT)
     }
 
     /// The regions that the rule names.

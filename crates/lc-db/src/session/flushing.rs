@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_policy::{FUNCTIONS_KEY, Primary, Table, Tables};
+use lc_policy::{FUNCTIONS_KEY, Primary, Shard, Table, Tables};
 
 use super::{Engine, Session, refs};
 use crate::arguments::{Args, database, int, is};
@@ -32,6 +32,8 @@ pub(super) struct Flush {
     database: Option<u8>,
     /// A key of every share, to notice a change of the tables.
     shares: Vec<Vec<u8>>,
+    /// The shard at the start. After a split, the remaining writes would miss the keys of the other half.
+    shard: Option<Shard>,
     /// The shares that are not empty yet, grouped by primary and dials. The last group is in progress.
     groups: Vec<Vec<Bytes>>,
     cursor: i64,
@@ -56,6 +58,9 @@ impl Session {
         };
         let partly = |why: String| format!("{} may have deleted only some keys: {why}", command.name.to_uppercase());
         match self.continue_flush(&mut flush, engine) {
+            Ok(()) | Err(Error::Moved(_)) if engine.tables().shard() != flush.shard => {
+                Err(Error::Unavailable(partly("the shard changed meanwhile; retry".to_owned())))
+            }
             Ok(()) if share_keys(&engine.tables(), flush.database) == flush.shares => Ok(Reply::OK),
             Ok(()) => Err(Error::Unavailable(partly("a table changed meanwhile; retry".to_owned()))),
             Err(Error::Later) => {
@@ -93,7 +98,7 @@ impl Session {
         }
         // Tables without a home go first: they do not depend on another region.
         groups.sort_by_key(|group| tables.primary(&group[0]) == Ok(Primary::Anybody));
-        Ok(Flush { database, shares, groups, cursor: 0, unacknowledged: None })
+        Ok(Flush { database, shares, shard: tables.shard(), groups, cursor: 0, unacknowledged: None })
     }
 
     fn continue_flush(&mut self, flush: &mut Flush, engine: &mut dyn Engine) -> Result<(), Error> {

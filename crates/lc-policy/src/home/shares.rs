@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::tables::without_mark;
-use crate::{DEFAULT_TABLE, Home, Table, Tables, Writers};
+use crate::{DEFAULT_TABLE, Home, SlotRange, Table, Tables, Writers};
 
 /// A whole table, or the keys of one of its homes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -27,14 +27,18 @@ impl Tables {
         }
     }
 
-    /// One key in each share of a table that has a primary or needs none. The keys need not exist.
+    /// One key in each share of a table that has a primary or needs none. The keys belong to this shard, and need
+    /// not exist.
     pub fn share_keys(&self, table: &Table) -> Vec<Vec<u8>> {
         let name = if table.name == DEFAULT_TABLE { "" } else { &table.name };
         let keys: Vec<String> = match &table.policy.writers {
             Writers::Home(Home::Hash(names)) => {
+                // Each home has a range of slots, so a shard may have only some of the homes.
+                let slots = self.shard().map_or(SlotRange::ALL, |shard| shard.slots);
+                let [first, last] = [slots.first(), slots.last()].map(|slot| Home::position_of_slot(slot, names.len()));
                 let mut positions = BTreeSet::new();
                 let is_new = |key: &String| positions.insert(Home::position(key.as_bytes(), names.len()));
-                (0..=u32::MAX).map(|number| format!("{name}:{number}")).filter(is_new).take(names.len()).collect()
+                self.own_keys_like(format!("{name}:")).filter(is_new).take(last - first + 1).collect()
             }
             Writers::Home(Home::Segment(number)) => {
                 let heirs = self.homes().heirs.get(&table.name).into_iter().flat_map(|heirs| heirs.keys());
@@ -45,12 +49,20 @@ impl Tables {
                     0 | 1 => format!("{region}:"),
                     number => format!("{name}{}{region}", ":".repeat(number - 1)),
                 };
-                regions.into_iter().map(naming).collect()
+                regions.into_iter().filter_map(|region| self.own_keys_like(naming(region)).next()).collect()
             }
-            Writers::Home(Home::Region(_) | Home::Unsaid) | Writers::Any => vec![format!("{name}:")],
+            Writers::Home(Home::Region(_) | Home::Unsaid) | Writers::Any => {
+                self.own_keys_like(format!("{name}:")).take(1).collect()
+            }
         };
         let is_valid = |key: &Vec<u8>| self.of_key(key).name == table.name && self.primary(key).is_ok();
         keys.into_iter().map(String::into_bytes).filter(is_valid).collect()
+    }
+
+    /// Those that this shard owns, of `key` and of `key` with a number as a further segment.
+    fn own_keys_like(&self, key: String) -> impl Iterator<Item = String> {
+        let keys = std::iter::once(key.clone()).chain((0..=u32::MAX).map(move |number| format!("{key}:{number}")));
+        keys.filter(|key| self.shard().is_none_or(|shard| shard.owns(key.as_bytes())))
     }
 }
 
@@ -60,7 +72,7 @@ mod tests {
 
     use lc_core::NodeId;
 
-    use crate::{Homes, Policy, Table, Tables, mark_of};
+    use crate::{Homes, Policy, Shard, SlotRange, Table, Tables, mark_of};
 
     #[test]
     fn every_key_with_a_home_is_in_exactly_one_listed_share_and_has_its_primary() {
@@ -79,14 +91,19 @@ mod tests {
             let heirs = BTreeMap::from([(name.to_owned(), BTreeMap::from([("gone".to_owned(), "rome".to_owned())]))]);
             let homes = Homes { nodes: nodes.clone(), heirs, ..Homes::default() };
             let tables = Tables::new(1, vec![table.clone()]).decided_by(homes);
-            let listed = tables.share_keys(&table);
             for home in ["oslo", "rome", "gone", "1", "2", "3", "4"] {
                 let keys = [format!("{name}:{home}:{home}"), format!("{{{name}:{home}}}:{home}"), format!("{home}:x")];
                 let keys = keys.into_iter().flat_map(|key| [mark_of(key.as_bytes(), b"a:b"), key.into_bytes()]);
                 for key in keys.filter(|key| tables.of_key(key).name == name && tables.primary(key).is_ok()) {
-                    let same = listed.iter().filter(|other| tables.share_of(other) == tables.share_of(&key));
-                    let primaries: Vec<_> = same.map(|other| tables.primary(other)).collect();
-                    assert_eq!(primaries, [tables.primary(&key)], "{rule}: {}", key.escape_ascii());
+                    let slot = crate::slot_of(&key).expect("a record");
+                    let shard = |(first, last)| SlotRange::new(first, last).map(|slots| Shard { number: 1, slots });
+                    for shard in [(0, slot), (slot, 16383), (slot, slot)].map(shard).into_iter().chain([None]) {
+                        let listed = tables.clone().in_shard(shard).share_keys(&table);
+                        assert!(listed.iter().all(|key| shard.is_none_or(|shard| shard.owns(key))));
+                        let same = listed.iter().filter(|other| tables.share_of(other) == tables.share_of(&key));
+                        let primaries: Vec<_> = same.map(|other| tables.primary(other)).collect();
+                        assert_eq!(primaries, [tables.primary(&key)], "{rule}, {shard:?}: {}", key.escape_ascii());
+                    }
                 }
             }
         }

@@ -4,7 +4,7 @@ import time
 from collections import Counter
 
 from checks import Checks
-from customers import Customers
+from customers import STOCK, Customers
 from patience import comes
 from three_regions import HOME, WEST, ThreeRegions
 
@@ -20,8 +20,10 @@ class Day:
         self.usual(f"{HOME} decides")
         self.loss()
         self.usual(f"{HOME} is lost")
+        skipped = self.stranded()
         self.world.fault("start", HOME)
-        self.replay()
+        self.replay(skipped)
+        self.await_rollback()
         self.move_back()
         self.usual(f"{HOME} decides again")
 
@@ -49,15 +51,24 @@ class Day:
         self.hold(rto_s < RTO_S_MAX, f"RTO: the first order after the loss of {HOME} took {rto_s:.2f} s")
         self.hold(told["known"], f"RPO: `lightcone rpo` said just before that {told['writes']} writes would be lost: {by_table}")
 
-    def replay(self) -> None:
-        """The old home lists what it alone has, once it has compared its records with the others."""
+    def stranded(self) -> list[dict]:
+        return self.operator.cli("stranded", "list").json["writes"]
+
+    def replay(self, skipped: list[dict]) -> None:
+        """The old primary lists its discarded writes. The list still has those that earlier replays have `skipped`."""
         begun = time.monotonic()
-        is_listed = comes(lambda: self.operator.cli("stranded", "list").json["writes"], LISTED_S_MAX)
-        tables = [write["table"] for write in self.operator.cli("stranded", "list").json["writes"]]
+        is_listed = comes(lambda: any(write not in skipped for write in self.stranded()), LISTED_S_MAX)
+        tables = [write["table"] for write in self.stranded() if write not in skipped]
         by_table = {table: tables.count(table) for table in sorted(set(tables))}
         took = f"{time.monotonic() - begun:.1f} s after its return" if is_listed else "nothing"
         replayed = self.operator.cli("stranded", "replay")
-        self.hold(replayed.code == 0, f"RPO: {HOME} alone had {by_table}, listed {took}; all are replayed{replayed.error}")
+        self.hold(replayed.code == 0, f"RPO: {HOME} alone had {by_table}, listed {took}; the replay succeeds{replayed.error}")
+
+    def await_rollback(self) -> None:
+        """The old primary refuses local reads of the keys that it has rolled back, until it has fetched them."""
+        keys = [f"orders:stock:{article}" for article in STOCK]
+        is_readable = comes(lambda: self.world.doors[HOME].ask("MGET", *keys))
+        self.hold(is_readable, f"{HOME} serves reads of the whole stock again")
 
     def move_back(self) -> None:
         """A planned move costs a pause, and no customer sees an error."""

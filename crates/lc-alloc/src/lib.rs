@@ -6,13 +6,48 @@
 //! In:    nothing.
 //! Out:   the global allocator, and one thread.
 //! Never: knows the rest of Lightcone.
-//! Proof: the test below.
+//! Proof: the tests below.
 //! Start: [`release_in_background`].
 
+use std::alloc::{GlobalAlloc, Layout};
+use std::ffi::c_void;
 use std::time::Duration;
 
-/// Half of a write's cost is small allocations that cross threads, for which the system's allocator is slower.
-pub use mimalloc::MiMalloc as Allocator;
+use mimalloc::MiMalloc;
+
+/// mimalloc. A write makes many small allocations that cross threads, for which the system's allocator is slower.
+///
+/// [`MiMalloc`] sends every request to the functions for aligned blocks, which take twice the instructions of the plain ones.
+pub struct Allocator;
+
+// SAFETY: every block comes from mimalloc, which frees and resizes the blocks of all its functions alike, and aligns each of
+// them to at least `PLAIN_ALIGNMENT`.
+#[allow(unsafe_code, reason = "an allocator's trait is unsafe")]
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        if layout.align() <= PLAIN_ALIGNMENT {
+            mi_malloc(layout.size()).cast()
+        } else {
+            unsafe { MiMalloc.alloc(layout) }
+        }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        unsafe { MiMalloc.alloc_zeroed(layout) }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        unsafe { MiMalloc.dealloc(block, layout) }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        unsafe { MiMalloc.realloc(block, layout, new_size) }
+    }
+}
 
 /// Starts the thread that returns free memory. It runs until the process ends.
 pub fn release_in_background() {
@@ -24,11 +59,15 @@ pub fn release_in_background() {
     }));
 }
 
-#[allow(unsafe_code, reason = "the crate mimalloc has no binding for this function")]
+#[allow(unsafe_code, reason = "the crate mimalloc exports no bindings for these functions")]
+// As declared in `mimalloc.h`. Any thread may call them at any time.
 unsafe extern "C" {
-    /// As declared in `mimalloc.h`. Any thread may call it at any time.
     safe fn mi_collect(force: bool);
+    safe fn mi_malloc(size: usize) -> *mut c_void;
 }
+
+/// mimalloc's blocks are multiples of a word.
+const PLAIN_ALIGNMENT: usize = size_of::<usize>();
 
 /// Shorter than mimalloc's `purge_delay`.
 const RELEASE_INTERVAL: Duration = Duration::from_millis(750);
@@ -37,6 +76,22 @@ const RELEASE_INTERVAL: Duration = Duration::from_millis(750);
 mod tests {
     #[global_allocator]
     static ALLOCATOR: super::Allocator = super::Allocator;
+
+    #[test]
+    fn blocks_have_the_alignment_of_their_type() {
+        #[derive(Clone, Default)]
+        #[repr(align(64))]
+        struct Line(#[allow(dead_code, reason = "only its size counts")] u8);
+
+        fn check<T: Clone + Default>() {
+            let blocks: Vec<Vec<T>> = (1..300).map(|length| vec![T::default(); length]).collect();
+            assert!(blocks.iter().all(|block| std::hint::black_box(block.as_ptr()).is_aligned()));
+        }
+        check::<(u16, u8)>();
+        check::<(u64, u8)>();
+        check::<(u128, u8)>();
+        check::<Line>();
+    }
 
     #[test]
     #[cfg(target_os = "linux")]

@@ -624,9 +624,9 @@ impl Member {
             return;
         }
         let mut last: Option<(Message, Bytes)> = None;
-        let mut outputs = outputs.into_iter();
+        let (count, mut outputs) = (outputs.len(), outputs.into_iter());
         while let Some(output) = outputs.next() {
-            if outputs.len() % PREFETCH_ROWS == PREFETCH_ROWS - 1 {
+            if (count - outputs.len()) % PREFETCH_ROWS == 1 && outputs.len() > 0 && first_key(&output).is_some() {
                 self.prefetch(&mut [&output].into_iter().chain(outputs.as_slice()).map_while(first_key));
             }
             match output {
@@ -715,9 +715,9 @@ impl Member {
 }
 
 /// The first key of an entry that is to be applied, for [`Member::prefetch`].
-fn first_key(output: &Output<Received>) -> Option<(&[u8], bool)> {
+fn first_key(output: &Output<Received>) -> Option<&[u8]> {
     let Output::Apply(arrival) = output else { return None };
-    Some((arrival.payload.entry.ops.first()?.key()?, true))
+    arrival.payload.entry.ops.first()?.key().map(AsRef::as_ref)
 }
 
 /// A batch that goes to several peers is encoded once.

@@ -194,7 +194,7 @@ impl Connection {
     }
 
     /// See [`Member::prefetch`].
-    pub fn prefetch(&self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
+    pub fn prefetch(&self, keys: &mut dyn Iterator<Item = &[u8]>) {
         self.node.member.read().prefetch(keys);
     }
 

@@ -90,8 +90,8 @@ pub trait Client: Send + 'static {
         let _ = session;
     }
 
-    /// Announces the keys that the next requests of a pipeline probably use, each with whether it may be written.
-    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
+    /// Announces the keys that the next requests of a pipeline probably use.
+    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = &[u8]>) {
         let _ = keys;
     }
 

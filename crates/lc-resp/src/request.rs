@@ -58,15 +58,15 @@ impl Limits {
     }
 }
 
-/// The second word of each request in `bytes`, which is the key of most commands, and whether more words follow it, as in
-/// most writes. Ends at the first request that is incomplete, a line, or a single word.
-pub(crate) fn likely_keys<'a>(mut bytes: &'a [u8], limits: &'a Limits) -> impl Iterator<Item = (&'a [u8], bool)> {
+/// The second word of each request in `bytes`, which is the key of most commands. Ends at the first request that is
+/// incomplete, a line, or a single word.
+pub(crate) fn likely_keys<'a>(mut bytes: &'a [u8], limits: &'a Limits) -> impl Iterator<Item = &'a [u8]> {
     let mut parser = Parser::default();
     std::iter::from_fn(move || {
         let length = parser.parse(bytes, limits).ok().flatten().filter(|_| !parser.in_line)?;
         let key = parser.words.get(1).map(|word| &bytes[word.start as usize..word.end as usize])?;
         bytes = &bytes[length..];
-        Some((key, parser.words.len() > 2))
+        Some(key)
     })
 }
 

@@ -17,6 +17,7 @@ mod scan;
 mod slots;
 mod small_ranges;
 mod snapshot;
+mod tree_key;
 
 use std::sync::Arc;
 
@@ -128,7 +129,12 @@ impl<S: Store + ?Sized> RowTable<S> {
 
     /// Writes a row, or removes it.
     pub fn put(&mut self, key: impl AsRef<[u8]>, value: Option<Bytes>) {
-        self.change(key.as_ref(), value.as_deref(), Hints::default());
+        self.put_slice(key.as_ref(), value.as_deref());
+    }
+
+    /// Like [`RowTable::put`], for a borrowed value.
+    pub fn put_slice(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.change(key, value, Hints::default());
     }
 
     /// Writes a row that the caller knows to be absent. If it is removed before the next flush, it leaves no trace.

@@ -8,10 +8,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use bytes::Bytes;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::RwLock;
 
 use super::layer::spread;
 use super::packed::Packed;
+use super::prefetch::{PREFETCH_ROWS, stage, touch_rows};
 
 /// Shards, so that two readers seldom meet; each has its own share of the bytes.
 pub(super) struct Cache {
@@ -40,8 +41,14 @@ impl Cache {
         }
     }
 
-    /// Remembers a row that a flush writes.
-    pub(super) fn put(&self, hash: u64, row: Packed) {
+    /// Remembers up to [`PREFETCH_ROWS`] rows that a flush writes.
+    pub(super) fn put_all(&self, rows: &[(u64, &Packed)]) {
+        let hashes: [u64; PREFETCH_ROWS] = std::array::from_fn(|at| rows.get(at).map_or(0, |(hash, _)| *hash));
+        self.prefetch(&hashes[..rows.len()]);
+        rows.iter().for_each(|(hash, row)| self.put(*hash, Packed::clone(row)));
+    }
+
+    fn put(&self, hash: u64, row: Packed) {
         self.change(&mut self.shard(hash).write(), |shard| shard.put(hash as u32, row, self.shard_bytes_max));
     }
 
@@ -72,9 +79,12 @@ impl Cache {
         }
     }
 
-    /// The caller may hold several shards, and one several times. `None` if a writer has the shard.
-    pub(super) fn try_lock_shard(&self, hash: u64) -> Option<RwLockReadGuard<'_, Shard>> {
-        self.shard(hash).try_read_recursive()
+    /// Loads the memory that lookups of these hashes will read. It skips the shards that a writer has.
+    pub(super) fn prefetch(&self, hashes: &[u64]) {
+        // Taking a lock waits for all earlier loads, so the locks come first. One shard may be held several times.
+        let shards = stage(hashes, |hash| Some((self.shard(*hash).try_read_recursive()?, spread(*hash as u32))));
+        let probes = stage(shards.iter().flatten(), |(shard, hash)| Some(shard.slots.iter_hash(*hash)));
+        touch_rows(probes.into_iter().flatten().filter_map(|mut probe| probe.next()).map(|slot| &slot.row));
     }
 
     fn shard(&self, hash: u64) -> &RwLock<Shard> {
@@ -95,7 +105,7 @@ fn try_briefly<G>(try_lock: impl Fn() -> Option<G>) -> Option<G> {
 }
 
 #[derive(Default)]
-pub(super) struct Shard {
+struct Shard {
     slots: HashTable<Slot>,
     /// The next bucket that eviction looks at.
     hand: usize,
@@ -122,11 +132,6 @@ fn cost(row: &Packed) -> usize {
 }
 
 impl Shard {
-    /// Some row whose key has this hash.
-    pub(super) fn row_with_hash(&self, hash: u64) -> Option<&Packed> {
-        self.slots.find(spread(hash as u32), |slot| slot.hash == hash as u32).map(|slot| &slot.row)
-    }
-
     fn get(&self, hash: u32, key: &[u8]) -> Option<Option<Bytes>> {
         let Some(slot) = self.slots.find(spread(hash), |slot| slot.is(hash, key)) else {
             return self.absent.get(hash as usize % ABSENT_KEYS).is_some_and(|absent| absent == key).then_some(None);

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::cache::Cache;
 use super::layer::{Hints, Layer, key_hash};
 use super::merge::{Base, Bounds, Found, Merge};
-use super::{KeyRange, RangeId};
+use super::{KeyRange, PREFETCH_ROWS, RangeId};
 use crate::store::is_span;
 use crate::{ChangeIter, Error, Gap, RowChange, Sink, Store};
 
@@ -143,6 +143,7 @@ impl<S: Store + ?Sized> FlushJob<S> {
     /// keys until the commit has succeeded, because the layers answer first.
     fn write(&self, layers: &[Arc<Layer>], sink: &mut Sink<'_>) -> Result<(), Error> {
         let mut rows = Merge::new(None, layers, None, &Bounds::new(&[], None), false).visible().flatten().peekable();
+        let mut to_cache = Vec::with_capacity(PREFETCH_ROWS);
         let mut write_through = |removed: Option<&[u8]>| {
             let mut is_replaced = false;
             while let Some(row) = rows.next_if(|row| removed.is_none_or(|removed| row.key() <= removed)) {
@@ -150,8 +151,12 @@ impl<S: Store + ?Sized> FlushJob<S> {
                 sink(row.key(), Some(row.value()))?;
                 let hash = key_hash(&self.hasher, row.key());
                 match row {
-                    Found::Layer(slot) if !slot.skips_cache => self.cache.put(hash, slot.row.clone()),
+                    Found::Layer(slot) if !slot.skips_cache => to_cache.push((hash, &slot.row)),
                     _ => self.cache.forget(hash, row.key()),
+                }
+                if to_cache.len() == PREFETCH_ROWS {
+                    self.cache.put_all(&to_cache);
+                    to_cache.clear();
                 }
             }
             let Some(key) = removed.filter(|_| !is_replaced) else { return Ok(()) };
@@ -174,7 +179,9 @@ impl<S: Store + ?Sized> FlushJob<S> {
             }
         }
         tombstones.try_for_each(|key| write_through(Some(key)))?;
-        write_through(None)
+        write_through(None)?;
+        self.cache.put_all(&to_cache);
+        Ok(())
     }
 }
 

@@ -8,9 +8,11 @@ use std::hash::BuildHasher;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
+use smallvec::SmallVec;
 
 use super::order::{self, Order};
 use super::packed::Packed;
+use super::prefetch::{stage, touch_rows};
 use super::slots::{Slot, Slots};
 use super::{KeyRange, RangeId};
 
@@ -78,15 +80,14 @@ impl Layer {
         self.index[part_of(hash)].find(spread(hash), is_it).map(|found| &self.slots.get(found.slot).row)
     }
 
-    /// Some row whose key has this hash.
-    pub(super) fn row_with_hash(&self, hash: u64) -> Option<&Packed> {
-        let found = self.index[part_of(hash as u32)].find(spread(hash as u32), |found| found.hash == hash as u32)?;
-        Some(&self.slots.get(found.slot).row)
-    }
-
-    /// See [`Order::touch`].
-    pub(super) fn touch_order(&self, key: &[u8]) -> u32 {
-        self.order.touch(key)
+    /// Loads the memory that lookups of these hashes will read.
+    pub(super) fn prefetch(&self, hashes: &[u64]) {
+        if self.bytes == 0 {
+            return;
+        }
+        let probes = stage(hashes, |hash| Some(self.index[part_of(*hash as u32)].iter_hash(spread(*hash as u32))));
+        let numbers = stage(probes.into_iter().flatten(), |mut probe| probe.next().map(|found| found.slot));
+        touch_rows(numbers.into_iter().flatten().map(|number| &self.slots.get(number).row));
     }
 
     /// Writes a row, or removes it.
@@ -110,7 +111,7 @@ impl Layer {
                     self.tombstones -= usize::from(!was_ordered);
                     if value.is_none() && slot.is_new {
                         found.remove();
-                        self.order.remove(slots, number);
+                        self.order.remove(key, number);
                         return slots.remove(number);
                     }
                     slot.row.set_value(value);
@@ -122,8 +123,8 @@ impl Layer {
         self.bytes += cost(&slot.row);
         self.tombstones += usize::from(value.is_none());
         match (was_ordered, value.is_some()) {
-            (false, true) => self.order.insert(slots, number),
-            (true, false) => self.order.remove(slots, number),
+            (false, true) => self.order.insert(key, number),
+            (true, false) => self.order.remove(key, number),
             _ => {}
         }
     }
@@ -150,8 +151,9 @@ impl Layer {
 
     /// The rows from `from` up to but without `to`, ascending or `down`. `from` must be below `to`.
     pub(super) fn range(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> Range<'_> {
-        let rows = self.order.range(&self.slots, from, to);
-        Range { slots: &self.slots, rows, down, near: [None; NEAR_ROWS], next: 0, fetched: 0, at_once: 1 }
+        let rows = self.order.rows(&self.slots, from, to, down);
+        let far_end = if down { Some(from) } else { to }.map(SmallVec::from_slice);
+        Range { slots: &self.slots, rows, far_end, down, near: [None; NEAR_ROWS], next: 0, fetched: 0, at_once: 1 }
     }
 }
 
@@ -164,7 +166,8 @@ fn cost(row: &Packed) -> usize {
 /// together, and the processor loads them in parallel.
 pub(super) struct Range<'a> {
     slots: &'a Slots,
-    rows: order::Range<'a>,
+    rows: order::Rows<'a>,
+    far_end: Option<SmallVec<[u8; 48]>>,
     down: bool,
     near: [Option<&'a Slot>; NEAR_ROWS],
     /// The next of the rows that were fetched last.
@@ -182,6 +185,9 @@ impl<'a> Iterator for Range<'a> {
             self.fetch();
         }
         let row = self.near[..self.fetched].get(self.next).copied()??;
+        if self.far_end.as_ref().is_some_and(|end| (row.row.key() < end.as_slice()) == self.down) {
+            return None;
+        }
         self.next += 1;
         Some(row)
     }
@@ -191,14 +197,16 @@ impl Range<'_> {
     fn fetch(&mut self) {
         (self.next, self.fetched) = (0, 0);
         for near in &mut self.near[..self.at_once] {
-            let Some(row) = (if self.down { self.rows.next_back() } else { self.rows.next() }) else { break };
+            let Some(row) = self.rows.next() else { break };
             *near = Some(self.slots.get(row));
             self.fetched += 1;
         }
         self.at_once = (self.at_once * 2).min(NEAR_ROWS);
-        std::hint::black_box(self.near[..self.fetched].iter().flatten().fold(0, |all, slot| all ^ slot.row.touch()));
+        if self.fetched > 1 {
+            touch_rows(self.near[..self.fetched].iter().flatten().map(|slot| &slot.row));
+        }
     }
 }
 
-const NEAR_ROWS: usize = 16;
+const NEAR_ROWS: usize = super::PREFETCH_ROWS;
 const INDEX_PARTS: usize = 32;

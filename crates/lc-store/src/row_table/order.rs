@@ -1,144 +1,136 @@
 //! The rows of a layer, by number, in the order of their keys.
 //!
 //! Most rows of most workloads are key heads, whose row keys are a tag and then a hash. They are spread over buckets by
-//! the upper bits of that hash and sorted within a bucket, with the hash beside the number: placing one touches two or three
-//! places in memory, where a tree of a few hundred thousand keys touches twenty. All other keys are in a tree.
+//! the upper bits of that hash. A write appends to its bucket, and a scan sorts a copy of each bucket that it enters, because
+//! writes are far more frequent than scans over keys. All other keys are in trees.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map;
 use std::ops::Bound;
 
 use super::slots::Slots;
+use super::tree_key::TreeKey;
 
 #[derive(Default)]
 pub(super) struct Order {
-    /// Empty until the first hashed key, so that an idle table takes no room.
-    buckets: Vec<Vec<(u32, u32)>>,
-    others: BTreeMap<Box<[u8]>, u32>,
+    /// The keys that sort before the hashed ones.
+    below: Tree,
+    /// Empty until the first hashed key, so that an idle table takes no memory.
+    buckets: Vec<Vec<Hashed>>,
+    /// The keys that sort after the hashed ones.
+    above: Tree,
 }
 
-/// A place among the rows with hashed keys: bucket, and index in it.
-type Place = (usize, usize);
+type Tree = BTreeMap<TreeKey, u32>;
+type TreeRows<'a> = btree_map::Range<'a, TreeKey, u32>;
 
-pub(super) struct Range<'a> {
-    below: Option<btree_map::Range<'a, Box<[u8]>, u32>>,
-    buckets: &'a [Vec<(u32, u32)>],
-    /// The next hashed key from the front, and the one after the next from the back.
-    front: Place,
-    back: Place,
-    above: Option<btree_map::Range<'a, Box<[u8]>, u32>>,
+#[derive(Clone, Copy)]
+struct Hashed {
+    hash: u32,
+    row: u32,
+}
+
+/// The rows from the near end of a range on. Finding the far end in a tree would double the cost of a short scan, so rows
+/// beyond it may follow, and the caller stops there.
+pub(super) struct Rows<'a> {
+    slots: &'a Slots,
+    down: bool,
+    /// The tree that the scan passes before the buckets.
+    first: Option<TreeRows<'a>>,
+    /// The rest of the current bucket, the next row last.
+    sorted: Vec<Hashed>,
+    buckets: std::slice::Iter<'a, Vec<Hashed>>,
+    last: Option<TreeRows<'a>>,
 }
 
 impl Order {
     /// Places a row whose key is not there yet.
-    pub(super) fn insert(&mut self, slots: &Slots, row: u32) {
-        let key = slots.key(row);
+    pub(super) fn insert(&mut self, key: &[u8], row: u32) {
         let Some(hash) = hash_of(key) else {
-            self.others.insert(key.into(), row);
+            self.tree_of(key).insert(TreeKey::new(key), row);
             return;
         };
         if self.buckets.is_empty() {
             self.buckets.resize_with(BUCKETS, Vec::new);
         }
-        let bucket = &mut self.buckets[bucket_of(hash)];
-        let at = below(slots, bucket, hash, key);
-        bucket.insert(at, (hash, row));
-    }
-
-    /// Reads from each cache line of a hashed key's bucket, so that the processor loads them.
-    pub(super) fn touch(&self, key: &[u8]) -> u32 {
-        let bucket = hash_of(key).and_then(|hash| self.buckets.get(bucket_of(hash)));
-        bucket.map_or(0, |bucket| bucket.iter().step_by(8).take(8).fold(0, |all, (_, row)| all ^ row))
+        self.buckets[bucket_of(hash)].push(Hashed { hash, row });
     }
 
     /// Removes a row that is there.
-    pub(super) fn remove(&mut self, slots: &Slots, row: u32) {
-        let key = slots.key(row);
+    pub(super) fn remove(&mut self, key: &[u8], row: u32) {
         let Some(hash) = hash_of(key) else {
-            self.others.remove(key);
+            self.tree_of(key).remove(&TreeKey::new(key));
             return;
         };
         let bucket = &mut self.buckets[bucket_of(hash)];
-        bucket.remove(below(slots, bucket, hash, key));
+        bucket.swap_remove(bucket.iter().rposition(|it| it.row == row).expect("the row was inserted"));
     }
 
-    /// The rows from `from` on without `to`; the caller has checked that this is a span.
-    pub(super) fn range(&self, slots: &Slots, from: &[u8], to: Option<&[u8]>) -> Range<'_> {
-        let end = to.map_or(AFTER_HASHED, |to| to.min(AFTER_HASHED));
-        let (front, back) = (self.place(slots, from), self.place(slots, end));
-        Range {
-            below: self.others_within(from, Some(to.map_or(HASHED, |to| to.min(HASHED)))),
-            buckets: &self.buckets,
-            front,
-            back: back.max(front),
-            above: self.others_within(from.max(AFTER_HASHED), to),
-        }
+    fn tree_of(&mut self, key: &[u8]) -> &mut Tree {
+        if key.first() < HASHED.first() { &mut self.below } else { &mut self.above }
     }
 
-    fn others_within(&self, from: &[u8], to: Option<&[u8]>) -> Option<btree_map::Range<'_, Box<[u8]>, u32>> {
-        let end = to.map_or(Bound::Unbounded, Bound::Excluded);
-        let empty = to.is_some_and(|to| to <= from);
-        (!empty).then(|| self.others.range::<[u8], _>((Bound::Included(from), end)))
-    }
-
-    /// The first hashed key at or after `key`.
-    fn place(&self, slots: &Slots, key: &[u8]) -> Place {
-        if key >= AFTER_HASHED {
-            return (self.buckets.len(), 0);
+    /// The rows from `from` on, or `down` from before `to`; the caller has checked that this is a span.
+    pub(super) fn rows<'a>(&'a self, slots: &'a Slots, from: &[u8], to: Option<&[u8]>, down: bool) -> Rows<'a> {
+        let ends_by = |edge: &[u8]| to.is_some_and(|to| to <= edge);
+        let bounds = || match down {
+            false => (Bound::Included(TreeKey::new(from)), Bound::Unbounded),
+            true => (Bound::Unbounded, to.map(TreeKey::new).map_or(Bound::Unbounded, Bound::Excluded)),
+        };
+        let below = (from < HASHED).then(|| self.below.range(bounds()));
+        let above = (!ends_by(AFTER_HASHED)).then(|| self.above.range(bounds()));
+        let (first, last) = if down { (above, below) } else { (below, above) };
+        let mut rows = Rows { slots, down, first, sorted: Vec::new(), buckets: [].iter(), last };
+        if self.buckets.is_empty() || from >= AFTER_HASHED || ends_by(HASHED) {
+            return rows;
         }
-        if key <= HASHED {
-            return (0, 0);
+        let (low, high) = (hash_of(from), to.and_then(hash_of));
+        rows.buckets = self.buckets[low.map_or(0, bucket_of)..=high.map_or(BUCKETS - 1, bucket_of)].iter();
+        if let Some((hash, edge)) = if down { high.zip(to) } else { low.map(|hash| (hash, from)) } {
+            let is_below = |it: &Hashed| it.hash < hash || it.hash == hash && slots.key(it.row) < edge;
+            rows.enter_bucket(|it| is_below(it) == down);
         }
-        let hash = hash_floor(key);
-        match self.buckets.get(bucket_of(hash)) {
-            Some(bucket) => (bucket_of(hash), below(slots, bucket, hash, key)),
-            None => (0, 0),
-        }
+        rows
     }
 }
 
-impl Range<'_> {
-    pub(super) fn next(&mut self) -> Option<u32> {
-        if let Some((_, row)) = self.below.as_mut().and_then(Iterator::next) {
-            return Some(*row);
-        }
-        while self.front < self.back {
-            let (bucket, index) = self.front;
-            if let Some((_, row)) = self.buckets[bucket].get(index) {
-                self.front = (bucket, index + 1);
-                return Some(*row);
-            }
-            self.front = (bucket + 1, 0);
-        }
-        self.above.as_mut().and_then(Iterator::next).map(|(_, row)| *row)
-    }
+impl Iterator for Rows<'_> {
+    type Item = u32;
 
-    pub(super) fn next_back(&mut self) -> Option<u32> {
-        if let Some((_, row)) = self.above.as_mut().and_then(DoubleEndedIterator::next_back) {
-            return Some(*row);
+    fn next(&mut self) -> Option<u32> {
+        if let Some(row) = next_of(&mut self.first, self.down) {
+            return Some(row);
         }
-        while self.front < self.back {
-            let (bucket, index) = self.back;
-            if index > 0 {
-                self.back = (bucket, index - 1);
-                return Some(self.buckets[bucket][index - 1].1);
-            }
-            let previous = bucket - 1;
-            self.back = (previous, self.buckets[previous].len());
-        }
-        self.below.as_mut().and_then(DoubleEndedIterator::next_back).map(|(_, row)| *row)
+        while self.sorted.is_empty() && self.enter_bucket(|_| true) {}
+        self.sorted.pop().map(|it| it.row).or_else(|| next_of(&mut self.last, self.down))
     }
+}
+
+impl Rows<'_> {
+    /// Sorts the wanted rows of the next bucket. False if no bucket is left.
+    fn enter_bucket(&mut self, is_wanted: impl Fn(&Hashed) -> bool) -> bool {
+        let Some(bucket) = (if self.down { self.buckets.next_back() } else { self.buckets.next() }) else {
+            return false;
+        };
+        self.sorted.reserve(bucket.len());
+        self.sorted.extend(bucket.iter().copied().filter(is_wanted));
+        let key = |it: &Hashed| self.slots.key(it.row);
+        self.sorted.sort_unstable_by(|one, other| one.hash.cmp(&other.hash).then_with(|| key(one).cmp(key(other))));
+        if !self.down {
+            self.sorted.reverse();
+        }
+        true
+    }
+}
+
+fn next_of(tree: &mut Option<TreeRows<'_>>, down: bool) -> Option<u32> {
+    let rows = tree.as_mut()?;
+    (if down { rows.next_back() } else { rows.next() }).map(|(_, row)| *row)
 }
 
 /// The memory that a key takes in the index.
 pub(super) fn cost(key: &[u8]) -> usize {
-    if hash_of(key).is_some() { 16 } else { key.len() + 56 }
-}
-
-/// How many rows of a bucket sort before this key.
-fn below(slots: &Slots, bucket: &[(u32, u32)], hash: u32, key: &[u8]) -> usize {
-    let is_below = |&(other, row): &(u32, u32)| other < hash || other == hash && slots.key(row) < key;
-    bucket.partition_point(is_below)
+    if hash_of(key).is_some() { 16 } else { TreeKey::cost(key) }
 }
 
 fn hash_of(key: &[u8]) -> Option<u32> {
@@ -175,12 +167,10 @@ mod tests {
     use proptest::prelude::{any, prop_assert_eq, proptest};
     use proptest::test_runner::Config;
 
-    use super::super::packed::Packed;
-    use super::super::slots::Slot;
-    use super::{Order, Slots};
+    use super::super::layer::{Hints, Layer};
 
     fn key(tag: u8, rest: &[u8]) -> Bytes {
-        let mut key = vec![[b'e', b'h', b'h', b'h', b'x'][usize::from(tag % 5)]];
+        let mut key = vec![[b'e', b'h', b'h', b'h', b'i', b'x'][usize::from(tag % 6)]];
         key.extend(rest.iter().map(|byte| byte % 3 * 100));
         Bytes::from(key)
     }
@@ -194,23 +184,19 @@ mod tests {
             to in proptest::option::of((any::<u8>(), proptest::collection::vec(any::<u8>(), 0..7))),
             backwards in any::<bool>(),
         ) {
-            let keys: BTreeSet<Bytes> = keys.iter().map(|(tag, rest)| key(*tag, rest)).collect();
+            let mut keys: BTreeSet<Bytes> = keys.iter().map(|(tag, rest)| key(*tag, rest)).collect();
             let (from, to) = (key(from.0, &from.1), to.map(|(tag, rest)| key(tag, &rest)));
             if to.as_ref().is_some_and(|to| *to <= from) {
                 return Ok(());
             }
-            let mut order = Order::default();
-            let mut slots = Slots::default();
-            for key in &keys {
-                let row = slots.insert(Slot { row: Packed::new(key, Some(b"")), is_new: false, skips_cache: false });
-                order.insert(&slots, row);
+            let mut layer = Layer::new(Default::default());
+            keys.iter().for_each(|key| layer.put(key, Some(b""), Hints::default()));
+            for key in keys.iter().skip(1).step_by(3).cloned().collect::<Vec<_>>() {
+                layer.put(&key, None, Hints::default());
+                keys.remove(&key);
             }
             let mut expected: Vec<&[u8]> = keys.iter().filter(|key| **key >= from && to.as_ref().is_none_or(|to| *key < to)).map(Bytes::as_ref).collect();
-            let mut range = order.range(&slots, &from, to.as_deref());
-            let mut found = Vec::new();
-            while let Some(row) = if backwards { range.next_back() } else { range.next() } {
-                found.push(slots.key(row));
-            }
+            let found: Vec<&[u8]> = layer.range(&from, to.as_deref(), backwards).map(|slot| slot.row.key()).collect();
             if backwards {
                 expected.reverse();
             }

@@ -58,9 +58,9 @@ impl Packed {
         bytes + bytes / 8
     }
 
-    /// Reads a byte of each of the row's first cache lines, so that the processor loads them.
-    pub(super) fn touch(&self) -> u8 {
-        self.0.iter().step_by(64).take(4).fold(0, |all, byte| all ^ byte)
+    /// The whole allocation, without reading any of it.
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.0
     }
 
     fn header(&self) -> u32 {

@@ -1,7 +1,10 @@
 //! Loads the memory of several rows at once.
 //!
 //! A lookup in a large table misses the processor's caches three or four times in a row. The lookups of different keys do
-//! not depend on each other, so the processor overlaps them if nothing else comes between.
+//! not depend on each other, so the processor overlaps them, unless a branch depends on a load. A prefetch therefore runs in
+//! stages: each stage makes one load for every key, and branches only on what the previous stage has loaded.
+
+use std::hint::black_box;
 
 use super::RowTable;
 use super::layer::key_hash;
@@ -14,20 +17,37 @@ pub const PREFETCH_ROWS: usize = 16;
 impl<S: Store + ?Sized> RowTable<S> {
     /// Makes the next lookups of the first [`PREFETCH_ROWS`] keys faster. It reads nothing from the store.
     pub fn prefetch(&self, keys: &[&[u8]]) {
-        let hashes: [Option<u64>; PREFETCH_ROWS] =
-            std::array::from_fn(|at| keys.get(at).map(|key| key_hash(&self.hasher, key)));
-        // Taking a lock waits for all earlier loads, so the locks come first.
-        let shards = hashes.map(|hash| self.cache.try_lock_shard(hash?));
-        let rows: [Option<&Packed>; PREFETCH_ROWS] = std::array::from_fn(|at| {
-            let (hash, shard) = hashes[at].zip(shards[at].as_ref())?;
-            self.active.row_with_hash(hash).or_else(|| shard.row_with_hash(hash))
-        });
-        let of_rows = rows.iter().flatten().fold(0, |all, row| all ^ row.touch());
-        std::hint::black_box(of_rows);
+        let hashes: [u64; PREFETCH_ROWS] =
+            std::array::from_fn(|at| keys.get(at).map_or(0, |key| key_hash(&self.hasher, key)));
+        let hashes = &hashes[..keys.len().min(PREFETCH_ROWS)];
+        self.cache.prefetch(hashes);
+        self.sealed.last().into_iter().for_each(|layer| layer.prefetch(hashes));
+        self.active.prefetch(hashes);
     }
+}
 
-    /// Makes the next insertions of these keys faster.
-    pub fn prefetch_order(&self, keys: &[&[u8]]) {
-        std::hint::black_box(keys.iter().fold(0, |all, key| all ^ self.active.touch_order(key)));
-    }
+/// Runs `load` for the first [`PREFETCH_ROWS`] inputs, before any of the results is used.
+#[inline]
+pub(super) fn stage<I, T>(
+    inputs: impl IntoIterator<Item = I>,
+    mut load: impl FnMut(I) -> Option<T>,
+) -> [Option<T>; PREFETCH_ROWS] {
+    let mut loaded = [const { None }; PREFETCH_ROWS];
+    loaded.iter_mut().zip(inputs).for_each(|(result, input)| *result = load(input));
+    black_box(&mut loaded);
+    loaded
+}
+
+/// The last two stages: the addresses of these rows, and then their bytes.
+#[inline]
+pub(super) fn touch_rows<'a>(rows: impl Iterator<Item = &'a Packed>) {
+    let rows = stage(rows, |row| Some(row.bytes()));
+    black_box(rows.iter().flatten().fold(0, |all, bytes| all ^ touch(bytes)));
+}
+
+/// Reads a byte of each of a row's first cache lines, so that the processor loads them.
+#[inline]
+fn touch(bytes: &[u8]) -> u8 {
+    let last = bytes.len().saturating_sub(1);
+    [0, 64, 128, 192, 256].iter().fold(0, |all, at| all ^ bytes.get(last.min(*at)).unwrap_or(&0))
 }

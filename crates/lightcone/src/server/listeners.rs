@@ -121,7 +121,7 @@ impl Client for NodeClient {
         self.connection.worked(session);
     }
 
-    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
+    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = &[u8]>) {
         self.connection.prefetch(keys);
     }
 

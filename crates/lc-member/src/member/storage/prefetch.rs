@@ -6,17 +6,16 @@ use lc_store::PREFETCH_ROWS;
 use crate::member::Member;
 
 impl Member {
-    /// Prepares for the use of the first [`PREFETCH_ROWS`] keys, each with whether it may be written. Heads that are
-    /// in a bucket are fetched.
-    pub fn prefetch(&self, keys: &mut dyn Iterator<Item = (&[u8], bool)>) {
+    /// Prepares for the use of the first [`PREFETCH_ROWS`] keys. Heads that are in a bucket are fetched.
+    pub fn prefetch(&self, keys: &mut dyn Iterator<Item = &[u8]>) {
         if self.records.keys < KEYS_MIN && !self.records.is_remote {
             return;
         }
         let (mut bytes, mut ends) = (Vec::with_capacity(PREFETCH_ROWS * 64), [0; PREFETCH_ROWS + 1]);
-        let (mut count, mut writes) = (0, false);
-        for (key, is_written) in keys.take(PREFETCH_ROWS).filter(|(key, _)| key.len() <= KEY_BYTES_MAX) {
+        let mut count = 0;
+        for key in keys.take(PREFETCH_ROWS).filter(|key| key.len() <= KEY_BYTES_MAX) {
             put_head_row(key, &mut bytes);
-            (count, writes) = (count + 1, writes || is_written);
+            count += 1;
             ends[count] = bytes.len();
         }
         let rows: [&[u8]; PREFETCH_ROWS] =
@@ -24,9 +23,6 @@ impl Member {
         self.records.table.prefetch(&rows[..count]);
         if self.records.is_remote {
             lc_store::prefetching(|| rows[..count].iter().for_each(|row| drop(self.records.table.get(row))));
-        }
-        if writes {
-            self.records.table.prefetch_order(&rows[..count]);
         }
     }
 }

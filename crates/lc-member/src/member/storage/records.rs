@@ -561,7 +561,7 @@ impl Records {
         match new_bytes {
             _ if self.filling => self.table.put_uncached(row, new_bytes),
             Some(value) if is_new => self.table.insert(row, value),
-            _ => self.table.put(row, new.cloned()),
+            _ => self.table.put_slice(row, new_bytes),
         }
     }
 

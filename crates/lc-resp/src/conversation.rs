@@ -544,7 +544,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             }
             match self.parser.parse(&input[done..], &limits) {
                 Ok(Some(length)) => {
-                    if count % PREFETCH_EVERY == 0 && done + length < input.len() && authenticated {
+                    if count % PREFETCH_EVERY == 0 && done + length < input.len() && !limits.stranger {
                         self.client.prefetch(&mut likely_keys(&input[done..], &limits).take(PREFETCH_EVERY));
                     }
                     self.execute(&input[done..done + length]);

@@ -31,6 +31,7 @@ struct World {
     /// Bytes in use of the shared room.
     buffers: AtomicU64,
     exceeded: Mutex<Vec<Excess>>,
+    prefetched: Mutex<Vec<Vec<u8>>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -116,6 +117,9 @@ impl Client for Visitor {
     }
     fn exceeded(&mut self, what: Excess) {
         self.world.exceeded.lock().expect("no test panics inside").push(what);
+    }
+    fn prefetch(&mut self, keys: &mut dyn Iterator<Item = &[u8]>) {
+        self.world.prefetched.lock().expect("no test panics inside").extend(keys.map(<[u8]>::to_vec));
     }
     fn count_commands(&mut self, commands: u64) {
         self.world.commands.fetch_add(commands, Ordering::SeqCst);
@@ -226,6 +230,7 @@ async fn open(settings: Settings) -> (SocketAddr, Arc<World>) {
         others: watch::channel(Others::Silent).0,
         buffers: AtomicU64::new(0),
         exceeded: Mutex::default(),
+        prefetched: Mutex::default(),
     });
     let door = Door::open("127.0.0.1:0".parse().expect("an address"), Plain, settings).await.expect("a free port");
     let address = door.address().expect("it listens");
@@ -256,6 +261,14 @@ async fn rest(stream: &mut TcpStream) -> String {
     let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut back)).await;
     read.expect("the door closes in time").expect("a clean end");
     String::from_utf8_lossy(&back).into_owned()
+}
+
+#[tokio::test]
+async fn the_keys_of_a_pipeline_are_prefetched_on_a_node_without_a_password() {
+    let (address, world) = open(settings()).await;
+    let pipeline = [request(&[b"GET", b"one"]), request(&[b"GET", b"two"])].concat();
+    talk(&mut connect(address).await, &pipeline, "$-1\r\n$-1\r\n").await;
+    assert_eq!(*world.prefetched.lock().unwrap(), [b"one", b"two"]);
 }
 
 fn request(words: &[&[u8]]) -> Vec<u8> {

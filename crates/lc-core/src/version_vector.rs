@@ -20,6 +20,7 @@ impl VersionVector {
     }
 
     /// The highest sequence of `replica`, 0 if none.
+    #[inline]
     pub fn get(&self, replica: ReplicaId) -> u64 {
         match self.find(replica) {
             Ok(at) => self.entries[at].1,
@@ -28,6 +29,7 @@ impl VersionVector {
     }
 
     /// Whether the vector includes `dot`.
+    #[inline]
     pub fn covers(&self, dot: Dot) -> bool {
         self.get(dot.replica) >= dot.seq
     }
@@ -38,6 +40,7 @@ impl VersionVector {
     }
 
     /// Raises `replica` to `seq`; never lowers it.
+    #[inline]
     pub fn raise(&mut self, replica: ReplicaId, seq: u64) {
         match self.find(replica) {
             Ok(at) => self.entries[at].1 = self.entries[at].1.max(seq),

@@ -5,7 +5,7 @@ use lc_core::Dot;
 
 use crate::deletion::{Resets, delete, keys, remove_span};
 use crate::row::{element_row, expiry_row, head_row, score_row};
-use crate::{Added, Address, Cell, Entry, Head, Kind, Meeting, Op, Reset, RowError, Rows, Sibling, Stamp};
+use crate::{Added, Address, Cell, Entry, Head, Kind, Meeting, Op, PlainString, Reset, RowError, Rows, Sibling, Stamp};
 use crate::{bulk, late};
 
 /// Applies a whole entry. Its dependencies must have been applied. Applying it again over a later state, followed by
@@ -28,6 +28,13 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
             Ok(())
         }
         Op::Put { at, value, expires_ms, resets } if at.kind == Kind::String => {
+            if expires_ms.is_none()
+                && resets.is_empty()
+                && let Some(plain) = PlainString::read(rows, stamp, &at.key)?
+            {
+                plain.put(rows, stamp, value);
+                return Ok(());
+            }
             change_head(rows, &at.key, |head| put_string(head, stamp, value, *expires_ms, resets))
         }
         Op::Put { at, value, resets, .. } => {
@@ -71,7 +78,7 @@ impl StoredHead {
     pub fn read(rows: &dyn Rows, key: &[u8]) -> Result<StoredHead, RowError> {
         let row = head_row(key);
         let bytes = rows.get(&row)?;
-        let head = bytes.clone().map(Head::decode).transpose()?.unwrap_or_default();
+        let head = bytes.as_ref().map(Head::decode_shared).transpose()?.unwrap_or_default();
         Ok(StoredHead { row, bytes, head })
     }
 

@@ -155,6 +155,8 @@ impl Cell {
     fn insert(&mut self, stamp: &Stamp<'_>, value: Bytes, expires_ms: Option<u64>) {
         let sibling = Sibling { dot: stamp.dot, hlc: stamp.hlc, value, expires_ms, expiry_replaced: false };
         let at = self.siblings.partition_point(|other| other.dot < stamp.dot);
+        // Nearly all cells have one value, and a vector would start with space for four.
+        self.siblings.reserve_exact(1);
         self.siblings.insert(at, sibling);
     }
 

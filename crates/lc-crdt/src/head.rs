@@ -1,7 +1,7 @@
 //! The head row of a key: its string cell, its expiry, and its number of elements of each kind.
 
 use bytes::Bytes;
-use lc_core::wire::{Malformed, Reader, put_varint};
+use lc_core::wire::{Malformed, Reader, put_varint, varint_of};
 use lc_core::{Dot, Hlc, ReplicaId, limits};
 
 use crate::cell::{GENERAL, PLAIN, decode_plain, encode_dot, plain_at};
@@ -47,6 +47,7 @@ impl Head {
     }
 
     /// Whether the key has a value, expired or not.
+    #[inline]
     pub fn exists(&self) -> bool {
         // The expiry of a field can outlive a hash that was deleted concurrently.
         !self.string.is_empty()
@@ -60,8 +61,9 @@ impl Head {
     }
 
     /// Whether the key has elements of any kind.
+    #[inline]
     pub fn has_elements(&self) -> bool {
-        self.lengths != Lengths::default()
+        self.lengths.iter().any(|length| *length > 0)
     }
 
     /// The type that a reader sees when the key has several types at once: the first in the order of [`Kind`].
@@ -73,6 +75,7 @@ impl Head {
     }
 
     /// Elements of a collection kind; 0 or 1 for a string.
+    #[inline]
     pub fn length(&self, kind: Kind) -> u64 {
         match kind {
             Kind::String => u64::from(!self.string.is_empty()),
@@ -82,6 +85,9 @@ impl Head {
 
     /// When the key ends, Unix ms: the latest of the concurrent choices, where "never" is latest of all.
     pub fn expires_ms(&self) -> Option<u64> {
+        if self.expiry.is_empty() && self.string.siblings.is_empty() {
+            return None;
+        }
         let of_values =
             self.string.siblings.iter().filter(|sibling| !sibling.expiry_replaced).map(|sibling| sibling.expires_ms);
         let choices = of_values.chain(self.key_expiry().map(|choice| choice.at_ms));
@@ -110,6 +116,9 @@ impl Head {
     /// that was deleted concurrently; it is due a while after it was made, because it would never end otherwise.
     /// A hash is due earlier if one of its fields may expire first.
     pub fn due_ms(&self) -> Option<u64> {
+        if self.expiry.is_empty() {
+            return self.expires_ms();
+        }
         let leftover = || self.expiry.iter().map(|choice| choice.hlc.ms() + LEFTOVER_MS).max();
         if !self.exists() {
             return self.expires_ms().or_else(leftover);
@@ -195,6 +204,22 @@ impl Head {
 
     /// Reads the output of [`Head::encode`].
     pub fn decode(bytes: Bytes) -> Result<Head, Malformed> {
+        Head::decode_collection(&bytes).unwrap_or_else(|| Head::decode_any(bytes))
+    }
+
+    /// Like [`Head::decode`], without taking the bytes.
+    pub fn decode_shared(bytes: &Bytes) -> Result<Head, Malformed> {
+        Head::decode_collection(bytes).unwrap_or_else(|| Head::decode_any(bytes.clone()))
+    }
+
+    /// Decodes a head that has no value, increment or expiry. Each change of an element decodes its head several times.
+    #[inline]
+    fn decode_collection(row: &[u8]) -> Option<Result<Head, Malformed>> {
+        let [layout @ (GENERAL | LATER_KINDS), 0, 0, 0, rest @ ..] = row else { return None };
+        Some(decode_lengths(rest, *layout == LATER_KINDS).map(|lengths| Head { lengths, ..Head::default() }))
+    }
+
+    fn decode_any(bytes: Bytes) -> Result<Head, Malformed> {
         let mut reader = Reader::new(bytes);
         match reader.byte("head layout")? {
             PLAIN => {
@@ -217,29 +242,46 @@ impl Head {
             let hlc = Hlc(reader.fixed_u64("hlc")?);
             expiry.push(ExpirySibling { dot, hlc, at_ms: reader.varint("expiry")?.checked_sub(1) });
         }
-        let mut lengths = Lengths::default();
-        for length in &mut lengths[..FIRST_KINDS] {
-            *length = reader.varint("length")?;
-        }
-        if has_later {
-            decode_later(&mut reader, &mut lengths)?;
-        }
-        reader.end("head")?;
-        Ok(Head { string, expiry, lengths })
+        Ok(Head { string, expiry, lengths: decode_lengths(&reader.rest(), has_later)? })
     }
 }
 
+/// Reads the lengths, which end a head.
+#[inline]
+fn decode_lengths(mut rest: &[u8], has_later: bool) -> Result<Lengths, Malformed> {
+    let mut lengths = Lengths::default();
+    for length in &mut lengths[..FIRST_KINDS] {
+        *length = take_varint(&mut rest, "length")?;
+    }
+    if has_later {
+        decode_later(&mut rest, &mut lengths)?;
+    }
+    if rest.is_empty() { Ok(lengths) } else { Err(Malformed::LeftOver("head")) }
+}
+
 /// Reads the lengths of later kinds: ascending, none of them 0, so that equal heads are equal bytes.
-fn decode_later(reader: &mut Reader, lengths: &mut Lengths) -> Result<(), Malformed> {
-    let (kinds, mut last) = (reader.bounded((lengths.len() - FIRST_KINDS) as u64, "kinds")?, FIRST_KINDS);
+#[inline]
+fn decode_later(rest: &mut &[u8], lengths: &mut Lengths) -> Result<(), Malformed> {
+    let (kinds, mut last) = (take_varint(rest, "kinds")?, FIRST_KINDS);
+    if kinds == 0 || kinds > (lengths.len() - FIRST_KINDS) as u64 {
+        return Err(Malformed::OutOfBounds("kinds"));
+    }
     for _ in 0..kinds {
-        let (kind, length) = (Kind::from_tag(reader.byte("kind")?)? as usize, reader.varint("length")?);
+        let tag = rest.split_off_first().ok_or(Malformed::Truncated("kind"))?;
+        let (kind, length) = (Kind::from_tag(*tag)? as usize, take_varint(rest, "length")?);
         if kind <= last || length == 0 {
             return Err(Malformed::OutOfBounds("lengths of a head"));
         }
         (lengths[kind - 1], last) = (length, kind);
     }
-    if kinds == 0 { Err(Malformed::OutOfBounds("kinds")) } else { Ok(()) }
+    Ok(())
+}
+
+#[inline]
+fn take_varint(rest: &mut &[u8], what: &'static str) -> Result<u64, Malformed> {
+    let (value, used) = varint_of(rest, what)?;
+    *rest = &rest[used..];
+    Ok(value)
 }
 
 /// The kinds whose lengths every general head has: hashes, sets, sorted sets.

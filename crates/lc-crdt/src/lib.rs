@@ -29,6 +29,7 @@ mod number;
 mod op;
 mod outside;
 mod place;
+mod plain_string;
 mod range_counts;
 mod reconcile;
 mod row;
@@ -56,6 +57,7 @@ pub use number::Number;
 pub use op::{Added, Address, ElementReset, Kind, Op, Reset};
 pub use outside::{apply_op_outside, apply_outside};
 pub use place::{PLACE_BYTES_MAX, address_of, cell_span, hash_span, key_of_span, key_span, place_at, place_of};
+pub use plain_string::PlainString;
 pub use range_counts::{CountedRange, Counts, RangeCounts};
 pub use reconcile::{Incoming, install, merge, settling};
 pub use row::{

@@ -288,6 +288,7 @@ pub enum Op {
 
 impl Op {
     /// The key that the op is about; `None`: all keys, or none.
+    #[inline]
     pub fn key(&self) -> Option<&Bytes> {
         match self {
             Op::Put { at, .. }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use lc_core::limits::{KEY_BYTES_MAX, SIBLINGS_WRITTEN_MAX};
 use lc_core::{Dot, Level};
 use lc_crdt::{
-    Added, Address, Cell, ElementReset, Head, Kind, Merge, Number, Op, Reset, Rows, Stamp, StoredHead, Visible,
-    apply_op, head_of, head_span,
+    Added, Address, Cell, ElementReset, Head, Kind, Merge, Number, Op, PlainString, Reset, Rows, Stamp, StoredHead,
+    Visible, apply_op, head_of, head_span,
 };
 use lc_policy::{Tables, table_of};
 
@@ -79,6 +79,7 @@ pub enum Expiry {
 
 impl<'a> Txn<'a> {
     /// An entry with this stamp, decided at `now_ms` over `rows`.
+    #[inline]
     pub fn new(rows: &'a mut dyn Rows, stamp: Stamp<'a>, now_ms: u64, seed: u64) -> Txn<'a> {
         let (bounds, room) = (Bounds::default(), Room::for_entry());
         let level = Level::FIRST;
@@ -111,6 +112,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Applies the merge rules of these tables, and the format level of their cluster.
+    #[inline]
     pub fn under(mut self, tables: &'a Tables) -> Txn<'a> {
         self.level = tables.level();
         self.catalogue = Some(tables);
@@ -121,6 +123,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Sets the node's state for quotas.
+    #[inline]
     pub fn with_quotas(mut self, quotas: &'a QuotaContext) -> Txn<'a> {
         self.quotas = Some(quotas);
         self
@@ -234,6 +237,7 @@ impl<'a> Txn<'a> {
     }
 
     /// The ops so far; if there are none, nothing is written.
+    #[inline]
     pub fn into_ops(self) -> Vec<Op> {
         self.ops
     }
@@ -269,6 +273,15 @@ impl<'a> Txn<'a> {
     /// Sets a string, whatever the key held before.
     pub fn set_string(&mut self, key: &[u8], value: &[u8], expiry: Expiry) -> Result<(), Error> {
         self.check_string(key, value)?;
+        if !matches!(expiry, Expiry::At(_))
+            && matches!(self.merge_of(key), Merge::Typed | Merge::Lww)
+            && let Some(plain) = PlainString::read(self.rows, &self.stamp, key)?
+        {
+            self.rows.touched(Some(key));
+            plain.put(self.rows, &self.stamp, value);
+            let (at, value) = (Address::string(Bytes::copy_from_slice(key)), Bytes::copy_from_slice(value));
+            return self.record(Op::Put { at, value, expires_ms: None, resets: Vec::new() });
+        }
         let mut stored = self.prepare(key)?;
         let expires_ms = match expiry {
             Expiry::Keep => stored.head.expires_ms(),
@@ -651,6 +664,11 @@ impl<'a> Txn<'a> {
     /// Like [`Txn::emit`] for an op on a string whose head was just read.
     fn emit_on(&mut self, stored: StoredHead, op: Op) -> Result<(), Error> {
         stored.apply(self.rows, &self.stamp, &op)?;
+        self.record(op)
+    }
+
+    /// Adds an op to the entry, after it has changed the rows.
+    fn record(&mut self, op: Op) -> Result<(), Error> {
         if self.has_write_rules {
             return self.push_under_rules(&op);
         }
@@ -669,11 +687,7 @@ impl<'a> Txn<'a> {
 
     fn emit(&mut self, op: Op) -> Result<(), Error> {
         apply_op(self.rows, &self.stamp, &op)?;
-        if self.has_write_rules {
-            return self.push_under_rules(&op);
-        }
-        self.ops.push(op);
-        Ok(())
+        self.record(op)
     }
 }
 

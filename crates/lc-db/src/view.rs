@@ -84,6 +84,7 @@ impl ScoreSpan {
 
 impl<'a> View<'a> {
     /// A view of `rows` at `now_ms`; `seed` is for commands that pick at random.
+    #[inline]
     pub fn new(rows: &'a dyn Rows, now_ms: u64, seed: u64) -> View<'a> {
         View {
             rows,
@@ -101,6 +102,7 @@ impl<'a> View<'a> {
     }
 
     /// Sets how far the records are ahead of the applied version vector.
+    #[inline]
     pub fn ahead(self, beyond: Option<Beyond>) -> View<'a> {
         View { beyond: beyond.map(Box::new), ..self }
     }
@@ -111,6 +113,7 @@ impl<'a> View<'a> {
     }
 
     /// Applies the merge rules of these tables.
+    #[inline]
     pub fn under(self, tables: &'a Tables) -> View<'a> {
         View { tables: tables.affect_views().then_some(tables), ..self }
     }
@@ -133,6 +136,7 @@ impl<'a> View<'a> {
     }
 
     /// Sets the node's state for quotas.
+    #[inline]
     pub fn with_quotas(self, quotas: Option<&'a QuotaContext>) -> View<'a> {
         View { quotas, ..self }
     }

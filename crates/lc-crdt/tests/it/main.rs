@@ -5,4 +5,5 @@ mod decimals;
 mod golden;
 mod join;
 mod merge;
+mod plain_string;
 mod world;

@@ -17,6 +17,7 @@ type Write = fn(&mut Txn<'_>, Args<'_>) -> Result<Reply, Error>;
 
 impl Txn<'_> {
     /// Chooses whether the events of commands are collected.
+    #[inline]
     pub fn with_events(mut self, is_wanted: bool) -> Self {
         self.events = is_wanted.then(Box::default);
         self

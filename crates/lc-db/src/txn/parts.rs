@@ -67,6 +67,7 @@ pub(super) struct Parts {
 
 impl Txn<'_> {
     /// Goes on with a write whose earlier parts have entries already.
+    #[inline]
     pub fn resume(mut self, at: Option<Part>) -> Self {
         self.parts.at = at;
         self

@@ -21,6 +21,7 @@ pub(crate) enum Kept {
 
 impl<'a> Txn<'a> {
     /// The region in which the write is decided.
+    #[inline]
     pub fn in_region(mut self, region: &'a str) -> Txn<'a> {
         self.region = region;
         self

@@ -566,7 +566,7 @@ impl Records {
     }
 
     fn count_key(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
-        let [old_head, new_head] = [old, new].map(general_head);
+        let (old_head, new_head) = (general_head(old), general_head(new));
         let ((before, old_end), (after, new_end)) = (life(old, old_head.as_ref()), life(new, new_head.as_ref()));
         self.plain_collections.head_changed(head_of(row), old_head.as_ref(), new_head.as_ref());
         // A global copy is a part of its record, not a key of its own.

@@ -103,8 +103,9 @@ pub(super) fn life(bytes: Option<&Bytes>, general: Option<&Head>) -> (bool, Opti
 }
 
 /// Decodes a head unless it is a plain string, which most keys are. A plain string has no expiry and no elements.
+#[inline]
 pub(super) fn general_head(bytes: Option<&Bytes>) -> Option<Head> {
-    Head::decode(bytes.filter(|bytes| !Cell::is_plain_row(bytes))?.clone()).ok()
+    Head::decode_shared(bytes.filter(|bytes| !Cell::is_plain_row(bytes))?).ok()
 }
 
 /// Whether a key has elements or increments, which overwriting its value would not remove.

@@ -326,11 +326,14 @@ pub static COMMANDS: &[&Command] = &[
 
 /// The command of this name, in any case.
 pub fn find(name: &[u8]) -> Option<&'static Command> {
-    let mut lower = [0u8; NAME_BYTES_MAX];
-    let lower = lower.get_mut(..name.len())?;
-    lower.copy_from_slice(name);
-    lower.make_ascii_lowercase();
-    INDEX.get(&*lower).copied()
+    let is_it = |command: &&Command| command.name.as_bytes().eq_ignore_ascii_case(name);
+    INDEX.find(name_hash(name), is_it).copied()
+}
+
+/// A hash that ignores case. Clients add no names to the index, so it need not resist chosen collisions.
+fn name_hash(name: &[u8]) -> u64 {
+    let sum = name.iter().take(NAME_BYTES_MAX).fold(0_u64, |sum, byte| sum.rotate_left(7) ^ u64::from(byte | 0x20));
+    sum.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(32)
 }
 
 /// The command of this name, or the reason why it is not offered.
@@ -393,10 +396,12 @@ fn unknown(name: &[u8], args: Args<'_>) -> Error {
 /// Longest name in the catalogue, with some reserve.
 const NAME_BYTES_MAX: usize = 24;
 
-type Index = hashbrown::HashMap<&'static [u8], &'static Command, foldhash::fast::FixedState>;
-
-static INDEX: std::sync::LazyLock<Index> = std::sync::LazyLock::new(|| {
-    COMMANDS.iter().chain(INTERNAL).chain(&[&FLUSH_SHARES]).map(|&command| (command.name.as_bytes(), command)).collect()
+static INDEX: std::sync::LazyLock<hashbrown::HashTable<&Command>> = std::sync::LazyLock::new(|| {
+    let (mut index, hash) = (hashbrown::HashTable::new(), |command: &&Command| name_hash(command.name.as_bytes()));
+    for command in COMMANDS.iter().chain(INTERNAL).chain(&[&FLUSH_SHARES]) {
+        index.insert_unique(hash(command), *command, hash);
+    }
+    index
 });
 
 /// Redis commands that are not offered, with the reason; also printed on the compatibility page.

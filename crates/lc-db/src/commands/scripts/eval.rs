@@ -142,7 +142,7 @@ pub(crate) fn write_in(
         let published_in = if selected > 0 { selected } else { database };
         let before = txn.extent();
         let reply = call_in(words, scope, &mut selected, &mut |command, args| {
-            let used = commands::keys_of(command, args);
+            let used = keys_to_check(&txn.view(), command, args);
             check_in_script(&txn.view(), command, args, &named)?;
             check_unnamed(&txn.view(), &used, &named)?;
             check_undeclared(&txn.view(), &used, &named, command.run.writes())
@@ -183,7 +183,7 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
     let mut fatal = None;
     let outcome = run(&text, (&shown_keys(keys, database), arguments), view.has_budget(), &mut |words| {
         let reply = call_in(words, scope, &mut selected, &mut |command, args| {
-            let used = commands::keys_of(command, args);
+            let used = keys_to_check(view, command, args);
             check_in_script(view, command, args, &named)?;
             check_unnamed(view, &used, &named)?;
             check_undeclared(view, &used, &named, false)?;
@@ -265,6 +265,11 @@ where
         return Err(Error::caller("Wrong number of args calling Redis command from script"));
     }
     Ok((command, args))
+}
+
+/// The keys of a command in a script. While all tables have the default dials, there is nothing to check.
+fn keys_to_check<'a>(view: &View<'_>, command: &Command, args: Args<'a>) -> Vec<&'a [u8]> {
+    if view.tables().is_some() { commands::keys_of(command, args) } else { Vec::new() }
 }
 
 /// Refuses a key that a script uses and has not named, if the key's table has dials that nobody has looked at for it.

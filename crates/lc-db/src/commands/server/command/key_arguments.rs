@@ -49,7 +49,7 @@ pub(crate) fn positions(command: &Command, args: &[&[u8]]) -> Result<Vec<usize>,
 
 /// The position of the argument that holds the number of keys, according to the syntax.
 pub(super) fn counted_at(command: &Command) -> Option<usize> {
-    command.syntax.split(' ').take(COUNTED_WITHIN).position(|word| word == "numkeys")
+    command.syntax.as_bytes().split(|byte| *byte == b' ').take(COUNTED_WITHIN).position(|word| word == b"numkeys")
 }
 
 /// Every command is looked at, and none has the number later than this.

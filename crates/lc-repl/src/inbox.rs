@@ -44,6 +44,11 @@ impl<P> Inbox<P> {
         self.bytes
     }
 
+    /// Whether an arrival can be applied at once, with no waiting entry to consider.
+    pub(crate) fn can_bypass(&self, arrival: &Arrival<P>, applied: &VersionVector) -> bool {
+        self.waiting.is_empty() && arrival.dot.seq > arrival.prev_seq && is_next(arrival, applied)
+    }
+
     /// Keeps a new arrival. An arrival that does not fit is dropped: the sender keeps the entry until we acknowledge
     /// it.
     pub(crate) fn offer(&mut self, arrival: Arrival<P>, applied: &VersionVector) -> Result<(), Forked> {
@@ -55,8 +60,7 @@ impl<P> Inbox<P> {
             return Err(Forked { dot: arrival.dot, prev_seq: arrival.prev_seq, applied_seq });
         }
         // An entry that can be applied at once is always taken, or a full inbox could never drain.
-        let next = arrival.prev_seq == applied_seq && applied.covers_all(&arrival.deps);
-        if !next && self.bytes + arrival.bytes > self.bytes_max {
+        if !is_next(&arrival, applied) && self.bytes + arrival.bytes > self.bytes_max {
             return Ok(());
         }
         let of_origin = self.waiting.entry(arrival.dot.replica).or_default();
@@ -95,6 +99,10 @@ impl<P> Inbox<P> {
     }
 }
 
+fn is_next<P>(arrival: &Arrival<P>, applied: &VersionVector) -> bool {
+    arrival.prev_seq == applied.get(arrival.dot.replica) && applied.covers_all(&arrival.deps)
+}
+
 fn deliver_origin<P>(
     of_origin: &mut BTreeMap<u64, Arrival<P>>,
     bytes: &mut usize,
@@ -106,9 +114,8 @@ fn deliver_origin<P>(
         && let Some(first) = of_origin.first_entry()
     {
         let arrival = first.get();
-        let applied_seq = applied.get(arrival.dot.replica);
-        let stale = arrival.dot.seq <= applied_seq;
-        if !stale && (arrival.prev_seq != applied_seq || !applied.covers_all(&arrival.deps)) {
+        let stale = applied.covers(arrival.dot);
+        if !stale && !is_next(arrival, applied) {
             return;
         }
         let arrival = first.remove();

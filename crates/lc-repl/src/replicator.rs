@@ -439,8 +439,12 @@ impl<P> Replicator<P> {
             self.forward(now, from, last.dot.replica);
         }
         let count = arrivals.len();
+        out.reserve(count);
         for arrival in arrivals.into_iter().filter(|arrival| arrival.dot.replica != self.me) {
-            if let Err(forked) = self.inbox.offer(arrival, &self.applied) {
+            if self.inbox.can_bypass(&arrival, &self.applied) {
+                self.applied.raise(arrival.dot.replica, arrival.dot.seq);
+                out.push(Output::Apply(arrival));
+            } else if let Err(forked) = self.inbox.offer(arrival, &self.applied) {
                 let crate::inbox::Forked { dot, prev_seq, applied_seq } = forked;
                 out.push(Output::Alarm(Alarm::Forked { dot, prev_seq, applied_seq }));
             }

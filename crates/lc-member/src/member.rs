@@ -484,21 +484,22 @@ impl Member {
         let (mut arrivals, mut taken, mut waits) = (Vec::with_capacity(entries.len()), 0, false);
         let is_full = self.refuses_all_entries();
         let mut entries = entries.into_iter();
-        while let Some(Received { mut entry, mut bytes, mut summary }) = entries.next() {
+        while let Some(mut received) = entries.next() {
+            let Received { entry, bytes, .. } = &received;
             taken += bytes.len() + RECORD_OVERHEAD_BYTES;
             let origin = entry.dot.replica.node();
             if !self.knows(origin) {
                 self.counters.entries_of_strangers += 1;
                 continue;
             }
-            if is_full || taken > room || self.backlog_refuses(&entry) {
-                self.note_dropped(now, from, std::iter::once(entry).chain(entries.map(|rest| rest.entry)));
+            if is_full || taken > room || self.backlog_refuses(entry) {
+                self.note_dropped(now, from, std::iter::once(received).chain(entries).map(|it| it.entry));
                 self.counters.entries_put_off += 1;
                 break;
             }
             if self.state_transfer.takes_no_entries()
                 || self.is_fenced(origin)
-                || self.blocks_remote_entry(from, &entry)
+                || self.blocks_remote_entry(from, entry)
                 || self.is_beyond_cut(entry.dot)
                 || self.health.writable().is_err()
             {
@@ -511,9 +512,9 @@ impl Member {
                 self.health.clock_ahead(entry.dot.replica, ahead.ahead_ms);
                 break;
             }
-            if !self.is_understood(&entry) {
-                match self.all_there_is(from, &entry, bytes.len()) {
-                    Some(all) => ((entry, bytes), summary) = (placement::encoded(all), None),
+            if !self.is_understood(entry) {
+                match self.all_there_is(from, entry, bytes.len()) {
+                    Some(all) => received.replace(placement::encoded(all)),
                     None if !self.settings.left.is_empty() => waits = true,
                     None => {
                         self.counters.entries_put_off += 1;
@@ -526,12 +527,13 @@ impl Member {
                 self.counters.entries_put_off += 1;
                 continue;
             }
+            let Received { entry, bytes, .. } = &received;
             arrivals.push(Arrival {
                 dot: entry.dot,
                 prev_seq: entry.prev_seq,
                 deps: entry.deps.clone(),
                 bytes: bytes.len(),
-                payload: Received { entry, bytes, summary },
+                payload: received,
             });
         }
         arrivals
@@ -651,12 +653,12 @@ impl Member {
         }
     }
 
-    fn apply_arrival(&mut self, now: Time, arrived: Received) {
+    fn apply_arrival(&mut self, now: Time, mut kept: Received) {
         // Entries after a failed one must not reach the journal either: the next start would take the failed one for applied.
         if self.broken {
             return;
         }
-        let kept = self.without_unwanted_ops(arrived);
+        self.remove_unwanted_ops(&mut kept);
         let (entry, bytes, samples) = (&kept.entry, &kept.bytes, kept.samples());
         // A long write of this node may have locked a key. The entry is concurrent with that write, and does not wait.
         self.records.ignores_locks = true;

@@ -44,7 +44,7 @@ pub(crate) fn run(node: &Arc<Node>) {
         while !node.stopping.load(Ordering::SeqCst) && node.member.read().has_slices() {
             node.outlines.compute_requested();
             let mut member = node.member.write();
-            let (complete, jobs) = (member.apply_slice(), member.take_long_jobs());
+            let (complete, jobs) = (apply_slices(node, &mut member), member.take_long_jobs());
             node.release_after_slice(member);
             applied.extend(complete);
             applied.retain(is_shared);
@@ -56,6 +56,17 @@ pub(crate) fn run(node: &Arc<Node>) {
             lc_env::pause(SLICE_PAUSE);
         }
     }
+}
+
+/// Applies slices for one hold of the lock. Their cost varies tenfold with the machine and with what is cached, so the
+/// clock ends the hold. Returns the entries that are complete.
+fn apply_slices(node: &Node, member: &mut Member) -> Vec<Arc<Entry>> {
+    let until = node.now() + SLICES_HOLD;
+    let mut complete = member.apply_slice();
+    while member.has_backlog() && member.has_slices() && node.now() < until {
+        complete.extend(member.apply_slice());
+    }
+    complete
 }
 
 fn is_shared(entry: &Arc<Entry>) -> bool {
@@ -119,6 +130,7 @@ impl Node {
     }
 }
 
+const SLICES_HOLD: Duration = Duration::from_micros(1500);
 /// Leaves other clients a fifth of the member's time or more.
 const SLICE_PAUSE: Duration = Duration::from_micros(400);
 const LONG_HOLD: Duration = Duration::from_millis(2);

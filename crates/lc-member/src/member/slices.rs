@@ -44,9 +44,9 @@ pub struct SliceSettings {
 }
 
 impl Default for SliceSettings {
-    /// About 10 ms, 10 ms and 2 ms.
+    /// About 10 ms, 10 ms and 0.5 ms.
     fn default() -> SliceSettings {
-        SliceSettings { write_budget: 32_000, entry_rows_max: 4096, slice_rows: 512 }
+        SliceSettings { write_budget: 32_000, entry_rows_max: 4096, slice_rows: 128 }
     }
 }
 

@@ -164,8 +164,8 @@ impl Member {
     }
 
     /// Takes an entry that has been appended to the journal.
-    pub(in crate::member) fn add_to_backlog(&mut self, Received { entry, bytes, summary }: Received) {
-        let keys = summary.map_or_else(|| EntryKeys::of(&entry.ops), |summary| summary.keys);
+    pub(in crate::member) fn add_to_backlog(&mut self, Received { entry, bytes, keys, .. }: Received) {
+        let keys = keys.map_or_else(|| EntryKeys::of(&entry.ops), |keys| *keys);
         self.add_to_backlog_with(keys, entry, bytes.len());
     }
 

@@ -15,6 +15,7 @@ use crate::{FrameError, Outgoing, Outlines, wire};
 pub struct EntryBatch {
     entries: Vec<Received>,
     urgent: bool,
+    is_summarized: bool,
 }
 
 /// Another node's entry.
@@ -23,6 +24,8 @@ pub(crate) struct Received {
     pub bytes: Bytes,
     /// Set if the entry has many keys, and they were examined without the member.
     pub summary: Option<Box<Summary>>,
+    /// Set if the entry is large, and its keys were collected without the member.
+    pub keys: Option<Box<EntryKeys>>,
 }
 
 /// What the member needs to know of an entry with many keys, so that it does not go through them.
@@ -30,10 +33,19 @@ pub(crate) struct Summary {
     /// The entry with one op for each table and primary, by this version of the tables.
     sample: Entry,
     tables_version: u64,
-    pub(super) keys: EntryKeys,
 }
 
 impl Received {
+    #[inline]
+    fn decode(bytes: Bytes) -> Result<Received, FrameError> {
+        Ok(Received { entry: Entry::decode(bytes.clone())?, bytes, summary: None, keys: None })
+    }
+
+    /// Replaces the entry by another form of it.
+    pub(in crate::member) fn replace(&mut self, (entry, bytes): (Entry, Bytes)) {
+        *self = Received { entry, bytes, summary: None, keys: None };
+    }
+
     /// Ops that include one for each table and primary.
     pub(in crate::member) fn samples(&self) -> &[Op] {
         &self.summary.as_ref().map_or(&self.entry, |summary| &summary.sample).ops
@@ -45,30 +57,39 @@ impl EntryBatch {
     /// entries, which goes to [`Member::frame`].
     pub fn split(frame: &Bytes) -> Option<Vec<EntryBatch>> {
         let Ok(wire::Frame::Entries { entries, urgent }) = wire::decode(frame.clone()) else { return None };
-        let (mut batches, mut ops) = (Vec::<EntryBatch>::new(), 0);
-        for decoded in EntryBatch::decode(entries, urgent).ok()?.entries {
-            if batches.is_empty() || ops + decoded.entry.ops.len() > BATCH_OPS {
-                batches.push(EntryBatch { entries: Vec::new(), urgent });
+        let (mut batches, mut ops, mut left) = (Vec::<EntryBatch>::new(), 0, entries.len());
+        for bytes in entries {
+            let received = Received::decode(bytes).ok()?;
+            if batches.is_empty() || ops + received.entry.ops.len() > BATCH_OPS {
+                batches.push(EntryBatch {
+                    entries: Vec::with_capacity(left.min(BATCH_OPS)),
+                    urgent,
+                    is_summarized: false,
+                });
                 ops = 0;
             }
-            ops += decoded.entry.ops.len();
-            batches.last_mut()?.entries.push(decoded);
+            (ops, left) = (ops + received.entry.ops.len(), left - 1);
+            batches.last_mut()?.entries.push(received);
         }
         Some(batches)
     }
 
-    /// Does the work on entries with many keys that needs no member. Without this call, [`Member::entries`] does it.
+    /// Does the work on large entries that needs no member. Without this call, [`Member::entries`] does it.
     pub fn summarize(&mut self, tables: &Tables, outlines: &Outlines, slices: SliceSettings) {
-        for Received { entry, bytes, summary } in &mut self.entries {
-            if summary.is_none()
-                && slices.has_many_keys(&entry.ops)
+        if std::mem::replace(&mut self.is_summarized, true) {
+            return;
+        }
+        for Received { entry, bytes, summary, keys } in &mut self.entries {
+            if entry.ops.len() as u64 > slices.entry_rows_max {
+                *keys = Some(Box::new(EntryKeys::of(&entry.ops)));
+            }
+            if slices.has_many_keys(&entry.ops)
                 && let Ok((header, encoded_ops)) = Entry::decode_header(bytes.clone())
             {
                 // This node may pass the entry on.
                 outlines.prepare(&encoded_ops, tables);
                 let sample = Entry { ops: sample_ops(&entry.ops, tables), ..header };
-                let keys = EntryKeys::of(&entry.ops);
-                *summary = Some(Box::new(Summary { sample, tables_version: tables.version, keys }));
+                *summary = Some(Box::new(Summary { sample, tables_version: tables.version }));
             }
         }
     }
@@ -76,9 +97,9 @@ impl EntryBatch {
     pub(in crate::member) fn decode(entries: Vec<Bytes>, urgent: bool) -> Result<EntryBatch, FrameError> {
         let mut decoded = Vec::with_capacity(entries.len());
         for bytes in entries {
-            decoded.push(Received { entry: Entry::decode(bytes.clone())?, bytes, summary: None });
+            decoded.push(Received::decode(bytes)?);
         }
-        Ok(EntryBatch { entries: decoded, urgent })
+        Ok(EntryBatch { entries: decoded, urgent, is_summarized: false })
     }
 }
 
@@ -97,24 +118,23 @@ impl Member {
         self.advance_transactions(now, out);
     }
 
-    /// An entry without the ops that this region must not have, that belong to another shard, or that a failover has
+    /// Removes the ops that this region must not have, that belong to another shard, or that a failover has
     /// discarded.
-    pub(in crate::member) fn without_unwanted_ops(&self, received: Received) -> Received {
+    pub(in crate::member) fn remove_unwanted_ops(&self, received: &mut Received) {
         let filters = [Member::as_held_here, Member::without_foreign_ops, Member::as_it_counts];
         let shows_none = |summary: &Summary| {
             summary.tables_version == self.tables.version
                 && filters.iter().all(|filter| filter(self, &summary.sample).is_none())
         };
         if received.summary.as_deref().is_some_and(shows_none) {
-            return received;
+            return;
         }
-        let mut kept = (received.entry, received.bytes);
+        received.summary = None;
         for filter in filters {
-            if let Some(filtered) = filter(self, &kept.0) {
-                kept = filtered;
+            if let Some(filtered) = filter(self, &received.entry) {
+                received.replace(filtered);
             }
         }
-        Received { entry: kept.0, bytes: kept.1, summary: None }
     }
 
     pub(in crate::member) fn refuses_all_entries(&self) -> bool {

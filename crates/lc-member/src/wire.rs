@@ -392,6 +392,14 @@ fn encode_entries(entries: &Arc<[Bytes]>, urgent: bool) -> Bytes {
     Bytes::from(out)
 }
 
+/// Whether a frame has several entries for whose acknowledgement no client waits. Such frames come from a busy writer.
+pub fn is_bulk(frame: &[u8]) -> bool {
+    // The first byte of a larger count has its top bit set.
+    matches!(frame, [ENTRIES, count, ..] if *count >= BULK_ENTRIES_MIN)
+}
+
+const BULK_ENTRIES_MIN: u8 = 4;
+
 /// Reads what [`encode`] wrote; every bound is checked.
 pub fn decode(frame: Bytes) -> Result<Frame, FrameError> {
     let mut reader = Reader::new(frame);

@@ -23,7 +23,7 @@ use crate::hello::CLUSTER_ID_BYTES_MAX;
 use crate::inbox::Unread;
 use crate::names::{Names, SystemNames};
 use crate::node::Node;
-use crate::outbox::Rejected;
+use crate::outbox::{Pace, Rejected};
 use crate::own::Own;
 use crate::peer::{Peer, PeerStats, Turn};
 use crate::tls::Tls;
@@ -293,13 +293,26 @@ impl Links {
     /// # Errors
     /// See [`SendError`]; no part of the frame was sent.
     pub fn send(&self, peer: u16, frame: Bytes) -> Result<(), SendError> {
+        self.queue(peer, frame, Pace::Prompt)
+    }
+
+    /// Like [`Links::send`], for a frame that may wait until [`Limits::bulk_coalesce`] has passed since the last flush.
+    /// Any other frame takes it along.
+    ///
+    /// # Errors
+    /// As [`Links::send`].
+    pub fn send_bulk(&self, peer: u16, frame: Bytes) -> Result<(), SendError> {
+        self.queue(peer, frame, Pace::Bulk)
+    }
+
+    fn queue(&self, peer: u16, frame: Bytes, pace: Pace) -> Result<(), SendError> {
         let limits = &self.node.limits;
         if frame.len() > limits.frame_bytes_max {
             return Err(SendError::TooLarge { frame_bytes: frame.len(), limit_bytes: limits.frame_bytes_max });
         }
         let peers = self.node.peers.read();
         let known = peers.get(&peer).ok_or(SendError::UnknownPeer { peer })?;
-        known.outbox.push(frame).map_err(|rejected| match rejected {
+        known.outbox.push(frame, pace).map_err(|rejected| match rejected {
             Rejected::Shut => SendError::Down { peer },
             Rejected::Full { queued_bytes } => {
                 SendError::Full { peer, queued_bytes, limit_bytes: limits.queue_bytes_max }
@@ -371,6 +384,12 @@ impl fmt::Debug for Links {
 }
 
 impl Limits {
+    /// Least time between two flushes while only bulk frames wait: five times `coalesce`, but no more than 4 ms unless
+    /// `coalesce` is. A flush wakes threads on both nodes, and costs as much as several writes.
+    pub fn bulk_coalesce(&self) -> Duration {
+        (self.coalesce * 5).min(Duration::from_millis(4)).max(self.coalesce)
+    }
+
     fn check(&self) -> Result<(), Error> {
         let frame_max = u32::MAX as usize / 2;
         if self.frame_bytes_max == 0 || self.frame_bytes_max > frame_max {

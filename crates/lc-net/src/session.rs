@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quinn::{Connection, RecvStream, SendStream};
-use tokio::time::{sleep_until, timeout};
+use tokio::time::{sleep_until, timeout, timeout_at};
 
 use crate::error::{CLOSE_CONNECTED_ALREADY, Error};
 use crate::express::read_datagrams;
@@ -181,9 +181,12 @@ async fn write_frames(
         Err(error) => return error,
     };
     let mut burst = Vec::new();
-    let mut next_flush = moment::now();
+    let (mut next_flush, mut next_bulk_flush) = (moment::now(), moment::now());
     loop {
         peer.outbox.filled().await;
+        if moment::now() < next_bulk_flush {
+            let _ = timeout_at(next_bulk_flush, peer.outbox.due()).await;
+        }
         if moment::now() < next_flush {
             sleep_until(next_flush).await;
         }
@@ -196,7 +199,8 @@ async fn write_frames(
             peer.outbox.release(&burst);
             burst.clear();
         }
-        next_flush = moment::now() + node.limits.coalesce;
+        let now = moment::now();
+        (next_flush, next_bulk_flush) = (now + node.limits.coalesce, now + node.limits.bulk_coalesce());
     }
 }
 

@@ -33,7 +33,10 @@ impl Node {
             return true;
         }
         #[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]
-        let sent = wired.links.send(outgoing.to.0, outgoing.frame.clone());
+        let sent = match lc_member::wire::is_bulk(&outgoing.frame) {
+            true => wired.links.send_bulk(outgoing.to.0, outgoing.frame.clone()),
+            false => wired.links.send(outgoing.to.0, outgoing.frame.clone()),
+        };
         if sent.is_ok() {
             self.audit_frame(&outgoing);
         }

@@ -502,7 +502,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(0, 1_000_000),
         absent: Absent::Default("800"),
         example: "800",
-        text: "Time to wait after a send so that more data can be batched into the next packet, in microseconds. Higher values give fewer packets and better compression, but add latency.",
+        text: "Time to wait after a send so that more data can be batched into the next packet, in microseconds. Higher values give fewer packets and better compression, but add latency. The entries of a busy writer wait five times as long, up to 4 ms, unless a client waits for their acknowledgement.",
     },
     Setting {
         section: "link",

@@ -22,7 +22,7 @@ use table::{Row, Spread};
 /// Measures, prints the table, and with `--write` puts it into docs/reference/benchmarks.md.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let plan = Plan::parse(arguments)?;
-    process::build_programs()?;
+    process::build(&["lightcone", "lc-bench"])?;
     let rows = measure(&plan)?;
     let markdown = table::markdown(&rows, &plan);
     println!("\n{markdown}");

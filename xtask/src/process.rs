@@ -67,7 +67,8 @@ pub fn build_example(name: &str) -> Result<(), Failure> {
     run(cargo_to("build").args(["--workspace", "--example", name]))
 }
 
-fn build(packages: &[&str]) -> Result<(), Failure> {
+/// Builds the programs of these packages.
+pub fn build(packages: &[&str]) -> Result<(), Failure> {
     debian::cxx()?;
     let packages = packages.iter().flat_map(|package| ["--package", package]);
     run(cargo_to("build").arg("--bins").args(packages))

@@ -418,11 +418,6 @@ impl Request {
         self.wait = self.wait.max(position);
     }
 
-    /// Whether a reply waits for the journal's disk.
-    pub fn waits_for_disk(&self) -> bool {
-        self.wait.is_some()
-    }
-
     /// Whether the replies made so far may leave, with the journal durable up to here.
     pub fn may_leave(&self, durable: Position) -> bool {
         self.hold.is_none() && self.wait.unwrap_or_default() <= durable

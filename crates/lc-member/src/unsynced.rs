@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 
 use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
 use lc_core::{Dot, VersionVector};
 use lc_journal::Position;
 
@@ -15,6 +16,8 @@ use std::hash::BuildHasher;
 pub(crate) struct Unsynced {
     entries: VecDeque<(Position, Dot)>,
     keys: HashMap<u64, Position, FixedState>,
+    /// The changes in `keys`, oldest first.
+    changes: VecDeque<(Position, u64)>,
     /// The newest local entry that is not durable.
     newest: Option<Position>,
     /// The newest such entry that changed every key.
@@ -33,7 +36,9 @@ impl Unsynced {
         for key in keys {
             match key {
                 Some(hash) => {
-                    self.keys.insert(*hash, end);
+                    if self.keys.insert(*hash, end) != Some(end) {
+                        self.changes.push_back((end, *hash));
+                    }
                 }
                 None => self.everything = Some(end),
             }
@@ -59,9 +64,17 @@ impl Unsynced {
             vector.raise(dot.replica, dot.seq);
             self.entries.pop_front();
         }
-        self.keys.retain(|_, end| *end > durable);
-        // `retain` costs as much as the map's capacity, which one large write would otherwise raise for good.
+        let synced = self.changes.partition_point(|(end, _)| *end <= durable);
+        for (end, hash) in self.changes.drain(..synced) {
+            if let Entry::Occupied(last) = self.keys.entry(hash)
+                && *last.get() == end
+            {
+                last.remove();
+            }
+        }
+        // One large write must not keep its memory.
         self.keys.shrink_to(KEYS_KEPT.max(2 * self.keys.len()));
+        self.changes.shrink_to(KEYS_KEPT.max(2 * self.changes.len()));
         self.newest = self.newest.filter(|end| *end > durable);
         self.everything = self.everything.filter(|end| *end > durable);
         vector

@@ -49,6 +49,7 @@ pub struct Connection {
     serving: serving::Serving,
     /// The journal bytes of the writes whose replies have not been sent yet.
     written_bytes: u64,
+    counted: crate::gathering::Counted,
     /// When the requests began to be executed whose replies have not been sent yet.
     began: Duration,
     /// The last sampled write among those requests.
@@ -66,6 +67,7 @@ impl Connection {
         Connection {
             began: node.now(),
             written_bytes: 0,
+            counted: Default::default(),
             sampled_write: None,
             forwarder: None,
             http: None,
@@ -95,6 +97,7 @@ impl Connection {
 
     /// Like [`Node::durable`]. While flushes are behind, it takes longer the more this client has written.
     pub async fn durable(&mut self, wait: Wait) -> Result<(), Error> {
+        self.node.gathering.join(self.began, &mut self.counted);
         self.node.durable_after(wait, std::mem::take(&mut self.written_bytes)).await
     }
 
@@ -309,9 +312,6 @@ impl Connection {
         }
         drop(member);
         self.node.activity.stir(now);
-        if self.request.waits_for_disk() {
-            self.node.wakeup.urgent();
-        }
         outcome
     }
 

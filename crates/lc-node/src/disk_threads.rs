@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use lc_core::Fault;
 use lc_journal::SyncJob;
-use lc_member::Member;
 use parking_lot::{Condvar, Mutex};
 
 use crate::Node;
@@ -75,82 +74,56 @@ pub(crate) fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
 }
 
 fn sync_loop(node: &Node) {
+    let mut synced_at = Duration::ZERO;
     loop {
         node.wakeup.wait();
         let stopping = node.stopping.load(Ordering::SeqCst);
-        sync_all(node);
+        node.gathering.finish(node.now(), synced_at);
+        if sync_all(node) {
+            synced_at = node.now();
+        }
         if stopping {
             return;
         }
     }
 }
 
-/// The entries that share a sync.
-struct Group {
-    job: SyncJob,
-    entries: usize,
-}
-
-impl Group {
-    fn begin(member: &mut Member) -> Option<Group> {
-        Some(Group { entries: member.unsynced_entries(), job: member.begin_sync()? })
-    }
-}
-
 /// Syncs until no appended entry is left, or a sync fails. Returns whether any has succeeded.
 fn sync_all(node: &Node) -> bool {
-    let (mut next, mut has_synced) = (Group::begin(&mut node.member.write()), false);
-    while let Some(group) = next {
-        let entries = group.entries;
-        let ControlFlow::Continue(begun) = sync(node, group) else { break };
+    let (mut next, mut has_synced) = (node.member.write().begin_sync(), false);
+    while let Some(job) = next {
+        let ControlFlow::Continue(begun) = sync(node, job) else { break };
         has_synced = true;
         next = begun.or_else(|| {
-            gather(node, entries);
-            Group::begin(&mut node.member.write())
+            let now = node.now();
+            node.gathering.finish(now, now);
+            node.member.write().begin_sync()
         });
     }
     has_synced
 }
 
-/// Lets clients share a sync. Those of the last group have just been answered and most of them write again, so a moment's wait gathers their writes, where
-/// the first few would have a sync to themselves. A lone client never waits.
-fn gather(node: &Node, last_group: usize) {
-    for _ in 0..GATHER_ROUNDS {
-        if has_gathered(&node.member.read(), last_group) {
-            return;
-        }
-        lc_env::pause(GATHER_ROUND);
-    }
-}
-
-fn has_gathered(member: &Member, last_group: usize) -> bool {
-    last_group < GATHER_FROM || member.unsynced_entries() * 2 >= last_group
-}
-
-/// Syncs a group. If the next one is ready, begins it in the same hold of the lock: on a busy node, each wait for the
-/// lock can add milliseconds to every write.
-fn sync(node: &Node, Group { job, entries }: Group) -> ControlFlow<(), Option<Group>> {
+/// Runs a sync. If enough clients wait for the next one, begins it in the same hold of the lock: on a busy node, each wait
+/// for the lock can add milliseconds to every write.
+fn sync(node: &Node, job: SyncJob) -> ControlFlow<(), Option<SyncJob>> {
     let began = node.now();
     let done = job.run();
     node.note_sync(began);
     let mut frames = Vec::new();
     let mut member = node.member.write();
     let outcome = member.finish_sync(node.now(), done, &mut frames);
-    if let Ok(position) = outcome {
-        node.durable.send_modify(|durable| {
-            durable.position = position;
-            durable.waits = None;
-        });
-    }
     node.send(frames);
     // A write can be committed by its copy here.
     node.deliver_settled(&mut member);
-    let next = if outcome.is_ok() && has_gathered(&member, entries) { Group::begin(&mut member) } else { None };
+    let next = if outcome.is_ok() && node.gathering.try_finish(node.now()) { member.begin_sync() } else { None };
     drop(member);
     match outcome {
-        Ok(durable) => {
+        Ok(position) => {
+            // Without the lock, because the woken threads may take this one's core, and need the lock next.
+            node.durable
+                .send_modify(|durable| (durable.position, durable.waits) = (durable.position.max(position), None));
             node.deliver_late();
-            node.tell_traced(durable);
+            node.tell_traced(position);
             ControlFlow::Continue(next)
         }
         Err(error) if error.fault() == Fault::Unavailable => {
@@ -294,9 +267,6 @@ fn wait_durable(node: &Node, position: lc_journal::Position) -> bool {
     }
 }
 
-const GATHER_FROM: usize = 8;
-const GATHER_ROUNDS: usize = 4;
-const GATHER_ROUND: Duration = Duration::from_micros(20);
 /// Longest sleep of the syncing thread. Writers wake it, so this only covers a missed wake-up.
 const IDLE: Duration = Duration::from_secs(1);
 /// How long peers' entries wait to share a sync; acknowledgements go out every 10 ms anyway.

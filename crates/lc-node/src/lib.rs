@@ -31,6 +31,7 @@ pub mod encryption;
 mod erasure;
 mod error;
 mod fetching;
+mod gathering;
 mod global_copies;
 mod heartbeats;
 mod host;

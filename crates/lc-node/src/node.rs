@@ -37,6 +37,7 @@ pub struct Node {
     pub(crate) audit: Arc<crate::audit::Audit>,
     pub(crate) links: std::sync::OnceLock<Wired>,
     pub(crate) wakeup: Wakeup,
+    pub(crate) gathering: crate::gathering::Gathering,
     pub(crate) slices: crate::slices::Slices,
     pub(crate) activity: Activity,
     pub(crate) durable: watch::Sender<Durable>,
@@ -119,6 +120,7 @@ impl Node {
             audit: control_plane.audit.clone(),
             links: std::sync::OnceLock::new(),
             wakeup: Wakeup::default(),
+            gathering: Default::default(),
             slices: crate::slices::Slices::default(),
             activity: Activity::default(),
             durable: watch::Sender::new(durable),
@@ -204,6 +206,10 @@ impl Node {
     /// The same for a client that has written `written_bytes`, which lengthen its wait while flushes are behind.
     pub(crate) async fn durable_after(&self, position: Position, written_bytes: u64) -> Result<(), lc_db::Error> {
         let mut durable = self.durable.subscribe();
+        if durable.borrow().position < position {
+            // Not when the write is executed: the writes of a pipeline should share one sync.
+            self.wakeup.urgent();
+        }
         let settled =
             |durable: &Durable| durable.position >= position || durable.failed.is_some() || durable.waits.is_some();
         // Copied at once, because the value from `wait_for` holds the channel's lock.

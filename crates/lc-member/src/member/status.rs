@@ -406,11 +406,6 @@ impl Member {
         self.records.table.dirty_bytes() + self.records.table.flushing_bytes()
     }
 
-    /// Entries that are applied but not durable.
-    pub fn unsynced_entries(&self) -> usize {
-        self.write_path.unsynced.len()
-    }
-
     /// The cluster, node and incarnation that the data belongs to.
     pub fn identity(&self) -> &crate::Identity {
         &self.identity

@@ -48,10 +48,17 @@ pub(crate) fn shift(
     destination: &[u8],
     (from, to): (End, End),
 ) -> Result<Option<Bytes>, Error> {
-    if txn.view().length(source, Kind::List)? == 0 {
+    let length = txn.view().length(source, Kind::List)?;
+    if length == 0 {
         return Ok(None);
     }
     txn.check_elements(destination, Kind::List, [])?;
+    if length == 1 && source == destination {
+        // Popping first would delete the key, and its expiry with it.
+        let Some((place, value)) = txn.view().listed(source, 0)? else { return Ok(None) };
+        txn.push(source, to, &value)?;
+        return txn.remove_listed(source, vec![place]).map(|()| Some(value));
+    }
     let Some(value) = take(txn, source, from, 1)?.pop() else { return Ok(None) };
     txn.push(destination, to, &value)?;
     Ok(Some(value))
@@ -81,6 +88,20 @@ mod tests {
             (paris.run("LMOVE none text LEFT LEFT"), paris.run("LRANGE todo 0 -1")),
             ("nil".into(), "[b]".into())
         );
+    }
+
+    #[test]
+    fn rotating_a_single_element_keeps_the_expiry() {
+        let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+        paris.run("RPUSH ring a");
+        paris.run("EXPIRE ring 1000");
+        for line in ["RPOPLPUSH ring ring", "LMOVE ring ring LEFT LEFT", "BLMOVE ring ring LEFT RIGHT 0"] {
+            assert_eq!(paris.run(line), "a");
+            tokyo.pull(&paris);
+            for replica in [&mut paris, &mut tokyo] {
+                assert_eq!([replica.run("LRANGE ring 0 -1"), replica.run("TTL ring")], ["[a]", "1000"], "{line}");
+            }
+        }
     }
 
     #[test]

@@ -49,7 +49,6 @@ pub struct Connection {
     serving: serving::Serving,
     /// The journal bytes of the writes whose replies have not been sent yet.
     written_bytes: u64,
-    counted: crate::gathering::Counted,
     /// When the requests began to be executed whose replies have not been sent yet.
     began: Duration,
     /// The last sampled write among those requests.
@@ -67,7 +66,6 @@ impl Connection {
         Connection {
             began: node.now(),
             written_bytes: 0,
-            counted: Default::default(),
             sampled_write: None,
             forwarder: None,
             http: None,
@@ -97,7 +95,6 @@ impl Connection {
 
     /// Like [`Node::durable`]. While flushes are behind, it takes longer the more this client has written.
     pub async fn durable(&mut self, wait: Wait) -> Result<(), Error> {
-        self.node.gathering.join(self.began, &mut self.counted);
         self.node.durable_after(wait, std::mem::take(&mut self.written_bytes)).await
     }
 

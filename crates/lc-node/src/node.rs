@@ -206,7 +206,8 @@ impl Node {
     /// The same for a client that has written `written_bytes`, which lengthen its wait while flushes are behind.
     pub(crate) async fn durable_after(&self, position: Position, written_bytes: u64) -> Result<(), lc_db::Error> {
         let mut durable = self.durable.subscribe();
-        if durable.borrow().position < position {
+        let joined = (durable.borrow().position < position).then(|| self.gathering.join());
+        if joined.is_some() {
             // Not when the write is executed: the writes of a pipeline should share one sync.
             self.wakeup.urgent();
         }
@@ -217,6 +218,7 @@ impl Node {
             Ok(durable) if durable.position >= position => (true, None),
             other => (false, other.ok().and_then(|durable| durable.waits.clone())),
         };
+        drop(joined);
         if !reached {
             // Boxed, because it is rare: otherwise the future of every waiting client would reserve room for it.
             Box::pin(self.durable_late(durable, position, waits)).await?;

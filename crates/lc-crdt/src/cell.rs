@@ -188,10 +188,7 @@ impl Cell {
     /// Appends its bytes: one plain sibling takes 1 + 1..3 + 1..10 + 8 bytes and the value.
     pub fn encode(&self, out: &mut Vec<u8>) {
         if let Some(plain) = self.plain() {
-            out.push(PLAIN);
-            encode_dot(plain, out);
-            out.extend_from_slice(&plain.value);
-            return;
+            return encode_plain(plain.dot, plain.hlc, &plain.value, out);
         }
         out.push(GENERAL);
         self.encode_general(out);
@@ -227,7 +224,7 @@ impl Cell {
     pub(crate) fn encode_general(&self, out: &mut Vec<u8>) {
         put_varint(out, self.siblings.len() as u64);
         for sibling in &self.siblings {
-            encode_dot(sibling, out);
+            encode_dot(sibling.dot, sibling.hlc, out);
             let expiry = sibling.expires_ms.map_or(0, |ms| ms + 1);
             out.push(u8::from(sibling.expiry_replaced) | u8::from(expiry > 0) << 1);
             if expiry > 0 {
@@ -287,10 +284,20 @@ pub(crate) fn plain_at(row: &[u8]) -> Result<Option<(Dot, usize)>, Malformed> {
     if value_at > row.len() { Err(Malformed::Truncated("hlc")) } else { Ok(Some((dot, value_at))) }
 }
 
-pub(crate) fn encode_dot(sibling: &Sibling, out: &mut Vec<u8>) {
-    put_varint(out, u64::from(sibling.dot.replica.0));
-    put_varint(out, sibling.dot.seq);
-    out.extend_from_slice(&sibling.hlc.0.to_le_bytes());
+/// Appends a row that holds one plain value.
+pub(crate) fn encode_plain(dot: Dot, hlc: Hlc, value: &[u8], out: &mut Vec<u8>) {
+    let varint_bytes = |number: u64| (number | 1).ilog2() as usize / 7 + 1;
+    // An empty vector gets no spare capacity, and so becomes `Bytes` without a second allocation.
+    out.reserve(1 + varint_bytes(dot.replica.0.into()) + varint_bytes(dot.seq) + HLC_BYTES + value.len());
+    out.push(PLAIN);
+    encode_dot(dot, hlc, out);
+    out.extend_from_slice(value);
+}
+
+fn encode_dot(dot: Dot, hlc: Hlc, out: &mut Vec<u8>) {
+    put_varint(out, u64::from(dot.replica.0));
+    put_varint(out, dot.seq);
+    out.extend_from_slice(&hlc.0.to_le_bytes());
 }
 
 fn decode_dot(reader: &mut Reader) -> Result<(Dot, Hlc), Malformed> {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_varint, varint_of};
 use lc_core::{Dot, Hlc, ReplicaId, limits};
 
-use crate::cell::{GENERAL, PLAIN, decode_plain, encode_dot, plain_at};
+use crate::cell::{GENERAL, PLAIN, decode_plain, encode_plain, plain_at};
 use crate::row::{expiry_row, head_row};
 use crate::{Cell, FieldTimer, Kind, Rows, Stamp};
 
@@ -155,10 +155,7 @@ impl Head {
     /// Appends its bytes; a plain string takes 15 to 20 bytes beside key and value.
     pub fn encode(&self, out: &mut Vec<u8>) {
         if let (Some(plain), [], false) = (self.string.plain(), self.expiry.as_slice(), self.has_elements()) {
-            out.push(PLAIN);
-            encode_dot(plain, out);
-            out.extend_from_slice(&plain.value);
-            return;
+            return encode_plain(plain.dot, plain.hlc, &plain.value, out);
         }
         let (first, later) = self.lengths.split_at(FIRST_KINDS);
         let has_later = later.iter().any(|&length| length > 0);

@@ -1,9 +1,8 @@
 //! The short path of the most common write: a string without expiry replaces another one, or creates its key.
 
 use bytes::Bytes;
-use lc_core::wire::put_varint;
 
-use crate::cell::{PLAIN, plain_at};
+use crate::cell::{encode_plain, plain_at};
 use crate::row::head_row;
 use crate::{RowError, Rows, Stamp};
 
@@ -26,20 +25,10 @@ impl PlainString {
     /// Changes the row as an [`Op::Put`](crate::Op::Put) without expiry and resets does. The caller reports the key to
     /// [`Rows::touched`].
     pub fn put(self, rows: &mut dyn Rows, stamp: &Stamp<'_>, value: &[u8]) {
-        let (replica, seq, hlc) = (u64::from(stamp.dot.replica.0), stamp.dot.seq, stamp.hlc.0.to_le_bytes());
-        // A vector without spare capacity becomes `Bytes` without a second allocation.
-        let mut new = Vec::with_capacity(1 + varint_bytes(replica) + varint_bytes(seq) + hlc.len() + value.len());
-        new.push(PLAIN);
-        put_varint(&mut new, replica);
-        put_varint(&mut new, seq);
-        new.extend_from_slice(&hlc);
-        new.extend_from_slice(value);
+        let mut new = Vec::new();
+        encode_plain(stamp.dot, stamp.hlc, value, &mut new);
         if self.old.as_deref() != Some(&new) {
             rows.replace(self.row, self.old.as_ref(), Some(Bytes::from(new)));
         }
     }
-}
-
-fn varint_bytes(value: u64) -> usize {
-    (value | 1).ilog2() as usize / 7 + 1
 }

@@ -297,7 +297,7 @@ impl Links {
     }
 
     /// Like [`Links::send`], for a frame that may wait until [`Limits::bulk_coalesce`] has passed since the last flush.
-    /// Any other frame takes it along.
+    /// Any other frame ends that wait.
     ///
     /// # Errors
     /// As [`Links::send`].

@@ -8,7 +8,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "",
-    summary: "Returns the number of keys in the selected database, including expired keys that have not been removed yet.",
+    summary: "Returns the number of keys in the selected database, including expired keys that have not been removed yet, and the hidden keys that store request ids.",
     concurrent: "",
     run: Run::Session(|_, host, _| {
         let count =

@@ -1,4 +1,5 @@
 use std::fs;
+use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,10 +19,18 @@ fn invited_by(authority: &Authority) -> String {
     Invitation::new(&fingerprint, [7; 32]).text()
 }
 
+/// An address for this test alone, because `join` binds it for a moment and tests run in parallel.
+fn link_address() -> String {
+    thread_local! {
+        static FREE: SocketAddr = UdpSocket::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port");
+    }
+    FREE.with(SocketAddr::to_string)
+}
+
 fn options(to: &str, token: &str, data: &Path, more: &[&str]) -> JoinOptions {
     let data = data.display().to_string();
-    let words =
-        ["lightcone", "join", "--to", to, "--token", token, "--data", &data, "--link-address", "127.0.0.1:17379"];
+    let address = link_address();
+    let words = ["lightcone", "join", "--to", to, "--token", token, "--data", &data, "--link-address", &address];
     match Cli::try_parse_from(words.iter().chain(more)).expect("right options").command {
         Command::Join(options) => options,
         other => panic!("{other:?}"),
@@ -69,7 +78,7 @@ async fn a_node_that_joins_has_everything_to_start_with_and_its_key_never_left()
 
     let config = config::load(&data.join("node.toml")).expect("a right configuration");
     assert_eq!((config.node.node_id, config.node.region.as_str(), config.node.cluster.as_str()), (4, "oslo", "shop"));
-    assert_eq!(config.node.link.listen.to_string(), "127.0.0.1:17379");
+    assert_eq!(config.node.link.listen.to_string(), link_address());
     assert_eq!((config.resp.listen.port(), config.node.peers.len()), (7011, 1));
     assert_eq!((config.node.latitude, config.node.longitude), (Some(59.9), Some(-10.7)));
     assert_eq!(config.node.jurisdictions, ["eu", "no"]);
@@ -81,7 +90,7 @@ async fn a_node_that_joins_has_everything_to_start_with_and_its_key_never_left()
 
     let (question, body) = door.asked().remove(0);
     assert_eq!((question.as_str(), door.asked().len()), ("POST /v1/join", 1));
-    assert_eq!((&body["link_address"], &body["token"]), (&json!("127.0.0.1:17379"), &json!(token)));
+    assert_eq!((&body["link_address"], &body["token"]), (&json!(link_address()), &json!(token)));
     assert_eq!((&body["latitude"], body["instance"].as_str().map(str::len)), (&json!(59.9), Some(32)));
     assert!(!body.to_string().contains("PRIVATE"));
     assert_eq!(entries(world.path()), 1);

@@ -115,6 +115,10 @@ impl LongWrite {
                 None => break (outcome, next, ops),
             }
         };
+        if next.is_none() {
+            // Freeing the rows takes tens of milliseconds. After the commit, it would take a core from the journal.
+            self.rows.restart(&Default::default());
+        }
         // A command that changes nothing has read one moment, whatever has happened since.
         let is_outdated = self.rows.is_outdated.get() && outcome.is_ok() && !ops.is_empty();
         self.outcome = match self.rows.must_wait.get() || is_outdated {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use lc_core::wire::{Malformed, Reader, put_varint};
+use lc_core::wire::{Malformed, Reader, put_varint, varint_of};
 use lc_core::{Dot, Hlc, ReplicaId, VersionVector, limits};
 
 use crate::Op;
@@ -76,25 +76,33 @@ impl Entry {
 
     /// Reads the output of [`Entry::encode`]. Every bound is checked, and bytes left over are an error.
     pub fn decode(bytes: Bytes) -> Result<Entry, Malformed> {
-        Entry::decode_keeping(bytes, |_, _| true)
+        // The vector of a large entry would be copied many times as it grows.
+        let reserved_max = bytes.len() / 8;
+        Entry::decode_keeping(bytes, reserved_max, |_, _| true)
     }
 
     /// Like [`Entry::decode`], without the ops that have the same key as the op before. For callers that need only the
     /// keys: the ops of a long write take tens of megabytes.
     pub fn decode_outline(bytes: Bytes) -> Result<Entry, Malformed> {
-        Entry::decode_keeping(bytes, |kept, op| op.key().is_none() || kept.last().and_then(Op::key) != op.key())
+        Entry::decode_keeping(bytes, 64, |kept, op| op.key().is_none() || kept.last().and_then(Op::key) != op.key())
     }
 
     /// Like [`Entry::decode`], without the ops on keys that are not wanted.
     pub fn decode_where(bytes: Bytes, mut is_wanted: impl FnMut(&[u8]) -> bool) -> Result<Entry, Malformed> {
-        Entry::decode_keeping(bytes, |_, op| op.key().is_none_or(|key| is_wanted(key)))
+        Entry::decode_keeping(bytes, 64, |_, op| op.key().is_none_or(|key| is_wanted(key)))
     }
 
     #[inline]
-    fn decode_keeping(bytes: Bytes, mut keeps: impl FnMut(&[Op], &Op) -> bool) -> Result<Entry, Malformed> {
+    fn decode_keeping(
+        bytes: Bytes,
+        reserved_max: usize,
+        mut keeps: impl FnMut(&[Op], &Op) -> bool,
+    ) -> Result<Entry, Malformed> {
         let (mut entry, encoded_ops) = Entry::decode_header(bytes)?;
         // Most entries have one op, and a vector would start with space for four.
-        entry.ops.reserve_exact(encoded_ops.first().map_or(0, |count| usize::from(*count).min(64)));
+        entry
+            .ops
+            .reserve_exact(varint_of(&encoded_ops, "ops").map_or(0, |(count, _)| reserved_max.min(count as usize)));
         Entry::visit_ops(encoded_ops, |op, _| {
             if keeps(&entry.ops, &op) {
                 entry.ops.push(op);

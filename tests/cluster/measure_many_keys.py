@@ -14,7 +14,7 @@ import pytest
 from harness import Cluster, wait_until
 from harness.pipeline import Pipeline, encoded
 from primaries import create
-from test_large_commands import longest_wait, write
+from test_large_commands import longest_wait, twice, wait_while_a_response_is_overtaken, write
 
 KEYS, ROUNDS = int(os.environ.get("KEYS", "300000")), int(os.environ.get("ROUNDS", "3"))
 
@@ -100,3 +100,8 @@ def test_a_write_during_a_state_transfer(start_cluster: Callable[..., Cluster]) 
         wait_until(lambda: cluster.http("GET", "/status", node="us-east")[1]["filling"], "the transfer begins")
         waits.append(1000 * longest_wait(cluster, lambda: run(cluster, command), ["us-east"], is_restricted=True))
     report("state transfer", waits)
+
+
+def test_a_write_between_a_request_for_records_and_its_response(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=["us-east", "eu-west"])
+    report("before a response", [1000 * wait_while_a_response_is_overtaken(cluster, "t", ["MSET", *twice(range(KEYS))])])

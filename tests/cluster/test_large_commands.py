@@ -1,5 +1,6 @@
 """Commands on large collections: their results, and their effect on other clients."""
 
+import gc
 import threading
 import time
 from collections.abc import Callable, Iterable
@@ -7,7 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 from harness import Cluster, wait_until
-from harness.pipeline import Command, Pipeline
+from harness.pipeline import Command, Pipeline, encoded
 from primaries import create, incr
 
 REGIONS = ["us-east", "eu-west"]
@@ -231,6 +232,8 @@ def longest_wait(
                 waits.append(time.monotonic() - start)
 
     bystanders = [threading.Thread(target=stand_by, args=[region]) for region in regions]
+    # A collection stops this process for 60 ms and more, which would count as a wait.
+    gc.disable()
     for bystander in bystanders:
         bystander.start()
     try:
@@ -242,6 +245,7 @@ def longest_wait(
         done.set()
         for bystander in bystanders:
             bystander.join()
+        gc.enable()
     return max(waits)
 
 
@@ -304,6 +308,41 @@ def test_a_long_write_during_a_state_transfer_delays_no_other_client(start_clust
     assert cluster.redis("eu-west").scard("copy") == 300_000
 
 
+def wait_while_a_response_is_overtaken(cluster: Cluster, table: str, command: Command) -> float:
+    """The longest wait in us-east, if it executes a command between a request for records and the response."""
+
+    def transfer() -> dict | None:
+        return cluster.http("GET", "/status", node="us-east")[1]["filling"]
+
+    cluster.create_table(table, "--placement", "eu-west")
+    assert cluster.redis("eu-west").set(f"{table}:key", 1) and cluster.redis("us-east").set("other", 1)
+    cluster.fault("slow", *REGIONS, "--rtt-ms", "300")
+    request = encoded(command)
+
+    def run() -> None:
+        with Pipeline(cluster.resp_port("us-east")) as client:
+            wait_until(transfer, "the transfer begins")
+            cluster.fault("slow", *REGIONS, "--rtt-ms", "2000")
+            wait_until(lambda: transfer()["share_left"] is not None, "records are requested")
+            client.socket.sendall(request)
+            client.read()
+        cluster.fault("slow", *REGIONS, "--rtt-ms", "80")
+        wait_until(lambda: transfer() is None, "the transfer ends", 120)
+
+    with ThreadPoolExecutor() as pool:
+        altered = pool.submit(cluster.cli, "table", "alter", table, "--placement", "us-east,eu-west")
+        wait = longest_wait(cluster, run, REGIONS[:1], is_restricted=True)
+        altered.result()
+    assert cluster.redis("us-east").get(f"{table}:key") == "1"
+    return wait
+
+
+@pytest.mark.long
+def test_a_write_of_many_keys_before_a_response_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    assert wait_while_a_response_is_overtaken(cluster, "t", ["MSET", *twice(range(200_000))]) < 0.4
+
+
 @pytest.mark.long
 def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     regions = ["us-east", "ap-northeast"]
@@ -350,11 +389,10 @@ def test_a_forwarded_write_of_many_keys_delays_no_other_client(cluster: Cluster)
     with Pipeline(cluster.resp_port("us-east")) as client:
         client.socket.settimeout(30)
         command: Command = ["MSET", *(word for number in range(200_000) for word in (f"t:{number}", 1))]
-        encoded = b"*%d\r\n" % len(command) + "".join(f"${len(str(word))}\r\n{word}\r\n" for word in command).encode()
-        replies = []
+        request, replies = encoded(command), []
 
         def send() -> None:
-            client.socket.sendall(encoded)
+            client.socket.sendall(request)
             replies.append(client.socket.recv(100))
             cluster.cli("table", "alter", "restricted", "--placement", "everywhere")
 

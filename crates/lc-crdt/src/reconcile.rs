@@ -229,6 +229,7 @@ impl Incoming<'_> {
         let own = decoded.and_then(Result::ok).unwrap_or_default();
         let sent = target.head.clone().map(Head::decode).transpose()?.unwrap_or_default();
         let whole = broken || self.span.contains_all(&key_span(key));
+        let ends_here = self.span.to.is_empty() || key_span(key).to <= self.span.to;
         let (mut head, mut changed) = (own.clone(), false);
         for (at, kind) in Kind::COLLECTIONS.into_iter().enumerate() {
             if !broken && own.length(kind) == 0 && sent.length(kind) == 0 {
@@ -236,11 +237,15 @@ impl Incoming<'_> {
             }
             let Change { gone, come, any } = self.replace_elements(rows, key, kind, target)?;
             changed |= any;
-            // A key that is split into several ranges is too large to be counted for each of them. Any other key is
-            // counted anew, which corrects a wrong length.
+            // Counting corrects a wrong length. A key that is split into several ranges is counted with its last
+            // one, unless that would take long.
+            let computed = (own.lengths[at] + come).saturating_sub(gone);
             head.lengths[at] = match whole {
-                true => length(rows, key, kind)?,
-                false => (own.lengths[at] + come).saturating_sub(gone),
+                true => length(rows, key, kind, u64::MAX)?,
+                false if ends_here && computed < RECOUNTED_MAX => {
+                    Some(length(rows, key, kind, RECOUNTED_MAX)?).filter(|n| *n < RECOUNTED_MAX).unwrap_or(computed)
+                }
+                false => computed,
             };
         }
         if self.takes(&place_of(key, Kind::String, b"")) {
@@ -290,11 +295,15 @@ struct Change {
     any: bool,
 }
 
-fn length(rows: &dyn Rows, key: &[u8], kind: Kind) -> Result<u64, RowError> {
+/// As many elements as one answer can have.
+const RECOUNTED_MAX: u64 = 20_000;
+
+/// Counts the elements of a kind, up to `max`.
+fn length(rows: &dyn Rows, key: &[u8], kind: Kind, max: u64) -> Result<u64, RowError> {
     let mut length = 0;
     scan_elements(rows, &key_span(key), key, kind, &mut |_, _, _| {
         length += 1;
-        true
+        length < max
     })?;
     Ok(length)
 }

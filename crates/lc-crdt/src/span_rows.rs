@@ -1,6 +1,7 @@
 //! The records of a range as they are sent: key by key, without the cells that the asker has already.
 
 mod digests;
+mod parts;
 mod walk;
 mod writer;
 
@@ -89,11 +90,17 @@ impl SpanRows {
 /// Concatenated fingerprints, and the positions of their cells.
 pub type Prints = (Vec<u8>, Vec<Bytes>);
 
-/// Fingerprints of the cells in a range, and their positions. `None` if there are more than `cells_max`: receiving the
-/// whole range then costs less.
-pub fn fingerprints(rows: &dyn Rows, span: &Span, salt: u64, cells_max: usize) -> Result<Option<Prints>, RowError> {
+/// Fingerprints of the cells of the `wanted` keys in a range, and their positions. `None` if there are more than
+/// `cells_max`: receiving the whole range then costs less.
+pub fn fingerprints(
+    rows: &dyn Rows,
+    span: &Span,
+    wanted: &dyn Fn(&[u8]) -> bool,
+    salt: u64,
+    cells_max: usize,
+) -> Result<Option<Prints>, RowError> {
     let (mut prints, mut places) = (Vec::new(), Vec::new());
-    let stopped = walk(rows, span, &|_| true, &mut (2 * cells_max + 2), &mut |seen| {
+    let stopped = walk(rows, span, wanted, &mut (2 * cells_max + 2), &mut |seen| {
         let place = seen.place();
         prints.extend_from_slice(&fingerprint(salt, &place, seen.bytes));
         places.push(Bytes::from(place));

@@ -6,9 +6,9 @@ use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use lc_core::{Span, VersionVector};
+use lc_core::{Dot, Span, VersionVector};
 
-use crate::place::{hash32_of, key_of_place, key_span, place_at, place_of};
+use crate::place::{hash_span, hash32_of, key_of_place, key_span, place_at, place_of};
 use crate::row::hash32;
 use crate::{Entry, Kind, Op};
 
@@ -88,14 +88,19 @@ impl Tail {
     /// A sender with this vector may report that such a cell is as it was here at the mark. The cell here may differ
     /// all the same: the sender has applied these entries too, and their effect was undone there since.
     pub fn touched(&self, mark: u64, vector: &VersionVector) -> Option<Touched> {
-        self.touched_in(mark, vector, &[&Span::all()])
+        self.add_touched(Touched::default(), mark, &|dot| vector.covers(dot), &[&Span::all()])
     }
 
-    /// Like [`Tail::touched`], but cells outside `spans` may be left out.
-    pub fn touched_in(&self, mark: u64, vector: &VersionVector, spans: &[&Span]) -> Option<Touched> {
+    /// Like [`Tail::touched`], for the entries that `counts` selects. Cells outside `spans` may be left out.
+    pub fn add_touched(
+        &self,
+        mut touched: Touched,
+        mark: u64,
+        counts: &dyn Fn(Dot) -> bool,
+        spans: &[&Span],
+    ) -> Option<Touched> {
         let skip = mark.checked_sub(self.first)? as usize;
-        let mut touched = Touched::default();
-        for kept in self.entries.iter().skip(skip).filter(|kept| vector.covers(kept.entry.dot)) {
+        for kept in self.entries.iter().skip(skip).filter(|kept| counts(kept.entry.dot)) {
             match kept.index().map(|index| index.starts_in(spans)) {
                 None => runs(&kept.entry.ops).for_each(|ops| touched.add_run(ops)),
                 Some(starts) if starts.len() > TOUCHED_KEYS_MAX => touched.all = true,
@@ -105,11 +110,32 @@ impl Tail {
         Some(touched)
     }
 
-    /// Drops the entries before a mark, which must be the oldest one still in use.
+    /// The beginning of `span` in which the large entries after a mark change about `keys_max` keys or fewer.
+    pub fn first_part(&self, mark: u64, span: &Span, keys_max: usize) -> Span {
+        let indexes = self.entries.iter().skip(mark.saturating_sub(self.first) as usize).filter_map(Kept::index);
+        let hashes = hashes_of(span);
+        let keys: usize = indexes.map(|index| index.runs_in(hashes).len()).sum();
+        if keys <= keys_max {
+            return span.clone();
+        }
+        // Hashes are spread evenly.
+        let width = u64::from(hashes.1.saturating_sub(hashes.0)) * keys_max as u64 / keys as u64;
+        let before_end = hash_span(0, hashes.0.checked_add(width.max(1) as u32));
+        span.meet(&before_end).unwrap_or_else(|| span.clone())
+    }
+
+    /// Drops entries before a mark, which must be the oldest one still in use. Freeing them takes time, so one call
+    /// drops some thousands at most.
     pub fn release(&mut self, mark: u64) {
-        while self.first < mark && !self.entries.is_empty() {
+        let end = mark.min(self.first + RELEASED_AT_ONCE);
+        while self.first < end && !self.entries.is_empty() {
             self.drop_first();
         }
+    }
+
+    /// Whether no entry is kept.
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
     }
 
     /// The size of all kept entries.
@@ -150,13 +176,16 @@ impl KeyIndex {
     fn starts_in(&self, spans: &[&Span]) -> Vec<u32> {
         let mut starts = self.keyless.clone();
         for span in spans {
-            let (first, last) = hashes_of(span);
-            let runs = &self.runs[self.runs.partition_point(|run| run >> 32 < u64::from(first))..];
-            starts.extend(runs.iter().take_while(|run| *run >> 32 <= u64::from(last)).map(|run| *run as u32));
+            starts.extend(self.runs_in(hashes_of(span)).iter().map(|run| *run as u32));
         }
         starts.sort_unstable();
         starts.dedup();
         starts
+    }
+
+    fn runs_in(&self, (first, last): (u32, u32)) -> &[u64] {
+        let runs = &self.runs[self.runs.partition_point(|run| run >> 32 < u64::from(first))..];
+        &runs[..runs.partition_point(|run| run >> 32 <= u64::from(last))]
     }
 }
 
@@ -248,7 +277,8 @@ impl Touched {
 /// A key with more changes in one entry counts as changed as a whole, because listing its cells would take long.
 const CELLS_PER_KEY_MAX: usize = 1024;
 /// An entry with more keys in the requested ranges counts as a change of every key, for the same reason.
-const TOUCHED_KEYS_MAX: usize = 50_000;
+const TOUCHED_KEYS_MAX: usize = 10_000;
+const RELEASED_AT_ONCE: u64 = 8192;
 const INDEXED_KEYS_MIN: usize = 64;
 
 #[cfg(test)]
@@ -294,7 +324,10 @@ mod tests {
             let expected: Vec<Op> = ops.iter().filter(is_in).cloned().collect();
             assert!(expected.len() > 2);
             assert_eq!(tail.since(0, &VersionVector::new(), &span).expect("kept")[0].ops, expected);
-            let touched = tail.touched_in(0, &covered, &[&span]).expect("kept");
+            let touched = tail.add_touched(Default::default(), 0, &|_| true, &[&span]).expect("kept");
+            let part = tail.first_part(0, &span, 50);
+            let ops_in_part = tail.since(0, &VersionVector::new(), &part).expect("kept")[0].ops.len();
+            assert!(part.from == span.from && span.contains_all(&part) && (3..200).contains(&ops_in_part));
             let places: Vec<_> = (0..600).step_by(2).map(|number| place_at(&at(number))).collect();
             assert!(places.iter().all(|place| touched.contains(place) == span.contains(place)));
             let parts = tail.touched(0, &covered).expect("kept").parts(&span);

@@ -33,7 +33,7 @@ impl Slices {
     }
 }
 
-/// Applies the backlog, starts jobs and computes outlines, until the node stops.
+/// Applies the backlog, installs transferred records, starts jobs and computes outlines, until the node stops.
 pub(crate) fn run(node: &Arc<Node>) {
     node.outlines.enable_worker();
     // A large entry takes tens of milliseconds to free. A state transfer may share it, and must not be its last owner.
@@ -62,10 +62,14 @@ pub(crate) fn run(node: &Arc<Node>) {
 /// clock ends the hold. Returns the entries that are complete.
 fn apply_slices(node: &Node, member: &mut Member) -> Vec<Arc<Entry>> {
     let until = node.now() + SLICES_HOLD;
-    let mut complete = member.apply_slice();
+    let (mut complete, mut frames) = (member.apply_slice(), Vec::new());
     while member.has_backlog() && member.has_slices() && node.now() < until {
         complete.extend(member.apply_slice());
     }
+    while member.has_transfer_slice() && node.now() < until {
+        member.continue_transfer(node.now(), &mut frames);
+    }
+    node.send(frames);
     complete
 }
 

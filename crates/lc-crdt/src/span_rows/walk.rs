@@ -166,7 +166,7 @@ fn begins_within(span: &Span, key: &[u8], hashed: &[u8]) -> bool {
 }
 
 /// Whether a key's last position is at or after `place`.
-fn ends_behind(place: &[u8], key: &[u8], hashed: &[u8]) -> bool {
+pub(super) fn ends_behind(place: &[u8], key: &[u8], hashed: &[u8]) -> bool {
     hash_is_less(place, hashed) || key_span(key).ends_after(place)
 }
 

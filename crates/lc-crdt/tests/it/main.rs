@@ -6,4 +6,5 @@ mod golden;
 mod join;
 mod merge;
 mod plain_string;
+mod range_parts;
 mod world;

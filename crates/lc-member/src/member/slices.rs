@@ -51,6 +51,11 @@ impl Default for SliceSettings {
 }
 
 impl SliceSettings {
+    /// The cells that a slice of a state transfer installs. A tick installs two slices.
+    pub(super) fn transfer_cells(&self) -> usize {
+        (self.entry_rows_max as usize / 4).max(1)
+    }
+
     fn has_many_keys(&self, ops: &[Op]) -> bool {
         let keys_max = self.entry_rows_max as usize * 4;
         ops.len() > keys_max && key_set::first_of_each_key(ops).nth(keys_max).is_some()
@@ -105,9 +110,13 @@ impl Member {
         self.has_locked_keys() || self.records.table.has_unfinished_gap()
     }
 
-    /// Whether [`Member::apply_slice`], [`Member::take_long_jobs`] or [`crate::Outlines::compute_requested`] has work.
+    /// Whether [`Member::apply_slice`], [`Member::continue_transfer`], [`Member::take_long_jobs`] or
+    /// [`crate::Outlines::compute_requested`] has work.
     pub fn has_slices(&self) -> bool {
-        self.has_backlog() || !self.slices.jobs.lock().is_empty() || self.outlines.has_request()
+        self.has_backlog()
+            || self.has_transfer_slice()
+            || !self.slices.jobs.lock().is_empty()
+            || self.outlines.has_request()
     }
 
     /// Changes whenever keys are unlocked.

@@ -43,7 +43,7 @@ pub(super) struct StateTransfer {
     /// Effects that wait for a flush, and whether that flush has begun.
     waiting: Vec<(AfterFlush, bool)>,
     flushed: Vec<AfterFlush>,
-    /// Answers that wait for the backlog or for rows from a bucket, with their senders and sizes.
+    /// Answers that wait for an earlier one, the backlog, a flush or rows from a bucket, with their senders and sizes.
     postponed: VecDeque<(NodeId, RangeMessage, usize)>,
     /// Tables that arrived here, and the version of their placement.
     arrived: BTreeMap<String, u64>,
@@ -352,7 +352,7 @@ impl Member {
         }
         // A request is only queued, and reads no rows yet.
         let is_request = matches!(message, RangeMessage::Ask(_) | RangeMessage::SumsAsk(_));
-        if is_request || !self.has_backlog() && !self.must_postpone(&message) {
+        if is_request || !self.has_backlog() && !self.has_transfer_slice() && !self.must_postpone(&message) {
             return self.hear_ranges(now, from, message, out);
         }
         let postponed = &mut self.state_transfer.postponed;
@@ -361,9 +361,42 @@ impl Member {
         }
     }
 
-    /// Whether an answer has to wait for a flush, or for rows from a bucket.
+    /// Whether [`Member::continue_transfer`] has work. Answers that may wait for a bucket are left to the ticks.
+    pub fn has_transfer_slice(&self) -> bool {
+        let StateTransfer { ranges, postponed, .. } = &self.state_transfer;
+        (ranges.is_installing() || !postponed.is_empty() && !self.records.is_remote)
+            && !self.broken
+            && !self.has_backlog()
+            && !self.is_rebuilding()
+            && !self.must_peers_wait_for_flush()
+    }
+
+    /// Installs a slice of the records that have arrived. Ticks do that too, but more slowly.
+    pub fn continue_transfer(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        if !self.has_transfer_slice() {
+            return;
+        }
+        if self.state_transfer.ranges.is_installing() {
+            let mut todo = Vec::new();
+            let outcome = self.lend(|ranges, here| ranges.continue_installing(here, &mut todo));
+            self.carry_out(todo, outcome, out);
+        } else {
+            self.hear_postponed(now, out);
+        }
+    }
+
+    fn hear_postponed(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        let Some((from, message, bytes)) = self.state_transfer.postponed.pop_front() else { return };
+        match self.must_postpone(&message) {
+            true => self.state_transfer.postponed.push_back((from, message, bytes)),
+            false => self.hear_ranges(now, from, message, out),
+        }
+    }
+
+    /// Whether an answer has to wait for an earlier one, for a flush, or for rows from a bucket.
     fn must_postpone(&mut self, message: &RangeMessage) -> bool {
-        self.must_peers_wait_for_flush()
+        self.state_transfer.ranges.is_installing()
+            || self.must_peers_wait_for_flush()
             || self.records.is_remote && self.lend(|ranges, here| ranges.is_message_cold(&*here.rows, message))
     }
 
@@ -380,15 +413,11 @@ impl Member {
             return;
         }
         self.settle_contexts();
-        for _ in 0..POSTPONED_AT_ONCE.min(self.state_transfer.postponed.len()) {
-            let Some((from, message, bytes)) = self.state_transfer.postponed.pop_front() else { break };
-            if self.must_postpone(&message) {
-                self.state_transfer.postponed.push_back((from, message, bytes));
-                continue;
-            }
-            self.hear_ranges(now, from, message, out);
-            if bytes > ranges::INSTALLED_BYTES_AT_ONCE {
-                break;
+        let is_left_to_ticks = self.records.is_remote || self.settings.slices.is_none();
+        let answers_max = if is_left_to_ticks { POSTPONED_AT_ONCE } else { 1 };
+        for _ in 0..answers_max.min(self.state_transfer.postponed.len()) {
+            if !self.state_transfer.ranges.is_installing() {
+                self.hear_postponed(now, out);
             }
         }
         let mut todo = Vec::new();
@@ -728,7 +757,8 @@ impl Member {
         records.filling = true;
         let (missing, rows): (_, &mut dyn Rows) = (&missing, records);
         let (shares, strands, counts) = (&shares, &strands, &counts);
-        let mut here = Here { rows, applied, hlc: write_path.clock.last(), shares, missing, strands, counts };
+        let (hlc, slice_cells) = (write_path.clock.last(), settings.slices.map(|slices| slices.transfer_cells()));
+        let mut here = Here { rows, applied, hlc, shares, missing, strands, counts, slice_cells };
         let done = run(&mut state_transfer.ranges, &mut here);
         self.records.filling = false;
         done
@@ -870,7 +900,7 @@ const ADOPTED_VERSION: u8 = 1;
 const POSTPONED_BYTES_MAX: usize = 32 << 20;
 /// A smaller answer counts as this much, which limits their number.
 const POSTPONED_BYTES_MIN: usize = 32 << 10;
-/// Postponed messages that one tick handles, if they are small.
+/// Postponed messages that one tick handles, if [`Member::continue_transfer`] does not.
 const POSTPONED_AT_ONCE: usize = 4;
 /// How often a member checks whether it needs a state transfer.
 const LOOK_EVERY: Time = Time::from_millis(50);

@@ -35,6 +35,7 @@ mod split;
 mod staleness;
 mod stream_counts;
 mod transactions;
+mod transfer_slices;
 mod unknown_question;
 mod watching;
 mod zones;

@@ -93,8 +93,9 @@ pub trait Ground {
     /// A mark for the current moment: entries applied after it are applied again over the records that arrive.
     fn mark(&self) -> u64;
 
-    /// Fingerprints of the cells in a range, and their positions; `None` if there are too many.
-    fn known(&self, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)>;
+    /// Fingerprints of the cells in a range that `peer` may have too, and their positions; `None` if there are too
+    /// many.
+    fn known(&self, peer: NodeId, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)>;
 
     /// Whether a peer that has applied only `theirs` can no longer get the entries applied here from any journal.
     fn strands(&self, theirs: &VersionVector) -> bool;
@@ -525,8 +526,14 @@ impl CatchUp {
         if self.compared.as_ref().is_some_and(|compared| !self.sources.contains(&compared.with)) {
             self.forget_compared();
         }
-        while self.has_question() && now >= self.not_before && self.has_room() && self.pace.allows(now) {
-            let message = RangeMessage::Ask(self.ask(now, to, ground));
+        let mut cells_left = FINGERPRINTS_AT_ONCE;
+        while cells_left > 0
+            && self.has_question()
+            && now >= self.not_before
+            && self.has_room()
+            && self.pace.allows(now)
+        {
+            let message = RangeMessage::Ask(self.ask(now, to, ground, &mut cells_left));
             out.push(CatchUpOutput::Send { to, message });
         }
         let nothing_left = self.todo.is_empty() && self.asked.is_empty() && !self.is_comparing();
@@ -544,17 +551,25 @@ impl CatchUp {
         self.asked.len() * self.settings.answer_bytes < self.window_bytes
     }
 
-    fn ask(&mut self, now: Time, to: NodeId, ground: &dyn Ground) -> RangeAsk {
+    /// Makes a request for the next ranges. It takes no further range once `cells_left` cells were read.
+    fn ask(&mut self, now: Time, to: NodeId, ground: &dyn Ground, cells_left: &mut usize) -> RangeAsk {
         let (count, salt) = match self.mode {
             Mode::Whole => (1, 0),
             Mode::Differences { salt, .. } => (SPANS_AT_ONCE, salt),
         };
-        let spans = in_order(self.todo.drain(..count.min(self.todo.len())).collect());
-        let known = |span: &Span| match self.mode {
-            Mode::Whole => Default::default(),
-            Mode::Differences { salt, .. } => ground.known(span, salt).unwrap_or_default(),
-        };
-        let known: Vec<(Bytes, Vec<Bytes>)> = spans.iter().map(known).collect();
+        let mut spans = in_order(self.todo.drain(..count.min(self.todo.len())).collect());
+        let known = spans.iter().map_while(|span| match self.mode {
+            Mode::Whole => Some(Default::default()),
+            Mode::Differences { .. } if *cells_left == 0 => None,
+            Mode::Differences { .. } => {
+                let known = ground.known(to, span, salt);
+                let cells = known.as_ref().map_or(CELLS_OF_LARGE_SPAN, |(_, places)| places.len() + 1);
+                *cells_left = cells_left.saturating_sub(cells);
+                Some(known.unwrap_or_default())
+            }
+        });
+        let known: Vec<(Bytes, Vec<Bytes>)> = known.collect();
+        spans.drain(known.len()..).rev().for_each(|span| self.todo.push_front(span));
         let mut at_least = match self.merges {
             _ if spans.is_empty() => VersionVector::new(),
             true => ground.owed(&spans),
@@ -604,6 +619,10 @@ fn width(span: &Span) -> u64 {
 
 /// Differing ranges are small, so one request asks for up to this many.
 const SPANS_AT_ONCE: usize = 128;
+/// The cells that one step reads for fingerprints: a few milliseconds.
+const FINGERPRINTS_AT_ONCE: usize = 4096;
+/// About the cells that are read before a range is found to have too many for fingerprints.
+const CELLS_OF_LARGE_SPAN: usize = 256;
 /// An answer that takes longer was queued on the way, and the entries of new writes queue behind it.
 const QUEUED_FOR: Time = Time::from_millis(1000);
 /// After this many rounds without an answer the next source is asked.

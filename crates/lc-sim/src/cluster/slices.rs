@@ -104,15 +104,22 @@ impl Client<'_> {
     }
 }
 
-/// Applies some slices of a node's backlog, and advances some of its jobs by a step.
+/// Applies some slices of a node's backlog and of a state transfer, and advances some of its jobs by a step.
 pub(super) fn advance(scenario: &mut impl Scenario, index: usize) {
     let slices = scenario.harness().rng.below(SLICES_PER_TICK_MAX);
+    let ((now, _), mut out) = (scenario.clocks(index), Vec::new());
     let machine = scenario.machine_mut(index);
     let Some(member) = &mut machine.member else { return };
-    (0..slices).for_each(|_| drop(member.apply_slice()));
+    for _ in 0..slices {
+        member.continue_transfer(now, &mut out);
+        drop(member.apply_slice());
+    }
     machine.jobs.extend(member.take_long_jobs().into_iter().map(|job| Job(job, false)));
-    let life = machine.life;
-    for job in std::mem::take(&mut machine.jobs) {
+    let (life, jobs) = (machine.life, std::mem::take(&mut machine.jobs));
+    if !out.is_empty() {
+        scenario.follow_up(index, out);
+    }
+    for job in jobs {
         if !scenario.machine(index).is_running(life) {
             return;
         }

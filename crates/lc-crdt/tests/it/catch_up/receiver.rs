@@ -196,7 +196,7 @@ impl World {
     fn ask(&mut self, span: Span, prints: bool) {
         let at_least = self.contexts.most(&span, &self.receiver.applied);
         let (prints, places) = match prints {
-            true => fingerprints(&self.receiver.rows, &span, SALT, 20).unwrap().unwrap_or_default(),
+            true => fingerprints(&self.receiver.rows, &span, &|_| true, SALT, 20).unwrap().unwrap_or_default(),
             false => Default::default(),
         };
         self.questions.push(Question { span, at_least, mark: self.tail.mark(), prints, places, looked: None });

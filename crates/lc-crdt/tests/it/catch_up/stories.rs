@@ -56,7 +56,7 @@ fn a_cell_that_the_stream_touched_after_it_was_named_as_known_is_not_the_senders
     let (lima, mut tokyo, written) = undone();
     let mut tail = Tail::new(usize::MAX);
     let mark = tail.mark();
-    let (prints, places) = fingerprints(&tokyo.rows, &Span::all(), SALT, 9).unwrap().unwrap();
+    let (prints, places) = fingerprints(&tokyo.rows, &Span::all(), &|_| true, SALT, 9).unwrap().unwrap();
     tokyo.receive(&written);
     tail.push(written, 1);
     let sent = read(&lima, &prints);
@@ -69,7 +69,8 @@ fn a_cell_that_the_stream_touched_after_it_was_named_as_known_is_not_the_senders
     );
 
     // With a new fingerprint the cell is not reported as unchanged.
-    let (mark, (prints, places)) = (tail.mark(), fingerprints(&tokyo.rows, &Span::all(), SALT, 9).unwrap().unwrap());
+    let (mark, (prints, places)) =
+        (tail.mark(), fingerprints(&tokyo.rows, &Span::all(), &|_| true, SALT, 9).unwrap().unwrap());
     let sent = read(&lima, &prints);
     assert!(sent.same.is_empty() && !tail.touched(mark, &lima.applied).unwrap().contains(&places[0]));
     install(&mut tokyo.rows, &incoming(&sent, &lima.applied, &Span::all()), &[]).unwrap();
@@ -218,7 +219,7 @@ fn a_key_that_goes_on_in_the_next_stretch_of_an_answer_travels_once() {
         let entry = Entry { dot, prev_seq: 0, hlc, deps: VersionVector::new(), ops: vec![op] };
         lc_crdt::apply(&mut lima.rows, &entry).unwrap();
     }
-    let middle = fingerprints(&lima.rows, &Span::all(), SALT, 9).unwrap().unwrap().1.remove(2);
+    let middle = fingerprints(&lima.rows, &Span::all(), &|_| true, SALT, 9).unwrap().unwrap().1.remove(2);
     let halves = [Span::new("", middle.clone()), Span::new(middle, "")];
     let (mut sent, mut room) = (SpanWriter::default(), Room { bytes: usize::MAX, cells: usize::MAX });
     for half in &halves {

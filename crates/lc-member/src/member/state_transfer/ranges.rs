@@ -4,6 +4,7 @@
 //! This module owns no rows: the member lends them, and performs the returned actions.
 
 mod cold;
+mod installing;
 mod merged_cells;
 mod noted;
 mod receiving;
@@ -30,6 +31,7 @@ use lc_repl::ranges::{
 use crate::member::storage::missing::Missing;
 use crate::placement::Alone;
 
+use installing::Unfinished;
 use merged_cells::doubtful_in;
 use scan::Look;
 
@@ -52,6 +54,8 @@ pub(crate) struct Here<'a> {
     /// How much of the vector that all records cover may count as applied. The rest arrives as entries, which include
     /// parts that no region has as records.
     pub counts: &'a dyn Fn(VersionVector) -> VersionVector,
+    /// About the cells that one step may install; `None`: all that have arrived.
+    pub slice_cells: Option<usize>,
 }
 
 /// An action for the member.
@@ -117,6 +121,8 @@ struct Work {
     /// Records from a sender that has applied more than this replica; installed once this replica has caught up with it.
     ahead: VecDeque<Install>,
     ahead_bytes: usize,
+    /// Answers that are being installed in slices, in order.
+    unfinished: VecDeque<Unfinished>,
     /// The tail's mark when the scan of the local records began.
     look_mark: u64,
     /// Ranges that were equal when they were scanned, and may not be any more.
@@ -155,6 +161,7 @@ struct Standing<'a, 'b> {
     contexts: &'a Contexts,
     tail: &'a Tail,
     purpose: &'a Purpose,
+    table: Bytes,
     here: &'a Here<'b>,
 }
 
@@ -178,9 +185,10 @@ impl Ground for Standing<'_, '_> {
         self.tail.mark()
     }
 
-    fn known(&self, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
+    fn known(&self, peer: NodeId, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
+        let (rows, wanted) = (&*self.here.rows, |key: &[u8]| (self.here.shares)(peer, &self.table, key));
         // A range whose rows cannot be read, or not without waiting for a bucket, is requested in full.
-        let (known, _) = lc_store::without_waiting(|| fingerprints(&*self.here.rows, span, salt, KNOWN_CELLS_MAX));
+        let (known, _) = lc_store::without_waiting(|| fingerprints(rows, span, &wanted, salt, KNOWN_CELLS_MAX));
         known.ok().flatten().map(|(prints, places)| (prints.into(), places))
     }
 
@@ -313,7 +321,9 @@ impl Ranges {
         let catch_up = CatchUp::new(settings, self.me, sources, mode, left, random >> 1).of(subject);
         self.own_look = None;
         let (ahead, disturbed, look_mark) = (VecDeque::new(), Vec::new(), self.tail.mark());
-        let work = Work { catch_up, purpose, source, ahead, ahead_bytes: 0, look_mark, disturbed, heard: 0 };
+        let unfinished = VecDeque::new();
+        let work =
+            Work { catch_up, purpose, source, ahead, ahead_bytes: 0, unfinished, look_mark, disturbed, heard: 0 };
         self.work = Some(work);
         Ok(())
     }
@@ -481,8 +491,9 @@ impl Ranges {
             return Ok(());
         }
         self.answer(now, here, out)?;
-        self.install_ahead(here, out)?;
-        if let Some(look) = self.look.take() {
+        self.take_ahead(here, out);
+        if let Some(mut look) = self.look.take() {
+            look.spoil_touched(&self.tail);
             match look.go_on(here)? {
                 Ok(look) => self.look = Some(look),
                 Err(look) => {
@@ -531,8 +542,9 @@ impl Work {
     /// The oldest mark after which the tail must still know all applied entries.
     fn oldest_mark(&self, now: u64) -> u64 {
         let asked = self.ahead.iter().map(|records| records.mark).chain(self.catch_up.oldest_mark());
-        let looked = self.catch_up.is_comparing().then_some(self.look_mark);
-        asked.chain(looked).min().unwrap_or(now)
+        // Only a catch-up uses the equal ranges.
+        let looked = (self.is_catch_up() && self.catch_up.is_comparing()).then_some(self.look_mark);
+        asked.chain(looked).chain(self.unfinished.iter().map(Unfinished::mark)).min().unwrap_or(now)
     }
 }
 
@@ -545,7 +557,5 @@ const TAIL_BYTES_MAX: usize = 64 << 20;
 const KNOWN_CELLS_MAX: usize = 256;
 /// Cells that one answer reads: a few milliseconds.
 const CELLS_AT_ONCE: usize = 20_000;
-/// After so many bytes of waiting answers, a tick installs no further one. A full answer of short cells takes 15 ms.
-pub(super) const INSTALLED_BYTES_AT_ONCE: usize = 128 << 10;
 /// Rows that one tick scans: a million in two seconds.
 const ROWS_AT_ONCE: usize = 5_000;

@@ -22,7 +22,7 @@ impl Ground for Bare {
     fn mark(&self) -> u64 {
         0
     }
-    fn known(&self, _span: &Span, _salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
+    fn known(&self, _peer: NodeId, _span: &Span, _salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
         None
     }
     fn strands(&self, _theirs: &VersionVector) -> bool {

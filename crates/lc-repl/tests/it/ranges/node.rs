@@ -67,8 +67,8 @@ impl Ground for Standing<'_> {
     fn mark(&self) -> u64 {
         self.node.tail.mark()
     }
-    fn known(&self, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
-        let known = fingerprints(&self.node.rows, span, salt, 64).expect("map rows do not fail");
+    fn known(&self, _peer: lc_core::NodeId, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
+        let known = fingerprints(&self.node.rows, span, &|_| true, salt, 64).expect("map rows do not fail");
         known.map(|(prints, places)| (prints.into(), places))
     }
     fn strands(&self, _theirs: &VersionVector) -> bool {

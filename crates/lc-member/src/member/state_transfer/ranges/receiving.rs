@@ -5,6 +5,7 @@ use lc_crdt::{DigestScan, Incoming, RowError, Rows, SpanRows, install};
 use lc_repl::Time;
 use lc_repl::ranges::{CatchUpInput, CatchUpOutput, Install, MerkleTree};
 
+use super::installing::Unfinished;
 use super::noted::Noted;
 use super::scan::Look;
 use super::{AHEAD_BYTES_MAX, CATCH_UP_ROW, Do, Here, Purpose, Ranges, Standing, Work};
@@ -38,7 +39,8 @@ impl Ranges {
     ) -> Result<(), RowError> {
         let Some(mut work) = self.work.take() else { return Ok(()) };
         let mut outputs = Vec::new();
-        let standing = Standing { contexts: &self.contexts, tail: &self.tail, purpose: &work.purpose, here };
+        let standing =
+            Standing { contexts: &self.contexts, tail: &self.tail, purpose: &work.purpose, table: work.table(), here };
         work.catch_up.step(now, input, &standing, &mut outputs);
         for output in outputs {
             match output {
@@ -52,69 +54,40 @@ impl Ranges {
                         Some(Look { salt, table, tree, mark, next: DigestScan::new(salt), vector, overtaken, peer });
                 }
                 CatchUpOutput::Equal { spans, vector } if work.is_catch_up() => {
-                    self.cover_equal(spans, &vector, &mut work, here)?;
+                    work.unfinished.push_back(Unfinished::equal(spans, vector, work.look_mark));
                 }
                 CatchUpOutput::Equal { .. } => {}
-                CatchUpOutput::Install(records) => self.take_in(records, &mut work, here, out)?,
+                CatchUpOutput::Install(records) => Ranges::take_in(records, &mut work, here.applied, out),
                 // Checked below, because received records may still wait to be installed.
                 CatchUpOutput::Done => {}
             }
         }
+        self.install_slice(&mut work, here, out)?;
         if work.catch_up.is_done() && !work.disturbed.is_empty() {
             let disturbed = std::mem::take(&mut work.disturbed);
             work.catch_up.put_back(disturbed);
-        } else if work.catch_up.is_done() && work.ahead.is_empty() {
+        } else if work.catch_up.is_done() && work.ahead.is_empty() && work.unfinished.is_empty() {
             return self.finish(&work, here, out);
         }
         self.work = Some(work);
         Ok(())
     }
 
-    /// Covers equal ranges with the sender's vector. A part is requested again if an entry that the sender had has
-    /// touched it since the scan, or if a crash left it incomplete.
-    pub(super) fn cover_equal(
-        &mut self,
-        spans: Vec<Span>,
-        vector: &VersionVector,
-        work: &mut Work,
-        here: &mut Here<'_>,
-    ) -> Result<(), RowError> {
-        let touched = self.tail.touched(work.look_mark, vector);
-        for span in spans {
-            let mut parts = touched.as_ref().map_or_else(|| vec![span.clone()], |touched| touched.parts(&span));
-            parts.extend(self.contexts.torn_in(&span));
-            parts.sort_by(|one, other| one.from.cmp(&other.from));
-            for rest in without(&span, &parts) {
-                self.contexts.cover(here.rows, &rest, vector)?;
-            }
-            work.disturbed.extend(parts);
-        }
-        Ok(())
-    }
-
-    /// Installs received records, or keeps them until everything that they contain is applied here.
-    pub(super) fn take_in(
-        &mut self,
-        records: Install,
-        work: &mut Work,
-        here: &mut Here<'_>,
-        out: &mut Vec<Do>,
-    ) -> Result<(), RowError> {
-        if work.is_catch_up() || here.applied.covers_all(&records.vector) {
-            return self.install(records, work, here, out);
-        }
-        if work.ahead_bytes + records.rows.len() > AHEAD_BYTES_MAX {
+    /// Queues received records for installation, or keeps them until everything that they contain is applied here.
+    fn take_in(records: Install, work: &mut Work, applied: &VersionVector, out: &mut Vec<Do>) {
+        if work.is_catch_up() || applied.covers_all(&records.vector) {
+            work.begin_installing(records, out);
+        } else if work.ahead_bytes + records.rows.len() > AHEAD_BYTES_MAX {
             work.catch_up.put_back(records.spans.into_iter().map(|(span, _)| span));
-            return Ok(());
+        } else {
+            work.ahead_bytes += records.rows.len();
+            work.ahead.push_back(records);
         }
-        work.ahead_bytes += records.rows.len();
-        work.ahead.push_back(records);
-        Ok(())
     }
 
-    pub(super) fn install_ahead(&mut self, here: &mut Here<'_>, out: &mut Vec<Do>) -> Result<(), RowError> {
-        let Some(mut work) = self.work.take() else { return Ok(()) };
-        let enough = work.ahead_bytes.saturating_sub(super::INSTALLED_BYTES_AT_ONCE);
+    /// Queues some of the kept records for installation, if everything that they contain is applied by now.
+    pub(super) fn take_ahead(&mut self, here: &Here<'_>, out: &mut Vec<Do>) {
+        let Some(mut work) = self.work.take_if(|work| work.unfinished.len() < INSTALLS_AT_ONCE) else { return };
         for _ in 0..INSTALLS_AT_ONCE {
             let ready = work.ahead.iter().position(|records| here.applied.covers_all(&records.vector));
             let Some(records) = ready.and_then(|at| work.ahead.remove(at)) else { break };
@@ -123,84 +96,35 @@ impl Ranges {
                 continue;
             }
             work.ahead_bytes -= records.rows.len();
-            self.install(records, &mut work, here, out)?;
-            if work.ahead_bytes < enough {
-                break;
-            }
+            work.begin_installing(records, out);
         }
         self.work = Some(work);
-        Ok(())
     }
 
-    pub(super) fn install(
-        &mut self,
-        records: Install,
-        work: &mut Work,
-        here: &mut Here<'_>,
-        out: &mut Vec<Do>,
-    ) -> Result<(), RowError> {
-        let Ok(sent) = SpanRows::decode(records.rows.clone()) else {
-            out.push(Do::Refuse { from: records.from });
-            work.catch_up.put_back(records.spans.into_iter().map(|(span, _)| span));
-            return Ok(());
-        };
-        let (table, catches_up, alone) = (work.table(), work.is_catch_up(), self.alone.clone());
-        let (mut offset, mut doubtful) = (0, Vec::new());
-        let spans: Vec<&Span> = records.spans.iter().map(|(span, _)| span).collect();
-        let touched = self.tail.touched_in(records.mark, &records.vector, &spans);
-        for (span, places) in &records.spans {
-            let same = sent.same_among(places, offset);
-            offset += places.len();
-            if touched.as_ref().is_none_or(|touched| same.iter().any(|place| touched.contains(place))) {
-                // A cell that was equal at the time of the request may differ now.
-                work.catch_up.put_back([span.clone()]);
-                continue;
-            }
-            let (rows, vector) = (&sent, &records.vector);
-            let shares = |key: &[u8]| (here.shares)(records.from, &table, key);
-            let settles = |key: &[u8]| shares(key) && !(catches_up && alone.has(key));
-            let incoming = Incoming { span, vector, rows, same: &same, settles: &settles };
-            if records.merges {
-                self.merge(here.rows, here.applied, &incoming, &mut doubtful)?;
-            } else {
-                self.replace_in(&records, &incoming, work, here, out)?;
-            }
-        }
-        if records.merges {
-            self.doubt(here.rows, doubtful);
-            out.push(Do::Merged);
-        }
-        Ok(())
-    }
-
+    /// Like [`Ranges::replace`], and reports the keys that differed unless this is a catch-up.
     pub(super) fn replace_in(
         &mut self,
         records: &Install,
         incoming: &Incoming<'_>,
-        work: &mut Work,
+        purpose: &Purpose,
         here: &mut Here<'_>,
         out: &mut Vec<Do>,
-    ) -> Result<(), RowError> {
-        if work.is_catch_up() {
-            if !self.replace(here.rows, records, incoming, &work.purpose)? {
-                work.catch_up.put_back([incoming.span.clone()]);
-            }
-            return Ok(());
+    ) -> Result<bool, RowError> {
+        if *purpose == Purpose::CatchUp {
+            return self.replace(here.rows, records, incoming, purpose);
         }
-        let mut rows = Noted::new(here.rows, work.purpose == Purpose::Compare);
-        let in_time = self.replace(&mut rows, records, incoming, &work.purpose)?;
+        let mut rows = Noted::new(here.rows, *purpose == Purpose::Compare);
+        let is_replaced = self.replace(&mut rows, records, incoming, purpose)?;
         let differed = rows.end()?;
-        if !in_time {
-            work.catch_up.put_back([incoming.span.clone()]);
-        } else if !differed.is_empty() {
+        if is_replaced && !differed.is_empty() {
             out.push(Do::Differed(differed));
         }
-        Ok(())
+        Ok(is_replaced)
     }
 
     /// Replaces a range with received records. False if they are outdated: the range includes a write that the sender
     /// lacks, or the entries applied since the request cannot be replayed on top of them.
-    pub(super) fn replace(
+    fn replace(
         &mut self,
         rows: &mut dyn Rows,
         records: &Install,
@@ -245,7 +169,6 @@ impl Ranges {
     }
 
     pub(super) fn finish(&mut self, work: &Work, here: &mut Here<'_>, out: &mut Vec<Do>) -> Result<(), RowError> {
-        self.tail.release(self.tail.mark());
         match &work.purpose {
             Purpose::CatchUp => {}
             Purpose::Fill(table) => {
@@ -271,5 +194,15 @@ impl Ranges {
     }
 }
 
-/// Waiting answers that one tick installs, if they are small.
+impl Work {
+    fn begin_installing(&mut self, records: Install, out: &mut Vec<Do>) {
+        let Ok(sent) = SpanRows::decode(records.rows.clone()) else {
+            out.push(Do::Refuse { from: records.from });
+            return self.catch_up.put_back(records.spans.into_iter().map(|(span, _)| span));
+        };
+        self.unfinished.push_back(Unfinished::records(records, sent));
+    }
+}
+
+/// Kept answers that one tick queues for installation.
 const INSTALLS_AT_ONCE: usize = 4;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::{NodeId, Span, VersionVector};
-use lc_crdt::{DigestScan, RowError};
+use lc_crdt::{DigestScan, RowError, Tail, Touched};
 use lc_repl::ranges::MerkleTree;
 
 use super::{Here, ROWS_AT_ONCE, Ranges};
@@ -12,7 +12,7 @@ pub(super) struct Look {
     pub(super) salt: u64,
     pub(super) table: Bytes,
     pub(super) tree: MerkleTree,
-    /// The tail's mark when the scan began: entries after it were applied meanwhile.
+    /// The entries after this mark of the tail were applied during the scan, and are not accounted for yet.
     pub(super) mark: u64,
     pub(super) next: DigestScan,
     pub(super) vector: VersionVector,
@@ -22,6 +22,14 @@ pub(super) struct Look {
 }
 
 impl Look {
+    /// Marks the keys of the entries that were applied since the last call as different; see [`Ranges::disturb`].
+    pub(super) fn spoil_touched(&mut self, tail: &Tail) {
+        let (mark, all) = (std::mem::replace(&mut self.mark, tail.mark()), Span::all());
+        let touched = tail.add_touched(Touched::default(), mark, &|_| true, &[&all]);
+        let spans = touched.map_or_else(|| vec![all.clone()], |touched| touched.parts(&all));
+        spans.iter().for_each(|span| self.tree.spoil(span, self.salt));
+    }
+
     /// Scans some more rows. `Err`: all rows were scanned.
     pub(super) fn go_on(mut self, here: &Here<'_>) -> Result<Result<Look, Look>, RowError> {
         let (peer, table) = (self.peer, self.table.clone());
@@ -46,11 +54,10 @@ impl Ranges {
     /// equal at the scan's vector would apply entries beyond that vector again, although later entries, which the
     /// vector covers, have undone them.
     pub(super) fn disturb(&self, mut look: Look, here: &Here<'_>) -> Look {
-        let touched = self.tail.touched(look.mark, here.applied).filter(|_| !look.overtaken);
-        let touched = touched.map_or_else(|| vec![Span::all()], |touched| touched.parts(&Span::all()));
+        let adopted = look.overtaken.then(Span::all);
         let torn = self.contexts.torn_in(&Span::all());
         let beyond = self.contexts.beyond(&look.vector);
-        let spans = touched.into_iter().chain(torn).chain(beyond).chain(here.missing.spans().iter().cloned());
+        let spans = adopted.into_iter().chain(torn).chain(beyond).chain(here.missing.spans().iter().cloned());
         spans.for_each(|span| look.tree.spoil(&span, look.salt));
         look
     }

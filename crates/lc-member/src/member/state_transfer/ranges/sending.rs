@@ -14,8 +14,8 @@ pub(super) fn answers_beside(commands: u64) -> usize {
     (ANSWERS_AT_ONCE as u64 * COMMANDS_HALVING / COMMANDS_HALVING.saturating_add(commands)).max(1) as usize
 }
 
-/// Reads the requested records, up to where the range version changes.
-pub(super) fn read(job: &Job, contexts: &Contexts, here: &Here<'_>) -> Result<RangeMessage, RowError> {
+/// Reads the requested records, up to where the range version changes. Adds the cells that it reads to `cells`.
+fn read(job: &Job, contexts: &Contexts, here: &Here<'_>, cells: &mut usize) -> Result<RangeMessage, RowError> {
     let (to, ask) = (job.to, &job.ask);
     let mut rows = SpanWriter::default();
     let mut room = Room { bytes: ask.bytes_max as usize, cells: CELLS_AT_ONCE };
@@ -38,20 +38,24 @@ pub(super) fn read(job: &Job, contexts: &Contexts, here: &Here<'_>) -> Result<Ra
         offset += prints.len() / FINGERPRINT_BYTES;
         whole += 1;
     }
+    *cells += CELLS_AT_ONCE - room.cells + whole as usize;
     let vector = vector.unwrap_or_else(|| here.applied.clone());
     let rows = RangeRows { vector, hlc: here.hlc, whole, cut, rows: rows.finish() };
     Ok(RangeMessage::Answer { id: ask.id, answer: RangeAnswer::Rows(rows) })
 }
 
-/// Answers of one tick of 10 ms: 16 of 256 KiB are 400 MB/s.
+/// Answers of one tick of 10 ms: 16 of 256 KiB are 400 MB/s, if their cells are large.
 pub(super) const ANSWERS_AT_ONCE: usize = 16;
+
+/// A tick begins no further answer once it has read this many cells.
+const CELLS_PER_TICK: usize = 10_000;
 
 /// This many commands in a tick halve the number of answers: 200 a second.
 pub(super) const COMMANDS_HALVING: u64 = 2;
 
 impl Ranges {
     pub(crate) fn is_idle(&self) -> bool {
-        self.work.is_none() && self.serving.is_idle()
+        self.work.is_none() && self.serving.is_idle() && self.tail.is_empty()
     }
 
     pub(super) fn answer(&mut self, now: Time, here: &mut Here<'_>, out: &mut Vec<Do>) -> Result<(), RowError> {
@@ -70,13 +74,16 @@ impl Ranges {
             let missing = ask.spans.iter().any(|(span, _)| here.missing.touches(span));
             vector.covers_all(&ask.at_least) && !torn && !missing
         };
-        let mut cold = Vec::new();
+        let (mut cold, mut cells) = (Vec::new(), 0);
         for _ in 0..answers_beside(self.commands) {
+            if cells >= CELLS_PER_TICK {
+                break;
+            }
             let Some(job) = self.serving.next(now, &covered) else { break };
             let to = job.to;
             let nothing = Contexts::default();
             let contexts = if apart { &nothing } else { contexts };
-            let (message, fetches) = lc_store::without_waiting(|| read(&job, contexts, here));
+            let (message, fetches) = lc_store::without_waiting(|| read(&job, contexts, here, &mut cells));
             let message = match message {
                 _ if !fetches.is_empty() => {
                     // Answered with a later tick, once the rows have come from the bucket.

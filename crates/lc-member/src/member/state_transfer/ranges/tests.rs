@@ -7,11 +7,11 @@ use lc_core::{Dot, Hlc, NodeId, ReplicaId, Span, VersionVector};
 use lc_crdt::{Address, Entry, Op, key_span};
 use lc_policy::Tables;
 use lc_repl::Time;
-use lc_repl::ranges::{RangeMessage, SumsAsk};
+use lc_repl::ranges::{Ground, RangeMessage, SumsAsk};
 use lc_store::{MemoryStore, RowTable, Store, TableOptions};
 
 use super::sending::answers_beside;
-use super::{Do, Here, Ranges};
+use super::{Do, Here, Purpose, Ranges, Standing};
 use crate::member::storage::missing::Missing;
 use crate::member::storage::records::Records;
 
@@ -60,6 +60,7 @@ impl House {
             missing: &missing,
             strands: &|_| false,
             counts: &|covered| covered,
+            slice_cells: None,
         };
         let mut out = Vec::new();
         run(ranges, *now, &mut here, &mut out);
@@ -157,6 +158,18 @@ fn an_interrupted_scan_restarts() {
         assert!(house.ask(6).is_none());
     });
     assert!(differ.is_empty());
+}
+
+#[test]
+fn a_peer_gets_no_fingerprints_of_keys_that_it_may_not_have() {
+    House::new().lend(|ranges, _, here, _| {
+        let here =
+            &Here { rows: &mut *here.rows, shares: &|peer, _, name| peer == NodeId(2) && name == key(7), ..*here };
+        let (contexts, tail, purpose) = (&ranges.contexts, &ranges.tail, &Purpose::Compare);
+        let standing = Standing { contexts, tail, purpose, table: Bytes::new(), here };
+        let cells = |peer| standing.known(NodeId(peer), &Span::all(), 1).map(|(_, places)| places.len());
+        assert_eq!([cells(2), cells(3)], [Some(1), Some(0)]);
+    });
 }
 
 #[test]

@@ -14,7 +14,12 @@ import pytest
 from harness import Cluster, wait_until
 from harness.pipeline import Pipeline, encoded
 from primaries import create
-from test_large_commands import longest_wait, twice, wait_while_a_response_is_overtaken, write
+from test_large_commands import (
+    longest_wait,
+    twice,
+    wait_while_a_response_is_overtaken,
+    write,
+)
 
 KEYS, ROUNDS = int(os.environ.get("KEYS", "300000")), int(os.environ.get("ROUNDS", "3"))
 

@@ -600,7 +600,9 @@ impl Member {
         let goes_through_rows = goes_through_rows || self.records.is_searching_increments() || self.has_cache_work();
         let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_deferred();
         let waits = waits || self.exchange.forwarding.has_transactions() || self.quotas.context().has_work();
-        waits || gives_out || goes_through_rows || self.is_transferring() || self.is_rebuilding()
+        // The source of a transfer scans and answers in its ticks.
+        let transfers = self.is_transferring() || !self.state_transfer.ranges.is_idle();
+        waits || gives_out || goes_through_rows || transfers || self.is_rebuilding()
     }
 
     /// Runs one step of replication, and carries out its outputs.

@@ -74,6 +74,16 @@ fn a_large_set_arrives_and_disappears_in_slices() {
     }
 }
 
+/// A node without work ticks five times less often, which would slow its scan and its responses down.
+#[test]
+fn the_source_has_work() {
+    let mut cluster = filled();
+    cluster.restart(RECEIVER, remove_set);
+    repair(&mut cluster, |cluster| {
+        assert!(cluster.members[SENDER].has_work() || !(1..ELEMENTS).contains(&length(cluster)));
+    });
+}
+
 #[test]
 fn writes_between_two_slices_are_kept() {
     let (mut cluster, mut added) = (filled(), 0);

@@ -144,8 +144,8 @@ class Node:
             pass
 
 
-# What openraft calls an error when a node that is asked to stop is asked something else at the same moment.
-STOPPED = "RaftInner<_>::recv_msg: error: raft stopped"
+# openraft logs these as errors when a stopping node receives another request.
+STOPPED = ("RaftInner<_>::recv_msg: error: raft stopped", "failed to receive from RaftCore: None")
 
 
 @dataclass

@@ -19,7 +19,7 @@ const CELLS_PER_STEP_MAX: u64 = 100;
 /// Two equal members with a large set.
 fn filled() -> Cluster {
     let mut cluster = Cluster::with_settings(2, Arc::default(), |_, settings| {
-        settings.slices = Some(SliceSettings { entry_rows_max: 64, ..SliceSettings::default() });
+        settings.slices = Some(SliceSettings { entry_rows_max: 64, slice_rows: 8, ..SliceSettings::default() });
     });
     cluster.pass(500);
     cluster.set(SENDER, "other", "1");
@@ -82,6 +82,22 @@ fn the_source_has_work() {
     repair(&mut cluster, |cluster| {
         assert!(cluster.members[SENDER].has_work() || !(1..ELEMENTS).contains(&length(cluster)));
     });
+}
+
+#[test]
+fn replication_continues_while_a_transfer_waits_for_a_long_removal() {
+    let mut cluster = filled();
+    cluster.write(SENDER, &mut |txn| txn.delete(b"big").map(drop));
+    let now = cluster.now();
+    cluster.members[RECEIVER].begin_repair(now, node(SENDER)).unwrap();
+    cluster.pass(800);
+    cluster
+        .write(SENDER, &mut |txn| (0..100).try_for_each(|n| txn.put_element(b"new", Kind::Set, &[n], b"").map(drop)));
+    cluster.set(SENDER, "other", "2");
+    cluster.pass(100);
+    assert!(cluster.members[RECEIVER].has_backlog());
+    assert_eq!(cluster.get(RECEIVER, "other").as_deref(), Some("2"));
+    cluster.pass_until("both are equal", Cluster::is_settled);
 }
 
 #[test]

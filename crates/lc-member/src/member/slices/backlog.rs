@@ -158,9 +158,11 @@ impl Member {
         // The entry that the inbox waits for must not be refused because of the inbox.
         let is_queued =
             self.has_backlog() || is_large && entry.prev_seq > self.replicator.applied().get(entry.dot.replica);
-        is_queued
-            && self.must_peers_wait_after(self.slices.backlog.bytes + self.replicator.inbox_bytes())
-            && (is_large || self.follows_backlog(entry))
+        is_queued && self.has_too_many_queued_rows() && (is_large || self.follows_backlog(entry))
+    }
+
+    fn has_too_many_queued_rows(&self) -> bool {
+        self.must_peers_wait_after(self.slices.backlog.bytes + self.replicator.inbox_bytes())
     }
 
     /// Takes an entry that has been appended to the journal.
@@ -210,8 +212,21 @@ impl Member {
     pub(super) fn is_backlog_overdue(&self) -> bool {
         let Backlog { flush_waits_since, transfer_waits_since, .. } = self.slices.backlog;
         let has_waited = |since: Option<Time>, max| since.is_some_and(|at| self.last_time().saturating_sub(at) >= max);
-        has_waited(transfer_waits_since, TRANSFER_WAIT_MAX)
-            || self.is_flush_waiting() && (has_waited(flush_waits_since, FLUSH_WAIT_MAX) || self.is_flush_behind())
+        let is_late = has_waited(transfer_waits_since, TRANSFER_WAIT_MAX)
+            || self.is_flush_waiting() && has_waited(flush_waits_since, FLUSH_WAIT_MAX);
+        is_late && !self.is_in_long_removal() || self.is_flush_waiting() && self.is_flush_behind()
+    }
+
+    /// Whether the current op removes many rows one by one. That can take many seconds; refusing entries would not
+    /// shorten it, and would stop replication.
+    fn is_in_long_removal(&self) -> bool {
+        self.slices.backlog.entries.front().is_some_and(|first| first.cursor.is_some())
+    }
+
+    /// Whether the entries that the backlog has refused should be requested again now.
+    pub(super) fn backlog_wants_entries(&self) -> bool {
+        let is_refusing = || self.is_backlog_full() || self.is_backlog_overdue() || self.has_too_many_queued_rows();
+        !self.has_backlog() || self.is_in_long_removal() && !is_refusing()
     }
 
     pub(super) fn is_flush_waiting(&self) -> bool {

@@ -154,7 +154,7 @@ impl Member {
     pub(in crate::member) fn request_dropped_entries(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         if self.replicator.has_dropped()
             && !self.refuses_all_entries()
-            && !self.has_backlog()
+            && self.backlog_wants_entries()
             && self.write_path.journal.pending_bytes() <= self.settings.journal.pending_bytes_max / 2
         {
             self.replicate(now, Input::Resume, out);

@@ -51,7 +51,7 @@ pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,
     DiskRepairView, Divergence, Elsewhere, FailoverStep, Health, JournalView, Kept, Member, PeerClock, PoppedTwice,
     Repair, RepairRefused, RepairState, Restoring, Room, Settled, Snapshot, StateTransferView, Ticket, Traced, Traffic,
-    Unheld, UnheldTable, frozen_rows,
+    Unheld, UnheldRequest, UnheldSearch, UnheldTable, frozen_rows,
 };
 pub use outgoing::{Label, Outgoing, Withheld};
 pub use outline::{Outline, Outlines};

@@ -67,7 +67,7 @@ pub use blocking::popped_twice::PoppedTwice;
 pub use clock_watch::PeerClock;
 pub use conflicts::{Collapse, Conflicts};
 pub use failover::promotion::FailoverStep;
-pub use failover::rpo::{Unheld, UnheldTable};
+pub use failover::rpo::{Unheld, UnheldRequest, UnheldSearch, UnheldTable};
 pub use reads::requests::{Delivered, Settled, Ticket};
 pub use restoring::{Elsewhere, Restoring};
 pub use stamps::{AheadStamp, AheadStamps};

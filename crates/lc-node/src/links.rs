@@ -216,7 +216,7 @@ impl Double {
     }
 }
 
-fn on_event(node: &Node, event: LinkEvent) {
+fn on_event(node: &Arc<Node>, event: LinkEvent) {
     if let LinkEvent::Frame { peer, frame, .. } = &event
         && control_plane::is_control_frame(frame)
     {
@@ -249,8 +249,14 @@ fn on_event(node: &Node, event: LinkEvent) {
         LinkEvent::Frame { peer, frame, unread: _unread } => {
             // A forwarded request or a reply can have a million elements, so it is decoded before the lock is taken.
             let mut decoded = wire::decode(frame.clone()).map(|decoded| (decoded, frame.len()));
-            if let Ok((wire::Frame::Ask { ask: wire::Ask::Write(request), .. }, _)) = &mut decoded {
-                request.write.sample(&node.tables());
+            match &mut decoded {
+                Ok((wire::Frame::Ask { ask: wire::Ask::Write(request), .. }, _)) => {
+                    request.write.sample(&node.tables())
+                }
+                Ok((wire::Frame::Ask { id, ask: wire::Ask::Unheld { keys_max } }, _)) => {
+                    return node.respond_with_unheld(NodeId(peer), *id, *keys_max);
+                }
+                _ => {}
             }
             member = node.member.write();
             let moment = (node.now(), node.wall_ms());

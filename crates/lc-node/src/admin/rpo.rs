@@ -17,6 +17,8 @@ use crate::Node;
 /// The last answers of other nodes, and when they came, Unix ms.
 #[derive(Default)]
 pub(crate) struct Told {
+    /// Held during a search for another node, because each search keeps up to 20 MiB of entries.
+    responding: Mutex<()>,
     by_node: Mutex<BTreeMap<u16, (u64, Vec<UnheldTable>)>>,
 }
 
@@ -46,10 +48,21 @@ impl Node {
         Ok(json!({ "regions": regions }))
     }
 
+    /// Tells another node of this one's unreplicated writes. Other frames do not wait for that.
+    pub(crate) fn respond_with_unheld(self: &Arc<Node>, peer: NodeId, id: u64, keys_max: u32) {
+        let node = self.clone();
+        tokio::task::spawn_blocking(move || {
+            let _only_search = node.told.responding.lock();
+            let request = node.member.read().unheld_for(peer);
+            node.send(request.map(|request| request.response(id, keys_max)).into_iter().collect());
+        });
+    }
+
     /// Asks a node, and notes what it says; returns whether it has answered.
     async fn unheld_at(self: &Arc<Node>, node: u16, keys_max: usize) -> bool {
         let tables = if node == self.config.node_id {
-            self.member.read().unheld_now(keys_max)
+            let search = self.member.read().unheld_now();
+            crate::run_blocking(|| search.by_table(keys_max))
         } else {
             let awaited = {
                 let (mut member, mut out) = (self.member.write(), Vec::new());

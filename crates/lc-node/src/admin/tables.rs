@@ -383,11 +383,14 @@ impl Node {
         let policy = policy.clone();
         let table = Table { name: name.to_owned(), version: 0, policy, placement_version: 0, target: None };
         let member = self.member.read();
-        let (unheld, counters) = (member.unheld(&table), member.snapshot().counters);
+        let (search, counters) = (member.unheld(&table), member.snapshot().counters);
+        let now_ms = member.right_ms(self.wall_ms());
+        drop(member);
+        let unheld = crate::run_blocking(|| search.count());
         Measured {
             // No peer was ever heard, so how much the others have is unknown, which is neither everything nor nothing.
             unheld_writes: unheld.writes,
-            unheld_ms: unheld.oldest.map(|oldest| member.right_ms(self.wall_ms()).saturating_sub(oldest.ms())),
+            unheld_ms: unheld.oldest.map(|oldest| now_ms.saturating_sub(oldest.ms())),
             unheld_at_least: unheld.at_least,
             entry_bytes: counters.entry_bytes_decided.checked_div(counters.entries_decided),
             heartbeat_ms: Some(lc_repl::Settings::default().heartbeat.as_millis() as u64),

@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Hlc, NodeId};
 use lc_crdt::{Entry, Op};
-use lc_policy::{Table, is_mark};
+use lc_policy::{Table, Tables, is_mark};
 use lc_repl::Time;
 
+use crate::Label;
 use crate::member::reads::requests::{Settled, Ticket};
 use crate::member::{Member, Outgoing};
-use crate::wire::{self, Ask};
+use crate::wire::{self, Answer, Ask};
 
 /// This node's writes to one table that no other region is known to have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -37,41 +39,112 @@ pub struct UnheldTable {
     pub keys: Vec<Bytes>,
 }
 
+/// The journal's entries that some table's other regions lack. Decoding them can take 100 ms and more, so they are
+/// counted without the member.
+pub struct UnheldSearch {
+    tables: Arc<Tables>,
+    searches: Vec<Search>,
+    entries: Vec<Bytes>,
+}
+
 /// A search for unreplicated writes in one table.
-struct Search<'a> {
-    table: &'a Table,
+struct Search {
+    table: String,
     /// This node's last write that another region holds.
     held: u64,
     unheld: Unheld,
     keys: BTreeSet<Bytes>,
 }
 
-impl Member {
-    /// Counts this node's writes to `table` that no other region has. Reads the journal from the other regions'
-    /// position, usually a few entries, and stops after 8 MiB.
-    pub fn unheld(&self, table: &Table) -> Unheld {
-        let mut searches = [self.search(table)];
-        self.look_for_unheld(&mut searches);
-        searches[0].unheld
+/// A search for another node.
+pub struct UnheldRequest {
+    search: UnheldSearch,
+    to: NodeId,
+    region: String,
+}
+
+impl UnheldSearch {
+    /// The writes to the table of [`Member::unheld`].
+    pub fn count(self) -> Unheld {
+        self.run().first().map(|search| search.unheld).unwrap_or_default()
     }
 
-    /// Counts the unreplicated writes of every table in this region, with up to `keys_max` keys each. Tables without
-    /// such writes are omitted.
-    pub fn unheld_now(&self, keys_max: usize) -> Vec<UnheldTable> {
-        let tables = self.tables.clone();
-        let here = tables.iter().filter(|table| table.is_held_in(&self.settings.region));
-        let mut searches: Vec<Search<'_>> = here.map(|table| self.search(table)).collect();
-        self.look_for_unheld(&mut searches);
-        let told = |search: Search<'_>| UnheldTable {
-            table: search.table.name.clone(),
+    /// The writes of each table, with up to `keys_max` keys. Tables without such writes are omitted.
+    pub fn by_table(self, keys_max: usize) -> Vec<UnheldTable> {
+        let told = |search: Search| UnheldTable {
+            table: search.table,
             unheld: search.unheld,
             key_count: search.keys.len() as u64,
             keys: search.keys.into_iter().take(keys_max).collect(),
         };
-        searches.into_iter().filter(|search| search.unheld.writes != Some(0)).map(told).collect()
+        self.run().into_iter().filter(|search| search.unheld.writes != Some(0)).map(told).collect()
     }
 
-    fn search<'a>(&self, table: &'a Table) -> Search<'a> {
+    fn run(mut self) -> Vec<Search> {
+        let entries = self.entries.into_iter().filter_map(|payload| Entry::decode_outline(payload).ok());
+        entries.for_each(|entry| count_entry(&entry, &self.tables, &mut self.searches));
+        self.searches
+    }
+}
+
+fn count_entry(entry: &Entry, tables: &Tables, searches: &mut [Search]) {
+    let mut touched: BTreeMap<&str, Vec<&Bytes>> = BTreeMap::new();
+    for key in entry.ops.iter().filter_map(|op| op.key()) {
+        touched.entry(&tables.of_key(key).name).or_default().push(key);
+    }
+    let clears = entry.ops.iter().any(|op| op.key().is_none() && !matches!(op, Op::Anchor { .. }));
+    for search in searches.iter_mut().filter(|search| entry.dot.seq > search.held) {
+        let keys = touched.get(search.table.as_str());
+        if keys.is_none() && !clears {
+            continue;
+        }
+        search.unheld.writes = search.unheld.writes.map(|writes| writes + 1);
+        search.unheld.oldest.get_or_insert(entry.hlc);
+        let of_clients = keys.into_iter().flatten().filter(|key| !is_mark(key));
+        search.keys.extend(of_clients.take(KEYS_COUNTED.saturating_sub(search.keys.len())).map(|key| (*key).clone()));
+    }
+}
+
+impl UnheldRequest {
+    /// The response to the request with this id.
+    pub fn response(self, id: u64, keys_max: u32) -> Outgoing {
+        let (to, label) = (self.to, Label::filtered_by(&self.search.tables));
+        Outgoing { to, frame: wire::encode_answer(id, &self.answer(keys_max)), label }
+    }
+
+    /// The keys of a table are omitted if its placement excludes the other node's region.
+    pub(crate) fn answer(self, keys_max: u32) -> Answer {
+        let known = self.search.tables.clone();
+        let withheld = |name: &str| known.named(name).is_some_and(|table| !table.receives(&self.region));
+        let mut tables = self.search.by_table(keys_max as usize);
+        tables.iter_mut().filter(|table| withheld(&table.table)).for_each(|table| table.keys.clear());
+        Answer::Unheld { tables }
+    }
+}
+
+impl Member {
+    /// Begins to count this node's writes to `table` that no other region has. Reads the journal from the other
+    /// regions' position, usually a few entries, and stops after 8 MiB.
+    pub fn unheld(&self, table: &Table) -> UnheldSearch {
+        self.read_unheld(vec![self.search(table)])
+    }
+
+    /// The same for every table in this region.
+    pub fn unheld_now(&self) -> UnheldSearch {
+        let here = self.tables.iter().filter(|table| table.is_held_in(&self.settings.region));
+        self.read_unheld(here.map(|table| self.search(table)).collect())
+    }
+
+    /// The same for another node; `None` if it gets no responses. [`Member::frame`] would count under the lock.
+    pub fn unheld_for(&self, to: NodeId) -> Option<UnheldRequest> {
+        (!self.broken && !self.settings.left.contains(&to)).then(|| self.unheld_request(to))
+    }
+
+    pub(crate) fn unheld_request(&self, to: NodeId) -> UnheldRequest {
+        UnheldRequest { search: self.unheld_now(), to, region: self.region_of(to).to_owned() }
+    }
+
+    fn search(&self, table: &Table) -> Search {
         let peers = self.replicator.peers().filter(|(node, peer)| {
             let region = self.region_of(*node);
             region != self.settings.region && table.is_held_in(region) && self.is_whole_at(peer)
@@ -79,17 +152,18 @@ impl Member {
         let held = peers.map(|(_, peer)| peer.have.get(self.me)).max();
         let writes = held.map(|_| 0);
         Search {
-            table,
+            table: table.name.clone(),
             held: held.unwrap_or(u64::MAX),
             unheld: Unheld { writes, ..Unheld::default() },
             keys: BTreeSet::new(),
         }
     }
 
-    fn look_for_unheld(&self, searches: &mut [Search<'_>]) {
+    fn read_unheld(&self, searches: Vec<Search>) -> UnheldSearch {
         let held = searches.iter().map(|search| search.held).min().unwrap_or(u64::MAX);
+        let mut found = UnheldSearch { tables: self.tables.clone(), searches, entries: Vec::new() };
         if held >= self.write_path.last_seq {
-            return;
+            return found;
         }
         let (mut from, mut looked) = (self.write_path.journal.seek(self.me.0, held + 1), 0);
         while from < self.write_path.journal.durable() {
@@ -97,37 +171,17 @@ impl Member {
             let read = self.write_path.journal.read(from, CHUNK_BYTES, |record| {
                 looked += record.payload.len();
                 if record.replica == self.me.0 && record.seq > held {
-                    self.count_unheld(&record.payload, searches);
+                    found.entries.push(record.payload);
                 }
                 ControlFlow::Continue(())
             });
             from = read.unwrap_or(start);
             if from == start || looked > LOOKED_BYTES_MAX {
-                searches.iter_mut().for_each(|search| search.unheld.at_least = true);
+                found.searches.iter_mut().for_each(|search| search.unheld.at_least = true);
                 break;
             }
         }
-    }
-
-    fn count_unheld(&self, payload: &Bytes, searches: &mut [Search<'_>]) {
-        let Ok(entry) = Entry::decode_outline(payload.clone()) else { return };
-        let mut touched: BTreeMap<&str, Vec<&Bytes>> = BTreeMap::new();
-        for key in entry.ops.iter().filter_map(|op| op.key()) {
-            touched.entry(&self.tables.of_key(key).name).or_default().push(key);
-        }
-        let clears = entry.ops.iter().any(|op| op.key().is_none() && !matches!(op, Op::Anchor { .. }));
-        for search in searches.iter_mut().filter(|search| entry.dot.seq > search.held) {
-            let keys = touched.get(search.table.name.as_str());
-            if keys.is_none() && !clears {
-                continue;
-            }
-            search.unheld.writes = search.unheld.writes.map(|writes| writes + 1);
-            search.unheld.oldest.get_or_insert(entry.hlc);
-            let of_clients = keys.into_iter().flatten().filter(|key| !is_mark(key));
-            search
-                .keys
-                .extend(of_clients.take(KEYS_COUNTED.saturating_sub(search.keys.len())).map(|key| (*key).clone()));
-        }
+        found
     }
 
     /// Asks another node for its [`Member::unheld_now`]. The ticket settles with [`Settled::Unheld`] if the node answers.

@@ -11,7 +11,7 @@ use lc_db::{Reply, View, Work};
 use lc_journal::Position;
 use lc_repl::Time;
 
-use crate::member::{Member, Outgoing, UnheldTable};
+use crate::member::{Member, Outgoing};
 use crate::wire::{self, Answer, Ask};
 use crate::{CommitState, Dependency, Label};
 
@@ -219,7 +219,7 @@ impl Member {
                 Ok(()) => self.answer_rows(keys),
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
             },
-            Ask::Unheld { keys_max } => (Answer::Unheld { tables: self.unheld_for(to, *keys_max) }, None),
+            Ask::Unheld { keys_max } => (self.unheld_request(to).answer(*keys_max), None),
             Ask::Write(_) => (Answer::Refused { why: "a write cannot be sent as a read request".to_owned() }, None),
             Ask::Read { fresh_ms: Some(_), placement, .. } if *placement > self.tables.placement_version() => {
                 (Answer::Refused { why: "it has not received the current placements yet".to_owned() }, None)
@@ -232,15 +232,6 @@ impl Member {
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
             },
         })
-    }
-
-    /// This node's unreplicated writes. The keys of a table are omitted if its placement excludes the receiver's region.
-    fn unheld_for(&self, to: NodeId, keys_max: u32) -> Vec<UnheldTable> {
-        let mut tables = self.unheld_now(keys_max as usize);
-        let region = self.region_of(to);
-        let withheld = |name: &str| self.tables.named(name).is_some_and(|table| !table.receives(region));
-        tables.iter_mut().filter(|table| withheld(&table.table)).for_each(|table| table.keys.clear());
-        tables
     }
 
     /// Sends answers that have become durable.

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import Cluster, wait_until
-from harness.pipeline import Pipeline, encoded
+from harness.pipeline import Command, Pipeline, encoded
 from primaries import create
 from test_large_commands import (
     longest_wait,
@@ -22,6 +22,7 @@ from test_large_commands import (
 )
 
 KEYS, ROUNDS = int(os.environ.get("KEYS", "300000")), int(os.environ.get("ROUNDS", "3"))
+ROUND_TRIP_MS = 84
 
 
 @pytest.mark.parametrize("case", ["plain", "home", "notifications", "restricted", "mixed"])
@@ -110,3 +111,25 @@ def test_a_write_during_a_state_transfer(start_cluster: Callable[..., Cluster]) 
 def test_a_write_between_a_request_for_records_and_its_response(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=["us-east", "eu-west"])
     report("before a response", [1000 * wait_while_a_response_is_overtaken(cluster, "t", ["MSET", *twice(range(KEYS))])])
+
+
+def test_a_forwarded_write_behind_a_large_entry(start_cluster: Callable[..., Cluster]) -> None:
+    """Reports the wait beyond the usual round trip."""
+    cluster = start_cluster(regions=["us-east", "eu-west"])
+    create(cluster, "t", "us-east")
+    write(cluster, "hash", 200_000, "big")
+    write(cluster, "set", 1_000_000, "huge")
+    cluster.wait_converged()
+    commands: dict[str, Command] = {
+        "SET of 1 MiB": ["SET", "value", os.urandom(1 << 19).hex()],
+        "SET of 8 MiB": ["SET", "value", os.urandom(4 << 20).hex()],
+        "COPY of 200,000 fields": ["COPY", "big", "copy", "REPLACE"],
+        "COPY of 1,000,000 members": ["COPY", "huge", "copy", "REPLACE"],
+    }
+    with Pipeline(cluster.resp_port("us-east")) as client:
+        for name, command in commands.items():
+            waits = [
+                longest_wait(cluster, lambda words=command: client.run([words]), ["eu-west"], key="t:absent")
+                for _ in range(ROUNDS)
+            ]
+            report(f"behind {name}", [1000 * wait - ROUND_TRIP_MS for wait in waits])

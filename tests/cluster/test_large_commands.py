@@ -219,7 +219,11 @@ def test_a_long_write_outlives_its_client_and_a_crash_leaves_all_or_nothing(
 
 
 def longest_wait(
-    cluster: Cluster, command: Command | Callable[[], object], regions: list[str] = REGIONS, is_restricted: bool = False
+    cluster: Cluster,
+    command: Command | Callable[[], object],
+    regions: list[str] = REGIONS,
+    is_restricted: bool = False,
+    key: str = "db1:absent",
 ) -> float:
     """Runs a command or a function, and returns another client's longest wait in any region until they agree."""
     done, waits = threading.Event(), [0.0]
@@ -228,7 +232,7 @@ def longest_wait(
         with Pipeline(cluster.resp_port(region)) as client:
             while not done.wait(0.002):
                 start = time.monotonic()
-                client.run([["DEL", "db1:absent"]])
+                client.run([["DEL", key]])
                 waits.append(time.monotonic() - start)
 
     bystanders = [threading.Thread(target=stand_by, args=[region]) for region in regions]
@@ -341,6 +345,26 @@ def wait_while_a_response_is_overtaken(cluster: Cluster, table: str, command: Co
 def test_a_write_of_many_keys_before_a_response_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
     assert wait_while_a_response_is_overtaken(cluster, "t", ["MSET", *twice(range(200_000))]) < 0.4
+
+
+@pytest.mark.long
+def test_counting_unreplicated_writes_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    cluster.fault("cut", *REGIONS)
+    with Pipeline(cluster.resp_port("us-east")) as client:
+        client.run([["MSET", *twice(range(400_000))], ["DBSIZE"]])
+
+    def recovery_point(node: str) -> tuple[bool, int]:
+        region = cluster.http("GET", "/v1/rpo?region=us-east", node=node)[1]["regions"][0]
+        return region["known"], region["writes"]
+
+    def count() -> None:
+        assert recovery_point("us-east") == (True, 1)
+        assert cluster.http("GET", "/v1/tables/default", node="us-east")[0] == 200
+        cluster.fault("heal")
+
+    assert longest_wait(cluster, count, REGIONS[:1]) < 0.4
+    wait_until(lambda: recovery_point("eu-west") == (True, 0), "us-east responds to another node")
 
 
 @pytest.mark.long

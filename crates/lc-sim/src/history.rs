@@ -34,6 +34,8 @@ pub(crate) struct History {
     /// Whether records of two regions were merged that could not get each other's entries. Then increments that one of them had
     /// seen reset may count again.
     pub merged: bool,
+    /// Whether a node has the writes of a lost machine only as records. No journal may show then which of them remain.
+    pub has_unknown_survivors: bool,
     /// Operations of sessions on numbered keys, in the order in which they happened.
     pub steps: Vec<Step>,
     /// Writes that several regions or zones had to hold, with the answers that their clients got.

@@ -18,6 +18,9 @@ use crate::region::Region;
 use crate::report::Violation;
 
 pub(crate) fn check(regions: &[Region], history: &History) -> Vec<Violation> {
+    if history.has_unknown_survivors {
+        return Vec::new();
+    }
     let entries: BTreeMap<Dot, Entry> = regions
         .iter()
         .flat_map(|region| region.machine.entries().unwrap_or_default())

@@ -310,7 +310,10 @@ impl ReplicationScenario {
         let turn = self.sim.now.as_millis() as u64 / 10 + 7 * index as u64;
         let Some(member) = &self.regions[index].machine.member else { return };
         self.history.merged |= member.counters().merges > 0;
-        if !turn.is_multiple_of(if member.is_transferring() { CLAIMS_EVERY_FILLING } else { CLAIMS_EVERY }) {
+        let lost = self.regions.iter().find(|region| region.machine.lost).map(|region| region.node);
+        self.history.has_unknown_survivors |= member.adopted().iter().any(|(replica, _)| Some(replica.node()) == lost);
+        let every = if member.is_transferring() { CLAIMS_EVERY_FILLING } else { CLAIMS_EVERY };
+        if self.history.has_unknown_survivors || !turn.is_multiple_of(every) {
             return;
         }
         let wrong = checkers::claims(&self.regions[index], &self.history.entries, self.history.merged);

@@ -228,8 +228,9 @@ impl Incoming<'_> {
         let broken = matches!(decoded, Some(Err(_)));
         let own = decoded.and_then(Result::ok).unwrap_or_default();
         let sent = target.head.clone().map(Head::decode).transpose()?.unwrap_or_default();
-        let whole = broken || self.span.contains_all(&key_span(key));
-        let ends_here = self.span.to.is_empty() || key_span(key).to <= self.span.to;
+        let of_key = key_span(key);
+        let whole = broken || self.span.contains_all(&of_key);
+        let ends_here = self.span.to.is_empty() || of_key.to <= self.span.to;
         let (mut head, mut changed) = (own.clone(), false);
         for (at, kind) in Kind::COLLECTIONS.into_iter().enumerate() {
             if !broken && own.length(kind) == 0 && sent.length(kind) == 0 {

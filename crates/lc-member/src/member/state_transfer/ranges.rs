@@ -127,8 +127,8 @@ struct Work {
     look_mark: u64,
     /// Ranges that were equal when they were scanned, and may not be any more.
     disturbed: Vec<Span>,
-    /// The number of messages received.
-    heard: u64,
+    /// The number of messages received and of slices installed.
+    steps: u64,
 }
 
 /// The purpose of a transfer.
@@ -161,7 +161,6 @@ struct Standing<'a, 'b> {
     contexts: &'a Contexts,
     tail: &'a Tail,
     purpose: &'a Purpose,
-    table: Bytes,
     here: &'a Here<'b>,
 }
 
@@ -186,7 +185,8 @@ impl Ground for Standing<'_, '_> {
     }
 
     fn known(&self, peer: NodeId, span: &Span, salt: u64) -> Option<(Bytes, Vec<Bytes>)> {
-        let (rows, wanted) = (&*self.here.rows, |key: &[u8]| (self.here.shares)(peer, &self.table, key));
+        let table = self.purpose.table();
+        let (rows, wanted) = (&*self.here.rows, |key: &[u8]| (self.here.shares)(peer, &table, key));
         // A range whose rows cannot be read, or not without waiting for a bucket, is requested in full.
         let (known, _) = lc_store::without_waiting(|| fingerprints(rows, span, &wanted, salt, KNOWN_CELLS_MAX));
         known.ok().flatten().map(|(prints, places)| (prints.into(), places))
@@ -259,7 +259,7 @@ impl Ranges {
 
     /// The current transfer in more detail.
     pub(crate) fn view(&self) -> Option<WorkView<'_>> {
-        let Work { catch_up, purpose, heard, .. } = self.work.as_ref()?;
+        let Work { catch_up, purpose, steps, .. } = self.work.as_ref()?;
         let next = self.own_look.as_ref().map(|look| look.next.hash());
         Some(WorkView {
             purpose,
@@ -267,7 +267,7 @@ impl Ranges {
             progress: catch_up.progress(),
             looked: next.map(|next| f64::from(next) / 2_f64.powi(32)),
             left: catch_up.share_left(),
-            moved: *heard + u64::from(next.unwrap_or(0)),
+            moved: *steps + u64::from(next.unwrap_or(0)),
         })
     }
 
@@ -323,7 +323,7 @@ impl Ranges {
         let (ahead, disturbed, look_mark) = (VecDeque::new(), Vec::new(), self.tail.mark());
         let unfinished = VecDeque::new();
         let work =
-            Work { catch_up, purpose, source, ahead, ahead_bytes: 0, unfinished, look_mark, disturbed, heard: 0 };
+            Work { catch_up, purpose, source, ahead, ahead_bytes: 0, unfinished, look_mark, disturbed, steps: 0 };
         self.work = Some(work);
         Ok(())
     }
@@ -479,7 +479,7 @@ impl Ranges {
                 Ok(())
             }
             message => {
-                self.work.iter_mut().for_each(|work| work.heard += 1);
+                self.work.iter_mut().for_each(|work| work.steps += 1);
                 self.step(now, CatchUpInput::Message { from, message }, here, out)
             }
         }
@@ -527,16 +527,19 @@ impl Ranges {
     }
 }
 
-impl Work {
-    fn is_catch_up(&self) -> bool {
-        self.purpose == Purpose::CatchUp
-    }
-
+impl Purpose {
+    /// The name of the transferred table; empty for all tables.
     fn table(&self) -> Bytes {
-        match &self.purpose {
+        match self {
             Purpose::CatchUp | Purpose::Compare | Purpose::Mend(_) => Bytes::new(),
             Purpose::Fill(table) => table.clone(),
         }
+    }
+}
+
+impl Work {
+    fn is_catch_up(&self) -> bool {
+        self.purpose == Purpose::CatchUp
     }
 
     /// The oldest mark after which the tail must still know all applied entries.

@@ -111,6 +111,7 @@ impl Ranges {
                 Unfinished::Equal(equal) => self.cover_equal(equal, &mut left, work, here)?,
                 Unfinished::Records(records) => self.install_records(records, &mut left, work, here, out)?,
             };
+            work.steps += 1;
             if !is_done {
                 work.unfinished.push_front(unfinished);
             }
@@ -156,7 +157,8 @@ impl Ranges {
         if !compared.is_empty() {
             touched.update(&self.tail, &answer.vector, &compared);
         }
-        let (table, is_catch_up, alone, shares) = (work.table(), work.is_catch_up(), self.alone.clone(), here.shares);
+        let (table, is_catch_up, alone, shares) =
+            (work.purpose.table(), work.is_catch_up(), self.alone.clone(), here.shares);
         let settles = |key: &[u8]| shares(answer.from, &table, key) && !(is_catch_up && alone.has(key));
         let mut doubtful = Vec::new();
         while *left > 0

@@ -39,14 +39,13 @@ impl Ranges {
     ) -> Result<(), RowError> {
         let Some(mut work) = self.work.take() else { return Ok(()) };
         let mut outputs = Vec::new();
-        let standing =
-            Standing { contexts: &self.contexts, tail: &self.tail, purpose: &work.purpose, table: work.table(), here };
+        let standing = Standing { contexts: &self.contexts, tail: &self.tail, purpose: &work.purpose, here };
         work.catch_up.step(now, input, &standing, &mut outputs);
         for output in outputs {
             match output {
                 CatchUpOutput::Send { to, message } => out.push(Do::Send { to, message }),
                 CatchUpOutput::Look { salt, bits } => {
-                    let (tree, vector, table) = (MerkleTree::new(bits), VersionVector::new(), work.table());
+                    let (tree, vector, table) = (MerkleTree::new(bits), VersionVector::new(), work.purpose.table());
                     let mark = self.tail.mark();
                     work.look_mark = mark;
                     let (peer, overtaken) = (work.source, false);

@@ -166,7 +166,7 @@ fn a_peer_gets_no_fingerprints_of_keys_that_it_may_not_have() {
         let here =
             &Here { rows: &mut *here.rows, shares: &|peer, _, name| peer == NodeId(2) && name == key(7), ..*here };
         let (contexts, tail, purpose) = (&ranges.contexts, &ranges.tail, &Purpose::Compare);
-        let standing = Standing { contexts, tail, purpose, table: Bytes::new(), here };
+        let standing = Standing { contexts, tail, purpose, here };
         let cells = |peer| standing.known(NodeId(peer), &Span::all(), 1).map(|(_, places)| places.len());
         assert_eq!([cells(2), cells(3)], [Some(1), Some(0)]);
     });

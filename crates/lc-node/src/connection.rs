@@ -185,8 +185,9 @@ impl Connection {
         );
     }
 
-    /// Stores the details of the last commands for `CLIENT LIST` and `INFO`.
-    pub fn worked(&self, session: &mut Session) {
+    /// Ends a batch of commands, and stores their details for `CLIENT LIST` and `INFO`.
+    pub fn worked(&mut self, session: &mut Session) {
+        self.serving.busy = Duration::ZERO;
         self.client.worked(session, self.node.wall_ms());
         session.recheck_access(self.node.as_ref());
         self.node.audit.collect(session);

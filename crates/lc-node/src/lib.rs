@@ -61,6 +61,7 @@ mod status;
 mod test_hooks;
 mod traces;
 mod tracking;
+mod turn;
 mod waiting;
 mod write_queue;
 

@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::divergence_log::DivergenceLog;
 use crate::heartbeats::{self, LinkRuntime};
+use crate::turn::Turn;
 use crate::{
     Error, LinkConfig, Node, audience, control_plane, drill, messages, peer_queries, relayed_commands, reports, routing,
 };
@@ -115,7 +116,7 @@ impl Node {
 }
 
 async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
-    let mut double = Double::default();
+    let (mut double, mut turn) = (Double::default(), Turn::default());
     let mut capture = crate::test_hooks::FrameCapture::open(&node.config);
     while let Some(event) = events.recv().await {
         if node.stopping.load(Ordering::Relaxed) {
@@ -180,8 +181,8 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
             LinkEvent::Down { peer, .. } => node.messages.others.forget(*peer),
             _ => {}
         }
-        let long = matches!(&event, LinkEvent::Frame { frame, .. } if frame.len() >= LONG_FRAME_BYTES);
-        aside(long, || on_event(&node, event));
+        aside(is_long(&event), || on_event(&node, event));
+        turn.yield_if_over(&node, !events.is_empty()).await;
     }
 }
 
@@ -214,6 +215,10 @@ impl Double {
         let why = why.or_else(|| control_plane::why_wait_of(node, &member));
         member.wait_with_writes(why);
     }
+}
+
+fn is_long(event: &LinkEvent) -> bool {
+    matches!(event, LinkEvent::Frame { frame, .. } if frame.len() >= LONG_FRAME_BYTES)
 }
 
 fn on_event(node: &Arc<Node>, event: LinkEvent) {

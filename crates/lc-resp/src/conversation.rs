@@ -82,6 +82,11 @@ pub trait Client: Send + 'static {
         run();
     }
 
+    /// Whether the commands of this batch have taken so long that other connections have to get a turn.
+    fn is_turn_over(&self) -> bool {
+        false
+    }
+
     /// Called with the number of commands in a batch.
     fn count_commands(&mut self, commands: u64);
 
@@ -611,6 +616,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     fn batch_is_full(&self, commands: usize) -> bool {
         commands >= self.settings.pipeline_commands_max
             || self.crowded
+            || self.client.is_turn_over()
             || self.output.len() + self.held_bytes >= self.settings.pipeline_bytes_max
     }
 

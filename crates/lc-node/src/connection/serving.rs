@@ -16,6 +16,8 @@ pub(super) struct Serving {
     /// When the current command was first executed, if it has to be executed again.
     since: Option<Duration>,
     delay: Option<Delay>,
+    /// The time that the commands of the current batch have taken.
+    pub busy: Duration,
     /// The entries that other nodes have named in their answers to the current command.
     pub seen: VersionVector,
     /// The connection's last write on this node, and its forwarded writes.
@@ -70,9 +72,19 @@ impl Connection {
         }
         match error {
             Some(Error::Later) => self.serving.since = since.or(Some(now)),
-            _ => self.record(call.as_ref(), session, self.node.now().saturating_sub(began), reply.as_ref()),
+            _ => {
+                let ended = self.node.now();
+                self.serving.busy += ended.saturating_sub(now);
+                self.record(call.as_ref(), session, ended.saturating_sub(began), reply.as_ref());
+            }
         }
         reply
+    }
+
+    /// Whether the commands since [`Connection::worked`] have taken so long that other connections have to get a turn.
+    #[inline]
+    pub fn is_turn_over(&self) -> bool {
+        self.serving.busy >= crate::turn::TURN_MAX
     }
 
     /// Whether the command has to wait for the end of a pause.

@@ -10,6 +10,7 @@ use lc_db::{Engine, Error, Ownership, Receipt, Reply, Session, Watch, Words, put
 
 use super::command_frames::{Call, Caller, Opening, Response};
 use super::link::{COMMANDS, Link};
+use crate::turn::Turn;
 use crate::{ClientInfo, Connection, Hold, Node};
 
 /// The session of one link.
@@ -48,6 +49,7 @@ impl Executor {
         self.connection.begins(&mut self.session);
         // One test for the whole frame: a later command must not overtake one that the sender retries.
         let is_ready = is_member && matches!(self.connection.node.shards.ownership(), Ownership::Shard(_));
+        let mut turn = Turn::default();
         while reader.remaining() > 0 {
             let call = Call::decode(&mut reader).map_err(io::Error::other)?;
             let reply = if is_ready { self.call(link, &call).await? } else { Reply::Error(Error::Moved(0)) };
@@ -58,6 +60,7 @@ impl Executor {
             if self.unsent_bytes > UNSENT_BYTES_MAX || call.caller.wants_receipt {
                 self.respond(link).await?;
             }
+            turn.yield_if_over(&self.connection.node, reader.remaining() > 0).await;
         }
         self.respond(link).await?;
         let has_ended = self.session.closing || self.connection.killed();

@@ -113,6 +113,10 @@ impl Client for NodeClient {
         lc_node::run_blocking(run);
     }
 
+    fn is_turn_over(&self) -> bool {
+        self.connection.is_turn_over()
+    }
+
     fn count_commands(&mut self, commands: u64) {
         self.connection.count_commands(commands);
     }

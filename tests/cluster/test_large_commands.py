@@ -1,12 +1,14 @@
 """Commands on large collections: their results, and their effect on other clients."""
 
 import gc
+import random
 import threading
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
+import redis
 from harness import Cluster, wait_until
 from harness.pipeline import Command, Pipeline, encoded
 from primaries import create, incr
@@ -433,6 +435,75 @@ def test_flushall_after_a_partition_delays_no_other_client(start_cluster: Callab
     cluster.redis("us-east", socket_timeout=60).flushall()
     assert longest_wait(cluster, lambda: cluster.fault("heal")) < 0.4
     assert [cluster.redis(region).dbsize() for region in REGIONS] == [100_000, 100_000]
+
+
+@pytest.mark.long
+def test_large_values_delay_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    client, value = cluster.redis("us-east", socket_timeout=60), random.Random(1).randbytes(250_000).hex()
+    for number in range(600):
+        client.set(number, value)
+        client.rpush("big", value)
+    cluster.wait_converged()
+    # After a restart no value is cached.
+    for region in REGIONS:
+        cluster.fault("kill", region)
+        cluster.fault("start", region)
+    commands: list[Command] = [["LPOS", "big", "absent"], ["MSET", *twice(range(600))], ["DEL", "big"]]
+    for command in commands:
+        assert longest_wait(cluster, command) < 0.2, command[0]
+    assert cluster.redis("eu-west").mget(0, 599, "big") == ["0", "599", None]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("home", REGIONS)
+def test_a_pipeline_of_slow_commands_delays_no_other_client(start_cluster: Callable[..., Cluster], home: str) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    create(cluster, "t", home)
+    for number in range(250):
+        write(cluster, "set", 3000, f"t:{number}", home)
+    cluster.wait_converged()
+    with Pipeline(cluster.resp_port("us-east")) as client:
+        replies: list[object] = []
+        assert longest_wait(cluster, lambda: replies.extend(client.run([["DEL", f"t:{n}"] for n in range(250)]))) < 0.2
+    assert replies == [1] * 250
+
+
+@pytest.mark.long
+def test_a_stream_that_two_regions_wrote_is_trimmed_without_delay(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    cluster.fault("cut", *REGIONS)
+    for index, region in enumerate(REGIONS):
+        with Pipeline(cluster.resp_port(region)) as client:
+            for first in range(1, 500_000, 1000):
+                client.run([["XADD", "big", f"{ms}-{index}", "f", 1] for ms in range(first, first + 1000)])
+    cluster.fault("heal")
+    cluster.wait_converged()
+    for length in (700_000, 10):
+        assert longest_wait(cluster, ["XTRIM", "big", "MAXLEN", length]) < 0.2, length
+        assert cluster.redis("eu-west").xlen("big") == length
+
+
+@pytest.mark.long
+def test_a_large_write_overtakes_a_removal_row_by_row(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    fill(cluster, "sorted set", 1_000_000)
+    cluster.fault("cut", *REGIONS)
+    near, far = (cluster.redis(region, socket_timeout=60) for region in REGIONS)
+    # The deletion has not seen these members, and they are too many to write them back after a bulk removal.
+    far.zadd("big", {f"new{number}": 1 for number in range(300_000)})
+    near.delete("big")
+    near.rpush("list", *range(10_000))
+
+    def heal() -> None:
+        cluster.fault("heal")
+        wait_until(lambda: far.llen("list") == 10_000, "the list arrives")
+        impatient = cluster.redis("eu-west", socket_timeout=0.1, retry=None)
+        with pytest.raises(redis.TimeoutError):
+            impatient.zcard("big")
+
+    assert longest_wait(cluster, heal) < 0.4
+    assert [near.zcard("big"), far.zcard("big")] == [300_000, 300_000]
 
 
 def test_a_large_collection_can_be_watched_and_read_by_a_quorum(start_cluster: Callable[..., Cluster]) -> None:

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use lc_core::Dot;
 
-use crate::deletion::{Resets, delete, keys, remove_span};
+use crate::deletion::{delete, keys, remove_span};
+use crate::resets::Resets;
 use crate::row::{element_row, expiry_row, head_row, score_row};
 use crate::{Added, Address, Cell, Entry, Head, Kind, Meeting, Op, PlainString, Reset, RowError, Rows, Sibling, Stamp};
 use crate::{bulk, late};

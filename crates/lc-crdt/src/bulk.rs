@@ -9,10 +9,11 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::deletion::Resets;
 use crate::head::write_head;
-use crate::late;
-use crate::row::{element_key_kind, element_of, element_prefix, head_row, past, score_row, score_span};
+use crate::late::{self, NoteRemoval};
+use crate::resets::Resets;
+use crate::row::{element_key_kind, element_of, element_prefix, head_row, past, score_row, score_span, size_cost};
+use crate::slicing::cost_of_scan;
 use crate::{Cell, Head, Kind, RowError, Rows, Stamp, key_of_row};
 
 /// A range of row keys.
@@ -58,20 +59,42 @@ pub(crate) fn remove_elements(
     let unseen = if count >= rows_min { unseen_rows(rows, stamp, resets, range) } else { None };
     let Some(unseen) = unseen else { return Ok(0) };
     let kept = read_all(rows, unseen)?;
-    if *kind == Kind::Stream {
-        let prefix = element_prefix(key, Kind::Stream);
-        let is_removed = |id: &[u8]| {
-            let row = [&prefix, id].concat();
-            range.contains(&row) && !kept.contains_key(&row)
-        };
-        late::forget(rows, key, &is_removed)?;
-    }
-    let scores = (*kind == Kind::Sorted).then(|| score_span(key)).map(|(from, to)| from..to);
-    let Some(bulk) = rows.bulk() else { return Err(lost_bulk()) };
-    bulk.remove_ranges([range.clone()].into_iter().chain(scores).collect());
     let removed = count.saturating_sub(kept.len() as u64);
+    Ok(if remove_all_but(rows, collection, kept)? { removed } else { 0 })
+}
+
+/// Removes a range of elements at once, except for the `kept` rows. The length in the head is left to the caller.
+/// False if nothing was removed, because the range is in the middle of a stream with many late entries.
+pub(crate) fn remove_all_but(
+    rows: &mut dyn Rows,
+    Collection { key, kind, rows: range, .. }: &Collection<'_>,
+    kept: BTreeMap<Vec<u8>, Bytes>,
+) -> Result<bool, RowError> {
+    let (mut ranges, mut notes) = (vec![range.clone()], Vec::new());
+    if *kind == Kind::Sorted {
+        let (from, to) = score_span(key);
+        ranges.push(from..to);
+    } else if *kind == Kind::Stream {
+        let prefix = element_prefix(key, Kind::Stream);
+        match late::plan_removal(rows, key, range)? {
+            None => return Ok(false),
+            Some(NoteRemoval::Only(ids)) => {
+                let mut removed = ids.iter().filter(|id| !kept.contains_key(&[&prefix, &id[..]].concat()));
+                removed.try_for_each(|id| late::gone(rows, key, id))?;
+            }
+            Some(NoteRemoval::AllBut(ids)) => {
+                for id in ids.iter().map(Vec::as_slice).chain(kept.keys().map(|row| &row[prefix.len()..])) {
+                    notes.extend(late::notes_of(rows, key, id)?);
+                }
+                ranges.push(late::all_notes(key));
+            }
+        }
+    }
+    let Some(bulk) = rows.bulk() else { return Err(lost_bulk()) };
+    bulk.remove_ranges(ranges);
+    notes.into_iter().for_each(|(row, value)| rows.replace(row, None, Some(value)));
     kept.into_iter().try_for_each(|(row, value)| put_back(rows, row, value).map(drop))?;
-    Ok(removed)
+    Ok(true)
 }
 
 /// Removes the keys and elements that the write certainly saw, if there are many.
@@ -79,12 +102,8 @@ pub(crate) fn remove_keys(rows: &mut dyn Rows, stamp: &Stamp<'_>, resets: &Reset
     let Some(rows_min) = rows.bulk().map(|bulk| bulk.rows_min()) else { return Ok(()) };
     let records = all_records();
     // Removed rows count too, because the ordinary deletion would have to step over them.
-    let (mut count, mut dead_rows_left) = (0, rows_min);
-    rows.scan_within(&records.start..&records.end, false, &mut dead_rows_left, &mut |_, _| {
-        count += 1;
-        count < rows_min
-    })?;
-    let is_large = count >= rows_min || dead_rows_left == 0;
+    let (cost, dead_rows) = cost_of_scan(rows, &records, rows_min)?;
+    let is_large = (cost - dead_rows).max(dead_rows) >= rows_min;
     let unseen = if is_large { unseen_rows(rows, stamp, resets, &records) } else { None };
     let Some(unseen) = unseen else { return Ok(()) };
     let mut keys: BTreeMap<Vec<u8>, KeptKey> = BTreeMap::new();
@@ -170,7 +189,7 @@ pub fn count_rows(rows: &dyn Rows, prefix: &[u8], range: &RowRange, length: u64)
 }
 
 /// Like [`count_rows`], but returns `None` if both sides have more than about `rows_max` rows, or one has as many
-/// removed ones.
+/// removed ones, or values that cost as much.
 pub(crate) fn count_rows_within(
     rows: &dyn Rows,
     prefix: &[u8],
@@ -183,7 +202,7 @@ pub(crate) fn count_rows_within(
     if outside.left.is_empty() && length > COUNTED_AT_ONCE {
         return Ok(Some(length));
     }
-    while inside.count < rows_max && inside.dead_rows_left > 0 && outside.dead_rows_left > 0 {
+    while inside.count < rows_max && !inside.is_exhausted() && !outside.is_exhausted() {
         if inside.advance(rows, COUNTED_AT_ONCE.min(rows_max))? {
             return Ok(Some(inside.count));
         }
@@ -199,11 +218,17 @@ struct Counter {
     left: Vec<RowRange>,
     count: u64,
     dead_rows_left: u64,
+    size_left: u64,
 }
 
 impl Counter {
-    fn over(ranges: impl IntoIterator<Item = RowRange>, dead_rows_left: u64) -> Counter {
-        Counter { left: ranges.into_iter().filter(|range| range.start < range.end).collect(), count: 0, dead_rows_left }
+    fn over(ranges: impl IntoIterator<Item = RowRange>, rows_max: u64) -> Counter {
+        let left = ranges.into_iter().filter(|range| range.start < range.end).collect();
+        Counter { left, count: 0, dead_rows_left: rows_max, size_left: rows_max }
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.dead_rows_left == 0 || self.size_left == 0
     }
 
     /// Counts up to `more` rows. Returns whether all are counted.
@@ -211,16 +236,16 @@ impl Counter {
         let limit = self.count + more;
         while let Some(range) = self.left.pop() {
             let stopped_at =
-                rows.scan_within(&range.start..&range.end, false, &mut self.dead_rows_left, &mut |row, _| {
-                    if self.count == limit {
+                rows.scan_within(&range.start..&range.end, false, &mut self.dead_rows_left, &mut |row, value| {
+                    if self.count == limit || self.size_left == 0 {
                         self.left.push(row.to_vec()..range.end.clone());
                         return false;
                     }
-                    self.count += 1;
+                    (self.count, self.size_left) = (self.count + 1, self.size_left.saturating_sub(size_cost(value)));
                     true
                 })?;
             self.left.extend(stopped_at.map(|edge| edge.to_vec()..range.end));
-            if self.count == limit || self.dead_rows_left == 0 {
+            if self.count == limit || self.is_exhausted() {
                 break;
             }
         }
@@ -234,4 +259,6 @@ fn lost_bulk() -> RowError {
 
 /// The first bytes of elements, heads, arrival notes, and the indexes by expiry and by score.
 const ROW_TAGS: &[u8] = b"ehtxz";
+/// A bulk removal writes this many rows back in one step, which takes about 15 ms.
+pub const UNSEEN_ROWS_MAX: usize = 2048;
 const COUNTED_AT_ONCE: u64 = 512;

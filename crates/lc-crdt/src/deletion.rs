@@ -1,55 +1,17 @@
 //! Deletion of a key with all its elements: one pass over the elements, and one write of the head.
 
-use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::ops::Range;
 
 use bytes::Bytes;
-use lc_core::Dot;
 
 use crate::apply::{StoredHead, change_cell};
-use crate::bulk::{self, Collection};
+use crate::bulk::{self, Collection, RowRange};
 use crate::cell::{plain_at, plain_score};
 use crate::late::gone;
-use crate::row::{element_of, element_prefix, element_row, head_of, head_row, head_span, past, score_row, score_span};
-use crate::{Address, Cell, ElementReset, Kind, Reset, RowError, Rows, Stamp};
-
-/// The increments that a deletion saw, of many cells.
-pub(crate) struct Resets<'a> {
-    all: &'a [ElementReset],
-    /// The indexes of `all`, sorted by cell once there have been several lookups. After a bulk removal there are hardly any.
-    sorted: OnceCell<Vec<usize>>,
-    lookups: std::cell::Cell<u32>,
-}
-
-impl<'a> Resets<'a> {
-    pub(crate) fn new(resets: &'a [ElementReset]) -> Resets<'a> {
-        Resets { all: resets, sorted: OnceCell::new(), lookups: 0.into() }
-    }
-
-    /// The rows of cells with a reset that `stamp` does not cover. The deletion leaves their increments.
-    pub(crate) fn unseen_rows(&self, stamp: &Stamp<'_>) -> impl Iterator<Item = Vec<u8>> {
-        let unseen = self.all.iter().filter(|cell| !stamp.saw(Dot::new(cell.reset.replica, cell.reset.seq)));
-        unseen.map(|ElementReset { at, .. }| match at.kind {
-            Kind::String => head_row(&at.key),
-            kind => element_row(&at.key, kind, &at.field),
-        })
-    }
-
-    fn of(&self, at: &Address) -> Vec<Reset> {
-        if self.lookups.replace(self.lookups.get().saturating_add(1)) < UNSORTED_LOOKUPS_MAX {
-            return self.all.iter().filter(|element| element.at == *at).map(|element| element.reset).collect();
-        }
-        let sorted = self.sorted.get_or_init(|| {
-            let mut sorted: Vec<usize> = (0..self.all.len()).collect();
-            sorted.sort_by_key(|&index| &self.all[index].at);
-            sorted
-        });
-        let first = sorted.partition_point(|&index| self.all[index].at < *at);
-        let from_first = sorted[first..].iter().map(|&index| &self.all[index]);
-        from_first.take_while(|element| element.at == *at).map(|element| element.reset).collect()
-    }
-}
+use crate::resets::Resets;
+use crate::row::{element_of, element_prefix, head_of, head_span, past, score_row, score_span};
+use crate::{Address, Cell, Head, Kind, Op, RowError, Rows, Sibling, Stamp};
 
 /// Removes the values of a key that a write saw, from the cells that are `open`. A string, a counter and the expiry are
 /// in the cell of [`Kind::String`], whose field is empty.
@@ -68,7 +30,7 @@ pub(crate) fn delete(
     for (kind, removed) in Kind::COLLECTIONS.into_iter().zip(&mut removed) {
         let length = stored.head.length(kind);
         if length > 0 {
-            *removed = Elements { stamp, key, kind, length, resets, open }.remove(rows, &Names::All)?;
+            *removed = Elements { stamp, key, kind, length, resets, open }.remove(rows, all_rows(key, kind))?;
         }
     }
     stored.change(rows, key, |head| {
@@ -76,13 +38,15 @@ pub(crate) fn delete(
             // The length can be too small only after a disk kept just one of the two rows; see `Head::count`.
             *length = length.saturating_sub(removed);
         }
-        if !open(Kind::String, b"") {
-            return Vec::new();
-        }
-        head.forget_expiry(stamp);
-        head.string.remove(stamp, &resets.of(&Address::string(key.clone())))
+        if open(Kind::String, b"") { delete_string(head, stamp, key, resets) } else { Vec::new() }
     });
     Ok(())
+}
+
+/// Removes the string, the counter and the expiry that a write saw. Returns the values, if there were several.
+pub(crate) fn delete_string(head: &mut Head, stamp: &Stamp<'_>, key: &Bytes, resets: &Resets<'_>) -> Vec<Sibling> {
+    head.forget_expiry(stamp);
+    head.string.remove(stamp, &resets.of(&Address::string(key.clone())))
 }
 
 /// Removes the elements of an ordered kind that a write saw, whose names are in `names` and whose cells are `open`.
@@ -98,13 +62,41 @@ pub(crate) fn remove_span(
         return Ok(());
     }
     let elements = Elements { stamp, key, kind, length: stored.head.length(kind), resets: &Resets::new(&[]), open };
-    let removed = elements.remove(rows, &Names::Within(names))?;
-    stored.change(rows, key, |head| {
-        let length = &mut head.lengths[kind as usize - 1];
-        *length = length.saturating_sub(removed);
-        Vec::new()
-    });
+    let removed = elements.remove(rows, named_rows(key, kind, names))?;
+    stored.change(rows, key, |head| subtract(head, kind, removed));
     Ok(())
+}
+
+/// Subtracts removed elements from the length in a key's head.
+pub(crate) fn shorten(rows: &mut dyn Rows, key: &[u8], kind: Kind, removed: u64) -> Result<(), RowError> {
+    StoredHead::read(rows, key)?.change(rows, key, |head| subtract(head, kind, removed));
+    Ok(())
+}
+
+fn subtract(head: &mut Head, kind: Kind, removed: u64) -> Vec<Sibling> {
+    let length = &mut head.lengths[kind as usize - 1];
+    *length = length.saturating_sub(removed);
+    Vec::new()
+}
+
+/// The rows of the elements of one kind that an op may remove.
+pub(crate) fn removed_range(op: &Op, of_kind: Kind) -> Option<RowRange> {
+    match op {
+        Op::Delete { key, .. } => Some(all_rows(key, of_kind)),
+        Op::RemoveSpan { key, kind, from, to } if *kind == of_kind => Some(named_rows(key, of_kind, from..to)),
+        _ => None,
+    }
+}
+
+fn all_rows(key: &[u8], kind: Kind) -> RowRange {
+    let prefix = element_prefix(key, kind);
+    let end = past(&prefix);
+    prefix..end
+}
+
+fn named_rows(key: &[u8], kind: Kind, names: Range<&Bytes>) -> RowRange {
+    let prefix = element_prefix(key, kind);
+    [&prefix, names.start.as_ref()].concat()..[&prefix, names.end.as_ref()].concat()
 }
 
 /// The keys whose hash is at least `from`, up to the first one for which `wanted` is false.
@@ -122,32 +114,42 @@ pub(crate) fn keys(rows: &dyn Rows, from: u32, wanted: &dyn Fn(&[u8]) -> bool) -
     Ok(keys)
 }
 
-/// The names of the elements that may be removed.
-enum Names<'a> {
-    All,
-    /// Those of an ordered kind between two others.
-    Within(Range<&'a Bytes>),
-}
-
 /// The elements of one kind under a key.
-struct Elements<'a> {
-    stamp: &'a Stamp<'a>,
-    key: &'a Bytes,
-    kind: Kind,
-    length: u64,
-    resets: &'a Resets<'a>,
-    open: &'a dyn Fn(Kind, &[u8]) -> bool,
+pub(crate) struct Elements<'a> {
+    pub stamp: &'a Stamp<'a>,
+    pub key: &'a Bytes,
+    pub kind: Kind,
+    pub length: u64,
+    pub resets: &'a Resets<'a>,
+    pub open: &'a dyn Fn(Kind, &[u8]) -> bool,
 }
 
 impl Elements<'_> {
-    /// Removes the elements that the write saw. Returns how many are gone.
-    fn remove(&self, rows: &mut dyn Rows, names: &Names<'_>) -> Result<u64, RowError> {
+    /// Whether an element is one value without increments, which the write removes.
+    pub(crate) fn is_seen(&self, field: &[u8], value: &[u8]) -> bool {
+        matches!(plain_at(value), Ok(Some((dot, _))) if self.stamp.saw(dot)) && (self.open)(self.kind, field)
+    }
+
+    /// Applies the deletion to these rows and to their index rows. Returns how many elements are gone.
+    pub(crate) fn remove_these(&self, rows: &mut dyn Rows, found: Vec<(Vec<u8>, Bytes)>) -> Result<u64, RowError> {
+        let (prefix, mut removed) = (element_prefix(self.key, self.kind).len(), 0);
+        for (row, value) in found {
+            let field = element_of(&row, prefix).1;
+            if self.kind == Kind::Sorted
+                && self.is_seen(field, &value)
+                && let Some((_, value_at)) = plain_at(&value)?
+            {
+                rows.replace(score_row(self.key, plain_score(&value[value_at..]), field), Some(&Bytes::new()), None);
+            }
+            removed += u64::from(matches!(self.remove_one(rows, prefix, row, value)?, Left::Nothing));
+        }
+        Ok(removed)
+    }
+
+    /// Removes the elements of a range that the write saw. Returns how many are gone.
+    fn remove(&self, rows: &mut dyn Rows, range: RowRange) -> Result<u64, RowError> {
         let prefix = element_prefix(self.key, self.kind);
-        let (from, to) = match names {
-            Names::All => (prefix.clone(), past(&prefix)),
-            Names::Within(names) => ([&prefix, names.start.as_ref()].concat(), [&prefix, names.end.as_ref()].concat()),
-        };
-        let collection = Collection { key: self.key, kind: self.kind, length: self.length, rows: from..to };
+        let collection = Collection { key: self.key, kind: self.kind, length: self.length, rows: range };
         let removed_in_bulk = bulk::remove_elements(rows, self.stamp, self.resets, &collection)?;
         let (mut removed, mut scores) = (0, HashSet::new());
         each_row(rows, &collection.rows.start, &collection.rows.end, &mut |rows, row, value| {
@@ -247,7 +249,6 @@ fn each_row(rows: &mut dyn Rows, from: &[u8], to: &[u8], visit: &mut Visit<'_>) 
 }
 
 const ROWS_AT_ONCE: usize = 1024;
-const UNSORTED_LOOKUPS_MAX: u32 = 4;
 
 #[cfg(test)]
 mod tests {

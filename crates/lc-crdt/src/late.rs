@@ -12,7 +12,8 @@ use bytes::Bytes;
 use lc_core::wire::put_varint;
 
 use crate::row::{element_of, element_prefix, element_row, past};
-use crate::{Cell, Kind, RowError, Rows};
+use crate::sliced_deletion::scan_slice;
+use crate::{Cell, Kind, RowError, RowRange, Rows};
 
 /// The name, among the cells of [`Kind::Group`], under which the last id of a stream is kept whose last entry was removed.
 pub const LAST_ID: &[u8] = b"m";
@@ -62,14 +63,33 @@ pub(crate) fn gone(rows: &mut dyn Rows, key: &[u8], id: &[u8]) -> Result<(), Row
     Ok(())
 }
 
-/// Forgets the notes of all entries for whose id `is_removed` holds.
-pub(crate) fn forget(rows: &mut dyn Rows, key: &[u8], is_removed: &dyn Fn(&[u8]) -> bool) -> Result<(), RowError> {
-    let (begin, mut ids) = (note(key, 0, b""), Vec::new());
-    rows.scan(&begin, &note(key, 1, b""), &mut |row, _| {
-        ids.extend(Some(&row[begin.len()..]).filter(|id| is_removed(id)).map(<[u8]>::to_vec));
-        true
-    })?;
-    ids.iter().try_for_each(|id| gone(rows, key, id))
+/// How the notes are removed when a range of entries is removed in bulk.
+pub(crate) enum NoteRemoval {
+    /// One by one. These are the ids of the late entries in the range.
+    Only(Vec<Vec<u8>>),
+    /// In bulk. These are the ids of the late entries outside the range.
+    AllBut(Vec<Vec<u8>>),
+}
+
+/// `None` if there are many late entries both in the range and outside it.
+pub(crate) fn plan_removal(rows: &dyn Rows, key: &[u8], entries: &RowRange) -> Result<Option<NoteRemoval>, RowError> {
+    let (prefix, first, end) = (element_prefix(key, Kind::Stream), note(key, 0, b""), note(key, 1, b""));
+    let edge = |row: &[u8]| row.strip_prefix(prefix.as_slice()).map_or_else(|| end.clone(), |id| note(key, 0, id));
+    let ids_in = |notes: RowRange| -> Result<Option<Vec<Vec<u8>>>, RowError> {
+        let mut ids = Vec::new();
+        let next = scan_slice(rows, &notes, NOTES_AT_ONCE, &mut |row, _| ids.push(row[first.len()..].to_vec()))?;
+        Ok(next.is_none().then_some(ids))
+    };
+    if let Some(inside) = ids_in(edge(&entries.start)..edge(&entries.end))? {
+        return Ok(Some(NoteRemoval::Only(inside)));
+    }
+    let (before, after) = (ids_in(first.clone()..edge(&entries.start))?, ids_in(edge(&entries.end)..end.clone())?);
+    Ok(before.zip(after).map(|(before, after)| NoteRemoval::AllBut([before, after].concat())))
+}
+
+/// The rows of all notes of a stream.
+pub(crate) fn all_notes(key: &[u8]) -> RowRange {
+    note(key, 0, b"")..note(key, 2, b"")
 }
 
 /// The rows that note an entry; none unless it came late.
@@ -128,5 +148,7 @@ fn note(key: &[u8], kind: u8, rest: &[u8]) -> Vec<u8> {
     row
 }
 
+/// So many notes are removed or written back in about 10 ms.
+const NOTES_AT_ONCE: u64 = 1024;
 const ID_BYTES: usize = 16;
 const PLACE_BYTES: usize = ID_BYTES + 4;

@@ -32,14 +32,16 @@ mod place;
 mod plain_string;
 mod range_counts;
 mod reconcile;
+mod resets;
 mod row;
+mod sliced_deletion;
 mod slicing;
 mod span_rows;
 mod tail;
 mod usage;
 
 pub use apply::{StoredHead, apply, apply_op};
-pub use bulk::{BulkRows, RowRange, count_rows};
+pub use bulk::{BulkRows, RowRange, UNSEEN_ROWS_MAX, count_rows};
 pub use cell::{Cell, Sibling, Visible, score_of_value};
 pub use contexts::Contexts;
 pub use counter::Count;
@@ -60,11 +62,14 @@ pub use place::{PLACE_BYTES_MAX, address_of, cell_span, hash_span, key_of_span, 
 pub use plain_string::PlainString;
 pub use range_counts::{CountedRange, Counts, RangeCounts};
 pub use reconcile::{Incoming, install, merge, settling};
+pub use resets::KeyResets;
 pub use row::{
     Meeting, RowError, RowKind, Rows, element_of, element_prefix, element_row, expiry_of, expiry_row, expiry_span,
     head_of, head_row, head_span, put_head_row, score_bytes, score_from_bytes, score_of, score_prefix, score_row,
+    size_cost,
 };
-pub use slicing::{keys_slice, remove_slice, rows_changed_by};
+pub use sliced_deletion::{DeletionSlice, SlicedDeletion};
+pub use slicing::{keys_slice, rows_changed_by};
 pub use span_rows::{DigestScan, FINGERPRINT_BYTES, Known, Room, SpanRows, SpanWriter, fingerprints};
 pub use tail::{Tail, Touched};
 pub use usage::KeyUsage;

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use lc_core::{Dot, Span};
 
 use crate::apply::{apply, apply_op};
-use crate::deletion::{Resets, delete, keys, remove_span};
+use crate::deletion::{delete, keys, remove_span};
 use crate::head::write_head;
 use crate::place::{key_of_place, key_span, place_at, place_of};
+use crate::resets::Resets;
 use crate::row::head_row;
 use crate::{Contexts, Entry, Head, Kind, Op, RowError, Rows, Stamp};
 

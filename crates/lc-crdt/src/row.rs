@@ -136,7 +136,8 @@ pub trait Rows {
         true
     }
 
-    /// Bulk removal, if the store can do it at this moment. It must not offer it while an op applies to only some cells.
+    /// Bulk removal, if the store can do it at this moment. It must not offer it while an op applies to only some cells,
+    /// except to a [`crate::SlicedDeletion`].
     fn bulk(&mut self) -> Option<&mut dyn BulkRows> {
         None
     }
@@ -151,8 +152,11 @@ pub trait Rows {
         false
     }
 
-    /// Counts other work against the budget, as this many lookups. The next access fails if the budget is used up.
-    fn charge(&self, _lookups: u32) {}
+    /// Counts other work against the budget, as this many lookups. False if the budget is used up; the command is then
+    /// repeated, whatever it returns.
+    fn charge(&self, _lookups: u32) -> bool {
+        true
+    }
 
     /// Where commands report the keys that they use; `None` unless there are cache tables.
     fn key_usage(&self) -> Option<&dyn crate::KeyUsage> {
@@ -358,6 +362,13 @@ fn keyed(tag: u8, key: &[u8]) -> Vec<u8> {
     put_varint(&mut row, key.len() as u64);
     row.extend_from_slice(key);
     row
+}
+
+/// What reading a value costs beyond a short one, in rows: one for each KiB. Every limit on the rows that one hold of a
+/// node's lock may visit adds this. It is capped, so that one value of any size fits into a command's budget.
+#[inline]
+pub fn size_cost(value: &[u8]) -> u64 {
+    (value.len() as u64 >> 10).min(4096)
 }
 
 pub(crate) fn hash32(bytes: &[u8]) -> [u8; 4] {

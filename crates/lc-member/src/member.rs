@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
-use lc_crdt::{Entry, JoinedKeys};
+use lc_crdt::JoinedKeys;
 use lc_db::{Reply, View, WatchStamp};
 use lc_env::Disk;
 use lc_journal::{Position, SyncJob};
@@ -92,7 +92,6 @@ use reads::requests::Requests;
 use slices::batches::{EntryBatch, Received};
 use slices::key_set::first_of_each_key;
 use state_transfer::StateTransfer;
-use storage::disk_repair;
 use storage::disk_repair::DiskRepair;
 use storage::flush::Flushes;
 use storage::retention::Retention;
@@ -627,6 +626,7 @@ impl Member {
         if self.broken {
             return;
         }
+        self.begin_arrivals();
         let mut last: Option<(Message, Bytes)> = None;
         let (count, mut outputs) = (outputs.len(), outputs.into_iter());
         while let Some(output) = outputs.next() {
@@ -664,10 +664,8 @@ impl Member {
         let (entry, bytes, samples) = (&kept.entry, &kept.bytes, kept.samples());
         // A long write of this node may have locked a key. The entry is concurrent with that write, and does not wait.
         self.records.ignores_locks = true;
-        let is_deferred = self.goes_to_backlog(entry);
-        let ended = if is_deferred { Vec::new() } else { self.ended_before(entry) };
         // Replication counts it as applied from here on, so a failure must stop this member for good.
-        let applied = if is_deferred { Ok(()) } else { self.apply_whole(now, entry) };
+        let applied = self.apply_at_once(now, entry).map_err(|error| error.to_string());
         if self.tables.has_primaries() {
             self.overtake_long_writes(&entry.ops, samples);
             let keys = first_of_each_key(&entry.ops).filter_map(lc_crdt::Op::key);
@@ -679,25 +677,25 @@ impl Member {
             self.exchange.answered.applied(now, entry);
         }
         self.note_uncommitted(entry, samples);
-        if !is_deferred {
-            self.quotas.context().note_ops(&entry.ops);
-            self.note_notices(entry, &ended);
+        if let Some(applied) = applied.as_ref().ok().filter(|applied| applied.is_complete) {
+            self.note_notices(entry, &applied.expired);
             self.state_transfer.ranges.applied(entry, bytes.len());
         }
         self.records.ignores_locks = false;
         self.note_conflicts();
-        let appended = applied.and_then(|()| {
-            self.write_path.journal.append(entry.dot.replica.0, entry.dot.seq, bytes).map_err(|error| error.to_string())
+        let appended = applied.and_then(|applied| {
+            let end = self.write_path.journal.append(entry.dot.replica.0, entry.dot.seq, bytes);
+            end.map(|_| applied).map_err(|error| error.to_string())
         });
         match appended {
-            Ok(_) => {
+            Ok(applied) => {
                 self.write_path.unsynced.appended(self.write_path.journal.appended(), entry.dot);
                 self.counters.entries_applied += 1;
                 self.note_traced(entry.dot, entry.hlc, bytes.len());
-                if is_deferred {
+                if !applied.is_complete {
                     // The entry may lock keys before its rows show that.
                     self.records.may_have_locks = true;
-                    self.add_to_backlog(kept);
+                    self.add_to_backlog(kept, applied);
                 }
             }
             Err(error) => {
@@ -705,16 +703,6 @@ impl Member {
                 self.health.fail(format!("apply {}: {error}", entry.dot));
             }
         }
-    }
-
-    fn apply_whole(&mut self, now: Time, entry: &Entry) -> Result<(), String> {
-        self.look_for_popped_twice();
-        self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
-        let applied = disk_repair::apply_readable(&mut self.records, &self.state_transfer.ranges, entry);
-        self.records.set_writer(None);
-        self.count_popped_twice(entry);
-        self.note_fresh(now, &entry.ops);
-        applied.map_err(|error| error.to_string())
     }
 }
 

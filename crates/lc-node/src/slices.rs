@@ -114,7 +114,8 @@ impl Node {
             return false;
         }
         let until = self.now() + PART_WAIT_MAX;
-        while !self.member.read().has_room_for_part() && self.now() < until && !self.stopping.load(Ordering::SeqCst) {
+        while !self.member.read().can_commit_part(write) && self.now() < until && !self.stopping.load(Ordering::SeqCst)
+        {
             lc_env::pause(PART_POLL);
         }
         let mut member = self.member.write();

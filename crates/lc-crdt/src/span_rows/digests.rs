@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::walk::row_hash;
-use crate::row::{element_prefix, head_of, head_span, past};
+use crate::row::{element_prefix, head_of, head_span, past, size_cost};
 use crate::{Digest, Head, Kind, RowError, Rows};
 
 /// The position of the scan. A large collection takes several steps.
@@ -32,7 +32,7 @@ impl DigestScan {
         self.hash
     }
 
-    /// Reads up to `rows_max` rows, and passes the key hash and the digest of each to `visit`. Returns whether all rows
+    /// Reads up to `rows_max` short rows, and passes the key hash and the digest of each to `visit`. Returns whether all rows
     /// have been read.
     pub fn advance(
         &mut self,
@@ -48,7 +48,7 @@ impl DigestScan {
         }
         let (heads, mut outcome) = (self.heads.clone(), Ok(()));
         rows.scan(&heads.start, &heads.end, &mut |row, bytes| {
-            (self.hash, left) = (row_hash(row), left - 1);
+            (self.hash, left) = (row_hash(row), left.saturating_sub(1 + size_cost(bytes) as usize));
             if wanted(head_of(row)) {
                 visit(self.hash, Digest::salted(self.salt, row, bytes));
                 self.elements = element_ranges(head_of(row), bytes);
@@ -73,7 +73,7 @@ impl DigestScan {
         {
             rows.scan(&range.start, &range.end, &mut |row, bytes| {
                 visit(self.hash, Digest::salted(self.salt, row, bytes));
-                *left -= 1;
+                *left = left.saturating_sub(1 + size_cost(bytes) as usize);
                 if *left == 0 {
                     self.elements.push(after(row)..range.end.clone());
                 }

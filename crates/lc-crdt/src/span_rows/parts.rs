@@ -4,10 +4,10 @@ use bytes::Bytes;
 use lc_core::Span;
 
 use super::SpanRows;
-use super::walk::{ends_behind, meets, walk};
+use super::walk::{Seen, ends_behind, meets, walk};
 use crate::Rows;
 use crate::place::{key_of_place, key_span, place_of};
-use crate::row::head_of;
+use crate::row::{head_of, size_cost};
 
 impl SpanRows {
     /// The beginning of `span` that has about `cells_max` cells or fewer, both in these records and in `rows`, and the
@@ -21,13 +21,19 @@ impl SpanRows {
     ) -> (Span, usize) {
         let (mut own_left, mut sent_left) = (cells_max, cells_max);
         // The installation replaces a row that does not decode, and reports one that cannot be read.
-        let own_end = walk(rows, span, wanted, &mut own_left, &mut |_| Ok(true)).ok().flatten();
+        let mut size = 0;
+        let mut fits = |cell: Seen<'_>| {
+            let is_full = size >= cells_max;
+            size += size_cost(cell.bytes) as usize;
+            Ok(!is_full)
+        };
+        let own_end = walk(rows, span, wanted, &mut own_left, &mut fits).ok().flatten();
         let end = own_end.into_iter().chain(self.end_after(span, &mut sent_left)).min().map(|end| {
             let key_start = key_span(&key_of_place(&end).1).from;
             if key_start > span.from { key_start } else { end }
         });
         let part = Span { from: span.from.clone(), to: end.unwrap_or_else(|| span.to.clone()) };
-        (part, cells_max - own_left.min(sent_left))
+        (part, cells_max - own_left.min(sent_left) + size)
     }
 
     /// Counts the cells of these records in a range, and returns the position of the first one beyond `left`.

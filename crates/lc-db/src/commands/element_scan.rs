@@ -27,7 +27,7 @@ pub(super) fn run(
             if !page.takes(hash) {
                 return false;
             }
-            if options.accepts(field) {
+            if options.accepts(view, field) {
                 let bytes = field.len() + cell.winner().map_or(0, |sibling| sibling.value.len());
                 page.found(bytes);
                 full = view.take(bytes);

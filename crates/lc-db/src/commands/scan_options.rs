@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 use crate::arguments::{Args, int, is};
-use crate::{Error, Reply, View, glob};
+use crate::{Error, Reply, View};
 
 /// The options of one call.
 pub(super) struct ScanOptions<'a> {
@@ -48,13 +48,13 @@ impl<'a> ScanOptions<'a> {
     }
 
     /// Whether a key, field or member passes `MATCH`.
-    pub(super) fn accepts(&self, name: &[u8]) -> bool {
-        self.pattern.is_none_or(|pattern| glob::matches(pattern, name))
+    pub(super) fn accepts(&self, view: &View<'_>, name: &[u8]) -> bool {
+        self.pattern.is_none_or(|pattern| view.matches(pattern, name))
     }
 
     /// Whether a key passes `MATCH`, and is one that a listing shows.
-    pub(super) fn accepts_key(&self, key: &[u8]) -> bool {
-        self.accepts(key) && crate::databases::is_listed(key, self.pattern.unwrap_or_default())
+    pub(super) fn accepts_key(&self, view: &View<'_>, key: &[u8]) -> bool {
+        self.accepts(view, key) && crate::databases::is_listed(key, self.pattern.unwrap_or_default())
     }
 
     /// Whether a key's type passes `TYPE`. No key passes an unknown type.

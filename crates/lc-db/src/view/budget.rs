@@ -1,20 +1,27 @@
 //! A limit on the rows that a read may visit while it holds the node's lock.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
-use lc_crdt::{RowError, Rows};
+use lc_crdt::{RowError, Rows, size_cost};
 
 use super::View;
-use crate::{Error, Reply};
+use crate::{Error, Reply, glob};
 
 impl View<'_> {
     /// Runs a read, and stops it once it has visited so many rows that other clients would notice. Returns `None` then,
     /// and the caller runs the read again on a snapshot.
     pub fn read_briefly(&self, run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Option<Result<Reply, Error>> {
-        let rows = Budgeted { rows: self.rows, left: Cell::new(BUDGET) };
+        let rows = Budgeted { rows: self.rows, left: Cell::new(BUDGET), last_large_row: RefCell::default() };
         let outcome = run(&View { rows: &rows, beyond: self.beyond.clone(), ..self.leaving_out(self.unlisted) });
         (rows.left.get() > 0 && !outcome.as_ref().is_err_and(Error::is_over_budget)).then_some(outcome)
+    }
+
+    /// Whether a key or a field matches a client's pattern. The worst case is the product of both lengths, so it counts
+    /// against the budget first.
+    pub(crate) fn matches(&self, pattern: &[u8], name: &[u8]) -> bool {
+        let lookups = u32::try_from(pattern.len() * name.len() / MATCH_STEPS_PER_LOOKUP).unwrap_or(u32::MAX);
+        (lookups == 0 || self.rows.charge(lookups)) && glob::matches(pattern, name)
     }
 
     /// Whether a long command is stopped, and repeated on a snapshot.
@@ -26,6 +33,8 @@ impl View<'_> {
 struct Budgeted<'a> {
     rows: &'a dyn Rows,
     left: Cell<u32>,
+    /// Commands read a head several times, and its size counts once.
+    last_large_row: RefCell<Vec<u8>>,
 }
 
 impl Budgeted<'_> {
@@ -48,7 +57,9 @@ impl Budgeted<'_> {
         // A scan that stops at this limit has used up the budget.
         let allowed = self.left.get() / DEAD_ROW_COST + 1;
         let mut left = u64::from(allowed);
-        self.rows.scan_within(range, down, &mut left, &mut |row, value| self.spend(1) && visit(row, value))?;
+        let mut visit =
+            |row: &[u8], value: &Bytes| self.spend(1 + size_cost(value) as u32 * SIZE_COST) && visit(row, value);
+        self.rows.scan_within(range, down, &mut left, &mut visit)?;
         self.check(LOOKUP_COST + DEAD_ROW_COST * (allowed - left as u32))
     }
 }
@@ -56,7 +67,12 @@ impl Budgeted<'_> {
 impl Rows for Budgeted<'_> {
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
         self.check(LOOKUP_COST)?;
-        self.rows.get(row)
+        let value = self.rows.get(row)?;
+        let cost = value.as_deref().map_or(0, size_cost) as u32 * SIZE_COST;
+        if cost > 0 && self.last_large_row.replace(row.to_vec()) != row {
+            self.spend(cost);
+        }
+        Ok(value)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
@@ -83,8 +99,8 @@ impl Rows for Budgeted<'_> {
         true
     }
 
-    fn charge(&self, lookups: u32) {
-        self.spend(lookups * LOOKUP_COST);
+    fn charge(&self, lookups: u32) -> bool {
+        self.spend(lookups.saturating_mul(LOOKUP_COST))
     }
 
     fn replace(&mut self, _row: Vec<u8>, _old: Option<&Bytes>, _new: Option<Bytes>) {
@@ -100,3 +116,27 @@ const BUDGET: u32 = 20_000;
 const LOOKUP_COST: u32 = 4;
 /// A removed row has a tombstone and an older version.
 const DEAD_ROW_COST: u32 = 2;
+/// For each unit of [`size_cost`]. A value that is not cached is copied into new memory, which is slow.
+const SIZE_COST: u32 = 4;
+/// About 10 µs in the worst case, which usual patterns are far from.
+const MATCH_STEPS_PER_LOOKUP: usize = 2048;
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Replica;
+
+    #[test]
+    fn large_values_and_costly_patterns_count_against_the_budget() {
+        let (mut paris, value, name) = (Replica::new(1), "v".repeat(1 << 20), "a".repeat(8000));
+        (0..30).for_each(|_| _ = paris.run(&format!("RPUSH list {value}")));
+        paris.run(&format!("HSET {name} {name} 1"));
+        let is_brief = |line: &str| {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            super::View::new(&paris.rows, 0, 0).read_briefly(&mut |view| crate::read_command(&words, view)).is_some()
+        };
+        assert!(is_brief("LRANGE list 0 2") && !is_brief("LPOS list absent"));
+        for command in ["KEYS".to_owned(), "SCAN 0 MATCH".to_owned(), format!("HSCAN {name} 0 MATCH")] {
+            assert!(is_brief(&format!("{command} *ab")) && !is_brief(&format!("{command} *{}b", &name[..4000])));
+        }
+    }
+}

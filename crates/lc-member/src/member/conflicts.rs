@@ -101,11 +101,11 @@ impl Member {
         let (start, end) = head_span(0);
         let (mut looked, mut outcome, mut bad) = (0, Conflicts::default(), None);
         self.records.scan(from.unwrap_or(&start), &end, &mut |row, bytes| {
-            if looked == limit {
+            if looked >= limit {
                 outcome.next = Some(row.to_vec());
                 return false;
             }
-            looked += 1;
+            looked += 1 + lc_crdt::size_cost(bytes) as usize;
             let key = head_of(row);
             if is_wanted(key) {
                 match Head::decode(bytes.clone()) {

@@ -196,9 +196,9 @@ impl Records {
         let Some(index) = &self.cache_index else { return };
         let Some(from) = &index.search_from else { return };
         let (mut left, mut next) = (ROWS_PER_TICK, None);
-        let scanned = self.table.visit(from, &head_span(0).1, false, &mut |row, _| {
+        let scanned = self.table.visit(from, &head_span(0).1, false, &mut |row, value| {
             index.changed(head_of(row));
-            left -= 1;
+            left = left.saturating_sub(1 + lc_crdt::size_cost(value) as usize);
             next = Some(row.to_vec());
             left > 0
         });
@@ -213,8 +213,8 @@ impl Records {
     fn measure_cached_keys(&self, now_ms: u64) {
         let Some(index) = &self.cache_index else { return };
         for cache in index.caches.values() {
-            let (mut table, mut rows) = (cache.lock(), 0);
-            while rows < ROWS_PER_TICK
+            let (mut table, mut rows, size_read) = (cache.lock(), 0, self.size_read());
+            while rows + ((self.size_read() - size_read) as usize) < ROWS_PER_TICK
                 && let Some(key) = table.next_unmeasured()
             {
                 let is_own = index.cache_of(&key).is_some_and(|own| std::ptr::eq(own, cache));
@@ -250,7 +250,7 @@ impl Records {
             self.scan(&prefix, &end, &mut |row, value| {
                 (count, sum) = (count + 1, sum + (row.len() + value.len()) as u64);
                 latest_ms = latest_ms.max(Cell::decode(value.clone()).map_or(0, |cell| written_ms(&cell)));
-                count < SAMPLED_ELEMENTS
+                count < SAMPLED_ELEMENTS && sum < SAMPLED_BYTES
             })?;
             *rows += count as usize + 4;
             bytes += sum.saturating_mul(head.length(kind)) / count.max(1);
@@ -265,5 +265,6 @@ const TAKE_OVER_AFTER: Time = Time::from_secs(3);
 /// A few milliseconds of work.
 const ROWS_PER_TICK: usize = 8192;
 const SAMPLED_ELEMENTS: u64 = 64;
+const SAMPLED_BYTES: u64 = 4 << 20;
 /// A key's share of the index, so that the limit bounds the index too.
 const KEY_OVERHEAD_BYTES: u64 = 128;

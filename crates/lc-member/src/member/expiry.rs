@@ -174,7 +174,7 @@ impl Member {
         let after = |(end_ms, key): (u64, Bytes)| [expiry_row(end_ms, &key), vec![0]].concat();
         let from = self.upkeep.expiring.place.take().map(after).filter(|from| *from < to).unwrap_or(first);
         let (mut due, mut looked, mut rows) = (Vec::new(), 0, 0);
-        let (mut place, mut held_ms) = (None, u64::MAX);
+        let (mut place, mut held_ms, size_read) = (None, u64::MAX, self.records.size_read());
         let scanned = self.records.scan(&from, &expiry_span(u64::MAX).1, &mut |row, _| {
             let (end_ms, key) = expiry_of(row);
             if end_ms > bounds.own_ms {
@@ -183,7 +183,7 @@ impl Member {
             }
             looked += 1;
             due.extend(self.due_key(end_ms, key, bounds).inspect(|due| rows += due.rows));
-            let more = rows < REMOVED_AT_ONCE && looked < LOOKED_AT_ONCE;
+            let more = rows + self.records.size_read() - size_read < REMOVED_AT_ONCE && looked < LOOKED_AT_ONCE;
             if !more {
                 place = Some((end_ms, Bytes::copy_from_slice(key)));
             }

@@ -74,20 +74,17 @@ impl Member {
         (std::mem::take(&mut notifier.messages), std::mem::take(&mut notifier.dropped))
     }
 
-    /// The keys whose time was over when an entry removed them; asked before it is applied.
-    pub(super) fn ended_before(&self, entry: &Entry) -> Vec<Bytes> {
+    /// The key that an op deletes, if notifications have to say that it had expired. Call before the op is applied.
+    pub(super) fn expired_key(&self, entry: &Entry, op: &Op) -> Option<Bytes> {
+        let Op::Delete { key, .. } = op else { return None };
         if !self.exchange.notifier.notices.tell_anything() {
-            return Vec::new();
+            return None;
         }
-        let ended = |key: &Bytes| {
-            let row = self.records.get(&head_row(key)).ok().flatten();
-            life_of(row.as_ref()).1.is_some_and(|end_ms| end_ms <= entry.hlc.ms())
-        };
-        let deleted = entry.ops.iter().filter_map(|op| if let Op::Delete { key, .. } = op { Some(key) } else { None });
-        deleted.filter(|key| ended(key)).cloned().collect()
+        let head = self.records.get(&head_row(key)).ok().flatten();
+        life_of(head.as_ref()).1.is_some_and(|end_ms| end_ms <= entry.hlc.ms()).then(|| key.clone())
     }
 
-    /// Like [`Member::ended_before`], for this node's current write, which has already changed the rows.
+    /// Like [`Member::expired_key`], for all ops of this node's current write, which has already changed the rows.
     pub(super) fn expired_before_own(&self, entry: &Entry) -> Vec<Bytes> {
         let notifier = &self.exchange.notifier;
         if !notifier.notices.tell_anything() || notifier.removes_ended {

@@ -114,16 +114,17 @@ impl Member {
     pub(super) fn walk_placements(&mut self) {
         self.look_for_foreign_rows();
         let Some(from) = self.records.shares.walk_from().map(<[u8]>::to_vec) else { return };
-        let mut rows = Vec::new();
+        let (mut rows, mut cost) = (Vec::new(), 0);
         let mut take = |row: &[u8], value: &Bytes| {
             rows.push((Bytes::copy_from_slice(row), value.clone()));
-            rows.len() < ROWS_AT_ONCE
+            cost += 1 + lc_crdt::size_cost(value);
+            cost < ROWS_AT_ONCE
         };
         let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan(&from, LAST_ROW, &mut take));
         if !fetches.is_empty() || scanned.is_err() && self.met_corruption() || self.records.is_removal_cold(&rows) {
             return;
         }
-        let ends = rows.len() < ROWS_AT_ONCE;
+        let ends = cost < ROWS_AT_ONCE;
         let tables = self.tables.clone();
         let astray = self.records.shares.walked(&tables, rows, ends);
         self.counters.rows_removed_elsewhere += astray.len() as u64;
@@ -150,4 +151,4 @@ impl Member {
 }
 
 /// Rows that are walked over in one tick.
-const ROWS_AT_ONCE: usize = 1000;
+const ROWS_AT_ONCE: u64 = 1000;

@@ -10,6 +10,7 @@
 //! Start at [`Member::within_budget`], then read `long_write.rs` and `backlog.rs`.
 
 mod backlog;
+mod backlog_limits;
 pub(crate) mod batches;
 mod clearing;
 mod encoded_ops;
@@ -17,6 +18,7 @@ pub(crate) mod jobs;
 pub(crate) mod key_set;
 pub(crate) mod long_write;
 mod overlay;
+mod schedule;
 mod write_locks;
 
 use bytes::Bytes;
@@ -26,7 +28,8 @@ use parking_lot::Mutex;
 
 use super::Member;
 use backlog::Backlog;
-pub(super) use backlog::Delayed;
+pub(super) use backlog_limits::Delayed;
+use backlog_limits::Delays;
 use jobs::LongJob;
 pub(super) use write_locks::Changes;
 use write_locks::WriteLocks;
@@ -34,8 +37,8 @@ use write_locks::WriteLocks;
 /// How much work may be done in one hold of the member.
 #[derive(Clone, Copy, Debug)]
 pub struct SliceSettings {
-    /// The work after which a write is repeated on a snapshot. A scanned row, a lookup or a change counts 3, and a
-    /// removed row that a scan steps over 6.
+    /// The work after which a write is repeated on a snapshot. A scanned row, a lookup or a change counts 3. A
+    /// removed row that a scan steps over counts 6, and so does each KiB that is read.
     pub write_budget: u32,
     /// An entry of another node that changes more rows than this is applied in slices.
     pub entry_rows_max: u64,
@@ -66,6 +69,7 @@ impl SliceSettings {
 #[derive(Default)]
 pub(super) struct Slices {
     backlog: Backlog,
+    delays: Delays,
     locks: WriteLocks,
     /// The long writes that have begun and not ended, and how many of them take locks.
     running: usize,

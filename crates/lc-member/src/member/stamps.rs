@@ -49,7 +49,7 @@ impl Member {
                 page.next = Some(row.to_vec());
                 return false;
             }
-            looked += 1;
+            looked += 1 + lc_crdt::size_cost(bytes) as usize;
             let key = key_of_row(row).filter(|key| table.is_none_or(|table| self.belongs(key, table)));
             if key.is_some() {
                 outcome =

@@ -11,7 +11,7 @@ use lc_policy::Tables;
 
 use crate::repair::cluster::Cluster;
 
-fn cluster(members: usize) -> Cluster {
+pub fn cluster(members: usize) -> Cluster {
     Cluster::with_settings(
         members,
         Arc::new(Tables::default().at_level(Level::NEWEST)),
@@ -39,38 +39,38 @@ pub fn run(txn: &mut Txn<'_>, lines: &str) -> Result<Reply, Error> {
     Ok(Reply::Array(replies))
 }
 
-fn write(cluster: &mut Cluster, at: usize, lines: &str) -> Result<Reply, Error> {
+pub fn write(cluster: &mut Cluster, at: usize, lines: &str) -> Result<Reply, Error> {
     let wall_ms = cluster.wall_ms();
     cluster.members[at].write(wall_ms, 1, &mut |txn| run(txn, lines)).0
 }
 
-fn read(cluster: &Cluster, at: usize, line: &str) -> Result<Reply, Error> {
+pub fn read(cluster: &Cluster, at: usize, line: &str) -> Result<Reply, Error> {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     cluster.members[at].read(cluster.wall_ms(), 1, &[], &mut |view| lc_db::read_command(&words, view)).0
 }
 
-fn is_locked<T>(outcome: Result<T, Error>) -> bool {
+pub fn is_locked<T>(outcome: Result<T, Error>) -> bool {
     outcome.is_err_and(|error| error.is_locked())
 }
 
-fn numbers(count: u64) -> String {
+pub fn numbers(count: u64) -> String {
     (0..count).map(|number| format!(" {number}")).collect()
 }
 
 /// A client's write, which takes the same steps as on a node, one at a time.
-struct Client {
+pub struct Client {
     lines: String,
     attempts: Option<Attempts>,
     long: Option<(Box<LongWrite>, bool)>,
 }
 
 impl Client {
-    fn new(lines: &str) -> Client {
+    pub fn new(lines: &str) -> Client {
         Client { lines: lines.to_owned(), attempts: None, long: None }
     }
 
     /// Returns the outcome once there is one.
-    fn step(&mut self, cluster: &mut Cluster, at: usize) -> Option<Result<Reply, Error>> {
+    pub fn step(&mut self, cluster: &mut Cluster, at: usize) -> Option<Result<Reply, Error>> {
         let (now, wall_ms, member) = (cluster.now(), cluster.wall_ms(), &mut cluster.members[at]);
         let run = &mut |txn: &mut Txn<'_>| run(txn, &self.lines);
         let outcome = match (self.long.take(), &self.attempts) {

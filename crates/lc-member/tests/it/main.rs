@@ -1,6 +1,7 @@
 //! The crate's integration tests, in one binary so that they are linked once.
 
 mod absent;
+mod backlog;
 mod backup;
 mod blocked;
 mod bulk_removal;

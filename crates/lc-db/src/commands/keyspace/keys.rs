@@ -2,7 +2,7 @@
 
 use crate::arguments::Args;
 use crate::databases::is_listed;
-use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, View, glob};
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, View};
 
 pub(crate) static COMMAND: Command = Command {
     name: "keys",
@@ -10,8 +10,7 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "pattern",
-    summary: "Returns all keys that match a pattern. Examines every key and blocks other clients meanwhile; SCAN works \
-        incrementally.",
+    summary: "Returns all keys that match a pattern. Examines every key; SCAN works incrementally.",
     concurrent: "",
     run: Run::Read(run),
 };
@@ -19,7 +18,7 @@ pub(crate) static COMMAND: Command = Command {
 fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let (mut found, mut full) = (Vec::new(), Ok(()));
     view.each_listed_key(0, &mut |_, key, _| {
-        if glob::matches(args[0], key) && is_listed(key, args[0]) {
+        if view.matches(args[0], key) && is_listed(key, args[0]) {
             full = view.take(key.len());
             found.push(Reply::bulk(key));
         }

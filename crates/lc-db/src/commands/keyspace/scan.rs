@@ -25,7 +25,7 @@ fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
         if !page.takes(hash) {
             return false;
         }
-        if options.accepts_key(key) && head.kind().is_some_and(|kind| options.accepts_kind(kind.name())) {
+        if options.accepts_key(view, key) && head.kind().is_some_and(|kind| options.accepts_kind(kind.name())) {
             page.found(key.len());
             found.push(Reply::bulk(key));
         }

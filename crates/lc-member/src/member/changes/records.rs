@@ -98,13 +98,13 @@ impl RecordReader {
     ) -> Result<Option<u32>, RowError> {
         let ((from, to), mut keys) = (head_span(from), Vec::new());
         let (mut examined, mut last, mut next) = (0, None, None);
-        member.records.scan(&from, &to, &mut |row, _| {
+        member.records.scan(&from, &to, &mut |row, value| {
             let hash = row.get(1..).and_then(<[u8]>::first_chunk).map(|hash| u32::from_be_bytes(*hash));
             if (examined >= HEADS_MAX || keys.len() >= READS_MAX) && hash != last {
                 next = hash;
                 return false;
             }
-            (examined, last) = (examined + 1, hash);
+            (examined, last) = (examined + 1 + lc_crdt::size_cost(value) as usize, hash);
             keys.extend(is_wanted(head_of(row)).then(|| Bytes::copy_from_slice(head_of(row))));
             true
         })?;

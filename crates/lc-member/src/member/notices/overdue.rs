@@ -51,8 +51,9 @@ impl Member {
                 next_row = row.to_vec();
                 return false;
             }
-            left -= 1;
-            let head = self.records.get(&head_row(key)).ok().flatten().and_then(|row| Head::decode(row).ok());
+            let stored = self.records.get(&head_row(key)).ok().flatten();
+            left = left.saturating_sub(1 + stored.as_deref().map_or(0, lc_crdt::size_cost) as usize);
+            let head = stored.and_then(|row| Head::decode(row).ok());
             let has_expired = |head: Head| head.exists() && head.expires_ms() == Some(end_ms) && !head.is_hidden();
             keys.extend(head.is_some_and(has_expired).then(|| Bytes::copy_from_slice(key)));
             true

@@ -1,71 +1,101 @@
 //! Entries that are in the journal and count as applied, but whose ops have not all changed the rows yet.
 //!
-//! The backlog is applied in order, a slice at a time. Its keys are locked, so no command sees a part of an entry. Ops
-//! on different keys commute, so other entries overtake the backlog unless they share a key with it. No flush begins
-//! while there is a backlog, so a restart replays its entries from the journal. State transfer pauses too.
+//! The backlog is applied a slice at a time. Its keys are locked, so no command sees a part of an entry. Ops on
+//! different keys commute, so an entry waits only for the earlier ones with which it shares a key. The slices go by
+//! turns to the oldest entry and to the smallest one. No flush begins while there is a backlog, so a restart replays
+//! its entries from the journal. State transfer pauses too.
 //!
 //! An entry whose rows are being fetched from a bucket waits here as well.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_crdt::{Entry, Op, RowError, Rows, remove_slice, rows_changed_by};
+use lc_crdt::{Entry, Op, RowError, Rows, SlicedDeletion, rows_changed_by};
 use lc_repl::Time;
 
 use super::batches::Received;
 use super::clearing::Clearing;
-use super::key_set::{EntryKeys, Keys};
+use super::key_set::{EntryKeys, Keys, first_of_each_key};
+use super::schedule::Schedule;
 use crate::member::Member;
-use crate::member::storage::disk_repair::apply_ops_readable;
+use crate::member::storage::disk_repair::{apply_ops_readable, change_readable, is_applied_to_missing};
+use crate::member::storage::records::locked_keys::EntryLock;
 use crate::member::storage::remote_rows::PREFETCHED_MAX;
 
 #[derive(Default)]
 pub(super) struct Backlog {
-    entries: VecDeque<Pending>,
-    /// Their encoded size.
+    entries: Schedule<Pending>,
+    /// The numbers of the entries that have a clear.
+    with_clears: Vec<u64>,
+    /// The encoded size of all entries.
     bytes: usize,
-    /// How many of them are this node's.
-    own: usize,
-    /// Since when a flush has been waiting for the backlog.
-    flush_waits_since: Option<Time>,
-    /// Since when a state transfer has been waiting for it.
-    transfer_waits_since: Option<Time>,
-    /// Whether the next op waits for rows from a bucket.
+    /// Whether the smallest entry gets the next slice.
+    is_turn_of_smallest: bool,
+    /// Whether the oldest entry waits for rows from a bucket.
     is_cold: bool,
+    /// The size of all values that were read before the entries that have just arrived.
+    size_read_before: u64,
+    /// The rows that the deletions among these entries are worth, beyond one for each op.
+    rows_deleted: u64,
 }
 
-/// Work that needs rows which match the applied vector.
-#[derive(Clone, Copy)]
-pub(in crate::member) enum Delayed {
-    Flush,
-    /// A step of a state transfer.
-    Transfer,
+impl Backlog {
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub(super) fn contains(&self, number: u64) -> bool {
+        self.entries.contains(number)
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether the oldest entry is at an op that takes many slices, and perhaps seconds.
+    pub(super) fn is_in_long_removal(&self) -> bool {
+        self.entries.iter().next().is_some_and(|oldest| oldest.deletion.is_some() || oldest.walk().is_some())
+    }
+}
+
+/// How far an entry was applied when it arrived.
+#[derive(Default)]
+pub(in crate::member) struct Applied {
+    pub is_complete: bool,
+    ops: usize,
+    /// The keys that had expired when these ops deleted them.
+    pub expired: Vec<Bytes>,
 }
 
 struct Pending {
     /// Shared with a state transfer.
     entry: Arc<Entry>,
     bytes: usize,
+    lock: EntryLock,
+    /// Its ops, and the rows that its large deletions have been worth so far.
+    size: u64,
     /// The index of the first op that is not applied.
     next: usize,
-    /// Set while that op is a deletion that takes several slices: the row at which it continues.
-    cursor: Option<Vec<u8>>,
-    /// Set while that op is a clear that takes several slices.
-    clearing: Option<Box<Clearing>>,
-    /// The indexes of the entry's clears.
-    clears: Vec<usize>,
+    /// Set while that op is a deletion that takes several slices.
+    deletion: Option<Box<SlicedDeletion>>,
+    /// The clears that are not applied, the last one first.
+    clears: Vec<Clearing>,
     /// The ops whose keyspace notifications are sent next, once they are applied: all ops, unless the keys are many.
     part: Range<usize>,
-    /// The keys that had expired when these ops deleted them; `None` until their first slice.
-    expired: Option<Vec<Bytes>>,
+    /// The keys that had expired when these ops deleted them.
+    expired: Vec<Bytes>,
 }
 
 impl Pending {
     fn ops_left(&self) -> impl Iterator<Item = (&Entry, &Op)> {
         self.entry.ops[self.next..].iter().map(|op| (&*self.entry, op))
+    }
+
+    /// The next op, if it is a clear that takes several slices.
+    fn walk(&self) -> Option<&Clearing> {
+        self.clears.last().filter(|clearing| clearing.is_walking)
     }
 
     /// The entry with only the ops of the current part.
@@ -84,11 +114,7 @@ impl Pending {
 impl Member {
     /// Whether some entries that count as applied are not in the rows yet.
     pub fn has_backlog(&self) -> bool {
-        !self.slices.backlog.entries.is_empty() && !self.broken
-    }
-
-    pub(super) fn has_own_backlog(&self) -> bool {
-        self.slices.backlog.own > 0 && !self.broken
+        !self.slices.backlog.is_empty() && !self.broken
     }
 
     /// Applies a slice of the backlog. Returns the entries that are complete now. They take a while to drop, so drop
@@ -108,11 +134,47 @@ impl Member {
         self.apply_backlog(u64::MAX);
     }
 
-    /// Whether an entry of another node goes to the backlog, because it is large, has to follow an entry there, or
-    /// needs rows from a bucket.
-    pub(in crate::member) fn goes_to_backlog(&mut self, entry: &Entry) -> bool {
+    /// Call before a batch of other nodes' entries.
+    pub(in crate::member) fn begin_arrivals(&mut self) {
+        (self.slices.backlog.size_read_before, self.slices.backlog.rows_deleted) = (self.records.size_read(), 0);
+    }
+
+    /// Whether the entries that have just arrived have deleted or read so much that their other ops have to wait.
+    fn are_arrivals_over_budget(&self) -> bool {
+        let Backlog { size_read_before, rows_deleted, .. } = self.slices.backlog;
+        let work = rows_deleted + self.records.size_read() - size_read_before;
+        self.settings.slices.is_some_and(|slices| work > slices.entry_rows_max)
+    }
+
+    /// Applies an entry of another node, as far as that takes little time. The rest goes to [`Member::add_to_backlog`].
+    pub(in crate::member) fn apply_at_once(&mut self, now: Time, entry: &Entry) -> Result<Applied, RowError> {
+        if self.goes_to_backlog(entry) {
+            return Ok(Applied::default());
+        }
+        let (mut expired, mut count, mut outcome) = (Vec::new(), 0, Ok(()));
+        self.look_for_popped_twice();
+        self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
+        for op in &entry.ops {
+            expired.extend(self.expired_key(entry, op));
+            outcome =
+                apply_ops_readable(&mut self.records, &self.state_transfer.ranges, entry, std::slice::from_ref(op));
+            count += 1;
+            // An entry does not show how large the values are that it replaces.
+            if outcome.is_err() || self.are_arrivals_over_budget() {
+                break;
+            }
+        }
+        self.records.set_writer(None);
+        self.count_popped_twice(entry);
+        self.note_fresh(now, &entry.ops[..count]);
+        self.quotas.context().note_ops(&entry.ops[..count]);
+        outcome.map(|()| Applied { is_complete: count == entry.ops.len(), ops: count, expired })
+    }
+
+    /// Whether an entry is large, has to follow an entry of the backlog, or needs rows from a bucket.
+    fn goes_to_backlog(&mut self, entry: &Entry) -> bool {
         let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return false };
-        if entry.ops.len() as u64 > rows_max || self.records.is_entry_cold(entry) {
+        if entry.ops.len() as u64 > rows_max || self.are_arrivals_over_budget() || self.records.is_entry_cold(entry) {
             return true;
         }
         if self.records.locked.has_clear() {
@@ -124,8 +186,10 @@ impl Member {
         self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
         let mut rows = 0;
         let is_large = entry.ops.iter().any(|op| {
-            rows += self.size_of_op(entry, op).0;
-            rows > rows_max
+            let of_op = self.size_of_op(entry, op).0;
+            rows += of_op;
+            self.slices.backlog.rows_deleted += of_op - 1;
+            rows > rows_max || self.are_arrivals_over_budget()
         });
         self.records.set_writer(None);
         is_large
@@ -134,107 +198,72 @@ impl Member {
     /// About how many rows an op changes one by one, and whether that takes several slices.
     pub(super) fn size_of_op(&mut self, entry: &Entry, op: &Op) -> (u64, bool) {
         let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return (1, false) };
-        // A clear also deletes the keys whose records are being fetched.
-        self.records.filling = matches!(op, Op::Clear { .. });
+        self.records.filling =
+            matches!(op, Op::Clear { .. }) || is_applied_to_missing(&self.records, &self.state_transfer.ranges, op);
         // Applying the op reports rows that cannot be read.
         let rows = rows_changed_by(&mut self.records, &entry.stamp(), op, rows_max).unwrap_or(1);
         self.records.filling = false;
         (rows, rows > rows_max)
     }
 
-    /// Whether an entry of another node has to be sent again later, because the backlog must shrink first.
-    pub(in crate::member) fn backlog_refuses(&self, entry: &Entry) -> bool {
-        let is_large = self.settings.slices.is_some_and(|slices| entry.ops.len() as u64 > slices.entry_rows_max);
-        let is_slow = || is_large || self.records.is_entry_cold(entry);
-        if self.is_backlog_full() {
-            return is_slow() || self.follows_backlog(entry);
-        }
-        self.is_backlog_overdue() && is_slow() || self.would_queue_too_many_rows(entry, is_large)
-    }
-
-    /// No flush runs until the backlog is empty, and the inbox can fill the backlog at once. So the rows of both count
-    /// as unflushed.
-    fn would_queue_too_many_rows(&self, entry: &Entry, is_large: bool) -> bool {
-        // The entry that the inbox waits for must not be refused because of the inbox.
-        let is_queued =
-            self.has_backlog() || is_large && entry.prev_seq > self.replicator.applied().get(entry.dot.replica);
-        is_queued && self.has_too_many_queued_rows() && (is_large || self.follows_backlog(entry))
-    }
-
-    fn has_too_many_queued_rows(&self) -> bool {
-        self.must_peers_wait_after(self.slices.backlog.bytes + self.replicator.inbox_bytes())
+    pub(super) fn follows_backlog(&self, entry: &Entry) -> bool {
+        self.has_backlog() && Keys::of_ops(&entry.ops).any(|keys| self.records.locked.is_in_backlog(keys))
     }
 
     /// Takes an entry that has been appended to the journal.
-    pub(in crate::member) fn add_to_backlog(&mut self, Received { entry, bytes, keys, .. }: Received) {
+    pub(in crate::member) fn add_to_backlog(
+        &mut self,
+        Received { entry, bytes, keys, .. }: Received,
+        applied: Applied,
+    ) {
         let keys = keys.map_or_else(|| EntryKeys::of(&entry.ops), |keys| *keys);
-        self.add_to_backlog_with(keys, entry, bytes.len());
+        self.add_to_backlog_with(keys, (entry, bytes.len()), applied);
     }
 
-    /// The same, for an entry whose keys are known already.
-    pub(super) fn add_to_backlog_with(&mut self, EntryKeys { hashes, clears }: EntryKeys, entry: Entry, bytes: usize) {
+    /// The same, for an entry whose keys are known already. Returns its number in the backlog.
+    pub(super) fn add_to_backlog_with(
+        &mut self,
+        keys: EntryKeys,
+        (entry, bytes): (Entry, usize),
+        Applied { ops: next, expired, .. }: Applied,
+    ) -> u64 {
         let entry = Arc::new(entry);
         self.state_transfer.ranges.applied(&entry, bytes);
-        self.records.locked.entry_added(hashes, !clears.is_empty());
+        let overtakes_clears = self.overtake_clears(&entry, &keys);
+        let earlier = self.records.locked.entries_before(&keys, overtakes_clears);
+        let clears: Vec<Clearing> =
+            keys.clears.iter().rev().filter(|index| **index >= next).map(|index| Clearing::of_op(*index)).collect();
+        let lock = self.records.locked.entry_added(keys);
         let is_in_parts = self.notices().tell_anything() && self.has_many_keys(&entry.ops);
         let part = if is_in_parts { self.part_from(&entry.ops, 0) } else { 0..entry.ops.len() };
-        let backlog = &mut self.slices.backlog;
+        let (backlog, number, size) = (&mut self.slices.backlog, lock.number, entry.ops.len() as u64);
         backlog.bytes += bytes;
-        backlog.own += usize::from(entry.dot.replica.node() == self.settings.node);
-        let pending = Pending { entry, bytes, next: 0, cursor: None, clearing: None, clears, part, expired: None };
-        backlog.entries.push_back(pending);
+        backlog.with_clears.extend((!clears.is_empty()).then_some(number));
+        let pending = Pending { entry, bytes, lock, size, next, deletion: None, clears, part, expired };
+        backlog.entries.add(number, pending, size, earlier.as_ref());
+        number
+    }
+
+    /// Applies the backlog's clears to the keys of an entry, if they are few. Returns whether that is complete.
+    fn overtake_clears(&mut self, entry: &Entry, keys: &EntryKeys) -> bool {
+        if !self.records.locked.has_clear() || keys.hashes.len() > OVERTAKING_KEYS_MAX || !keys.clears.is_empty() {
+            return false;
+        }
+        let keys: Vec<&Bytes> = first_of_each_key(&entry.ops).filter_map(Op::key).collect();
+        let ignored_locks = std::mem::replace(&mut self.records.ignores_locks, true);
+        keys.iter().for_each(|key| _ = self.clear_early(key));
+        self.records.ignores_locks = ignored_locks;
+        let is_complete = keys.iter().all(|key| self.records.locked.is_cleared(key));
+        if is_complete {
+            self.for_each_clear(|_, _, clearing| clearing.skip(&keys));
+        }
+        is_complete
     }
 
     /// About a slice of ops. It ends between two keys, so that a change of one key is announced once.
     fn part_from(&self, ops: &[Op], start: usize) -> Range<usize> {
         let length = self.settings.slices.unwrap_or_default().slice_rows.max(1) as usize;
         start..(start + length..ops.len()).find(|at| ops[*at].key() != ops[at - 1].key()).unwrap_or(ops.len())
-    }
-
-    /// Whether work that is due has to wait for the backlog. Work that is not due any more does not wait.
-    pub(in crate::member) fn backlog_delays(&mut self, work: Delayed, is_due: bool) -> bool {
-        let (now, backlog) = (self.last_time(), &mut self.slices.backlog);
-        let waits = is_due && !backlog.entries.is_empty();
-        let since = match work {
-            Delayed::Flush => &mut backlog.flush_waits_since,
-            Delayed::Transfer => &mut backlog.transfer_waits_since,
-        };
-        *since = waits.then(|| since.unwrap_or(now));
-        waits
-    }
-
-    pub(super) fn is_backlog_full(&self) -> bool {
-        self.slices.backlog.bytes > self.settings.replication.inbox_bytes / 2
-    }
-
-    /// Whether no more large entries are accepted, so that a stream of them cannot delay flushes or a state transfer
-    /// for ever.
-    pub(super) fn is_backlog_overdue(&self) -> bool {
-        let Backlog { flush_waits_since, transfer_waits_since, .. } = self.slices.backlog;
-        let has_waited = |since: Option<Time>, max| since.is_some_and(|at| self.last_time().saturating_sub(at) >= max);
-        let is_late = has_waited(transfer_waits_since, TRANSFER_WAIT_MAX)
-            || self.is_flush_waiting() && has_waited(flush_waits_since, FLUSH_WAIT_MAX);
-        is_late && !self.is_in_long_removal() || self.is_flush_waiting() && self.is_flush_behind()
-    }
-
-    /// Whether the current op removes many rows one by one. That can take many seconds; refusing entries would not
-    /// shorten it, and would stop replication.
-    fn is_in_long_removal(&self) -> bool {
-        self.slices.backlog.entries.front().is_some_and(|first| first.cursor.is_some())
-    }
-
-    /// Whether the entries that the backlog has refused should be requested again now.
-    pub(super) fn backlog_wants_entries(&self) -> bool {
-        let is_refusing = || self.is_backlog_full() || self.is_backlog_overdue() || self.has_too_many_queued_rows();
-        !self.has_backlog() || self.is_in_long_removal() && !is_refusing()
-    }
-
-    pub(super) fn is_flush_waiting(&self) -> bool {
-        self.slices.backlog.flush_waits_since.is_some() && self.health.writable().is_ok()
-    }
-
-    fn follows_backlog(&self, entry: &Entry) -> bool {
-        self.has_backlog() && Keys::of_ops(&entry.ops).any(|keys| self.records.locked.is_in_backlog(keys))
     }
 
     fn apply_backlog(&mut self, rows_max: u64) -> Vec<Arc<Entry>> {
@@ -247,61 +276,65 @@ impl Member {
             left = left.saturating_sub(self.clear_early(&key)).max(1);
             self.slices.unlocks += 1;
         }
-        while left > 0
-            && !self.broken
-            && let Some(mut pending) = self.slices.backlog.entries.pop_front()
-        {
-            if let Err(error) = self.apply_pending(&mut pending, &mut left, rows_max) {
+        self.slices.backlog.is_turn_of_smallest ^= true;
+        let mut is_of_smallest = self.slices.backlog.is_turn_of_smallest;
+        while left > 0 && !self.broken {
+            let entries = &mut self.slices.backlog.entries;
+            let Some(number) = (if is_of_smallest { entries.smallest() } else { entries.oldest() }) else { break };
+            let is_oldest = entries.oldest() == Some(number);
+            let Some(mut pending) = entries.take(number) else { break };
+            let is_cold = self.apply_part(&mut pending, &mut left, rows_max).unwrap_or_else(|error| {
                 self.fail_backlog(&pending.entry, &error);
-            }
-            if self.broken || pending.next < pending.part.end {
-                self.slices.backlog.entries.push_front(pending);
-                break;
-            }
-            let expired = pending.expired.take().unwrap_or_default();
-            self.note_notices(&pending.part_entry(), &expired);
-            if pending.next < pending.entry.ops.len() {
-                pending.part = self.part_from(&pending.entry.ops, pending.next);
-                self.slices.backlog.entries.push_front(pending);
+                false
+            });
+            if pending.next == pending.entry.ops.len() && !self.broken {
+                complete.push(self.finish_entry(pending));
                 continue;
             }
-            self.records.locked.entry_applied();
-            self.slices.backlog.bytes -= pending.bytes;
-            self.slices.backlog.own -= usize::from(pending.entry.dot.replica.node() == self.settings.node);
-            self.slices.unlocks += 1;
-            complete.push(pending.entry);
+            let size = pending.size;
+            self.slices.backlog.entries.put_back(number, pending, size);
+            if is_cold && is_oldest {
+                self.slices.backlog.is_cold = true;
+                break;
+            }
+            is_of_smallest &= !is_cold;
         }
         self.records.ignores_locks = ignored_locks;
         complete
     }
 
-    /// Applies the next ops of an entry, until `left` is used up.
-    fn apply_pending(&mut self, pending: &mut Pending, left: &mut u64, slice_rows: u64) -> Result<(), RowError> {
+    fn finish_entry(&mut self, Pending { entry, bytes, lock, .. }: Pending) -> Arc<Entry> {
+        let backlog = &mut self.slices.backlog;
+        backlog.entries.finish(lock.number);
+        backlog.with_clears.retain(|number| *number != lock.number);
+        backlog.bytes -= bytes;
+        self.records.locked.entry_applied(lock);
+        self.slices.unlocks += 1;
+        entry
+    }
+
+    /// Applies the next ops of an entry's current part, until `left` is used up. Returns whether it has stopped because
+    /// it needs rows from a bucket.
+    fn apply_part(&mut self, pending: &mut Pending, left: &mut u64, slice_rows: u64) -> Result<bool, RowError> {
         let must_not_wait = self.records.is_remote && slice_rows < u64::MAX;
-        if pending.expired.is_none() {
-            let (expired, fetches) =
-                lc_store::without_waiting_if(must_not_wait, || self.ended_before(&pending.part_entry()));
-            if !fetches.is_empty() {
-                self.slices.backlog.is_cold = true;
-                return Ok(());
-            }
-            pending.expired = Some(expired);
-        }
         let is_own = pending.entry.dot.replica == self.me;
         if !is_own {
             self.look_for_popped_twice();
         }
-        let (first, mut outcome) = (pending.next, Ok(()));
+        let (first, mut outcome) = (pending.next, Ok(false));
         self.records.set_writer(self.has_exact_rows().then_some(pending.entry.dot));
-        while *left > 0 && outcome.is_ok() && pending.next < pending.part.end {
-            if must_not_wait && self.is_next_op_cold(pending, slice_rows) {
-                self.slices.backlog.is_cold = true;
-                break;
-            }
-            outcome = self.continue_next_op(pending, slice_rows).map(|(rows, is_done)| {
-                *left = left.saturating_sub(rows);
-                pending.next += usize::from(is_done);
-            });
+        while *left > 0 && outcome == Ok(false) && pending.next < pending.part.end {
+            let size_read = self.records.size_read();
+            outcome = match must_not_wait && self.is_next_op_cold(pending, slice_rows) {
+                true => Ok(true),
+                false => self.continue_next_op(pending, slice_rows).map(|rows| {
+                    // Without a limit, `left` has to last for the whole backlog.
+                    if slice_rows < u64::MAX {
+                        *left = left.saturating_sub(rows.max(self.records.size_read() - size_read));
+                    }
+                    false
+                }),
+            };
         }
         self.records.set_writer(None);
         if !is_own {
@@ -310,17 +343,20 @@ impl Member {
             self.quotas.context().note_ops(&pending.entry.ops[first..pending.next]);
         }
         self.note_conflicts();
+        if outcome.is_ok() && pending.next == pending.part.end {
+            let expired = std::mem::take(&mut pending.expired);
+            self.note_notices(&pending.part_entry(), &expired);
+            pending.part = self.part_from(&pending.entry.ops, pending.next);
+        }
         outcome
     }
 
     /// Whether the next step of an entry needs rows from a bucket. Starts fetching them.
     fn is_next_op_cold(&self, pending: &Pending, slice_rows: u64) -> bool {
-        let (entry, cursor) = (&*pending.entry, pending.cursor.as_deref());
-        match (&entry.ops[pending.next], &pending.clearing) {
-            (Op::Clear { resets }, Some(clearing)) => {
-                self.is_clear_cold((entry, resets), (clearing, cursor), slice_rows)
-            }
-            (op, _) => self.records.is_op_cold(&entry.stamp(), op, cursor, slice_rows),
+        let (entry, deletion) = (&*pending.entry, pending.deletion.as_deref());
+        match pending.walk() {
+            Some(clearing) => self.is_clear_cold(entry, clearing, slice_rows),
+            None => self.records.is_op_cold(&entry.stamp(), &entry.ops[pending.next], deletion, slice_rows),
         }
     }
 
@@ -330,79 +366,99 @@ impl Member {
         self.slices.unlocks += 1;
     }
 
+    /// Visits the clears that are not applied yet, in their order.
+    fn for_each_clear(&mut self, mut visit: impl FnMut(&mut Member, &Entry, &mut Clearing)) {
+        for number in self.slices.backlog.with_clears.clone() {
+            let Some(mut pending) = self.slices.backlog.entries.take(number) else { continue };
+            pending.clears.iter_mut().rev().for_each(|clearing| visit(self, &pending.entry, clearing));
+            let size = pending.size;
+            self.slices.backlog.entries.put_back(number, pending, size);
+        }
+    }
+
     /// Applies the backlog's clears to a key that nothing else locks, and unlocks it. Returns the rows that this was
     /// worth.
     fn clear_early(&mut self, key: &Bytes) -> u64 {
         if !self.records.locked.awaits_only_clear(key) || self.broken {
             return 0;
         }
-        let (entries, mut total, mut is_cleared) = (std::mem::take(&mut self.slices.backlog.entries), 0, true);
-        for pending in &entries {
-            for &index in pending.clears.iter().filter(|index| **index >= pending.next) {
-                let Op::Clear { resets } = &pending.entry.ops[index] else { continue };
-                let clearing = pending.clearing.as_deref().filter(|_| index == pending.next);
-                let (rows, is_done) = self.clear_key((&pending.entry, resets), clearing, key).unwrap_or_else(|error| {
-                    self.fail_backlog(&pending.entry, &error);
+        let (mut total, mut is_cleared) = (0, true);
+        self.for_each_clear(|member, entry, clearing| {
+            // A later clear must not change a key that an earlier one is deleting in slices.
+            if is_cleared {
+                let (rows, is_done) = member.clear_key(entry, clearing, key).unwrap_or_else(|error| {
+                    member.fail_backlog(entry, &error);
                     (0, false)
                 });
-                (total, is_cleared) = (total + rows, is_cleared && is_done);
+                (total, is_cleared) = (total + rows, is_done);
             }
-        }
-        self.slices.backlog.entries = entries;
-        if is_cleared {
-            self.records.locked.key_cleared(key);
+        });
+        match is_cleared {
+            true => self.records.locked.key_cleared(key),
+            false => self.records.locked.key_not_cleared(key),
         }
         total
     }
 
-    /// Takes the next step of an entry's next op. Returns the rows that the step is worth, and whether the op is done.
-    fn continue_next_op(&mut self, pending: &mut Pending, slice_rows: u64) -> Result<(u64, bool), RowError> {
-        let Pending { entry, next, cursor, clearing, .. } = pending;
+    /// Takes the next step of an entry's next op. Returns the rows that the step is worth.
+    fn continue_next_op(&mut self, pending: &mut Pending, slice_rows: u64) -> Result<u64, RowError> {
+        let Pending { entry, next, deletion, clears, size, expired, .. } = pending;
         let op = &entry.ops[*next];
-        let Op::Clear { resets } = op else { return self.continue_op(entry, op, cursor, slice_rows) };
-        if clearing.is_none() && self.size_of_op(entry, op).1 {
-            *clearing = Some(Box::default());
+        if deletion.is_none() {
+            expired.extend(self.expired_key(entry, op));
         }
-        let Some(progress) = clearing else { return self.continue_op(entry, op, cursor, u64::MAX) };
-        let (rows, is_done) = self.continue_clear((entry, op, resets), (progress, cursor), slice_rows)?;
+        let (rows, is_done) = match clears.last_mut().filter(|clearing| clearing.index == *next) {
+            None => (self.continue_op(entry, op, deletion, slice_rows)?, deletion.is_none()),
+            Some(clearing) => {
+                clearing.is_walking = clearing.is_walking || self.size_of_op(entry, op).1;
+                match clearing.is_walking {
+                    true => self.continue_clear(entry, clearing, slice_rows)?,
+                    false => (self.continue_op(entry, op, deletion, slice_rows)?, true),
+                }
+            }
+        };
         if is_done {
-            *clearing = None;
+            clears.pop_if(|clearing| clearing.index == *next);
+            *next += 1;
+        } else {
+            *size = size.saturating_add(rows);
         }
-        Ok((rows, is_done))
+        Ok(rows)
     }
 
-    /// Like [`Member::continue_next_op`], for an op on one key. A deletion that would take longer than a slice first
-    /// removes its elements over several slices; `cursor` is set meanwhile.
+    /// Like [`Member::continue_next_op`], for an op on one key. A deletion that would take longer than a slice is
+    /// applied in several; `deletion` is set until it is complete.
     pub(super) fn continue_op(
         &mut self,
         entry: &Entry,
         op: &Op,
-        cursor: &mut Option<Vec<u8>>,
+        deletion: &mut Option<Box<SlicedDeletion>>,
         slice_rows: u64,
-    ) -> Result<(u64, bool), RowError> {
-        let is_deletion = matches!(op, Op::Delete { .. } | Op::RemoveSpan { .. });
-        let may_split =
-            is_deletion && slice_rows < u64::MAX && op.key().is_some_and(|key| !self.records.missing.has(key));
-        let (rows, is_large) = match cursor {
-            _ if !may_split => (1, false),
-            Some(_) => (slice_rows, true),
-            None => self.size_of_op(entry, op),
+    ) -> Result<u64, RowError> {
+        let Some(progress) = deletion else {
+            let is_deletion = matches!(op, Op::Delete { .. } | Op::RemoveSpan { .. });
+            let (rows, is_large) = if is_deletion { self.size_of_op(entry, op) } else { (1, false) };
+            if is_large {
+                *deletion = Some(Box::default());
+                return Ok(slice_rows);
+            }
+            apply_ops_readable(&mut self.records, &self.state_transfer.ranges, entry, std::slice::from_ref(op))?;
+            return Ok(rows);
         };
-        let (from, ranges) = (cursor.take().unwrap_or_default(), &self.state_transfer.ranges);
-        if is_large {
-            let remove = &mut |rows: &mut dyn Rows, removal: &Op| ranges.apply_op(rows, entry, removal);
-            // After an error the op is applied as a whole, which handles rows that cannot be read.
-            *cursor =
-                remove_slice(&mut self.records, (&entry.stamp(), op), (&from, slice_rows), remove).unwrap_or_default();
+        // A store is rebuilt from rows whose digest is exact.
+        self.records.allow_bulk_removal(Some(self.settings.bulk_removal_rows_min).filter(|_| !self.is_rebuilding()));
+        let (ranges, slice_rows) = (&self.state_transfer.ranges, slice_rows.min(DELETED_ROWS_MAX));
+        let advance = |rows: &mut dyn Rows| ranges.advance_deletion(rows, (entry, op), progress, slice_rows);
+        let is_done = change_readable(&mut self.records, ranges, op, advance);
+        self.records.allow_bulk_removal(None);
+        if is_done? != Some(false) {
+            *deletion = None;
         }
-        if cursor.is_none() {
-            apply_ops_readable(&mut self.records, ranges, entry, std::slice::from_ref(op))?;
-        }
-        Ok((if is_large { slice_rows } else { rows }, cursor.is_none()))
+        Ok(slice_rows)
     }
 }
 
-/// Longer than the largest entry takes.
-const FLUSH_WAIT_MAX: Time = Time::from_secs(3);
-/// A transfer treats a request that takes twice as long as a sign of congestion.
-const TRANSFER_WAIT_MAX: Time = Time::from_millis(500);
+/// An entry with more keys waits for the clears before it.
+const OVERTAKING_KEYS_MAX: usize = 128;
+/// A step of a deletion keeps its rows in memory.
+const DELETED_ROWS_MAX: u64 = 4096;

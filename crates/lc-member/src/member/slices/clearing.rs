@@ -4,99 +4,101 @@
 //! backlog walks over the keys, and deletes any key ahead of its turn when a command or another entry needs it. That key
 //! is unlocked at once, and no client waits for the whole walk.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
-use lc_crdt::{ElementReset, Entry, Op, RowError, keys_slice};
+use lc_crdt::{ElementReset, Entry, KeyResets, Op, RowError, SlicedDeletion, keys_slice};
 
 use crate::member::Member;
 use crate::member::storage::disk_repair::{apply_ops_readable, clear_marks_all_missing};
-use crate::unsynced::key_hash;
 
 /// The progress of one clear.
 #[derive(Default)]
 pub(super) struct Clearing {
-    resets: ResetIndex,
-    /// The keys that were read and are not deleted yet.
+    /// The index of the op in its entry.
+    pub index: usize,
+    /// Whether the clear has turned out to need several slices.
+    pub is_walking: bool,
+    resets: KeyResets,
+    /// The keys that were read and are not deleted yet, behind the large ones that commands wait for.
     keys: VecDeque<Bytes>,
     /// The row from which to read more keys; empty at the start.
     next_row: Vec<u8>,
     has_read_all: bool,
+    /// The deletion of a large key. That key stays locked meanwhile.
+    current: Option<(Op, Box<SlicedDeletion>)>,
+    /// The large keys that have been deleted, and the keys of entries that have overtaken the clear.
+    done: BTreeSet<Bytes>,
 }
 
-/// Finds the resets of one key among those of a clear. It is built in slices, because a clear has a reset for each
-/// counter.
-#[derive(Default)]
-struct ResetIndex {
-    /// The position of each key's last indexed reset, by the key's hash.
-    last: HashMap<u64, u32, FixedState>,
-    /// For each indexed reset, the previous one with the same hash.
-    previous: Vec<Option<u32>>,
-}
-
-impl ResetIndex {
-    /// Indexes up to `count` more resets, and returns how many.
-    fn extend(&mut self, all: &[ElementReset], count: usize) -> usize {
-        let first = self.previous.len();
-        self.last.reserve(all.len() - first);
-        for (position, reset) in all.iter().enumerate().skip(first).take(count) {
-            self.previous.push(self.last.insert(key_hash(&reset.at.key), position as u32));
-        }
-        self.previous.len() - first
+impl Clearing {
+    pub(super) fn of_op(index: usize) -> Clearing {
+        Clearing { index, ..Clearing::default() }
     }
 
-    /// The op that has the clear's effect on one key, and the rows that the search is worth.
-    fn deletion(&self, all: &[ElementReset], key: &Bytes) -> (Op, u64) {
-        let indexed = std::iter::successors(self.last.get(&key_hash(key)).copied(), |at| self.previous[*at as usize]);
-        let rest = &all[self.previous.len()..];
-        let resets = indexed.map(|at| &all[at as usize]).chain(rest).filter(|reset| reset.at.key == key);
-        (Op::Delete { key: key.clone(), resets: resets.cloned().collect() }, (rest.len() / COMPARISONS_PER_ROW) as u64)
+    /// Keeps the walk away from keys that are deleted already, and that another entry changes in slices.
+    pub(super) fn skip(&mut self, keys: &[&Bytes]) {
+        self.done.extend(keys.iter().map(|key| Bytes::copy_from_slice(key)));
+    }
+
+    fn resets_in<'a>(&self, entry: &'a Entry) -> &'a [ElementReset] {
+        match &entry.ops[self.index] {
+            Op::Clear { resets } => resets,
+            _ => &[],
+        }
+    }
+
+    /// The op that has the clear's effect on one key.
+    fn deletion(&self, entry: &Entry, key: &Bytes) -> Op {
+        Op::Delete { key: key.clone(), resets: self.resets.of(self.resets_in(entry), key) }
     }
 }
 
 impl Member {
-    /// Takes the next step of a clear. `cursor` is the position within a large key. Returns the rows that the step is
-    /// worth, and whether the clear is complete.
+    /// Takes the next step of a clear. Returns the rows that the step is worth, and whether the clear is complete.
     pub(super) fn continue_clear(
         &mut self,
-        (entry, op, resets): (&Entry, &Op, &[ElementReset]),
-        (clearing, cursor): (&mut Clearing, &mut Option<Vec<u8>>),
+        entry: &Entry,
+        clearing: &mut Clearing,
         slice_rows: u64,
     ) -> Result<(u64, bool), RowError> {
-        let indexed = clearing.resets.extend(resets, (slice_rows as usize).saturating_mul(INDEXED_PER_ROW));
+        let count = (slice_rows as usize).saturating_mul(INDEXED_PER_ROW);
+        let indexed = clearing.resets.extend(clearing.resets_in(entry), count);
         if indexed > 0 {
             return Ok((indexed.div_ceil(INDEXED_PER_ROW) as u64, false));
         }
-        if let Some(key) = clearing.keys.front() {
-            let (rows, is_done) =
-                self.continue_op(entry, &clearing.resets.deletion(resets, key).0, cursor, slice_rows)?;
-            if is_done {
-                clearing.keys.pop_front();
+        let (op, mut progress) = if let Some((op, progress)) = clearing.current.take() {
+            (op, Some(progress))
+        } else if let Some(key) = clearing.keys.pop_front() {
+            // Commands may be changing a key that was unlocked.
+            if clearing.done.contains(&key) || self.records.locked.is_cleared(&key) {
+                return Ok((1, false));
             }
-            return Ok((rows, false));
+            (clearing.deletion(entry, &key), None)
+        } else {
+            return self.read_keys(entry, clearing);
+        };
+        let was_large = progress.is_some();
+        let rows = self.continue_op(entry, &op, &mut progress, slice_rows)?;
+        if let Some(progress) = progress {
+            clearing.current = Some((op, progress));
+        } else if let Some(key) = op.key() {
+            clearing.done.extend(was_large.then(|| key.clone()));
+            self.records.locked.key_deleted(key);
         }
-        if clear_marks_all_missing(&self.records, &self.state_transfer.ranges) || self.read_keys(clearing).is_err() {
-            // The op itself handles rows that cannot be read.
-            apply_ops_readable(&mut self.records, &self.state_transfer.ranges, entry, std::slice::from_ref(op))?;
-            return Ok((1, true));
-        }
-        Ok((KEYS_AT_ONCE / 4, clearing.has_read_all && clearing.keys.is_empty()))
+        Ok((rows, false))
     }
 
     /// Whether the next step of a clear needs rows from a bucket. Starts fetching them, and those of the next keys.
-    pub(super) fn is_clear_cold(
-        &self,
-        (entry, resets): (&Entry, &[ElementReset]),
-        (clearing, cursor): (&Clearing, Option<&[u8]>),
-        slice_rows: u64,
-    ) -> bool {
-        let mut deletions = clearing.keys.iter().map(|key| clearing.resets.deletion(resets, key).0);
+    pub(super) fn is_clear_cold(&self, entry: &Entry, clearing: &Clearing, slice_rows: u64) -> bool {
+        if let Some((op, progress)) = &clearing.current {
+            return self.records.is_op_cold(&entry.stamp(), op, Some(progress), slice_rows);
+        }
+        let mut deletions = clearing.keys.iter().map(|key| clearing.deletion(entry, key));
         let Some(next) = deletions.next() else {
             return !clearing.has_read_all && self.records.are_keys_cold(&clearing.next_row, KEYS_AT_ONCE);
         };
-        let is_cold = self.records.is_op_cold(&entry.stamp(), &next, cursor, slice_rows);
+        let is_cold = self.records.is_op_cold(&entry.stamp(), &next, None, slice_rows);
         if is_cold {
             let later: Vec<Op> = deletions.collect();
             self.records.prefetch_ops(later.iter().map(|op| (entry, op)));
@@ -104,28 +106,39 @@ impl Member {
         is_cold
     }
 
-    fn read_keys(&mut self, clearing: &mut Clearing) -> Result<(), RowError> {
-        if !clearing.has_read_all {
-            // The keys whose records are being fetched are deleted too.
-            self.records.filling = true;
-            let read = keys_slice(&self.records, &clearing.next_row, KEYS_AT_ONCE);
-            self.records.filling = false;
-            let (keys, next_row) = read?;
-            clearing.keys.extend(keys);
-            (clearing.has_read_all, clearing.next_row) = (next_row.is_none(), next_row.unwrap_or_default());
-        }
-        Ok(())
+    fn read_keys(&mut self, entry: &Entry, clearing: &mut Clearing) -> Result<(u64, bool), RowError> {
+        // The keys whose records are being fetched are deleted too.
+        self.records.filling = true;
+        let read = match clearing.has_read_all {
+            true => Ok((Vec::new(), None)),
+            false => keys_slice(&self.records, &clearing.next_row, KEYS_AT_ONCE),
+        };
+        self.records.filling = false;
+        let ranges = &self.state_transfer.ranges;
+        let Some((keys, next_row)) = read.ok().filter(|_| !clear_marks_all_missing(&self.records, ranges)) else {
+            // The op itself handles rows that cannot be read.
+            apply_ops_readable(&mut self.records, ranges, entry, std::slice::from_ref(&entry.ops[clearing.index]))?;
+            return Ok((1, true));
+        };
+        clearing.keys.extend(keys);
+        (clearing.has_read_all, clearing.next_row) = (next_row.is_none(), next_row.unwrap_or_default());
+        Ok((KEYS_AT_ONCE / 4, clearing.has_read_all && clearing.keys.is_empty()))
     }
 
     /// Applies one clear of the backlog to one key ahead of its turn. Returns the rows that this was worth, and whether
-    /// it was done: a large key has to wait for its turn, and any key for its rows from a bucket.
+    /// it was done: a large key is only moved to the front of the walk, and any key waits for its rows from a bucket.
     pub(super) fn clear_key(
         &mut self,
-        (entry, resets): (&Entry, &[ElementReset]),
-        clearing: Option<&Clearing>,
+        entry: &Entry,
+        clearing: &mut Clearing,
         key: &Bytes,
     ) -> Result<(u64, bool), RowError> {
-        let (op, searched) = clearing.map_or(&ResetIndex::default(), |clearing| &clearing.resets).deletion(resets, key);
+        let is_current = clearing.current.as_ref().is_some_and(|(op, _)| op.key() == Some(key));
+        if is_current || clearing.done.contains(key) {
+            return Ok((1, !is_current));
+        }
+        let searched = (clearing.resets.unindexed(clearing.resets_in(entry)) / COMPARISONS_PER_ROW) as u64;
+        let op = clearing.deletion(entry, key);
         if self.records.is_remote && self.records.is_op_cold(&entry.stamp(), &op, None, 0) {
             return Ok((1 + searched, false));
         }
@@ -136,6 +149,9 @@ impl Member {
             false => apply_ops_readable(&mut self.records, &self.state_transfer.ranges, entry, &[op]),
         };
         self.records.set_writer(None);
+        if is_large && !clearing.keys.contains(key) {
+            clearing.keys.push_front(key.clone());
+        }
         applied.map(|()| (rows + searched, !is_large))
     }
 }

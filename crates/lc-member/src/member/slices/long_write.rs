@@ -18,6 +18,7 @@ use lc_policy::Tables;
 use lc_repl::Time;
 
 use super::SliceSettings;
+use super::backlog::Applied;
 use super::encoded_ops::EncodedOps;
 use super::key_set::{EntryKeys, KeySet, Keys, first_of_each_key, sample_ops};
 use super::overlay::Overlay;
@@ -52,6 +53,8 @@ pub struct LongWrite {
     /// The part that runs or has run last; `None`: the first.
     part: Option<Part>,
     outcome: Result<Executed, Error>,
+    /// The number in the backlog of its last entry.
+    last_entry: Option<u64>,
     /// How often it had to be repeated before.
     conflicts: u32,
 }
@@ -219,6 +222,7 @@ impl Member {
             seed,
             misses: self.records.misses,
             part: None,
+            last_entry: None,
             outcome: Err(RowError::locked().into()),
             conflicts: attempts.conflicts,
         }))
@@ -255,8 +259,9 @@ impl Member {
     }
 
     /// Whether the next part of a long write can be committed without piling up changed rows in memory.
-    pub fn has_room_for_part(&self) -> bool {
-        !self.is_flush_behind() && !self.has_own_backlog() && !self.is_flush_waiting()
+    pub fn can_commit_part(&self, write: &LongWrite) -> bool {
+        let is_applied = self.broken || write.last_entry.is_none_or(|number| !self.slices.backlog.contains(number));
+        is_applied && !self.is_flush_behind() && !self.is_flush_waiting()
     }
 
     /// Commits a long write, or its last part. The result is that of [`Member::write_if_unchanged`]. After an error for
@@ -347,7 +352,8 @@ impl Member {
             let databases = Keys::Databases(write.rows.locked_databases());
             self.records.locked.part_added(write.id, [databases].into_iter().chain(Keys::of_ops(&samples)));
         }
-        self.add_to_backlog_with(keys, entry, self.write_path.scratch.len());
+        let encoded = (entry, self.write_path.scratch.len());
+        write.last_entry = Some(self.add_to_backlog_with(keys, encoded, Applied::default()));
         Ok((reply, Some(end)))
     }
 

@@ -20,7 +20,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Hlc, NodeId, Span, VersionVector};
 use lc_crdt::{
-    Address, Contexts, DigestScan, Entry, Op, RowError, Rows, Tail, apply_op, apply_op_outside, fingerprints, key_span,
+    Address, Contexts, DeletionSlice, DigestScan, Entry, Op, RowError, Rows, SlicedDeletion, Tail, apply_op,
+    apply_op_outside, fingerprints, key_span, place_of,
 };
 use lc_repl::Time;
 use lc_repl::ranges::{
@@ -358,10 +359,30 @@ impl Ranges {
     pub(crate) fn apply_op(&self, rows: &mut dyn Rows, entry: &Entry, op: &Op) -> Result<(), RowError> {
         match op.key() {
             Some(key) if self.applies_fully(entry, key) => apply_op(rows, &entry.stamp(), op),
-            // Every row of the key includes the entry already.
-            Some(key) if self.contexts.least(&[key_span(key)], &VersionVector::new()).covers(entry.dot) => Ok(()),
+            Some(key) if self.includes(entry, key) => Ok(()),
             _ => apply_op_outside(rows, entry, op, &self.contexts),
         }
+    }
+
+    /// Like [`Ranges::apply_op`], for a slice of a deletion. Returns whether the deletion is complete.
+    pub(crate) fn advance_deletion(
+        &self,
+        rows: &mut dyn Rows,
+        (entry, op): (&Entry, &Op),
+        deletion: &mut SlicedDeletion,
+        rows_max: u64,
+    ) -> Result<bool, RowError> {
+        let Some(key) = op.key().filter(|key| self.applies_fully(entry, key) || !self.includes(entry, key)) else {
+            return Ok(true);
+        };
+        let applies_fully = self.applies_fully(entry, key);
+        let open = |kind, field: &[u8]| applies_fully || !self.contexts.covers(&place_of(key, kind, field), entry.dot);
+        deletion.advance(rows, &DeletionSlice { stamp: &entry.stamp(), op, open: &open, rows_max })
+    }
+
+    /// Whether every row of a key includes an entry already.
+    fn includes(&self, entry: &Entry, key: &[u8]) -> bool {
+        self.contexts.least(&[key_span(key)], &VersionVector::new()).covers(entry.dot)
     }
 
     /// Aborts all current work, because rows could not be read or the transfer must restart. A catch-up stays unfinished.

@@ -138,30 +138,43 @@ pub(crate) fn apply_ops_readable(
     entry: &Entry,
     ops: &[Op],
 ) -> Result<(), RowError> {
-    let failed_before = records.table.store().corrupt_reads();
-    let is_fetching = is_fetching_missing(ranges);
-    for op in ops {
-        let is_missing = is_of_missing(records, op);
-        if is_missing && !is_fetching {
-            records.touched(op.key().map(AsRef::as_ref));
-            op.key().into_iter().for_each(|key| records.watches.changed(key, Change::Noticeable));
-            if matches!(op, Op::Clear { .. }) {
-                // This node cannot tell which missing keys the clear removes, so all keys become missing. Few records
-                // are left to fetch after a clear.
-                records.miss([Span::all()]);
-            }
-            continue;
+    ops.iter()
+        .try_for_each(|op| change_readable(records, ranges, op, |rows| ranges.apply_op(rows, entry, op)).map(drop))
+}
+
+/// Like [`apply_readable`], for one op or a slice of it, which `change` applies. `None` if its key is missing.
+#[inline]
+pub(crate) fn change_readable<T>(
+    records: &mut Records,
+    ranges: &Ranges,
+    op: &Op,
+    change: impl FnOnce(&mut dyn Rows) -> Result<T, RowError>,
+) -> Result<Option<T>, RowError> {
+    let is_missing = is_of_missing(records, op);
+    if is_missing && !is_fetching_missing(ranges) {
+        records.touched(op.key().map(AsRef::as_ref));
+        op.key().into_iter().for_each(|key| records.watches.changed(key, Change::Noticeable));
+        if matches!(op, Op::Clear { .. }) {
+            // This node cannot tell which missing keys the clear removes, so all keys become missing. Few records
+            // are left to fetch after a clear.
+            records.miss([Span::all()]);
         }
-        records.filling = is_missing;
-        let outcome = ranges.apply_op(records, entry, op);
-        records.filling = false;
-        let Err(error) = outcome else { continue };
-        if records.table.store().corrupt_reads() == failed_before {
-            return Err(error);
-        }
-        records.miss([op.key().map_or_else(Span::all, |key| key_span(key))]);
+        return Ok(None);
     }
-    Ok(())
+    let failed_before = records.table.store().corrupt_reads();
+    records.filling = is_missing;
+    let outcome = change(records);
+    records.filling = false;
+    if outcome.is_ok() || records.table.store().corrupt_reads() == failed_before {
+        return outcome.map(Some);
+    }
+    records.miss([op.key().map_or_else(Span::all, |key| key_span(key))]);
+    Ok(None)
+}
+
+/// Whether [`apply_readable`] applies an op although its key is missing.
+pub(crate) fn is_applied_to_missing(records: &Records, ranges: &Ranges, op: &Op) -> bool {
+    is_of_missing(records, op) && is_fetching_missing(ranges)
 }
 
 fn is_fetching_missing(ranges: &Ranges) -> bool {

@@ -1,12 +1,13 @@
 //! The rows of a member: the store's table, with its digest, key count, undo log, and changes for watchers.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use lc_core::{Dot, Level, ReplicaId, VersionVector, wire};
 use lc_crdt::{
     Address, BulkRows, Digest, Head, Kind, Meeting, Merge, RangeCounts, RowError, RowKind, Rows, Sibling, head_of,
-    head_row,
+    head_row, size_cost,
 };
 use lc_db::WatchStamp;
 use lc_journal::Position;
@@ -118,6 +119,9 @@ pub(crate) struct Records {
     pub locked: LockedKeys,
     pub ignores_locks: bool,
     pub budget: Budget,
+    size_read: AtomicU64,
+    /// The hash of the last large row that was read. Commands read a head several times.
+    last_large_row: AtomicU64,
     /// How often keys were found missing.
     pub misses: u64,
     /// Whether keys are missing only because of a rollback.
@@ -211,6 +215,8 @@ impl Records {
             locked: LockedKeys::default(),
             ignores_locks: false,
             budget: Budget::default(),
+            size_read: AtomicU64::new(0),
+            last_large_row: AtomicU64::new(0),
             misses: 0,
             rolled_back,
             may_have_locks: true,
@@ -339,6 +345,25 @@ impl Records {
             return Err(RowError::locked());
         }
         self.budget.check(Budget::LOOKUP_COST)
+    }
+
+    /// The [`size_cost`] of all values that have been read so far.
+    pub(crate) fn size_read(&self) -> u64 {
+        self.size_read.load(Ordering::Relaxed)
+    }
+
+    /// Grows with each changed row and each large value that is read. Comparable only until the next flush begins.
+    pub(crate) fn work_done(&self) -> u64 {
+        self.table.dirty_changes() + self.size_read()
+    }
+
+    #[inline]
+    fn note_size(&self, row: &[u8], value: &Bytes) {
+        let cost = size_cost(value);
+        if cost > 0 && self.last_large_row.swap(key_hash(row), Ordering::Relaxed) != key_hash(row) {
+            self.size_read.fetch_add(cost, Ordering::Relaxed);
+            self.budget.spend(cost as i64 * Budget::SIZE_COST);
+        }
     }
 
     fn guard(&self, row: &[u8]) -> Result<(), RowError> {
@@ -595,7 +620,9 @@ impl Rows for Records {
         self.progress.note();
         self.note_touched(|touched, tables| touched.row(tables, row));
         self.guard(row)?;
-        self.table.get(row).map_err(|error| unread(error, self.why_unreadable()))
+        let value = self.table.get(row).map_err(|error| unread(error, self.why_unreadable()))?;
+        value.iter().for_each(|value| self.note_size(row, value));
+        Ok(value)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
@@ -619,6 +646,7 @@ impl Rows for Records {
         let mut left = allowed;
         let stopped_at = self.table.visit_within(range, down, &mut left, &mut |row, value| {
             self.progress.note();
+            self.note_size(row, value);
             self.budget.spend(Budget::SCANNED_ROW_COST) && visit(row, value)
         });
         *dead_rows_left -= allowed - left;
@@ -663,8 +691,8 @@ impl Rows for Records {
         self.budget.is_limited()
     }
 
-    fn charge(&self, lookups: u32) {
-        self.budget.spend(i64::from(lookups) * Budget::LOOKUP_COST);
+    fn charge(&self, lookups: u32) -> bool {
+        self.budget.spend(i64::from(lookups) * Budget::LOOKUP_COST)
     }
 
     fn bulk(&mut self) -> Option<&mut dyn BulkRows> {

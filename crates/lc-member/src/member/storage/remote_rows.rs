@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use lc_crdt::{
-    Entry, Kind, Op, RowError, Rows, Stamp, apply_op, element_prefix, element_row, forget_row, head_row, keys_slice,
-    remove_slice,
+    DeletionSlice, Entry, Kind, Op, RowError, Rows, SlicedDeletion, Stamp, apply_op, element_prefix, element_row,
+    forget_row, head_row, keys_slice,
 };
 use lc_policy::Writers;
 use lc_store::{Fetch, prefetching, without_waiting};
@@ -135,13 +135,17 @@ impl Records {
         prefetching(|| ops.for_each(|(entry, op)| self.read_for(&entry.stamp(), op)))
     }
 
-    /// Whether an op needs rows that are not in memory, also for its slice at `cursor`. Starts fetching them.
-    pub(crate) fn is_op_cold(&self, stamp: &Stamp<'_>, op: &Op, cursor: Option<&[u8]>, slice_rows: u64) -> bool {
-        let read = || match cursor {
-            Some(cursor) => {
-                let remove = &mut |rows: &mut dyn Rows, removal: &Op| apply_op(rows, stamp, removal);
-                drop(remove_slice(&mut DryRun::of(self), (stamp, op), (cursor, slice_rows), remove));
-            }
+    /// Whether an op, or the next slice of its `deletion`, needs rows that are not in memory. Starts fetching them.
+    pub(crate) fn is_op_cold(
+        &self,
+        stamp: &Stamp<'_>,
+        op: &Op,
+        deletion: Option<&SlicedDeletion>,
+        rows_max: u64,
+    ) -> bool {
+        let slice = DeletionSlice { stamp, op, open: &|_, _| true, rows_max };
+        let read = || match deletion {
+            Some(deletion) => drop(deletion.read_ahead(&mut DryRun::of(self), &slice)),
             None => self.read_for(stamp, op),
         };
         !without_waiting(read).1.is_empty()

@@ -64,10 +64,11 @@ impl Member {
     /// Hashes some more rows; returns the digest and key count once all rows are hashed.
     fn scrub_some(&mut self, rows: u64) -> Option<(Digest, u64)> {
         let mut recount = self.records.scrub_pass.take()?;
-        let (from, mut left) = (recount.place().to_vec(), rows);
+        let (from, mut left, mut size) = (recount.place().to_vec(), rows, 0);
         let mut add = |row: &[u8], value: &bytes::Bytes| {
             recount.add(row, value);
-            left -= 1;
+            size += lc_crdt::size_cost(value);
+            left = if size < SIZE_AT_ONCE { left - 1 } else { 0 };
             left > 0
         };
         let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan(&from, LAST_ROW, &mut add));
@@ -128,3 +129,5 @@ const STEP_EVERY: Time = Time::from_millis(100);
 const STEPS_PER_SECOND: u64 = 10;
 /// Rows that one step of a scrub after a repair hashes: a few milliseconds.
 const ROWS_AT_ONCE: u64 = 1500;
+/// Any step ends after large values of this many KiB.
+const SIZE_AT_ONCE: u64 = 4096;

@@ -274,7 +274,12 @@ impl Member {
         let mut ids: Vec<RequestId> = long.parked.range(from..).map(|(id, _)| *id).take(RESUMED_AT_ONCE + 1).collect();
         long.next = ids.get(RESUMED_AT_ONCE).copied();
         ids.truncate(RESUMED_AT_ONCE);
+        let work_max = self.settings.slices.map(|slices| self.records.work_done() + slices.entry_rows_max);
         for id in ids {
+            if work_max.is_some_and(|work_max| self.records.work_done() > work_max) {
+                self.exchange.forwarding.primary.long.next = Some(id);
+                return;
+            }
             let attempts =
                 self.exchange.forwarding.primary.long.parked.get(&id).and_then(|parked| parked.attempts.as_ref());
             if attempts.is_some_and(|attempts| self.must_wait_to_begin(attempts)) {

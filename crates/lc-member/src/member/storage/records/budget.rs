@@ -19,6 +19,8 @@ impl Budget {
     pub(crate) const DEAD_ROW_COST: i64 = 6;
     pub(crate) const LOOKUP_COST: i64 = 3;
     pub(crate) const CHANGE_COST: i64 = 3;
+    /// For each unit of [`lc_crdt::size_cost`]. A value that is not cached is copied into new memory, which is slow.
+    pub(crate) const SIZE_COST: i64 = 6;
 
     pub(crate) fn set(&mut self, work: Option<u32>) {
         *self.0.get_mut() = work.map_or(UNLIMITED, i64::from);

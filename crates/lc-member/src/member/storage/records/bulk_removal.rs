@@ -22,13 +22,15 @@ pub(super) struct BulkRemoval {
     /// The recent heads and the recent elements; `None` since a row was written that neither log has. They are apart
     /// so that many writes of strings do not displace the elements.
     recent: Option<[RecentRows; 2]>,
+    /// Set for a deletion that finds the unseen rows by itself, and so needs neither of these.
+    is_allowed: bool,
     /// The removed ranges that no flush has finished yet.
     pending: Vec<RangeId>,
 }
 
 impl Default for BulkRemoval {
     fn default() -> BulkRemoval {
-        BulkRemoval { rows_min: u64::MAX, writer: None, recent: None, pending: Vec::new() }
+        BulkRemoval { rows_min: u64::MAX, writer: None, recent: None, is_allowed: false, pending: Vec::new() }
     }
 }
 
@@ -55,11 +57,15 @@ impl Records {
         self.bulk.writer = writer;
     }
 
+    /// Allows bulk removal of this many rows or more for a slice of a [`lc_crdt::SlicedDeletion`]; `None` afterwards.
+    pub(crate) fn allow_bulk_removal(&mut self, rows_min: Option<u64>) {
+        self.bulk.is_allowed = rows_min.is_some();
+        self.bulk.rows_min = rows_min.unwrap_or(self.bulk.rows_min);
+    }
+
     pub(super) fn can_remove_in_bulk(&self) -> bool {
-        self.bulk.writer.is_some()
-            && self.bulk.recent.is_some()
-            && self.missing.is_empty()
-            && self.table.can_add_layer()
+        let knows_unseen_rows = self.bulk.writer.is_some() && self.bulk.recent.is_some() && self.missing.is_empty();
+        (knows_unseen_rows || self.bulk.is_allowed) && self.table.can_add_layer()
     }
 
     /// Whether the digests still include rows that were removed in bulk.

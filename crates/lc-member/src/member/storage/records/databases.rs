@@ -148,7 +148,7 @@ impl Records {
                 next = Some(row.to_vec());
                 return false;
             }
-            left -= 1;
+            left = left.saturating_sub(1 + lc_crdt::size_cost(value) as usize);
             if let Some(counts) = found.of(head_of(row)) {
                 counts.keys += u64::from(life_of(Some(value)).0 && !is_global_copy(head_of(row)));
             }

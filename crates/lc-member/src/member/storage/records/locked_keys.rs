@@ -1,5 +1,6 @@
 //! The keys whose rows are incomplete, so that no command may read or write them yet.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,34 +8,43 @@ use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
 use parking_lot::Mutex;
 
-use crate::member::slices::key_set::{KeySet, Keys};
+use crate::member::slices::key_set::{EntryKeys, KeySet, Keys};
 use crate::unsynced::key_hash;
 
 #[derive(Clone, Default)]
 pub(crate) struct LockedKeys {
-    /// The entries of the backlog are numbered in order. These are the last one that was added and the last one that
-    /// was applied.
+    /// The entries of the backlog are numbered in order. This is the last number.
     added: u64,
-    applied: u64,
+    /// How many of them are not applied.
+    entries: usize,
     /// The last entry that changes each key, by the key's hash. In parts, because a hash table grows all at once.
     last_of_key: [HashMap<u64, u64, FixedState>; PARTS],
     /// The entries with too many keys for that map, each with its sorted hashes. Sorting is several times faster.
     large: Vec<(u64, Arc<Vec<u64>>)>,
     /// The last entry that changes all keys.
-    last_of_all: u64,
+    last_of_all: Option<u64>,
     /// The keys to which all clears of the backlog have been applied ahead of their turn.
     cleared: Arc<HashSet<Bytes, FixedState>>,
     cleared_bytes: usize,
+    /// The hashes of the wanted keys that could not be cleared at once.
+    clearing: Vec<u64>,
     /// The keys that commands have found locked by a clear alone. Readers of snapshots add to the same list.
     wanted: Arc<Mutex<Vec<Bytes>>>,
     /// The keys that the unfinished writes of several entries have changed, with the number of each write.
     unfinished: Vec<(u64, Arc<KeySet>)>,
 }
 
+/// The keys that an entry of the backlog has locked.
+pub(crate) struct EntryLock {
+    pub number: u64,
+    /// Empty if they are many.
+    hashes: Vec<u64>,
+}
+
 impl LockedKeys {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.added == self.applied && self.unfinished.is_empty()
+        self.entries == 0 && self.unfinished.is_empty()
     }
 
     /// Whether any of these keys is locked. A key that only a clear locks is cleared next.
@@ -57,22 +67,27 @@ impl LockedKeys {
     pub(crate) fn is_in_backlog(&self, keys: Keys<'_>) -> bool {
         match keys {
             Keys::One(key) => self.is_named(key_hash(key)) || self.awaits_clear(key),
-            Keys::Databases(_) => self.added > self.applied,
+            Keys::Databases(_) => self.entries > 0,
         }
     }
 
     /// Whether an entry of the backlog has an op on the key with this hash.
     fn is_named(&self, hash: u64) -> bool {
-        self.last_of_key[hash as usize % PARTS].get(&hash).is_some_and(|last| *last > self.applied)
+        self.last_of_key[hash as usize % PARTS].contains_key(&hash)
             || self.large.iter().any(|(_, hashes)| hashes.binary_search(&hash).is_ok())
     }
 
     pub(crate) fn has_clear(&self) -> bool {
-        self.last_of_all > self.applied
+        self.last_of_all.is_some()
     }
 
     fn awaits_clear(&self, key: &[u8]) -> bool {
-        self.has_clear() && !self.cleared.contains(key)
+        self.has_clear() && !self.is_cleared(key)
+    }
+
+    /// Whether all clears of the backlog have been applied to a key ahead of their turn.
+    pub(crate) fn is_cleared(&self, key: &[u8]) -> bool {
+        self.cleared.contains(key)
     }
 
     /// Whether applying the backlog's clears to a key would unlock it.
@@ -85,8 +100,23 @@ impl LockedKeys {
         self.wanted.lock().pop()
     }
 
+    /// Makes long writes wait for a key that cannot be cleared at once.
+    pub(crate) fn key_not_cleared(&mut self, key: &[u8]) {
+        if self.clearing.len() < WANTED_MAX && !self.clearing.contains(&key_hash(key)) {
+            self.clearing.push(key_hash(key));
+        }
+    }
+
+    /// Asks for such a key again, because one clear has deleted it.
+    pub(crate) fn key_deleted(&mut self, key: &[u8]) {
+        if self.clearing.extract_if(.., |hash| *hash == key_hash(key)).count() > 0 {
+            self.wanted.lock().push(Bytes::copy_from_slice(key));
+        }
+    }
+
     /// Unlocks a key to which all clears have been applied.
     pub(crate) fn key_cleared(&mut self, key: &[u8]) {
+        self.clearing.retain(|hash| *hash != key_hash(key));
         if self.cleared_bytes > CLEARED_BYTES_MAX {
             // These keys are cleared again when they are next used.
             (self.cleared, self.cleared_bytes) = Default::default();
@@ -95,34 +125,68 @@ impl LockedKeys {
         Arc::make_mut(&mut self.cleared).insert(Bytes::copy_from_slice(key));
     }
 
+    /// Whether a long write should not begin, because it would meet locked keys. It may begin during a clear, which
+    /// unlocks the keys that it meets; but each one costs it an attempt, and so a snapshot.
     pub(crate) fn overlaps(&self, keys: &KeySet) -> bool {
-        let is_in_backlog =
-            || keys.whole_databases() != 0 || keys.hashes().any(|hash| self.has_clear() || self.is_named(hash));
-        self.added > self.applied && is_in_backlog() || self.unfinished.iter().any(|(_, set)| set.overlaps(keys))
+        let awaits_clear = self.has_clear() && keys.hashes().len() > CLEARING_ATTEMPTS_MAX;
+        let is_locked = |hash| self.is_named(hash) || self.has_clear() && self.clearing.contains(&hash);
+        let is_in_backlog = || keys.whole_databases() != 0 || awaits_clear || keys.hashes().any(is_locked);
+        self.entries > 0 && is_in_backlog() || self.unfinished.iter().any(|(_, set)| set.overlaps(keys))
     }
 
-    /// Locks the keys of an entry that joins the backlog. Their hashes must be sorted.
-    pub(crate) fn entry_added(&mut self, hashes: Vec<u64>, has_clear: bool) {
-        self.added += 1;
-        if has_clear {
-            (self.last_of_all, self.cleared, self.cleared_bytes) = (self.added, Arc::default(), 0);
+    /// The entries that a new one has to follow: the last one on each of its keys, and the last clear unless it
+    /// overtakes that. `None`: all, because it has a clear itself, or because comparing the keys would take long.
+    pub(crate) fn entries_before(&self, keys: &EntryKeys, overtakes_clears: bool) -> Option<BTreeSet<u64>> {
+        let (new, named) = (keys.hashes.as_slice(), self.last_of_key.iter().map(HashMap::len).sum::<usize>());
+        let sizes = self.large.iter().map(|(_, hashes)| hashes.len()).chain([named]);
+        if !keys.clears.is_empty() || sizes.map(|size| size.min(new.len())).sum::<usize>() > LOOKUPS_MAX {
+            return None;
+        }
+        let has = |hashes: &[u64], hash: &u64| hashes.binary_search(hash).is_ok();
+        let mut entries: BTreeSet<u64> = match named < new.len() {
+            true => self.last_of_key.iter().flatten().filter(|(hash, _)| has(new, hash)).map(|(_, at)| *at).collect(),
+            false => {
+                new.iter().filter_map(|hash| self.last_of_key[*hash as usize % PARTS].get(hash)).copied().collect()
+            }
+        };
+        for (number, hashes) in &self.large {
+            let (few, many) = if new.len() < hashes.len() { (new, &hashes[..]) } else { (&hashes[..], new) };
+            entries.extend(few.iter().any(|hash| has(many, hash)).then_some(*number));
+        }
+        entries.extend(self.last_of_all.filter(|_| !overtakes_clears));
+        Some(entries)
+    }
+
+    /// Locks the keys of an entry that joins the backlog.
+    pub(crate) fn entry_added(&mut self, EntryKeys { mut hashes, clears }: EntryKeys) -> EntryLock {
+        (self.added, self.entries) = (self.added + 1, self.entries + 1);
+        if !clears.is_empty() {
+            (self.last_of_all, self.cleared, self.cleared_bytes) = (Some(self.added), Arc::default(), 0);
         }
         if hashes.len() < LARGE_KEYS_MIN {
-            hashes.into_iter().for_each(|hash| _ = self.last_of_key[hash as usize % PARTS].insert(hash, self.added));
+            hashes.iter().for_each(|&hash| _ = self.last_of_key[hash as usize % PARTS].insert(hash, self.added));
         } else {
-            self.large.push((self.added, Arc::new(hashes)));
+            self.large.push((self.added, Arc::new(std::mem::take(&mut hashes))));
         }
+        EntryLock { number: self.added, hashes }
     }
 
-    /// Unlocks the keys of the backlog's first entry, unless later entries change them.
-    pub(crate) fn entry_applied(&mut self) {
-        self.applied += 1;
-        self.large.retain(|(entry, _)| *entry > self.applied);
-        if self.applied == self.last_of_all {
-            (self.cleared, self.cleared_bytes, self.wanted) = Default::default();
+    /// Unlocks the keys of an entry, unless later entries change them. Those that it follows must be applied.
+    pub(crate) fn entry_applied(&mut self, EntryLock { number, hashes }: EntryLock) {
+        self.entries -= 1;
+        self.large.retain(|(entry, _)| *entry != number);
+        if self.last_of_all == Some(number) {
+            (self.last_of_all, self.cleared, self.cleared_bytes, self.clearing, self.wanted) = Default::default();
         }
-        if self.applied == self.added {
+        if self.entries == 0 {
             self.last_of_key = Default::default();
+            return;
+        }
+        for hash in hashes {
+            let part = &mut self.last_of_key[hash as usize % PARTS];
+            if part.get(&hash) == Some(&number) {
+                part.remove(&hash);
+            }
         }
     }
 
@@ -143,6 +207,9 @@ impl LockedKeys {
 
 const PARTS: usize = 32;
 const LARGE_KEYS_MIN: usize = 16_384;
+/// About 5 ms.
+const LOOKUPS_MAX: usize = 65_536;
+const CLEARING_ATTEMPTS_MAX: usize = 8;
 const CLEARED_BYTES_MAX: usize = 2 << 20;
 /// At most 4 MiB. Further commands ask again when they are next woken.
 const WANTED_MAX: usize = 256;
@@ -154,15 +221,33 @@ mod tests {
     use super::{Keys, LARGE_KEYS_MIN, LockedKeys};
     use crate::member::slices::key_set::EntryKeys;
 
+    fn keys(numbers: impl IntoIterator<Item = usize>) -> EntryKeys {
+        let delete = |number: usize| Op::Delete { key: number.to_string().into(), resets: Vec::new() };
+        EntryKeys::of(&numbers.into_iter().map(delete).collect::<Vec<_>>())
+    }
+
     #[test]
     fn a_key_stays_locked_until_its_last_entry_is_applied() {
-        let delete = |n: usize| Op::Delete { key: n.to_string().into(), resets: Vec::new() };
         let mut locked = LockedKeys::default();
-        locked.entry_added(EntryKeys::of(&(1..=LARGE_KEYS_MIN).map(delete).collect::<Vec<_>>()).hashes, false);
-        locked.entry_added(EntryKeys::of(&[delete(2)]).hashes, false);
+        let [many, one, other, _last] =
+            [keys(1..=LARGE_KEYS_MIN), keys([2]), keys([0]), keys([2])].map(|keys| locked.entry_added(keys));
         let of = |locked: &LockedKeys| [b"0", b"1", b"2"].map(|key| locked.has_any(Keys::One(key)));
+        assert_eq!(of(&locked), [true, true, true]);
+        locked.entry_applied(other);
         assert_eq!(of(&locked), [false, true, true]);
-        locked.entry_applied();
+        [many, one].into_iter().for_each(|lock| locked.entry_applied(lock));
         assert_eq!(of(&locked), [false, false, true]);
+    }
+
+    #[test]
+    fn an_entry_follows_those_with_which_it_shares_a_key() {
+        let mut locked = LockedKeys::default();
+        let _locks = [keys(10..100_000), keys([1]), keys([2]), keys([2])].map(|keys| locked.entry_added(keys));
+        let before = |keys| locked.entries_before(&keys, false).map(Vec::from_iter);
+        assert_eq!(before(keys([0])), Some(vec![]));
+        assert_eq!(before(keys([2, 10])), Some(vec![1, 4]));
+        assert_eq!(before(keys((100_000..120_000).chain([1]))), Some(vec![2]));
+        assert_eq!(before(keys(100_000..200_000)), None, "too many to compare");
+        assert_eq!(before(EntryKeys::of(&[Op::Clear { resets: Vec::new() }])), None);
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_crdt::{Cell, Head, Kind, Rows, element_prefix, key_of_row};
+use lc_crdt::{Cell, Head, Kind, Rows, element_prefix, key_of_row, size_cost};
 
 use super::Records;
 
@@ -69,7 +69,7 @@ impl Records {
         let (mut left, mut found, mut next) = (ELEMENTS_MIN, false, None);
         let mut search = |row: &[u8], value: &bytes::Bytes| {
             found = has_increments(value);
-            left -= 1;
+            left = left.saturating_sub(1 + size_cost(value));
             next = (left == 0 && !found).then(|| row.to_vec());
             left > 0 && !found
         };

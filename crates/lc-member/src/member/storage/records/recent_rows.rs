@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use lc_core::{Dot, ReplicaId, VersionVector};
-use lc_crdt::{RowRange, Stamp};
+use lc_crdt::{RowRange, Stamp, UNSEEN_ROWS_MAX};
 
 /// A log of row keys, limited in bytes. Every write that a row reflects is in the log or covered by `forgotten`.
 #[derive(Default)]
@@ -41,7 +41,7 @@ impl RecentRows {
     }
 
     /// The rows in `range` whose writes `stamp` did not see; `None` if the log has forgotten such a write, or has
-    /// more than [`UNSEEN_MAX`].
+    /// more than [`UNSEEN_ROWS_MAX`].
     pub(super) fn unseen(&self, stamp: &Stamp<'_>, range: &RowRange) -> Option<BTreeSet<Vec<u8>>> {
         let saw_all = |vector: &VersionVector| vector.iter().all(|(replica, seq)| stamp.saw(Dot::new(replica, seq)));
         let segments = [&self.older, &self.newer].into_iter().filter(|segment| !saw_all(&segment.latest));
@@ -51,7 +51,7 @@ impl RecentRows {
         }
         let mut rows = BTreeSet::new();
         for (_, row) in segments.flat_map(Segment::iter).filter(is_wanted) {
-            if !rows.contains(row) && rows.insert(row.to_vec()) && rows.len() > UNSEEN_MAX {
+            if !rows.contains(row) && rows.insert(row.to_vec()) && rows.len() > UNSEEN_ROWS_MAX {
                 return None;
             }
         }
@@ -73,8 +73,6 @@ impl Segment {
     }
 }
 
-/// A bulk removal writes these rows back in one step, which takes about 15 ms.
-const UNSEEN_MAX: usize = 2048;
 const HEADER_BYTES: usize = 14;
 /// About 50,000 short row keys.
 const SEGMENT_BYTES: usize = 2 << 20;

@@ -102,13 +102,15 @@ impl Shares {
         }
     }
 
-    /// Takes rows into the digests. The walk has then come to the last of them or, with `ends`, to its end. Returns the rows that must
+    /// Takes rows into the digests. The walk has then come to the row `next`, or else to its end. Returns the rows that must
     /// not be here.
-    pub(crate) fn walked(&mut self, tables: &Tables, rows: Vec<(Bytes, Bytes)>, ends: bool) -> Vec<(Bytes, Bytes)> {
-        self.walk = match rows.last() {
-            Some((last, _)) if !ends => Walk::At([last.as_ref(), &[0]].concat()),
-            _ => Walk::Done,
-        };
+    pub(crate) fn walked(
+        &mut self,
+        tables: &Tables,
+        rows: Vec<(Bytes, Bytes)>,
+        next: Option<Vec<u8>>,
+    ) -> Vec<(Bytes, Bytes)> {
+        self.walk = next.map_or(Walk::Done, Walk::At);
         let (held, astray): (Vec<_>, Vec<_>) = rows
             .into_iter()
             .partition(|(row, _)| key_of_row(row).is_none_or(|key| belongs_in(tables, &self.region, key)));

@@ -47,18 +47,22 @@ impl DigestScan {
             return Ok(false);
         }
         let (heads, mut outcome) = (self.heads.clone(), Ok(()));
-        rows.scan(&heads.start, &heads.end, &mut |row, bytes| {
-            (self.hash, left) = (row_hash(row), left.saturating_sub(1 + size_cost(bytes) as usize));
-            if wanted(head_of(row)) {
-                visit(self.hash, Digest::salted(self.salt, row, bytes));
-                self.elements = element_ranges(head_of(row), bytes);
-                outcome = self.read_elements(rows, &mut left, visit);
-            }
-            if left == 0 {
-                self.heads.start = after(row);
-            }
-            left > 0 && outcome.is_ok()
-        })?;
+        let stopped_at =
+            rows.scan_within(&heads.start..&heads.end, false, &mut { DEAD_ROWS_MAX }, &mut |row, bytes| {
+                (self.hash, left) = (row_hash(row), left.saturating_sub(1 + size_cost(bytes) as usize));
+                if wanted(head_of(row)) {
+                    visit(self.hash, Digest::salted(self.salt, row, bytes));
+                    self.elements = element_ranges(head_of(row), bytes);
+                    outcome = self.read_elements(rows, &mut left, visit);
+                }
+                if left == 0 {
+                    self.heads.start = after(row);
+                }
+                left > 0 && outcome.is_ok()
+            })?;
+        if let Some(row) = stopped_at {
+            (self.heads.start, left) = (row.into(), 0);
+        }
         outcome.map(|()| left > 0)
     }
 
@@ -71,14 +75,19 @@ impl DigestScan {
         while *left > 0
             && let Some(range) = self.elements.pop()
         {
-            rows.scan(&range.start, &range.end, &mut |row, bytes| {
-                visit(self.hash, Digest::salted(self.salt, row, bytes));
-                *left = left.saturating_sub(1 + size_cost(bytes) as usize);
-                if *left == 0 {
-                    self.elements.push(after(row)..range.end.clone());
-                }
-                *left > 0
-            })?;
+            let stopped_at =
+                rows.scan_within(&range.start..&range.end, false, &mut { DEAD_ROWS_MAX }, &mut |row, bytes| {
+                    visit(self.hash, Digest::salted(self.salt, row, bytes));
+                    *left = left.saturating_sub(1 + size_cost(bytes) as usize);
+                    if *left == 0 {
+                        self.elements.push(after(row)..range.end.clone());
+                    }
+                    *left > 0
+                })?;
+            if let Some(row) = stopped_at {
+                self.elements.push(row.into()..range.end);
+                *left = 0;
+            }
         }
         Ok(())
     }
@@ -93,6 +102,9 @@ fn element_ranges(key: &[u8], head: &Bytes) -> Vec<Range<Vec<u8>>> {
     let kinds = Kind::COLLECTIONS.into_iter().filter(|&kind| head.length(kind) > 0);
     kinds.map(|kind| element_prefix(key, kind)).map(|prefix| prefix.clone()..past(&prefix)).collect()
 }
+
+/// A step ends after this many removed rows in one range.
+const DEAD_ROWS_MAX: u64 = 4096;
 
 /// The first possible row after this one.
 fn after(row: &[u8]) -> Vec<u8> {

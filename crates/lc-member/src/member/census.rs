@@ -5,6 +5,7 @@ use lc_crdt::{Head, RowKind, key_of_row};
 
 use super::Member;
 use crate::Error;
+use crate::member::storage::records::DEAD_ROWS_AT_ONCE;
 
 impl Member {
     /// Visits a limited number of rows, from `from` on, and returns the row at which to continue. Each row is passed as
@@ -24,18 +25,20 @@ impl Member {
         };
         let first: &[u8] = if with_elements { b"e" } else { b"h" };
         let (mut rows, mut bytes, mut next) = (0, 0, None);
-        self.records.table.visit(from.unwrap_or(first), crate::shares::LAST_ROW, false, &mut |row, value| {
-            if rows == STEP_ROWS || bytes >= STEP_BYTES {
-                next = Some(row.to_vec());
-                return false;
-            }
-            (rows, bytes) = (rows + 1, bytes + value.len());
-            if let Some(key) = key_of_row(row) {
-                visit(key, row.len() + value.len(), RowKind::of(row) == RowKind::Head && is_record(key, value));
-            }
-            true
-        })?;
-        Ok(next)
+        let range = from.unwrap_or(first)..crate::shares::LAST_ROW;
+        let stopped_at =
+            self.records.table.visit_within(range, false, &mut { DEAD_ROWS_AT_ONCE }, &mut |row, value| {
+                if rows == STEP_ROWS || bytes >= STEP_BYTES {
+                    next = Some(row.to_vec());
+                    return false;
+                }
+                (rows, bytes) = (rows + 1, bytes + value.len());
+                if let Some(key) = key_of_row(row) {
+                    visit(key, row.len() + value.len(), RowKind::of(row) == RowKind::Head && is_record(key, value));
+                }
+                true
+            })?;
+        Ok(next.or(stopped_at.map(Vec::from)))
     }
 }
 

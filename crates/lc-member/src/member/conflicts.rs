@@ -1,7 +1,7 @@
 //! Writes that lost: noted as they lose, listed, put back; and a search for values that a change of a table's rule would make lose.
 
 use bytes::Bytes;
-use lc_crdt::{Cell, Head, Kind, Rows, StoredHead, head_of, head_span};
+use lc_crdt::{Cell, Head, Kind, StoredHead, head_of, head_span};
 use lc_db::{Expiry, Reply};
 use lc_journal::Position;
 
@@ -100,7 +100,7 @@ impl Member {
     ) -> Result<Conflicts, Error> {
         let (start, end) = head_span(0);
         let (mut looked, mut outcome, mut bad) = (0, Conflicts::default(), None);
-        self.records.scan(from.unwrap_or(&start), &end, &mut |row, bytes| {
+        let stopped_at = self.records.scan_briefly(from.unwrap_or(&start), &end, &mut |row, bytes| {
             if looked >= limit {
                 outcome.next = Some(row.to_vec());
                 return false;
@@ -115,6 +115,7 @@ impl Member {
             }
             bad.is_none()
         })?;
+        outcome.next = outcome.next.or(stopped_at);
         match bad {
             Some(source) => Err(Error::Malformed { what: "head row", source }),
             None => Ok(outcome),

@@ -17,6 +17,7 @@ use super::slices::jobs::Task;
 use super::slices::long_write::{Attempts, Begun, LongWrite};
 use super::storage::records::Records;
 use super::storage::records::cache_index::{CacheIndex, Measurement};
+use crate::member::storage::records::DEAD_ROWS_AT_ONCE;
 use crate::wire::{self, CacheReport};
 use crate::{Label, Outgoing};
 
@@ -196,15 +197,16 @@ impl Records {
         let Some(index) = &self.cache_index else { return };
         let Some(from) = &index.search_from else { return };
         let (mut left, mut next) = (ROWS_PER_TICK, None);
-        let scanned = self.table.visit(from, &head_span(0).1, false, &mut |row, value| {
-            index.changed(head_of(row));
-            left = left.saturating_sub(1 + lc_crdt::size_cost(value) as usize);
-            next = Some(row.to_vec());
-            left > 0
-        });
+        let scanned =
+            self.table.visit_within(from..&head_span(0).1, false, &mut { DEAD_ROWS_AT_ONCE }, &mut |row, value| {
+                index.changed(head_of(row));
+                left = left.saturating_sub(1 + lc_crdt::size_cost(value) as usize);
+                next = Some(row.to_vec());
+                left > 0
+            });
         if let Some(index) = &mut self.cache_index {
             match scanned {
-                Ok(()) if left > 0 => index.search_from = None,
+                Ok(stopped_at) if left > 0 => index.search_from = stopped_at.map(Vec::from),
                 _ => index.search_from = next.or(index.search_from.take()),
             }
         }

@@ -161,11 +161,11 @@ impl Member {
     fn next_end(&self, after_ms: u64) -> u64 {
         let mut next_ms = u64::MAX;
         let (from, to) = (expiry_span(after_ms).1, expiry_span(u64::MAX).1);
-        let scanned = self.records.scan(&from, &to, &mut |row, _| {
+        let scanned = self.records.scan_briefly(&from, &to, &mut |row, _| {
             next_ms = expiry_of(row).0;
             false
         });
-        scanned.map_or(0, |()| next_ms)
+        scanned.map_or(0, |stopped_at| stopped_at.map_or(next_ms, |row| expiry_of(&row).0))
     }
 
     /// The keys that may be removed, and the first end after those that may; 0 if rows cannot be read.
@@ -175,7 +175,7 @@ impl Member {
         let from = self.upkeep.expiring.place.take().map(after).filter(|from| *from < to).unwrap_or(first);
         let (mut due, mut looked, mut rows) = (Vec::new(), 0, 0);
         let (mut place, mut held_ms, size_read) = (None, u64::MAX, self.records.size_read());
-        let scanned = self.records.scan(&from, &expiry_span(u64::MAX).1, &mut |row, _| {
+        let scanned = self.records.scan_briefly(&from, &expiry_span(u64::MAX).1, &mut |row, _| {
             let (end_ms, key) = expiry_of(row);
             if end_ms > bounds.own_ms {
                 held_ms = end_ms;
@@ -189,6 +189,11 @@ impl Member {
             }
             more
         });
+        match scanned.as_ref().ok().and_then(Option::as_deref).map(expiry_of) {
+            Some((end_ms, _)) if end_ms > bounds.own_ms => held_ms = end_ms,
+            Some((end_ms, key)) => place = Some((end_ms, Bytes::copy_from_slice(key))),
+            None => {}
+        }
         self.upkeep.expiring.place = place;
         if scanned.is_ok() { (due, held_ms) } else { (Vec::new(), 0) }
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::NodeId;
-use lc_crdt::{Entry, Op, Rows, forget_row};
+use lc_crdt::{Entry, Op, forget_row};
 use lc_db::{Among, ReadRequirement, Work, held_here};
 use lc_repl::Digests;
 
@@ -120,13 +120,14 @@ impl Member {
             cost += 1 + lc_crdt::size_cost(value);
             cost < ROWS_AT_ONCE
         };
-        let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan(&from, LAST_ROW, &mut take));
+        let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan_briefly(&from, LAST_ROW, &mut take));
         if !fetches.is_empty() || scanned.is_err() && self.met_corruption() || self.records.is_removal_cold(&rows) {
             return;
         }
-        let ends = cost < ROWS_AT_ONCE;
+        let after_last = rows.last().filter(|_| cost >= ROWS_AT_ONCE).map(|(last, _)| [last.as_ref(), &[0]].concat());
+        let next = after_last.or_else(|| scanned.clone().ok().flatten());
         let tables = self.tables.clone();
-        let astray = self.records.shares.walked(&tables, rows, ends);
+        let astray = self.records.shares.walked(&tables, rows, next);
         self.counters.rows_removed_elsewhere += astray.len() as u64;
         let removed = astray.iter().try_for_each(|(row, value)| forget_row(&mut self.records, row, value));
         if let Err(error) = scanned.and(removed) {

@@ -44,7 +44,7 @@ impl Member {
     ) -> Result<AheadStamps, Error> {
         let mut page = AheadStamps::default();
         let (mut looked, mut outcome) = (0, Ok(()));
-        self.records.scan(from.unwrap_or(FIRST_ROW), LAST_ROW, &mut |row, bytes| {
+        let stopped_at = self.records.scan_briefly(from.unwrap_or(FIRST_ROW), LAST_ROW, &mut |row, bytes| {
             if looked >= rows_max || page.found.len() >= found_max {
                 page.next = Some(row.to_vec());
                 return false;
@@ -57,6 +57,7 @@ impl Member {
             }
             outcome.is_ok()
         })?;
+        page.next = page.next.or(stopped_at);
         outcome.map(|()| page)
     }
 

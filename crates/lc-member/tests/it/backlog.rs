@@ -118,6 +118,27 @@ fn a_long_write_does_not_wait_for_the_end_of_a_flushall() {
     converge(&mut cluster);
 }
 
+/// The scrub, the walk over placements and the counts of keys and of expiry times all begin after a restart.
+#[test]
+fn background_passes_step_over_removed_rows_in_several_ticks() {
+    let mut cluster = Cluster::with_settings(2, Default::default(), |_, settings| settings.dirty_bytes_max = 1 << 30);
+    let lines = |line: &str| (0..10_000).map(|key| line.replace('#', &key.to_string())).collect::<Vec<_>>().join(";");
+    write(&mut cluster, WRITER, &(lines("SET k# v EX 1000") + ";SET last v EX 2000")).unwrap();
+    cluster.pass(100);
+    drop(cluster.stored_rows(WRITER, b"h"));
+    write(&mut cluster, WRITER, &lines("DEL k#")).unwrap();
+    write(&mut cluster, WRITER, "SET short v PX 3000").unwrap();
+    cluster.pass(100);
+    // The journal's replay leaves tombstones over the stored rows.
+    cluster.crash(WRITER);
+    let mut ticks = 0;
+    cluster.pass_with(10_000, |cluster| ticks += u32::from(cluster.members[WRITER].counters().recounts == 0));
+    let counters = cluster.members[WRITER].counters();
+    assert!(ticks > 0, "the scrub has passed all rows in its first step");
+    assert_eq!((counters.recounts, counters.recounts_differed, counters.keys_expired), (1, 0, 1));
+    assert_eq!(cluster.members[WRITER].key_count(), 1);
+}
+
 #[test]
 fn many_deletions_that_arrive_together_are_applied_in_slices() {
     let mut cluster = cluster(3);

@@ -352,6 +352,17 @@ impl Records {
         self.size_read.load(Ordering::Relaxed)
     }
 
+    /// A scan for a background pass, which also ends after some thousand removed rows. Returns the row at which to
+    /// continue then.
+    pub(crate) fn scan_briefly(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
+    ) -> Result<Option<Vec<u8>>, RowError> {
+        Ok(self.scan_within(from..to, false, &mut { DEAD_ROWS_AT_ONCE }, visit)?.map(Vec::from))
+    }
+
     /// Grows with each changed row and each large value that is read. Comparable only until the next flush begins.
     pub(crate) fn work_done(&self) -> u64 {
         self.table.dirty_changes() + self.size_read()
@@ -745,6 +756,8 @@ pub(crate) fn choices_of_end(head: &Head) -> impl Iterator<Item = (Option<u64>, 
     of_values.chain(head.key_expiry().map(|choice| (choice.at_ms, choice.dot)))
 }
 
+/// Stepping over this many removed rows takes a few milliseconds.
+pub(crate) const DEAD_ROWS_AT_ONCE: u64 = 4096;
 /// The prefix of the rows of the expiry index.
 const ENDS: &[u8] = b"x";
 /// Further keys of one entry get no `new` event.

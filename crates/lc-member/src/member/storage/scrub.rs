@@ -1,6 +1,6 @@
 //! Scrubbing: when all rows are hashed again, how fast, and what happens with the result.
 
-use lc_crdt::{Digest, Rows};
+use lc_crdt::Digest;
 use lc_repl::Time;
 
 use super::scrub_pass::{LAST_ROW, ScrubPass};
@@ -71,13 +71,19 @@ impl Member {
             left = if size < SIZE_AT_ONCE { left - 1 } else { 0 };
             left > 0
         };
-        let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan(&from, LAST_ROW, &mut add));
+        let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan_briefly(&from, LAST_ROW, &mut add));
         if scanned.is_err() && fetches.is_empty() {
             // The store reports unreadable rows. A later scrub scans them again.
             if std::mem::take(&mut self.upkeep.scrub.why) == Why::Repair {
                 self.end_repair(Err("some rows of this node cannot be read".to_owned()));
             }
             return None;
+        }
+        if let Ok(Some(next)) = scanned
+            && fetches.is_empty()
+        {
+            recount.skip_to(next);
+            left = 0;
         }
         if left == 0 || !fetches.is_empty() || self.records.is_digest_pending() {
             self.records.scrub_pass = Some(recount);

@@ -32,6 +32,11 @@ impl ScrubPass {
         self.place.push(0);
     }
 
+    /// Moves the cursor over a range without rows.
+    pub(crate) fn skip_to(&mut self, place: Vec<u8>) {
+        self.place = place;
+    }
+
     /// Accounts for a changed row. A row after the cursor is read when the cursor reaches it.
     pub(crate) fn replace(&mut self, row: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         if row < self.place.as_slice() {

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use lc_core::wire::{self, Malformed, Reader};
-use lc_crdt::{Rows, expiry_of, head_of, head_span};
+use lc_crdt::{expiry_of, head_of, head_span};
 use lc_policy::{FUNCTIONS_KEY, is_global_copy, is_locks, is_mark, is_stranded};
 
 use super::{Records, life_of};
@@ -143,7 +143,7 @@ impl Records {
     pub(crate) fn count_databases(&mut self, rows_max: usize) {
         let Some(place) = &self.databases.place else { return };
         let (mut found, mut next, mut left) = (ByDatabase::default(), None, rows_max);
-        let scanned = self.scan(place, &head_span(0).1, &mut |row: &[u8], value: &Bytes| {
+        let scanned = self.scan_briefly(place, &head_span(0).1, &mut |row: &[u8], value: &Bytes| {
             if left == 0 {
                 next = Some(row.to_vec());
                 return false;
@@ -155,9 +155,9 @@ impl Records {
             true
         });
         // Unreadable rows are counted once they can be read again.
-        if scanned.is_ok() {
+        if let Ok(stopped_at) = scanned {
             self.databases.add(&found);
-            self.databases.place = next;
+            self.databases.place = next.or(stopped_at);
         }
     }
 

@@ -76,9 +76,11 @@ impl Records {
             true
         };
         let (from, to) = (expiry_row(place_ms, &key), expiry_span(now_ms).1);
-        let (scanned, fetches) = lc_store::without_waiting(|| self.scan(&from, &to, &mut count));
+        let (scanned, fetches) = lc_store::without_waiting(|| self.scan_briefly(&from, &to, &mut count));
         // Unreadable rows are counted once they can be read again.
-        if scanned.is_ok() && fetches.is_empty() {
+        if let Some(stopped_at) = scanned.ok().filter(|_| fetches.is_empty()) {
+            let place =
+                stopped_at.as_deref().map(expiry_of).map_or(place, |(ms, key)| (ms, Bytes::copy_from_slice(key)));
             (self.ended.keys, self.ended.place) = (self.ended.keys + keys, place);
             self.databases.add(&found);
         }

@@ -2,7 +2,7 @@
 //! a time, and updated by every write.
 
 use bytes::Bytes;
-use lc_crdt::{Rows, expiry_of, expiry_row, expiry_span};
+use lc_crdt::{expiry_of, expiry_row, expiry_span};
 
 use super::Records;
 use super::databases::ByDatabase;
@@ -63,7 +63,7 @@ impl Records {
         let Some(place) = self.ends.place.clone() else { return };
         let (mut looked, mut next) = (self.ends.sums(), None);
         let (mut left, mut found) = (rows_max, ByDatabase::default());
-        let scanned = self.scan(&place, &expiry_span(u64::MAX).1, &mut |row: &[u8], _: &Bytes| {
+        let scanned = self.scan_briefly(&place, &expiry_span(u64::MAX).1, &mut |row: &[u8], _: &Bytes| {
             if left == 0 {
                 next = Some(row.to_vec());
                 return false;
@@ -74,8 +74,8 @@ impl Records {
             true
         });
         // Unreadable rows are counted once they can be read again.
-        if scanned.is_ok() {
-            self.ends = Ends { keys: looked.0, sum_ms: looked.1, place: next };
+        if let Ok(stopped_at) = scanned {
+            self.ends = Ends { keys: looked.0, sum_ms: looked.1, place: next.or(stopped_at) };
             self.databases.add(&found);
         }
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_crdt::{Cell, Head, Kind, Rows, element_prefix, key_of_row, size_cost};
+use lc_crdt::{Cell, Head, Kind, element_prefix, key_of_row, size_cost};
 
 use super::Records;
 
@@ -73,8 +73,8 @@ impl Records {
             next = (left == 0 && !found).then(|| row.to_vec());
             left > 0 && !found
         };
-        let (scanned, fetches) = lc_store::without_waiting(|| self.scan(&from, &end, &mut search));
-        match if fetches.is_empty() { next } else { Some(from) } {
+        let (scanned, fetches) = lc_store::without_waiting(|| self.scan_briefly(&from, &end, &mut search));
+        match if fetches.is_empty() { next.or_else(|| scanned.clone().ok().flatten()) } else { Some(from) } {
             Some(row) => drop(self.plain_collections.searching.insert(prefix, row)),
             None => drop(self.plain_collections.searched.insert(prefix, found || scanned.is_err())),
         }

@@ -36,6 +36,11 @@ pub(crate) trait Settling: Scenario {
         vectors.all(|vector| vector.as_ref() == Some(&first)).then_some(first)
     }
 
+    /// Entries also travel through third nodes, so a cluster can converge before all its links are up.
+    fn are_all_linked(&self) -> bool {
+        remaining(self).all(|a| remaining(self).all(|b| a == b || self.harness().network.is_up(a, b)))
+    }
+
     /// True if some node is receiving a state transfer.
     fn is_transferring(&self) -> bool {
         remaining(self).any(|index| self.machine(index).member.as_ref().is_some_and(Member::is_transferring))

@@ -47,7 +47,7 @@ impl ReplicationScenario {
         // A member that has stopped with a failure is restarted soon, which disconnects it once more.
         let has_failed = self.living().any(|region| region.given_up);
         let is_informed = self.all_have_last_tables() && self.all_know_of_loss();
-        !has_failed && is_informed && !self.is_transferring() && self.converged().is_some()
+        !has_failed && is_informed && self.are_all_linked() && !self.is_transferring() && self.converged().is_some()
     }
 
     /// Whether a key may still end, which changes the world once more: checks must wait for that.

@@ -206,9 +206,7 @@ impl Journal {
                 self.in_flight_bytes = None;
                 self.advance(segment);
                 self.tail.push(done.start, write);
-                if buffer.capacity() <= SPARE_BYTES_MAX {
-                    self.spare = buffer;
-                }
+                self.spare = buffer;
                 Ok(Position(self.durable))
             }
             Outcome::Again { job, why } => {
@@ -458,9 +456,6 @@ fn raise_recent(highest: &mut Recent, replica: u16, seq: u64) {
         None => highest.push((replica, seq)),
     }
 }
-
-/// A buffer that one huge write blew up is not kept.
-const SPARE_BYTES_MAX: usize = 4 << 20;
 
 #[cfg(test)]
 mod tests;

@@ -56,18 +56,22 @@ impl SyncJob {
     /// the sync, or the system lacked a resource, [`crate::Journal::begin_sync`] gives the job again, which overwrites the bytes that it had left behind.
     pub fn run(mut self) -> SyncDone {
         let start = self.start;
-        let write = Bytes::copy_from_slice(&self.bytes);
-        if let Some((keys, key)) = &self.key {
+        let plaintext = self.key.as_ref().map(|(keys, key)| {
+            let plaintext = Bytes::copy_from_slice(&self.bytes);
             encrypt_write(keys.new_cipher(*key).as_ref(), start, &mut self.bytes);
-        }
+            plaintext
+        });
         let outcome = match self.write() {
+            Ok(segment) if self.bytes.capacity() > SPARE_BYTES_MAX => {
+                Outcome::Durable { segment, write: plaintext.unwrap_or_else(|| self.bytes.into()), buffer: Vec::new() }
+            }
             Ok(segment) => {
-                let mut buffer = self.bytes;
-                buffer.clear();
-                Outcome::Durable { segment, write, buffer }
+                let write = plaintext.unwrap_or_else(|| Bytes::copy_from_slice(&self.bytes));
+                self.bytes.clear();
+                Outcome::Durable { segment, write, buffer: self.bytes }
             }
             Err(Failed::ForNow(why)) => {
-                self.bytes.copy_from_slice(&write);
+                plaintext.inspect(|plaintext| self.bytes.copy_from_slice(plaintext));
                 Outcome::Again { job: self, why }
             }
             Err(Failed::ForGood(error)) => Outcome::Failed(error),
@@ -112,6 +116,9 @@ impl SyncJob {
         Ok(())
     }
 }
+
+/// A larger buffer is not filled again, so its bytes need no copy.
+const SPARE_BYTES_MAX: usize = 4 << 20;
 
 /// One sync in about four thousand entries of 250 bytes also writes these zeros, about a millisecond.
 const ROOM_STEP_BYTES: u64 = 1024 * 1024;

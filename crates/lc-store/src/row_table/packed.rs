@@ -14,14 +14,13 @@ impl Packed {
         let header = (key.len() as u32 | if value.is_some() { 0 } else { TOMBSTONE }).to_le_bytes();
         let value = value.unwrap_or_default();
         let (value_at, end) = (HEADER_BYTES + key.len(), HEADER_BYTES + key.len() + value.len());
-        if end > SMALL_BYTES {
-            return Packed([&header, key, value].concat().into());
-        }
-        let mut buffer = [0; SMALL_BYTES];
-        buffer[..HEADER_BYTES].copy_from_slice(&header);
-        buffer[HEADER_BYTES..value_at].copy_from_slice(key);
-        buffer[value_at..end].copy_from_slice(value);
-        Packed(buffer[..end].into())
+        // A vector would have to be copied again, and each page of new memory costs a fault.
+        let mut row: Arc<[u8]> = std::iter::repeat_n(0, end).collect();
+        let bytes = Arc::get_mut(&mut row).expect("the row is not shared yet");
+        bytes[..HEADER_BYTES].copy_from_slice(&header);
+        bytes[HEADER_BYTES..value_at].copy_from_slice(key);
+        bytes[value_at..].copy_from_slice(value);
+        Packed(row)
     }
 
     pub(super) fn key(&self) -> &[u8] {
@@ -82,8 +81,6 @@ impl AsRef<[u8]> for Value {
 
 const HEADER_BYTES: usize = 4;
 const TOMBSTONE: u32 = 1 << 31;
-/// Rows up to this size are assembled on the stack.
-const SMALL_BYTES: usize = 320;
 
 #[cfg(test)]
 mod tests {

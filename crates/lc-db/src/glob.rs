@@ -1,13 +1,17 @@
 //! Patterns of `KEYS`, `SCAN` and `CONFIG GET`: `*`, `?`, `[abc]`, `[^a-z]`, and `\` before a byte that stands for itself.
 //!
-//! Cost: at most the product of both lengths. Only the last `*` is ever retried: extending the match of an earlier `*`
-//! cannot help a later part of the pattern, so there is no exponential case.
+//! Only the last `*` is ever retried: extending the match of an earlier `*` cannot help a later part of the pattern.
+//! Retries could still cost the product of both lengths, so after many of them [`bit_parallel`] takes over.
+
+mod bit_parallel;
 
 /// Whether all of `text` matches `pattern`.
 pub(crate) fn matches(pattern: &[u8], text: &[u8]) -> bool {
     let (mut at, mut left) = (pattern, text);
     // For the latest `*`: the pattern after it, and the text that the `*` has not matched yet.
     let mut retry: Option<(&[u8], &[u8])> = None;
+    // Bytes of the pattern that were matched in vain.
+    let mut wasted = 0;
     loop {
         if let [b'*', behind @ ..] = at {
             if behind.is_empty() {
@@ -20,27 +24,33 @@ pub(crate) fn matches(pattern: &[u8], text: &[u8]) -> bool {
         if at.is_empty() && left.is_empty() {
             return true;
         }
-        if let Some((behind_element, behind_byte)) = step(at, left) {
-            (at, left) = (behind_element, behind_byte);
-            continue;
+        if let Some((&byte, behind_byte)) = left.split_first() {
+            let is_match;
+            (is_match, at) = step(at, byte);
+            if is_match {
+                left = behind_byte;
+                continue;
+            }
         }
         let Some((behind_star, [_, behind_swallowed @ ..])) = retry else { return false };
+        wasted += (behind_star.len() - at.len()).saturating_sub(1);
+        if wasted > WASTED_MAX {
+            return bit_parallel::matches(pattern, text);
+        }
         retry = Some((behind_star, behind_swallowed));
         (at, left) = (behind_star, behind_swallowed);
     }
 }
 
-/// Matches the pattern's first element, which is no `*`, with the text's first byte. Returns the rest of both.
-fn step<'p, 't>(pattern: &'p [u8], text: &'t [u8]) -> Option<(&'p [u8], &'t [u8])> {
-    let (&byte, behind_byte) = text.split_first()?;
-    let (matched, behind_element) = match pattern {
-        [] => return None,
+/// Matches the pattern's first element, which is no `*`, with a byte. Returns the result, and the rest of the pattern.
+fn step(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
+    match pattern {
+        [] => (false, pattern),
         [b'?', behind @ ..] => (true, behind),
         [b'[', inside @ ..] => class(inside, byte),
         // A backslash at the end of the pattern stands for itself.
         [b'\\', literal, behind @ ..] | [literal, behind @ ..] => (*literal == byte, behind),
-    };
-    matched.then_some((behind_element, behind_byte))
+    }
 }
 
 /// Matches `byte` with a class; `inside` starts after its `[`. Returns the result, and the pattern after the `]`. A
@@ -65,9 +75,14 @@ fn class(inside: &[u8], byte: u8) -> (bool, &[u8]) {
     }
 }
 
+/// About as much work as the set-up of [`bit_parallel`].
+const WASTED_MAX: usize = 1024;
+
 #[cfg(test)]
 mod tests {
-    use super::matches;
+    use proptest::prelude::*;
+
+    use super::{bit_parallel, matches};
 
     #[test]
     fn patterns_mean_what_redis_says() {
@@ -106,7 +121,33 @@ mod tests {
         ];
         for &(pattern, text, expected) in cases {
             assert_eq!(matches(pattern.as_bytes(), text.as_bytes()), expected, "{pattern:?} on {text:?}");
+            assert_eq!(bit_parallel::matches(pattern.as_bytes(), text.as_bytes()), expected, "{pattern:?} on {text:?}");
         }
+    }
+
+    /// Elements of a pattern, each with a text that it matches.
+    const ELEMENTS: &[(&str, &str)] = &[("a", "a"), ("\\b", "b"), ("?", "b"), ("[^b-c]", "a"), ("*", ""), ("*", "aab")];
+
+    proptest! {
+        #[test]
+        fn both_algorithms_agree_on_patterns_of_several_blocks(
+            elements in prop::collection::vec(prop::sample::select(ELEMENTS), 1..250),
+            removed in any::<prop::sample::Index>(),
+        ) {
+            let (pattern, text): (String, String) = elements.into_iter().unzip();
+            let (pattern, mut text) = (pattern.into_bytes(), text.into_bytes());
+            prop_assert!(matches(&pattern, &text) && bit_parallel::matches(&pattern, &text));
+            text.push(b'a');
+            text.remove(removed.index(text.len()));
+            prop_assert_eq!(matches(&pattern, &text), bit_parallel::matches(&pattern, &text));
+        }
+    }
+
+    #[test]
+    fn a_match_is_found_after_many_retries() {
+        let (pattern, text) = (format!("*{}b?", "a".repeat(300)), "a".repeat(5000) + "bcd");
+        let results = [0, 1, 2].map(|cut| matches(pattern.as_bytes(), &text.as_bytes()[..text.len() - cut]));
+        assert_eq!(results, [false, true, false]);
     }
 
     #[test]

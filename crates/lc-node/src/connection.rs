@@ -202,6 +202,7 @@ impl Connection {
     /// Requests begin to be executed.
     pub fn begins(&mut self, session: &mut Session) {
         self.client.is_in_request.store(true, Ordering::Relaxed);
+        self.node.watchdog.arm();
         self.began = self.node.now();
         if let Some(traces) = &self.node.config.traces {
             session.tally.enable_tracing(traces.one_in, || self.node.random_id());

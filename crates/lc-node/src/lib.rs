@@ -63,6 +63,7 @@ mod traces;
 mod tracking;
 mod turn;
 mod waiting;
+mod watchdog;
 mod write_queue;
 
 pub use access::OPERATOR;

@@ -122,6 +122,8 @@ impl Node {
     }
 
     fn deliver(&self, message: &Message) -> usize {
+        // Many patterns take long to match.
+        self.watchdog.arm();
         let receivers = self.messages.subscriptions.read().receivers(message);
         let count = receivers.iter().map(|(clients, _)| clients.len()).sum();
         for (clients, reply) in receivers {

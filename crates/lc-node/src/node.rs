@@ -22,6 +22,7 @@ use crate::disk_threads::{self, Wakeup};
 use crate::durable::{Durable, Waits};
 use crate::links::{self, Wired};
 use crate::waiting::Waiting;
+use crate::watchdog::Watchdog;
 use crate::write_queue::WriteQueue;
 use crate::{ClientExcess, ClientInfo, Config, Connection, Error};
 
@@ -40,6 +41,7 @@ pub struct Node {
     pub(crate) gathering: crate::gathering::Gathering,
     pub(crate) slices: crate::slices::Slices,
     pub(crate) activity: Activity,
+    pub(crate) watchdog: Watchdog,
     pub(crate) durable: watch::Sender<Durable>,
     pub(crate) stopping: AtomicBool,
     /// Bytes of changed rows, by which writers are slowed down when the store cannot keep up.
@@ -123,6 +125,7 @@ impl Node {
             gathering: Default::default(),
             slices: crate::slices::Slices::default(),
             activity: Activity::default(),
+            watchdog: Watchdog::start(tokio::runtime::Handle::current()),
             durable: watch::Sender::new(durable),
             stopping: AtomicBool::new(false),
             dirty_bytes: AtomicUsize::new(0),

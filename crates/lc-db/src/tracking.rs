@@ -4,12 +4,13 @@
 //! change is either visible to the read or invalidates it. A connection never sends an invalidation between a read and
 //! its reply.
 
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 
 use crate::databases;
@@ -55,12 +56,33 @@ pub struct Tracker {
 struct State {
     clients: HashMap<u64, Client, RandomState>,
     /// The readers of each key, sorted. They may include clients that have stopped tracking.
-    keys: HashMap<Bytes, SmallVec<[Reader; 2]>, RandomState>,
+    keys: Keys,
+    /// The keys before [`Tracker::all_changed`], which runs under the member's lock. The next reader frees them.
+    discarded: Option<Box<Keys>>,
     /// The prefixes of all clients in broadcast mode.
     prefixes: Vec<(Bytes, u64)>,
     bytes: usize,
     /// The client whose write is being executed.
     writer: Option<u64>,
+}
+
+/// In parts, because a hash table grows all at once: 80 ms for half a million keys.
+#[derive(Default)]
+struct Keys {
+    hasher: RandomState,
+    parts: [HashMap<Bytes, Readers, RandomState>; 32],
+}
+
+type Readers = SmallVec<[Reader; 2]>;
+
+impl Keys {
+    fn part_of(&mut self, key: &[u8]) -> &mut HashMap<Bytes, Readers, RandomState> {
+        &mut self.parts[self.hasher.hash_one(key) as usize % self.parts.len()]
+    }
+
+    fn len(&self) -> usize {
+        self.parts.iter().map(HashMap::len).sum()
+    }
 }
 
 struct Client {
@@ -101,7 +123,10 @@ impl Tracker {
             state.prefixes.retain(|(_, client)| *client != id);
         }
         if state.clients.is_empty() {
-            *state = State::default();
+            let unused = std::mem::take(&mut *state);
+            // Writes need the lock, and a full table takes tens of milliseconds to free.
+            drop(state);
+            drop(unused);
         }
     }
 
@@ -121,24 +146,30 @@ impl Tracker {
 
     /// Registers keys that a client is about to read. `database` is the one that it has selected.
     pub(crate) fn track(&self, client: u64, database: u8, keys: &[&[u8]]) {
-        let mut state = self.state.lock();
-        keys.iter().for_each(|key| state.add(key, Reader { client, database }));
-        while state.bytes > self.bytes_max {
-            state.evict();
+        for keys in keys.chunks(KEYS_AT_ONCE) {
+            let mut state = self.state.lock();
+            keys.iter().for_each(|key| state.add(key, Reader { client, database }));
+            while state.bytes > self.bytes_max {
+                state.evict();
+            }
+            let discarded = state.discarded.take();
+            MutexGuard::unlock_fair(state);
+            drop(discarded);
         }
     }
 
     /// Invalidates keys for one client, so that it does not cache the reply that it is about to get.
     pub(crate) fn invalidate_for(&self, client: u64, database: u8, keys: &[&[u8]]) {
-        if let Some(client) = self.state.lock().clients.get(&client) {
-            keys.iter().for_each(|key| client.target.push_key(name_in(database, key)));
+        let target = self.state.lock().clients.get(&client).map(|client| client.target.clone());
+        if let Some(target) = target {
+            keys.iter().for_each(|key| target.push_key(name_in(database, key)));
         }
     }
 
     /// A key has changed or expired.
     pub fn changed(&self, key: &[u8]) {
         let mut state = self.state.lock();
-        if let Some(readers) = state.keys.remove(key) {
+        if let Some(readers) = state.keys.part_of(key).remove(key) {
             state.bytes -= bytes_of(key, readers.len());
             readers.iter().for_each(|reader| state.notify(reader.client, name_in(reader.database, key)));
         }
@@ -156,7 +187,9 @@ impl Tracker {
     /// Any key may have changed.
     pub fn all_changed(&self) {
         let mut state = self.state.lock();
-        (state.keys, state.bytes) = (HashMap::default(), 0);
+        if std::mem::take(&mut state.bytes) > 0 {
+            state.discarded = Some(Box::new(std::mem::take(&mut state.keys)));
+        }
         state.clients.values().for_each(|client| client.target.push_all());
     }
 
@@ -183,8 +216,9 @@ impl Tracker {
 
 impl State {
     fn add(&mut self, key: &[u8], reader: Reader) {
-        let Some(readers) = self.keys.get_mut(key) else {
-            self.keys.insert(Bytes::copy_from_slice(key), SmallVec::from_slice(&[reader]));
+        let part = self.keys.part_of(key);
+        let Some(readers) = part.get_mut(key) else {
+            part.insert(Bytes::copy_from_slice(key), SmallVec::from_slice(&[reader]));
             self.bytes += bytes_of(key, 1);
             return;
         };
@@ -207,7 +241,7 @@ impl State {
     /// Invalidates and forgets a share of the keys, in the arbitrary order of their hashes.
     fn evict(&mut self) {
         let mut count = 0;
-        self.keys.retain(|key, readers| {
+        let mut is_kept = |key: &Bytes, readers: &mut Readers| {
             count += 1;
             if count % EVICT_ONE_IN != 1 {
                 return true;
@@ -219,7 +253,8 @@ impl State {
                 }
             }
             false
-        });
+        };
+        self.keys.parts.iter_mut().for_each(|part| part.retain(&mut is_kept));
     }
 }
 
@@ -235,6 +270,8 @@ fn bytes_of(key: &[u8], readers: usize) -> usize {
 /// About half a million short keys.
 const TABLE_BYTES_MAX: usize = 64 << 20;
 const KEY_OVERHEAD_BYTES: usize = 96;
+/// Keys that a reader registers in one hold of the lock, which every write needs too.
+const KEYS_AT_ONCE: usize = 4096;
 /// The evicted keys of a full table fit into one client's queue.
 const EVICT_ONE_IN: usize = 64;
 

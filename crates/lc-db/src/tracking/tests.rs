@@ -74,3 +74,16 @@ fn readers_that_have_left_do_not_accumulate() {
     }
     assert!(tracker.state.lock().bytes < 200);
 }
+
+#[test]
+fn every_key_of_a_large_read_is_tracked_until_all_keys_change() {
+    let tracker = Tracker::default();
+    let queue = start(&tracker, 1, &TrackingOptions::default());
+    let keys: Vec<String> = (0..10_000).map(|number| number.to_string()).collect();
+    tracker.track(1, 0, &keys.iter().map(String::as_bytes).collect::<Vec<_>>());
+    tracker.changed(b"9999");
+    assert_eq!((taken(&queue), tracker.key_count()), (vec!["9999".to_owned()], 9999));
+    tracker.all_changed();
+    tracker.track(1, 0, &[b"a"]);
+    assert_eq!((tracker.key_count(), tracker.state.lock().discarded.is_some()), (1, false));
+}

@@ -17,12 +17,16 @@ pub struct Limits {
     pub time: Duration,
     /// How much memory the compiler and the Lua state may use, and how large a value may be that leaves the state.
     pub memory_bytes: usize,
+    /// Once the Lua state has grown by more, the time is up. A library function such as `table.concat` cannot be
+    /// interrupted, and its time grows with the size of its arguments.
+    pub growth_bytes: usize,
 }
 
 impl Default for Limits {
     /// The limits of this process, see [`set_time_limit`].
     fn default() -> Limits {
-        Limits { time: Duration::from_millis(TIME_LIMIT_MS.load(Ordering::Relaxed)), memory_bytes: 64 << 20 }
+        let time = Duration::from_millis(TIME_LIMIT_MS.load(Ordering::Relaxed));
+        Limits { time, memory_bytes: 64 << 20, growth_bytes: usize::MAX }
     }
 }
 
@@ -108,9 +112,19 @@ pub(crate) fn step() -> Result<()> {
 /// Counts time that another thread has spent for the script.
 pub(crate) fn charge(time: Duration) {
     UNTIL.set(UNTIL.get().saturating_sub(time));
-    if CLOCK.get().is_some() && now() >= UNTIL.get() {
-        STEPS_LEFT.set(0);
+    expect(Duration::ZERO);
+}
+
+/// Ends the run now, if work that cannot be interrupted would take it beyond its time.
+pub(crate) fn expect(time: Duration) {
+    if CLOCK.get().is_some() && now() + time >= UNTIL.get() {
+        end();
     }
+}
+
+/// Makes every further step fail.
+pub(crate) fn end() {
+    STEPS_LEFT.set(0);
 }
 
 /// Counts a step of Rust code that holds so many bytes for the script by now.

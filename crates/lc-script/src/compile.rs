@@ -4,6 +4,7 @@
 //! tokens, so the compiler's needs are estimated from the text before it starts.
 
 use std::thread::{Builder, scope};
+use std::time::Duration;
 
 use mlua::Error;
 use mlua::chunk::Compiler;
@@ -24,6 +25,10 @@ pub(crate) fn bytecode(text: &[u8], limits: Limits) -> Result<Vec<u8>, Failure> 
     let compile = || Compiler::new().set_optimization_level(level).compile(&source).map_err(syntax_error);
     if tokens <= TOKENS_ON_OWN_STACK {
         return compile();
+    }
+    budget::expect(TIME_PER_TOKEN * tokens as u32);
+    if budget::is_time_up() {
+        return Err(Failure::TimeUp);
     }
     let timed = || {
         let began = budget::now();
@@ -62,6 +67,8 @@ fn syntax_error(error: Error) -> Failure {
 
 /// A token's node in the syntax tree, its entries in the compiler's tables, and its bytecode.
 const BYTES_PER_TOKEN: usize = 256;
+/// A low estimate, so that a script which could finish in time is compiled.
+const TIME_PER_TOKEN: Duration = Duration::from_nanos(200);
 /// Copies of the text, of names and of strings.
 const BYTES_PER_BYTE: usize = 6;
 /// The compiler folds strings of up to 4 KiB, and copies each into the bytecode.

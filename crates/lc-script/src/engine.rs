@@ -2,7 +2,7 @@
 //!
 //! The language is Luau, which scripts written for Lua 5.1 run on: it can stop a script anywhere, within `pcall`, coroutines and string patterns too.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use foldhash::HashMap;
 use mlua::chunk::ChunkMode;
@@ -21,6 +21,13 @@ pub struct Script<'a> {
     pub keys: &'a [&'a [u8]],
     /// `ARGV`.
     pub arguments: &'a [&'a [u8]],
+}
+
+impl Script<'_> {
+    /// About the memory that the keys and arguments take in the Lua state.
+    fn lua_bytes(&self) -> usize {
+        self.keys.iter().chain(self.arguments).map(|word| word.len() + LUA_VALUE_BYTES).sum()
+    }
 }
 
 /// Why a script has returned nothing.
@@ -66,6 +73,8 @@ pub fn check(text: &[u8], limits: Limits) -> std::result::Result<(), Failure> {
 
 thread_local! {
     static ENGINE: RefCell<Option<Engine>> = const { RefCell::new(None) };
+    /// The size of the Lua state that ends the current run; see [`Limits::growth_bytes`].
+    static USED_BYTES_MAX: Cell<usize> = const { Cell::new(usize::MAX) };
 }
 
 struct Engine {
@@ -96,7 +105,12 @@ impl Engine {
         let (environment, attempt): (Table, Function) =
             lua.load(PRELUDE).set_name("=prelude").set_mode(ChunkMode::Text).call(natives(&lua)?)?;
         lua.sandbox(true)?;
-        lua.set_interrupt(|_| budget::step().map(|()| VmState::Continue));
+        lua.set_interrupt(|lua| {
+            if lua.used_memory() > USED_BYTES_MAX.get() {
+                budget::end();
+            }
+            budget::step().map(|()| VmState::Continue)
+        });
         Ok(Engine { lua, environment, attempt, compiled: HashMap::default(), compiled_bytes: 0 })
     }
 
@@ -111,6 +125,10 @@ impl Engine {
         json::reset_settings();
         let bounded = self.lua.set_memory_limit(limits.memory_bytes);
         let function = self.compile(script.text, limits)?;
+        USED_BYTES_MAX.set(self.lua.used_memory().saturating_add(limits.growth_bytes));
+        if script.lua_bytes() > limits.growth_bytes {
+            return Err(Failure::TimeUp);
+        }
         let outcome = bounded.and_then(|_| self.call(&function, script, call));
         let is_full = matches!(&outcome, Err(error) if is_memory(error));
         if self.lua.used_memory() > GARBAGE_BYTES_KEPT && !is_full {
@@ -165,8 +183,7 @@ impl Engine {
                     value => Ok((allocate(lua, value.lua_bytes(), || value.into_lua(lua))?, false)),
                 }
             };
-            let bytes = script.keys.iter().chain(script.arguments).map(|word| word.len() + LUA_VALUE_BYTES).sum();
-            let (command, keys, arguments) = allocate(&self.lua, bytes, || {
+            let (command, keys, arguments) = allocate(&self.lua, script.lua_bytes(), || {
                 Ok((scope.create_function_mut(command)?, self.list(script.keys)?, self.list(script.arguments)?))
             })?;
             let (is_well, value): (bool, Lu) = self.attempt.call((function, command, keys, arguments))?;
@@ -274,8 +291,8 @@ const COMPILED_BYTES_MAX: usize = 4 << 20;
 /// Memory of a compiled script beside its text.
 const COMPILED_COST_BYTES: usize = 2 << 10;
 const GARBAGE_BYTES_KEPT: usize = 8 << 20;
-/// Byte comparisons that Luau may make without a look at the clock: a few tenths of a second.
-const UNINTERRUPTED_WORK_MAX: u32 = 1 << 27;
+/// Byte comparisons that Luau may make without a look at the clock: about ten milliseconds.
+const UNINTERRUPTED_WORK_MAX: u32 = 1 << 22;
 pub(crate) const PATTERNS: &str = include_str!("patterns.luau");
 const PRELUDE: &str = include_str!("prelude.luau");
 

@@ -112,7 +112,10 @@ fn with_function<T>(
 ) -> Result<T, MergeFailure> {
     let _outer = (budget::suspend(), json::suspend_settings(JSON_DEPTH_MAX));
     let outcome = new_state().and_then(|lua| {
-        budget::start_counted(Limits { time: TIME_MAX, memory_bytes: MEMORY_BYTES_MAX }, STEPS_MAX);
+        budget::start_counted(
+            Limits { time: TIME_MAX, memory_bytes: MEMORY_BYTES_MAX, ..Limits::default() },
+            STEPS_MAX,
+        );
         match lua.load(bytecode).set_name("=merge").set_mode(ChunkMode::Binary).call(())? {
             Value::Function(function) => then(&lua, function),
             _ => {

@@ -240,7 +240,7 @@ fn unpack_has_the_bound_that_scripts_look_for() {
 
 /// Runs a script that has all the time it needs.
 fn without_haste(text: &str, memory_bytes: usize) -> Result<Value, Failure> {
-    let limits = Limits { time: Duration::from_secs(600), memory_bytes };
+    let limits = Limits { time: Duration::from_secs(600), memory_bytes, ..Limits::default() };
     run(&Script { text: text.as_bytes(), keys: &[], arguments: &[] }, limits, &mut |_| Value::Nil)
 }
 
@@ -338,6 +338,16 @@ fn compilation_has_the_limits_of_a_run() {
     assert_eq!(check(list(70_000).as_bytes(), short), Err(Failure::TimeUp));
     assert_eq!(answer(&list(70_000)), "70000");
     assert_eq!(answer(&format!("return #'{}'", "x".repeat(4 << 20))), "4194304");
+}
+
+#[test]
+fn a_run_ends_before_it_calls_a_function_with_much_new_data() {
+    let limits = Limits { growth_bytes: 1 << 20, ..Limits::default() };
+    let joined = |count: usize| {
+        let text = format!("return pcall(table.concat, table.create({count}, 1))");
+        run(&Script { text: text.as_bytes(), keys: &[], arguments: &[] }, limits, &mut |_| Value::Nil)
+    };
+    assert_eq!([1000, 100_000, 1000].map(joined), [Ok(Value::Int(1)), Err(Failure::TimeUp), Ok(Value::Int(1))]);
 }
 
 #[test]

@@ -292,6 +292,8 @@ type Call<'a> = dyn FnMut(&[&[u8]]) -> Result<Reply, Error> + 'a;
 
 /// The processor time after which a script that holds the node's lock is stopped, and repeated on a snapshot.
 const BUDGET: Duration = Duration::from_millis(15);
+/// The same for the memory that it has allocated. `table.concat` takes up to 30 ms for so much.
+const BUDGET_BYTES: usize = 4 << 20;
 
 fn run(
     text: &[u8],
@@ -302,7 +304,7 @@ fn run(
     let mut limits = Limits::default();
     let has_budget = has_budget && limits.time > BUDGET;
     if has_budget {
-        limits.time = BUDGET;
+        (limits.time, limits.growth_bytes) = (BUDGET, BUDGET_BYTES);
     }
     let outcome = lc_script::run(&Script { text, keys, arguments }, limits, &mut |words| value_of(call(words).into()));
     if has_budget && matches!(outcome, Err(Failure::TimeUp)) {

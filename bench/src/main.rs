@@ -29,6 +29,7 @@ const USAGE: &str = "lc-bench COMMAND
   gets --port P --keys N --connections C --depth D --seconds S    pipelines of D GETs of random keys
   lag  --write-port P --read-port P --rate N --seconds S  replication lag of open-loop SETs
   stalls --port P --other-port P --keys N                 waits of bystanders during large commands; runs FLUSHALL
+         [--control-port P]                               also those of a writer on an unrelated server
   consensus [--port 21000] [--rtt-ms 80] [--seconds 5]    starts a dev cluster and etcd, and compares them";
 
 fn main() -> ExitCode {

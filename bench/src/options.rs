@@ -29,6 +29,11 @@ impl Options {
         self.0.get(name).copied().unwrap_or(default)
     }
 
+    /// A port that may be absent.
+    pub fn optional_port(&self, name: &str) -> Result<Option<u16>, Failure> {
+        self.0.contains_key(name).then(|| self.port(name)).transpose()
+    }
+
     /// A port that must be there.
     pub fn port(&self, name: &str) -> Result<u16, Failure> {
         Ok(u16::try_from(self.needed(name)?)?)

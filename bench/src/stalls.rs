@@ -1,6 +1,7 @@
 //! How long a command on a large collection delays other clients, in its own region and in another one.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use crate::Failure;
@@ -46,7 +47,7 @@ const CASES: &[Case] = &[
 /// Runs every case with `--keys` elements. Removes all keys of the database.
 pub fn run(options: &Options) -> Result<String, Failure> {
     let (ports, keys) = ([options.port("port")?, options.port("other-port")?], options.needed("keys")?);
-    let mut results = Vec::new();
+    let (control_port, mut results) = (options.optional_port("control-port")?, Vec::new());
     for (kind, start, element, commands) in CASES {
         let mut client = Client::open(ports[0])?;
         client.call(&["FLUSHALL"])?;
@@ -59,11 +60,14 @@ pub fn run(options: &Options) -> Result<String, Failure> {
         }
         for command in *commands {
             await_replication(ports)?;
-            let (took, [here, there, reader]) = measure(ports, &command.split(' ').collect::<Vec<_>>())?;
+            let words: Vec<&str> = command.split(' ').collect();
+            let (took, [here, there, reader], control) = measure(ports, control_port, &words)?;
             let command = command.replace('\t', " ");
-            let [took, here, there, reader] = [took, here, there, reader].map(|time| time.as_secs_f64() * 1000.0);
+            let ms = |time: Duration| format!("{:.1}", time.as_secs_f64() * 1000.0);
+            let [took, here, there, reader] = [took, here, there, reader].map(ms);
+            let control = control.map_or("null".to_owned(), ms);
             results.push(format!(
-                r#"{{"kind": "{kind}", "command": "{command}", "took_ms": {took:.1}, "here_ms": {here:.1}, "there_ms": {there:.1}, "reader_ms": {reader:.1}}}"#
+                r#"{{"kind": "{kind}", "command": "{command}", "took_ms": {took}, "here_ms": {here}, "there_ms": {there}, "reader_ms": {reader}, "control_ms": {control}}}"#
             ));
         }
     }
@@ -72,30 +76,35 @@ pub fn run(options: &Options) -> Result<String, Failure> {
 
 /// The command's latency, and the longest waits until it has been replicated: of a writer at each port, and of a reader at
 /// the first. Only the writers wait for the disk too, so the reader tells a held lock from a slow sync.
-fn measure(ports: [u16; 2], words: &[&str]) -> Result<(Duration, [Duration; 3]), Failure> {
+/// Last comes the writer at the control port, whose server shares only the processor and the disk with the nodes.
+fn measure(
+    ports: [u16; 2],
+    control_port: Option<u16>,
+    words: &[&str],
+) -> Result<(Duration, [Duration; 3], Option<Duration>), Failure> {
     let done = &AtomicBool::new(false);
     std::thread::scope(|scope| {
         let bystanders = [(ports[0], "DEL"), (ports[1], "DEL"), (ports[0], "EXISTS")]
-            .map(|(port, command)| scope.spawn(move || longest_wait(port, command, done)));
+            .map(|(port, command)| scope.spawn(move || longest_wait(port, &[command, ABSENT_KEY], PAUSE, done)));
+        let control = control_port
+            .map(|port| scope.spawn(move || longest_wait(port, &["SET", "control", "1"], CONTROL_PAUSE, done)));
         let start = Instant::now();
         let took = Client::open(ports[0]).and_then(|mut client| client.call(words)).map(|_| start.elapsed());
         let replicated = await_replication(ports);
         done.store(true, Ordering::Relaxed);
-        let [here, there, reader] =
-            bystanders.map(|bystander| bystander.join().expect("a bystander returns its failure"));
-        replicated.and(Ok((took?, [here?, there?, reader?])))
+        let wait = |bystander: ScopedJoinHandle<'_, _>| bystander.join().expect("a bystander returns its failure");
+        let [here, there, reader] = bystanders.map(wait);
+        replicated.and(Ok((took?, [here?, there?, reader?], control.map(wait).transpose()?)))
     })
 }
 
-/// The bystander's key does not exist. Deleting it takes the node's lock as any write does, and stores nothing.
-/// The key is in database 1, which no case flushes alone.
-fn longest_wait(port: u16, command: &str, done: &AtomicBool) -> Result<Duration, Failure> {
+fn longest_wait(port: u16, command: &[&str], pause: Duration, done: &AtomicBool) -> Result<Duration, Failure> {
     let (mut client, mut longest) = (Client::open(port)?, Duration::ZERO);
     while !done.load(Ordering::Relaxed) {
         let start = Instant::now();
-        client.call(&[command, "db1:absent"])?;
+        client.call(command)?;
         longest = longest.max(start.elapsed());
-        std::thread::sleep(Duration::from_millis(1));
+        std::thread::sleep(pause);
     }
     Ok(longest)
 }
@@ -139,5 +148,10 @@ impl Client {
     }
 }
 
+/// Deleting it takes the node's lock as any write does, and stores nothing. No case flushes database 1 alone.
+const ABSENT_KEY: &str = "db1:absent";
+const PAUSE: Duration = Duration::from_millis(1);
+/// Longer, because each of these writes adds a sync to the disk's load.
+const CONTROL_PAUSE: Duration = Duration::from_millis(10);
 const ELEMENTS_AT_ONCE: usize = 1000;
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(120);

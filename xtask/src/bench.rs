@@ -53,7 +53,7 @@ fn measure(plan: &Plan) -> Result<Vec<Row>, Failure> {
     rows.push(watched::watched(&world, plan, &plan.set_pipelined())?);
     rows.extend(lag_and_wan_bytes(&world, plan)?);
     rows.push(cores(&world, plan)?);
-    rows.extend(stalls::stalls(&world, plan)?);
+    rows.extend(stalls::stalls(&world, redis.port(), plan)?);
     drop((world, redis));
     rows.extend(instructions::instructions(plan)?);
     Ok(rows)

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use lc_core::wire::put_varint;
 
 use crate::row::{element_of, element_prefix, element_row, past};
-use crate::sliced_deletion::scan_slice;
+use crate::slicing::scan_slice;
 use crate::{Cell, Kind, RowError, RowRange, Rows};
 
 /// The name, among the cells of [`Kind::Group`], under which the last id of a stream is kept whose last entry was removed.

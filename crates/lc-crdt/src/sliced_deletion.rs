@@ -14,6 +14,7 @@ use crate::deletion::{Elements, delete_string, removed_range, shorten};
 use crate::late;
 use crate::resets::{CellResets, Resets};
 use crate::row::{element_of, element_prefix, size_cost};
+use crate::slicing::scan_slice;
 use crate::{Kind, Op, RowError, Rows, Stamp};
 
 /// The progress of an [`Op::Delete`] or an [`Op::RemoveSpan`].
@@ -174,23 +175,6 @@ fn remove_each(
         rows.scan(&range.start, next.as_ref().unwrap_or(&range.end), &mut |_, _| true)?;
     }
     Ok(next)
-}
-
-/// Visits the first rows of a range, up to a cost of about `rows_max`. Returns the row at which to continue.
-pub(crate) fn scan_slice(
-    rows: &dyn Rows,
-    range: &RowRange,
-    rows_max: u64,
-    visit: &mut dyn FnMut(&[u8], &Bytes),
-) -> Result<Option<Vec<u8>>, RowError> {
-    let (mut left, mut next) = (rows_max, None);
-    let stopped_at = rows.scan_within(&range.start..&range.end, false, &mut { rows_max }, &mut |row, value| {
-        visit(row, value);
-        left = left.saturating_sub(1 + size_cost(value));
-        next = (left == 0).then(|| [row, &[0]].concat());
-        left > 0
-    })?;
-    Ok(next.or(stopped_at.map(Vec::from)))
 }
 
 /// So many rows are searched, and so many resets indexed, in the time that removing one row takes.

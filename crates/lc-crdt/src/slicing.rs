@@ -7,7 +7,6 @@ use crate::bulk::{RowRange, all_records, count_rows_within};
 use crate::deletion::removed_range;
 use crate::late;
 use crate::row::{element_prefix, head_of, head_span, score_span, size_cost};
-use crate::sliced_deletion::scan_slice;
 use crate::{Kind, Op, RowError, Rows, Stamp};
 
 /// About how many rows applying an op would change one by one, or step over because they were removed before. A large
@@ -68,6 +67,23 @@ pub(crate) fn cost_of_scan(rows: &dyn Rows, range: &RowRange, rows_max: u64) -> 
     })?;
     let dead_rows = rows_max - dead_rows_left;
     Ok((cost + dead_rows, dead_rows))
+}
+
+/// Visits the first rows of a range, up to a cost of about `rows_max`. Returns the row at which to continue.
+pub(crate) fn scan_slice(
+    rows: &dyn Rows,
+    range: &RowRange,
+    rows_max: u64,
+    visit: &mut dyn FnMut(&[u8], &Bytes),
+) -> Result<Option<Vec<u8>>, RowError> {
+    let (mut left, mut next) = (rows_max, None);
+    let stopped_at = rows.scan_within(&range.start..&range.end, false, &mut { rows_max }, &mut |row, value| {
+        visit(row, value);
+        left = left.saturating_sub(1 + size_cost(value));
+        next = (left == 0).then(|| [row, &[0]].concat());
+        left > 0
+    })?;
+    Ok(next.or(stopped_at.map(Vec::from)))
 }
 
 /// About `keys_max` keys in the order of their heads, from the row `from` on. Also returns the row at which to continue;

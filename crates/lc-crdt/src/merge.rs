@@ -81,6 +81,23 @@ impl Merge {
         })
     }
 
+    /// The winner and the losers of [`Merge::of`], in a time that a node's lock may be held for. Large documents are not
+    /// parsed, so each of them counts as a loser: it may have lost a field.
+    pub fn winner_and_losers(&self, siblings: &[Sibling]) -> Option<(usize, Vec<usize>)> {
+        let is_small = siblings.iter().map(|sibling| sibling.value.len()).sum::<usize>() <= PARSED_BYTES_MAX;
+        if is_small || !self.parses_values() {
+            return self.of(siblings).map(|merged| (merged.winner, merged.losers));
+        }
+        let Merged { winner, losers, .. } = Merge::Lww.of(siblings)?;
+        let may_lose = |&at: &usize| *self != Merge::Union || std::str::from_utf8(&siblings[at].value).is_err();
+        Some((winner, if losers.is_empty() { losers } else { (0..siblings.len()).filter(may_lose).collect() }))
+    }
+
+    /// Whether checking or merging a value parses it as JSON, which is far slower than copying it.
+    pub fn parses_values(&self) -> bool {
+        matches!(self, Merge::Union | Merge::Json(_))
+    }
+
     /// Whether increments, fields and members are kept as such (`typed`, and element by element `lww`).
     pub fn keeps_types(&self) -> bool {
         matches!(self, Merge::Typed | Merge::Lww)
@@ -193,6 +210,9 @@ fn documents(rules: &JsonRules, siblings: &[Sibling], latest: usize) -> Merged {
     losers.sort_unstable();
     Merged { value: document.to_string().into(), winner: latest, losers }
 }
+
+/// Merging so much JSON takes up to about 20 ms.
+const PARSED_BYTES_MAX: usize = 256 << 10;
 
 #[cfg(test)]
 mod tests;

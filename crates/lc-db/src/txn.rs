@@ -292,6 +292,7 @@ impl<'a> Txn<'a> {
             self.delete(key)?;
             stored = StoredHead::read(self.rows, key)?;
         }
+        self.view().charge_parsing(self.merge_of(key), value.len())?;
         match replaced_by(self.merge_of(key), &stored.head, key, value)? {
             Replaced::All => self.put_string(stored, key, value, expires_ms),
             Replaced::These(over) => {
@@ -305,6 +306,7 @@ impl<'a> Txn<'a> {
     /// Sets a string in place of exactly the values in `over`, whatever the table's rule; all others stay beside it.
     pub fn resolve(&mut self, key: &[u8], over: &[Dot], value: &[u8], expiry: Expiry) -> Result<(), Error> {
         self.check_string(key, value)?;
+        self.view().charge_parsing(self.merge_of(key), value.len())?;
         self.merge_of(key).check_value(value).map_err(Error::caller)?;
         let stored = self.prepare(key)?;
         let expires_ms = match expiry {
@@ -708,6 +710,9 @@ fn replaced_by(merge: &Merge, head: &Head, key: &[u8], value: &[u8]) -> Result<R
     }
     let refused = |why| Error::caller(format!("table '{}': {why}", String::from_utf8_lossy(table_of(key))));
     merge.check_value(value).map_err(refused)?;
+    if merge.parses_values() {
+        return Ok(Replaced::All);
+    }
     let siblings = &head.string.siblings;
     let Some(merged) = merge.of(siblings) else { return Ok(Replaced::All) };
     Ok(match merge {

@@ -141,3 +141,15 @@ fn every_rule_has_the_name_that_the_dial_is_set_by() {
     let all = [Merge::Typed, Merge::Lww, Merge::Siblings, Merge::Max, Merge::Min, Merge::Union, json("a: max")];
     assert_eq!(all.map(|merge| merge.name()), ["typed", "lww", "siblings", "max", "min", "union", "json"]);
 }
+
+#[test]
+fn large_documents_count_as_losers_without_being_merged() {
+    let rank = |merge: &Merge, values: [&[u8]; 2]| merge.winner_and_losers(&siblings(&values)).expect("siblings");
+    let large = format!(r#"{{"a": "{}"}}"#, "x".repeat(super::PARSED_BYTES_MAX));
+    let (large, rules) = (large.as_bytes(), json("count: max"));
+    assert_eq!(rank(&rules, [br#"{"a": 1}"#, br#"{"b": 1}"#]), (1, vec![]));
+    assert_eq!(rank(&rules, [large, br#"{"b": 1}"#]), (1, vec![0, 1]));
+    assert_eq!(rank(&rules, [large, large]), (1, vec![]));
+    assert_eq!(rank(&Merge::Union, [large, b"[1]"]), (1, vec![]));
+    assert_eq!(rank(&Merge::Union, [b"\xff", large]), (1, vec![0]));
+}

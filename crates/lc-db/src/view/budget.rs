@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
-use lc_crdt::{RowError, Rows, size_cost};
+use lc_crdt::{Merge, RowError, Rows, size_cost};
 
 use super::View;
 use crate::{Error, Reply, glob};
@@ -17,11 +17,20 @@ impl View<'_> {
         (rows.left.get() > 0 && !outcome.as_ref().is_err_and(Error::is_over_budget)).then_some(outcome)
     }
 
-    /// Whether a key or a field matches a client's pattern. The worst case is the product of both lengths, so it counts
-    /// against the budget first.
+    /// Counts work other than on rows against the budget, before it is done.
+    pub(crate) fn charge(&self, lookups: usize) -> Result<(), RowError> {
+        let is_covered = lookups == 0 || self.rows.charge(u32::try_from(lookups).unwrap_or(u32::MAX));
+        if is_covered { Ok(()) } else { Err(RowError::over_budget()) }
+    }
+
+    /// Whether a key or a field matches a client's pattern. The cost grows with the product of both lengths.
     pub(crate) fn matches(&self, pattern: &[u8], name: &[u8]) -> bool {
-        let lookups = u32::try_from(pattern.len() * name.len() / MATCH_STEPS_PER_LOOKUP).unwrap_or(u32::MAX);
-        (lookups == 0 || self.rows.charge(lookups)) && glob::matches(pattern, name)
+        self.charge(pattern.len() * name.len() / MATCH_STEPS_PER_LOOKUP).is_ok() && glob::matches(pattern, name)
+    }
+
+    /// Call before a merge rule checks or merges so many bytes.
+    pub(crate) fn charge_parsing(&self, merge: &Merge, bytes: usize) -> Result<(), RowError> {
+        self.charge(if merge.parses_values() { bytes / PARSED_BYTES_PER_LOOKUP } else { 0 })
     }
 
     /// Whether a long command is stopped, and repeated on a snapshot.
@@ -118,8 +127,10 @@ const LOOKUP_COST: u32 = 4;
 const DEAD_ROW_COST: u32 = 2;
 /// For each unit of [`size_cost`]. A value that is not cached is copied into new memory, which is slow.
 const SIZE_COST: u32 = 4;
-/// About 10 µs in the worst case, which usual patterns are far from.
+/// A few microseconds in the worst case, which usual patterns are far from.
 const MATCH_STEPS_PER_LOOKUP: usize = 2048;
+/// About a microsecond for JSON with many short values.
+const PARSED_BYTES_PER_LOOKUP: usize = 32;
 
 #[cfg(test)]
 mod tests {
@@ -130,13 +141,33 @@ mod tests {
         let (mut paris, value, name) = (Replica::new(1), "v".repeat(1 << 20), "a".repeat(8000));
         (0..30).for_each(|_| _ = paris.run(&format!("RPUSH list {value}")));
         paris.run(&format!("HSET {name} {name} 1"));
+        paris.run(&format!("XADD stream 1-1{}", " f v".repeat(200_000)));
+        paris.run("XADD stream 2-1 f v");
         let is_brief = |line: &str| {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             super::View::new(&paris.rows, 0, 0).read_briefly(&mut |view| crate::read_command(&words, view)).is_some()
         };
         assert!(is_brief("LRANGE list 0 2") && !is_brief("LPOS list absent"));
+        assert!(is_brief("XRANGE stream 2 +") && !is_brief("XRANGE stream - +"));
         for command in ["KEYS".to_owned(), "SCAN 0 MATCH".to_owned(), format!("HSCAN {name} 0 MATCH")] {
             assert!(is_brief(&format!("{command} *ab")) && !is_brief(&format!("{command} *{}b", &name[..4000])));
         }
+    }
+
+    #[test]
+    fn merging_large_documents_counts_against_the_budget() {
+        let tables = crate::testing::merging(&[("t", "union")]);
+        let [mut paris, mut tokyo] = [1, 2].map(|id| Replica::new(id).under(tables.clone()));
+        for (replica, element) in [(&mut paris, 2), (&mut tokyo, 3)] {
+            replica.run(&format!("SET t:small [{element}]"));
+            replica.run(&format!("SET t:large [{}{element}]", "1,".repeat(100_000)));
+        }
+        let is_brief = |replica: &Replica, key: &str| {
+            let view = super::View::new(&replica.rows, 0, 0).under(&tables);
+            view.read_briefly(&mut |view| crate::read_command(&[b"STRLEN", key.as_bytes()], view)).is_some()
+        };
+        assert!(is_brief(&paris, "t:large"), "a single value is not parsed");
+        paris.pull(&tokyo);
+        assert!(is_brief(&paris, "t:small") && !is_brief(&paris, "t:large"));
     }
 }

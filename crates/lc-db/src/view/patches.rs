@@ -75,7 +75,13 @@ impl View<'_> {
             Merge::Function(function) if head.string.counts.is_empty() => {
                 crate::merge_functions::visible(self.rows, function, key, &head.string.siblings)
             }
-            merge => head.string.visible_under(merge).map(text_of),
+            merge => {
+                let siblings = Some(&head.string.siblings).filter(|siblings| siblings.len() > 1);
+                let bytes = siblings.into_iter().flatten().map(|sibling| sibling.value.len()).sum();
+                // Otherwise the command is repeated, whatever it returns.
+                self.charge_parsing(merge, bytes).ok()?;
+                head.string.visible_under(merge).map(text_of)
+            }
         }
     }
 

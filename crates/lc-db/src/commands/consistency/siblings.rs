@@ -48,7 +48,7 @@ pub(crate) static CONTEXT: Command = Command {
 fn siblings(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let key = args[0];
     let head = view.head_for_context(key)?;
-    let leader = view.merge_of(key).of(&head.string.siblings).map(|merged| merged.winner);
+    let leader = view.merge_of(key).winner_and_losers(&head.string.siblings).map(|(winner, _)| winner);
     let mut values = Vec::new();
     if !head.string.counts.is_empty() {
         values.push(counted(view, key, &head, leader)?);

@@ -241,7 +241,7 @@ fn take_over(
         consumer: Bytes::copy_from_slice(consumer),
     };
     txn.put_of_group(key, &names.pending(id), &claimed.encode())?;
-    Ok(Some(if options.ids_only { Reply::bulk(id.to_string()) } else { entry(id, text_of(value)) }))
+    Ok(Some(if options.ids_only { Reply::bulk(id.to_string()) } else { entry(&txn.view(), id, text_of(value)) }))
 }
 
 fn claim_idle(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {

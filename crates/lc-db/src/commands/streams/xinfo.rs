@@ -73,7 +73,7 @@ fn stream(view: &View<'_>, key: &[u8]) -> Result<Reply, Error> {
     let (first, last) = (edge(false)?, edge(true)?);
     let length = view.length(key, Kind::Stream)? as i64;
     let first_id = first.as_ref().map_or(Id::default(), |(id, _)| *id);
-    let shown = |found: Option<(Id, Bytes)>| found.map_or(Reply::Nil, |(id, value)| entry(id, value));
+    let shown = |found: Option<(Id, Bytes)>| found.map_or(Reply::Nil, |(id, value)| entry(view, id, value));
     Ok(map([
         ("length", Reply::Int(length)),
         ("radix-tree-keys", Reply::Int(1)),
@@ -103,7 +103,7 @@ fn whole(view: &View<'_>, key: &[u8], count: usize) -> Result<Reply, Error> {
     fields.truncate(fields.len() - SUMMARY_ONLY);
     let mut entries = Vec::new();
     view.each_entry(key, (Id::default(), Id::MAX), false, &mut |id, cell| {
-        entries.push(entry(id, cell.visible().map(text_of).unwrap_or_default()));
+        entries.push(entry(view, id, cell.visible().map(text_of).unwrap_or_default()));
         entries.len() != count
     })?;
     let groups =

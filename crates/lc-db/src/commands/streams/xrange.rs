@@ -48,14 +48,22 @@ fn range(
     view.each_entry(key, (start, end), is_back, &mut |id, cell| {
         let value = cell.visible().map(text_of).unwrap_or_default();
         full = view.take(value.len());
-        found.push(entry(id, value));
+        found.push(entry(view, id, value));
         full.is_ok() && found.len() < count
     })?;
     full.map(|()| Reply::Array(found))
 }
 
+/// A larger entry may have so many fields that unpacking it counts against the budget.
+const SMALL_ENTRY_BYTES: usize = 16 << 10;
+const UNPACKED_BYTES_PER_LOOKUP: usize = 128;
+
 /// An entry as clients get it: its id, and fields and values in turns.
-pub(crate) fn entry(id: Id, value: Bytes) -> Reply {
+pub(crate) fn entry(view: &View<'_>, id: Id, value: Bytes) -> Reply {
+    if value.len() > SMALL_ENTRY_BYTES && view.charge(value.len() / UNPACKED_BYTES_PER_LOOKUP).is_err() {
+        // The command is repeated, whatever it returns.
+        return Reply::Nil;
+    }
     let texts = unpacked(value).into_iter().map(Reply::Bulk).collect();
     Reply::Array(vec![Reply::bulk(id.to_string()), Reply::Array(texts)])
 }

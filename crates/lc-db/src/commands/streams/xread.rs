@@ -126,7 +126,7 @@ fn read(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
         let mut take = |id, cell: lc_crdt::Cell| {
             let value = cell.visible().map(text_of).unwrap_or_default();
             full = view.take(value.len());
-            entries.push(entry(id, value));
+            entries.push(entry(view, id, value));
             full.is_ok() && count.is_none_or(|count| entries.len() < count)
         };
         match id {
@@ -187,7 +187,7 @@ fn read_of_group(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
                     continue;
                 }
                 txn.see_consumer(key, &names, consumer)?;
-                given.into_iter().map(|(id, value)| entry(id, value)).collect()
+                given.into_iter().map(|(id, value)| entry(&txn.view(), id, value)).collect()
             }
             id => history(txn, key, &names, (consumer, count), Id::parse(id, 0)?)?,
         };
@@ -216,7 +216,7 @@ fn history(
         txn.put_of_group(key, &names.pending(id), &again.encode())?;
         let cell = txn.view().element_unchecked(key, Kind::Stream, &id.bytes())?;
         entries.push(match cell.and_then(|cell| cell.visible()) {
-            Some(value) => entry(id, text_of(value)),
+            Some(value) => entry(&txn.view(), id, text_of(value)),
             None => Reply::Array(vec![Reply::bulk(id.to_string()), Reply::Nil]),
         });
     }

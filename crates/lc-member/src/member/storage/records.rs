@@ -371,7 +371,11 @@ impl Records {
     #[inline]
     fn note_size(&self, row: &[u8], value: &Bytes) {
         let cost = size_cost(value);
-        if cost > 0 && self.last_large_row.swap(key_hash(row), Ordering::Relaxed) != key_hash(row) {
+        if cost == 0 {
+            return;
+        }
+        let hash = key_hash(row);
+        if self.last_large_row.swap(hash, Ordering::Relaxed) != hash {
             self.size_read.fetch_add(cost, Ordering::Relaxed);
             self.budget.spend(cost as i64 * Budget::SIZE_COST);
         }
@@ -480,15 +484,15 @@ impl Records {
         if *merge == Merge::Siblings {
             return;
         }
-        let Some(merged) = merge.of(siblings) else { return };
+        let Some((winner, losers)) = merge.winner_and_losers(siblings) else { return };
         let rule = rule.unwrap_or(merge.name());
         // The latest version of a merged document may have lost a field as well: to the latest of the others.
         let latest_but = |loser: usize| {
             let others = (0..siblings.len()).filter(|&at| at != loser);
             others.max_by_key(|&at| (siblings[at].hlc, siblings[at].dot))
         };
-        let lost = merged.losers.iter().filter_map(|&loser| {
-            let winner = if loser == merged.winner { latest_but(loser)? } else { merged.winner };
+        let lost = losers.into_iter().filter_map(|loser| {
+            let winner = if loser == winner { latest_but(loser)? } else { winner };
             Some(Lost {
                 table: table.name.clone(),
                 at: at.clone(),

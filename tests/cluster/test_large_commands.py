@@ -1,6 +1,7 @@
 """Commands on large collections: their results, and their effect on other clients."""
 
 import gc
+import json
 import random
 import threading
 import time
@@ -467,6 +468,48 @@ def test_a_pipeline_of_slow_commands_delays_no_other_client(start_cluster: Calla
         replies: list[object] = []
         assert longest_wait(cluster, lambda: replies.extend(client.run([["DEL", f"t:{n}"] for n in range(250)]))) < 0.2
     assert replies == [1] * 250
+
+
+@pytest.mark.long
+def test_large_documents_are_checked_and_merged_without_delay(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    cluster.create_table("t", "--merge", "json(count: max)")
+    clients = [cluster.redis(region, socket_timeout=60) for region in REGIONS]
+    documents = [json.dumps({f"{region}{number}": [1] for number in range(120_000)}) for region in REGIONS]
+    cluster.fault("cut", *REGIONS)
+    merged = []
+
+    def run() -> None:
+        for client, document in zip(clients, documents):
+            client.set("t:document", document)
+        cluster.fault("heal")
+        cluster.wait_converged()
+        merged.append(clients[0].get("t:document"))
+
+    assert longest_wait(cluster, run) < 0.2
+    assert len(json.loads(merged[0])) == 240_000
+
+
+@pytest.mark.long
+def test_work_without_rows_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    create(cluster, "t", "eu-west")
+    commands: list[Command] = [
+        ["COMMAND", "INFO", *["get"] * 100_000],
+        ["EVAL", "return #table.concat(table.create(2e6, 1.5))", 0],
+        ["EVAL", "return #ARGV", 1, "t:key", *range(500_000)],
+    ]
+    for command in commands:
+        request, replies = encoded(command), []
+        with Pipeline(cluster.resp_port("us-east")) as client:
+            client.socket.settimeout(60)
+
+            def send(request: bytes = request, replies: list[bytes] = replies, client: Pipeline = client) -> None:
+                client.socket.sendall(request)
+                replies.append(client.socket.recv(100))
+
+            assert longest_wait(cluster, send) < 0.2, command[:2]
+        assert not replies[0].startswith(b"-"), replies
 
 
 @pytest.mark.long

@@ -36,5 +36,5 @@ class Pipeline:
 
 
 def encoded(command: Command) -> bytes:
-    words = [str(word).encode() for word in command]
+    words = [word if isinstance(word, bytes) else str(word).encode() for word in command]
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)

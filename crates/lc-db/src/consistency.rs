@@ -301,11 +301,6 @@ pub fn held_here(tables: &Tables, region: &str, keys: &[&[u8]]) -> Result<(), Er
     }
 }
 
-/// The regions that have all of `keys`.
-pub(crate) fn among(tables: &Tables, keys: &[&[u8]]) -> Among {
-    Dials::of(tables, keys, ConsistencyOverride::default(), 0).among
-}
-
 /// The rank of a read level: higher is stricter, and a shorter bound is stricter than a longer one.
 fn strictness(read: Read) -> (u8, u64) {
     match read {

@@ -13,13 +13,13 @@ use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
 use crate::coordination::{fail_over_separately, needs_coordinator, obstacle};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{FORWARDED, Queued, WAIT_ELSEWHERE_MS, run_queue};
-use crate::{Error, Expiry, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
+use crate::{Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
 
 /// One write, as it goes to the node that decides it.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ForwardedWrite {
-    /// Its commands: name and arguments.
-    pub commands: Vec<Vec<Bytes>>,
+    /// Its commands.
+    pub commands: ForwardedCommands,
     /// Whether the commands are a transaction, so that the reply is a list.
     pub is_transaction: bool,
     /// Keys that must be as they were when they were watched, with their [`crate::key_state`] at that time.
@@ -45,13 +45,15 @@ impl ForwardedWrite {
     pub fn keys(&self) -> Vec<&[u8]> {
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
         let locked = self.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.as_ref());
-        self.commands.iter().flat_map(|words| keys_of(words)).chain(watched).chain(locked).collect()
+        let mut keys = self.commands.keys();
+        keys.extend(watched.chain(locked));
+        keys
     }
 
     /// Prepares [`ForwardedWrite::sample_keys`] if the write is large. Its keys are checked many times on its way.
     pub fn sample(&mut self, tables: &Tables) {
         let is_current = self.samples.as_ref().is_some_and(|(version, _)| *version == tables.version);
-        if !is_current && self.commands.iter().map(Vec::len).sum::<usize>() > UNSAMPLED_WORDS_MAX {
+        if !is_current && self.commands.many_words().is_some() {
             let mut is_sample = tables.sample_filter();
             let samples = self.keys().into_iter().filter(|key| is_sample(key)).map(Bytes::copy_from_slice).collect();
             drop(is_sample);
@@ -77,7 +79,7 @@ impl ForwardedWrite {
         let watched = self.watched.iter().map(|(key, _)| (key.clone(), LockMode::Shared));
         let mut modes: BTreeMap<Bytes, LockMode> = watched.collect();
         modes.extend(self.lock.iter().flat_map(|lock| lock.keys.iter().cloned()));
-        for words in &self.commands {
+        for words in self.commands.iter() {
             let mode = if only_reads(words) { LockMode::Shared } else { LockMode::Exclusive };
             for key in keys_of(words) {
                 let strongest = modes.entry(Bytes::copy_from_slice(key)).or_insert(mode);
@@ -116,8 +118,8 @@ impl ForwardedWrite {
 
     /// How long it waits where it is decided, if it is a command that waits and this reply says that there was nothing.
     pub fn waits(&self, reply: &Reply) -> Option<Duration> {
-        let ([words], Reply::Nil | Reply::NilArray) = (self.commands.as_slice(), reply) else { return None };
-        let command = commands::find(words.first()?)?;
+        let ([words], Reply::Nil | Reply::NilArray) = (&*self.commands, reply) else { return None };
+        let command = commands::find(words.first()?).filter(|command| commands::can_wait(command))?;
         let args: Vec<&[u8]> = words[1..].iter().map(AsRef::as_ref).collect();
         let wait_ms = commands::patience(command, &args).ok()??.ms.unwrap_or(WAIT_ELSEWHERE_MS);
         (!self.is_transaction).then(|| Duration::from_millis(wait_ms.min(WAIT_ELSEWHERE_MS)))
@@ -155,11 +157,13 @@ impl ForwardedWrite {
 
     /// Runs the write.
     pub(crate) fn run(&self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
+        if let Some(words) = self.commands.many_words() {
+            txn.view().charge(words / WORDS_PER_LOOKUP)?;
+        }
         let queue = self.commands.iter().map(|words| queued(words)).collect::<Result<Vec<_>, Error>>()?;
         if let Some(tables) = txn.tables().filter(|tables| !tables.restricted().is_empty()) {
             // Watched keys do not count: the client's region need not hold them.
-            let used: Vec<&[u8]> = self.commands.iter().flat_map(|words| keys_of(words)).collect();
-            txn.reply_scope.unlisted = unlisted(tables, &used);
+            txn.reply_scope.unlisted = unlisted(tables, &self.commands.keys());
             txn.reply_scope.is_unstorable = reply_key(tables, &self.keys()).is_none();
         }
         if !self.is_transaction {
@@ -302,7 +306,8 @@ fn stored_reply(txn: &mut Txn<'_>, id: &[u8], keys: &[&[u8]]) -> Result<Option<R
 const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID must be stored, but the placements of these keys \
     do not allow that; the write was not applied: put a key first whose regions also store all the other keys, or \
     write one table at a time";
-const UNSAMPLED_WORDS_MAX: usize = 256;
+/// Words that are parsed in the time of one lookup.
+const WORDS_PER_LOOKUP: usize = 4;
 /// How long a request with an id is remembered.
 const REMEMBERED_MS: u64 = 3_600_000;
 /// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.

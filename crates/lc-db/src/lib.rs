@@ -24,6 +24,7 @@ mod error;
 mod expiry_arguments;
 mod field_expiry;
 pub mod float;
+mod forwarded_commands;
 mod forwarded_write;
 mod geo;
 mod glob;
@@ -70,6 +71,7 @@ pub use coordination::{Anchor, anchors, fail_over_separately, needs_coordinator,
 pub use credential::Credential;
 pub use crossing::{Crossing, Fetch};
 pub use error::Error;
+pub use forwarded_commands::ForwardedCommands;
 pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of, split_home};
 pub use lists::{End, pushed_at};
 pub use locks::{Arrival, AttemptId, Lock, LockHolder, LockMode, LockRequest};

@@ -23,7 +23,7 @@ use lc_policy::{Read, Tables};
 use crate::arguments::{Args, is};
 use crate::channel_scope::literal_prefix;
 use crate::command_spec::{Command, Group, Run};
-use crate::consistency::{AckRequirement, Among, ConsistencyOverride, Dials, ReadRequirement, Work, among, held_here};
+use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, ReadRequirement, Work, held_here};
 use crate::databases::{self, Named};
 use crate::routing::Routing;
 use crate::{Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
@@ -471,7 +471,7 @@ impl Session {
                 let ack = self.once.or(self.overrides).ack;
                 let commands = || match &waits {
                     Some(words) => {
-                        ForwardedWrite { commands: vec![words.clone()], has_waited, ..ForwardedWrite::default() }
+                        ForwardedWrite { commands: vec![words.clone()].into(), has_waited, ..ForwardedWrite::default() }
                     }
                     None => forwarded(command, args),
                 };
@@ -699,8 +699,8 @@ fn sought<'a>(command: &Command, args: Args<'a>) -> Option<&'a [u8]> {
 }
 
 /// Checks whether `region` may get the reply to some work, which requires that it holds every table that the work looks
-/// at. Returns the regions that hold all of them.
-pub fn may_answer(work: &Work, tables: &Tables, region: &str) -> Result<Among, Error> {
+/// at.
+pub fn may_answer(work: &Work, tables: &Tables, region: &str) -> Result<(), Error> {
     let keys = work.keys();
     if let Work::Command(words) = work {
         let words = refs(words);
@@ -709,10 +709,9 @@ pub fn may_answer(work: &Work, tables: &Tables, region: &str) -> Result<Among, E
     }
     match tables.withheld_from(region).next() {
         // The command may look at every key.
-        Some(table) if keys.is_empty() => return Err(Error::elsewhere(table, region)),
-        _ => held_here(tables, region, &keys)?,
+        Some(table) if keys.is_empty() => Err(Error::elsewhere(table, region)),
+        _ => held_here(tables, region, &keys),
     }
-    Ok(among(tables, &keys))
 }
 
 /// Runs a reading command for another region. Whether its dials allow that is decided by the other region.

@@ -522,7 +522,11 @@ impl Engine for Connection {
         &self.node.config.region
     }
 
-    fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
+    fn require(&mut self, mut requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
+        if let Some(lc_db::Work::Write(write)) = &mut requirement.work {
+            // The member would do this under its lock.
+            write.sample(&self.node.tables());
+        }
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
         (self.pending, self.hold) = (None, None);
         if requirement.quorum.is_some() && self.node.config.bucket.is_some() && !self.request.is_settled() {

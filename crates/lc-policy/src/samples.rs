@@ -12,16 +12,21 @@ impl Tables {
         move |key| {
             let table = self.of_key(key);
             let home = if let Writers::Home(home) = &table.policy.writers { home.of_key(key) } else { None };
+            let (is_own, has_braces) = (self.shard().is_none_or(|shard| shard.owns(key)), key.starts_with(b"{"));
+            // These determine the class of a client's key while no table is changing. Finding a primary is much slower.
+            let traits = Some((Arc::as_ptr(table), home, is_own, has_braces));
+            let traits = traits.filter(|_| self.preparing().is_none() && !is_mark(key));
+            if std::mem::replace(&mut last, traits) == traits && traits.is_some() {
+                return false;
+            }
             let primary = match self.primary(key) {
                 Ok(Primary::Node(node, _)) => Ok(node),
                 other => Err(other.ok().map(|primary| primary == Primary::Changing)),
             };
-            let is_own = self.shard().is_none_or(|shard| shard.owns(key));
             // A failover discards a global copy with its record, and may exempt keys in braces and stranded writes.
             let owner = if is_mark(key) { self.of_key(owner_key(key)) } else { table };
-            let discard = (Arc::as_ptr(owner), key.starts_with(b"{"), is_stranded(key));
-            let class = (Arc::as_ptr(table), home, primary, is_mark(key), is_own, discard);
-            last.replace(class) != Some(class) && seen.insert(class)
+            let discard = (Arc::as_ptr(owner), has_braces, is_stranded(key));
+            seen.insert((Arc::as_ptr(table), home, primary, is_mark(key), is_own, discard))
         }
     }
 }
@@ -34,7 +39,7 @@ mod tests {
     fn each_table_and_home_has_one_sample() {
         let policy = Policy::from_words([("writers", "home(segment(2))")]).unwrap();
         let table = Table { name: "t".to_owned(), version: 1, policy, placement_version: 0, target: None };
-        let (tables, keys) = (Tables::new(1, vec![table]), ["a", "t:eu:1", "b", "t:us:1", "t:eu:2", "u:1"]);
+        let (tables, keys) = (Tables::new(1, vec![table]), ["a", "t:eu:1", "b", "t:us:1", "t:us:2", "t:eu:2", "u:1"]);
         let mut is_sample = tables.sample_filter();
         let samples: Vec<&str> = keys.into_iter().filter(|key| is_sample(key.as_bytes())).collect();
         assert_eq!(samples, ["a", "t:eu:1", "t:us:1"]);

@@ -22,7 +22,7 @@ fn command(line: &str) -> Vec<Bytes> {
 /// Runs a forwarded transaction; returns its reply and the reply that the entry stores.
 fn forward(replica: &mut Replica, lines: &[&str]) -> (String, Bytes) {
     let commands = lines.iter().map(|line| command(line)).collect();
-    let write = ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() };
+    let write = ForwardedWrite { commands: Vec::into(commands), is_transaction: true, ..ForwardedWrite::default() };
     let mark = mark_of_question(write.keys()[0], 7, 1);
     let reply = replica.write(&mut |txn| write.answer(txn, Some(&mark), None)).expect("a reply");
     let last = replica.journal.last().and_then(|entry| entry.ops.last());

@@ -192,9 +192,9 @@ impl Session {
         };
         let seen = if watched.is_empty() { VersionVector::new() } else { self.watched_since.clone() };
         let queue = queue.iter().filter(|queued| is_of_records(queued));
-        let commands = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
+        let commands: Vec<_> = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
         Ok(Some(Elsewhere::Write(Box::new(ForwardedWrite {
-            commands,
+            commands: commands.into(),
             is_transaction: true,
             seen,
             watched,
@@ -246,19 +246,17 @@ pub(super) fn is_of_records(queued: &Queued) -> bool {
 
 /// One command as it goes to the node that decides it.
 pub(super) fn forwarded(command: &Command, args: Args<'_>) -> ForwardedWrite {
-    ForwardedWrite { commands: vec![words(command, args)], ..ForwardedWrite::default() }
+    ForwardedWrite { commands: vec![words(command, args)].into(), ..ForwardedWrite::default() }
 }
 
 fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {
-    if let Some((name, text)) = script_of(command, args) {
-        // The other node may not know the script, nor may whoever takes its place.
-        return [Bytes::from_static(name.as_bytes()), text]
-            .into_iter()
-            .chain(args[1..].iter().map(|arg| Bytes::copy_from_slice(arg)))
-            .collect();
-    }
-    let name = Bytes::from_static(command.name.as_bytes());
-    std::iter::once(name).chain(args.iter().map(|arg| Bytes::copy_from_slice(arg))).collect()
+    // The other node may not know the script, nor may whoever takes its place.
+    let (name, text) = script_of(command, args).map_or((command.name, None), |(name, text)| (name, Some(text)));
+    let args = &args[usize::from(text.is_some())..];
+    // One buffer, because the node frees the words while it holds its lock.
+    let mut buffer = Bytes::from(args.concat());
+    let args = args.iter().map(|arg| buffer.split_to(arg.len()));
+    [Bytes::from_static(name.as_bytes())].into_iter().chain(text).chain(args).collect()
 }
 
 /// The text of a command's script, if this node knows it, and the name of the command that takes it. This node knows it from then on, as if it ran here.

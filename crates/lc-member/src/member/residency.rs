@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lc_core::NodeId;
 use lc_crdt::{Entry, Op, forget_row};
-use lc_db::{Among, ReadRequirement, Work, held_here};
+use lc_db::{ReadRequirement, Work, held_here};
 use lc_repl::Digests;
 
 use super::Member;
@@ -63,9 +63,8 @@ impl Member {
         held_here(&self.tables, self.region_of(peer), &keys)
     }
 
-    /// Whether a peer may be given the reply to some work, and this region has the keys that it reads. Returns the regions
-    /// that have them.
-    pub(super) fn may_answer(&self, peer: NodeId, work: &Work) -> Result<Among, lc_db::Error> {
+    /// Whether a peer may be given the reply to some work, and this region has the keys that it reads.
+    pub(super) fn may_answer(&self, peer: NodeId, work: &Work) -> Result<(), lc_db::Error> {
         lc_db::may_answer(work, &self.tables, &self.settings.region)?;
         lc_db::may_answer(work, &self.tables, self.region_of(peer))
     }

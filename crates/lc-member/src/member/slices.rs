@@ -171,7 +171,8 @@ impl Member {
 
     /// Whether any of these keys cannot be read until a long write or a large entry has been applied.
     pub(super) fn are_locked<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
-        keys.iter().any(|key| self.records.locked.has_any(key_set::Keys::One(key.as_ref())))
+        let locked = &self.records.locked;
+        !locked.is_empty() && keys.iter().any(|key| locked.has_any(key_set::Keys::One(key.as_ref())))
     }
 
     /// Call with each tick, after the expiry watermark is set.

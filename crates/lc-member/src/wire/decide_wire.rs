@@ -2,15 +2,16 @@
 
 use bytes::Bytes;
 use lc_core::limits;
-use lc_core::wire::{Malformed, Reader};
+use lc_core::wire::{Malformed, Reader, put_bytes};
 use lc_db::{ForwardedWrite, LockRequest, Reply};
+use prost::Message;
 
 use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
 
 pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
     let WriteRequest { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = decide;
     WriteRequestMessage {
-        commands: write.commands.iter().map(|words| CommandMessage { words: words.clone() }).collect(),
+        commands: write.commands.iter().map(|words| encode_command(words)).collect(),
         is_transaction: write.is_transaction,
         watched: write.watched.iter().map(|(key, _)| key.clone()).collect(),
         states: write.watched.iter().map(|(_, state)| Bytes::copy_from_slice(&state.to_le_bytes())).collect(),
@@ -35,6 +36,18 @@ pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
     }
 }
 
+/// The bytes of a [`CommandMessage`]. Building that message first would take several times as long.
+fn encode_command(words: &[Bytes]) -> Bytes {
+    /// Field 1, with a length.
+    const WORD_TAG: u8 = 1 << 3 | 2;
+    let mut encoded = Vec::with_capacity(words.iter().map(|word| word.len() + 5).sum());
+    for word in words {
+        encoded.push(WORD_TAG);
+        put_bytes(&mut encoded, word);
+    }
+    encoded.into()
+}
+
 pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, FrameError> {
     if message.watched.len() != message.states.len() {
         return Err(Malformed::OutOfBounds("watched keys").into());
@@ -45,8 +58,10 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
         Ok((key, state))
     });
     let ack = message.ack.map(|ack| ack.parse().map_err(|_| Malformed::Unknown("ack"))).transpose()?;
+    let commands = message.commands.into_iter().map(|command| CommandMessage::decode(command).map(|it| it.words));
+    let commands = commands.collect::<Result<Vec<_>, _>>().map_err(|error| FrameError::Control(error.to_string()))?;
     let write = ForwardedWrite {
-        commands: message.commands.into_iter().map(|command| command.words).collect(),
+        commands: commands.into(),
         is_transaction: message.is_transaction,
         watched: watched.collect::<Result<_, Malformed>>()?,
         ack,
@@ -108,8 +123,9 @@ pub(super) fn decoded_outcome(message: OutcomeMessage) -> Result<Answer, FrameEr
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct WriteRequestMessage {
-    #[prost(message, repeated, tag = "1")]
-    commands: Vec<CommandMessage>,
+    /// Each is an encoded [`CommandMessage`].
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    commands: Vec<Bytes>,
     #[prost(bool, tag = "2")]
     is_transaction: bool,
     #[prost(bytes = "bytes", repeated, tag = "3")]
@@ -195,7 +211,7 @@ mod tests {
         let words = |text: &str| text.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
         let write = ForwardedWrite {
             seen: [(ReplicaId(1), 300)].into_iter().collect(),
-            commands: vec![words("INCR orders:1"), words("SET orders:2 x")],
+            commands: vec![words("INCR orders:1"), words("SET orders:2 x")].into(),
             is_transaction: true,
             watched: vec![(Bytes::from_static(b"orders:1"), 1 << 100)],
             ack: Some(Ack::Regions(2)),

@@ -235,7 +235,7 @@ fn answers_to_other_nodes_wait_too() {
     let mut cluster = cluster_of(5, "majority");
     cluster.isolated = vec![2, 3, 4];
     write(&mut cluster, PRIMARY, "SET t:k 1");
-    let get = Some(Work::Command(forwarded("GET t:k").commands.remove(0)));
+    let get = Some(Work::Command(forwarded("GET t:k").commands[0].clone()));
     let quorum =
         ReadRequirement { quorum: Some(2), keys: vec!["t:k".into()], work: get, wait_ms: 300, ..Default::default() };
     let ticket = cluster.require(1, quorum);

@@ -15,7 +15,7 @@ const THIRD: usize = 2;
 
 fn words(words: &[&str]) -> ForwardedWrite {
     let words = words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    ForwardedWrite { commands: vec![words], ..ForwardedWrite::default() }
+    ForwardedWrite { commands: vec![words].into(), ..ForwardedWrite::default() }
 }
 
 /// Runs a write on the primary itself.
@@ -267,7 +267,8 @@ fn a_primary_that_lacks_a_record_runs_no_part_of_a_transaction() {
         BTreeMap::from([("orders".to_owned(), vec![DiscardedRange { replica: ReplicaId(1), after: 1, upto: 1000 }])]);
     let homes = Homes { discards, ..back.homes().clone() };
     adopt(&mut cluster, back.decided_by(homes));
-    let commands = [forwarded("DECR orders:ann").commands, forwarded("INCR orders:bob").commands].concat();
+    let commands =
+        ["DECR orders:ann", "INCR orders:bob"].map(|line| forwarded(line).commands[0].clone()).to_vec().into();
     let transfer = ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() };
     let script = "redis.call('DECR', KEYS[1]) return redis.pcall('INCR', 'orders:bob')";
     for write in [&transfer, &words(&["EVAL", script, "1", "orders:ann"])] {

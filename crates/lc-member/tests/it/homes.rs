@@ -44,7 +44,7 @@ pub fn three_regions() -> Cluster {
 
 pub fn forwarded(line: &str) -> ForwardedWrite {
     let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    ForwardedWrite { commands: vec![words], ..ForwardedWrite::default() }
+    ForwardedWrite { commands: vec![words].into(), ..ForwardedWrite::default() }
 }
 
 pub fn ask(cluster: &mut Cluster, from: usize, write: ForwardedWrite) -> Option<Ticket> {

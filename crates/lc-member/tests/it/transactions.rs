@@ -54,7 +54,7 @@ fn three_regions() -> Cluster {
 }
 
 fn transaction(lines: &[&str]) -> ForwardedWrite {
-    let commands = lines.iter().flat_map(|line| forwarded(line).commands).collect();
+    let commands = lines.iter().map(|line| forwarded(line).commands[0].clone()).collect::<Vec<_>>().into();
     ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() }
 }
 
@@ -121,6 +121,18 @@ fn a_transfer_commits_from_every_region_and_leaves_no_lock() {
     let read = reply(&mut cluster, 2, transaction(&[&format!("MGET {ANN} {BOB}")]), 400).map(|it| it.0);
     assert_eq!(read, Ok(Reply::Array(vec![Reply::Array(vec![Reply::bulk(b"-3"), Reply::bulk(b"3")])])));
     assert_clean(&mut cluster, 2);
+}
+
+#[test]
+fn a_transaction_with_too_many_keys_is_refused_only_if_they_have_several_primaries() {
+    let mut cluster = three_regions();
+    let mut count = |last: &str| {
+        let line = format!("EXISTS{} {last}", format!(" {ANN}").repeat(4096));
+        reply(&mut cluster, 2, transaction(&[&line]), 400).map(|it| it.0).map_err(|error| error.to_string())
+    };
+    assert_eq!(count(ANN), Ok(ints(&[0])));
+    assert!(count(BOB).is_err_and(|why| why.contains("at most 4096 keys, and this one has 4097")));
+    assert_clean(&mut cluster, 0);
 }
 
 #[test]

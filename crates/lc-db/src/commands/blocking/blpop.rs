@@ -135,6 +135,11 @@ impl Patience {
     }
 }
 
+/// Whether a command waits with some arguments.
+pub(crate) fn can_wait(command: &Command) -> bool {
+    command.reads_streams() || command.group == Group::Blocking
+}
+
 /// How long a command waits; `None`: it does not.
 pub(crate) fn patience(command: &Command, args: Args<'_>) -> Result<Option<Patience>, Error> {
     if command.reads_streams() {

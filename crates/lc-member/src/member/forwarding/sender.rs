@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
-use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work, fail_over_separately, primary_of};
+use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work, fail_over_separately, needs_coordinator, primary_of};
 use lc_repl::Time;
 
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
@@ -163,8 +163,18 @@ impl Member {
             self.exchange.requests.settle(ticket, Settled::Failed(Error::NoHome(why.to_owned())));
             return ticket;
         }
+        let keys = write.keys();
+        if keys.len() > COORDINATED_KEYS_MAX && needs_coordinator(&self.tables, &write.sample_keys(&self.tables)) {
+            let why = format!(
+                "a transaction over several primaries can have at most {COORDINATED_KEYS_MAX} keys, and this one has {}; \
+                 it was not executed, split it",
+                keys.len()
+            );
+            self.exchange.requests.settle(ticket, Settled::Failed(Error::caller(why)));
+            return ticket;
+        }
         let pending = Write {
-            label: Label::of_command(&write.keys()),
+            label: Label::of_command(&keys),
             write,
             anchored_at: None,
             since: now,
@@ -496,6 +506,8 @@ fn primary_failed() -> Error {
 
 const NO_BLOCKING: &str = "a command cannot block on tables that differ in placement or ack, because they can fail over \
     separately; use its non-blocking form, or give the tables the same placement and ack";
+/// A primary takes and releases all locks of a transaction at once, in about 7 µs for each key.
+const COORDINATED_KEYS_MAX: usize = 4096;
 /// The tag and the length of a field.
 const FRAMING_BYTES: usize = 5;
 /// An attempt is retried after two round trips plus this margin.

@@ -225,7 +225,7 @@ impl Member {
                 (Answer::Refused { why: "it has not received the current placements yet".to_owned() }, None)
             }
             Ask::Read { work, covers, fresh_ms, .. } => match self.may_answer(to, work) {
-                Ok(_) => {
+                Ok(()) => {
                     let staleness = self.staleness_of_keys(now, &work.keys());
                     self.answer_read(staleness, wall_ms, work, covers, *fresh_ms)?
                 }

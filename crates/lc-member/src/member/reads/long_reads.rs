@@ -40,7 +40,8 @@ impl Member {
         let view = View::new(&self.records, 0, 0);
         let heads = keys.iter().filter_map(|key| view.stored_head(key.as_ref()).ok().flatten());
         let elements = heads.map(|head| head.lengths.iter().sum::<u64>());
-        self.settings.slices.is_some_and(|slices| elements.sum::<u64>() > slices.entry_rows_max)
+        let is_above = |max: u64| keys.len() as u64 > max || elements.sum::<u64>() > max;
+        self.settings.slices.is_some_and(|slices| is_above(slices.entry_rows_max))
     }
 
     /// A snapshot for [`LongRead::key_state`]. `None`: use [`Member::key_state`], which also reports any error.

@@ -234,14 +234,15 @@ impl Member {
         if pending.requirement.quorum.is_some() {
             return self.next_of_quorum(now, pending);
         }
-        if self.holds_here(now, &pending.requirement) {
+        let is_fresh = self.is_fresh(now, &pending.requirement);
+        if is_fresh && self.has_had(&pending.requirement.keys, &pending.requirement.covers) {
             return Step::Settle(Settled::Here(pending.delivered.clone()));
         }
         let elsewhere = pending.requirement.work.is_some();
         // Waiting helps only for writes that the session saw, which are on their way here. Staleness grows meanwhile,
         // and a state transfer can take long.
         let arriving = self.beyond(&pending.requirement.keys) == Some(Beyond::Uneven);
-        let patient = self.is_fresh(now, &pending.requirement) && !arriving;
+        let patient = is_fresh && !arriving;
         if patient && now < pending.wait_until {
             return Step::Wait;
         }

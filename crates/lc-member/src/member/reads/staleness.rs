@@ -35,6 +35,7 @@ impl Member {
     /// The nodes whose transactions have locked one of these keys for writing.
     fn coordinators_of<K: AsRef<[u8]>>(&self, keys: &[K]) -> Vec<NodeId> {
         let view = View::new(&self.records, 0, 0).under(&self.tables);
+        let keys = if self.records.may_have_locks { keys } else { &[] };
         // The read itself reports rows that cannot be read.
         let locks = keys.iter().filter_map(|key| view.lock_on(key.as_ref()).ok()?);
         let holders = locks.filter(|lock| lock.mode == LockMode::Exclusive).flat_map(|lock| lock.holders);
@@ -102,7 +103,8 @@ impl Member {
                 shards.extend(self.primaries_of(table).into_iter().map(|primary| Shard { table, primary }));
             }
         }
-        for key in keys.iter().map(AsRef::as_ref) {
+        let mut is_sample = self.tables.sample_filter();
+        for key in keys.iter().map(AsRef::as_ref).filter(|key| keys.len() <= UNSAMPLED_KEYS_MAX || is_sample(key)) {
             let table: &Table = self.tables.of_key(key);
             let primary = if let Ok(Primary::Node(node, _)) = self.tables.primary(key) { Some(node) } else { None };
             if !shards.iter().any(|shard| std::ptr::eq(shard.table, table) && shard.primary == primary) {
@@ -165,6 +167,9 @@ impl Member {
         self.replicator.staleness_of_departed(now, is_present)
     }
 }
+
+/// For so few keys, picking samples would take longer than it saves.
+const UNSAMPLED_KEYS_MAX: usize = 16;
 
 /// Keys of one table that have the same primary.
 struct Shard<'a> {

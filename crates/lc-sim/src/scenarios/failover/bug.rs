@@ -73,7 +73,14 @@ impl FailoverBug {
             FailoverBug::MissingRecordsSkipped if request.write.is_transaction => {
                 let has_record = |words: &Vec<Bytes>| member.covered(&words[1]).is_some();
                 if request.write.commands.iter().any(has_record) {
-                    request.write.commands.retain(has_record);
+                    request.write.commands = request
+                        .write
+                        .commands
+                        .iter()
+                        .filter(|words| has_record(words))
+                        .cloned()
+                        .collect::<Vec<_>>()
+                        .into();
                 }
             }
             FailoverBug::PredecessorIgnored => request.after = None,

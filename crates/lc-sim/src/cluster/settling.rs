@@ -6,6 +6,7 @@ use lc_core::VersionVector;
 use lc_member::Member;
 
 use super::{EventLoop, Scenario, ms};
+use crate::settings::node;
 
 /// Runs a scenario until a condition holds.
 pub(crate) trait Settling: Scenario {
@@ -36,9 +37,14 @@ pub(crate) trait Settling: Scenario {
         vectors.all(|vector| vector.as_ref() == Some(&first)).then_some(first)
     }
 
-    /// Entries also travel through third nodes, so a cluster can converge before all its links are up.
+    /// Entries also travel through third nodes, so a cluster can converge before all its links are up. The nodes are
+    /// asked, because the network keeps the connection of a killed process until its peer notices.
     fn are_all_linked(&self) -> bool {
-        remaining(self).all(|a| remaining(self).all(|b| a == b || self.harness().network.is_up(a, b)))
+        remaining(self).all(|index| {
+            let peers = self.machine(index).member.as_ref().map(|member| member.snapshot().peers).unwrap_or_default();
+            let is_up = |other: usize| peers.iter().any(|(peer, view)| *peer == node(other) && view.up);
+            remaining(self).all(|other| other == index || is_up(other))
+        })
     }
 
     /// True if some node is receiving a state transfer.

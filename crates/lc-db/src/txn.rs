@@ -270,9 +270,18 @@ impl<'a> Txn<'a> {
         check("value", value.len(), self.bounds.value_bytes_max)
     }
 
+    /// Counts a value against the budget before it is written, which copies it several times.
+    fn charge_value(&self, value: &[u8]) -> Result<(), Error> {
+        match value.len() / WRITTEN_BYTES_PER_LOOKUP {
+            0 => Ok(()),
+            lookups => Ok(self.view().charge(lookups)?),
+        }
+    }
+
     /// Sets a string, whatever the key held before.
     pub fn set_string(&mut self, key: &[u8], value: &[u8], expiry: Expiry) -> Result<(), Error> {
         self.check_string(key, value)?;
+        self.charge_value(value)?;
         if !matches!(expiry, Expiry::At(_))
             && matches!(self.merge_of(key), Merge::Typed | Merge::Lww)
             && let Some(plain) = PlainString::read(self.rows, &self.stamp, key)?
@@ -306,6 +315,7 @@ impl<'a> Txn<'a> {
     /// Sets a string in place of exactly the values in `over`, whatever the table's rule; all others stay beside it.
     pub fn resolve(&mut self, key: &[u8], over: &[Dot], value: &[u8], expiry: Expiry) -> Result<(), Error> {
         self.check_string(key, value)?;
+        self.charge_value(value)?;
         self.view().charge_parsing(self.merge_of(key), value.len())?;
         self.merge_of(key).check_value(value).map_err(Error::caller)?;
         let stored = self.prepare(key)?;
@@ -414,6 +424,7 @@ impl<'a> Txn<'a> {
     /// whether the element is new.
     pub fn put_element(&mut self, key: &[u8], kind: Kind, field: &[u8], value: &[u8]) -> Result<bool, Error> {
         check("value", value.len(), self.bounds.value_bytes_max)?;
+        self.charge_value(value)?;
         self.check_keeps_types(key)?;
         self.check_known(kind)?;
         let (cell, may_expire) = self.prepare_element(key, kind, field)?;
@@ -692,6 +703,9 @@ impl<'a> Txn<'a> {
         self.record(op)
     }
 }
+
+/// About a microsecond, most of it for page faults.
+const WRITTEN_BYTES_PER_LOOKUP: usize = 256;
 
 /// The values that a plain write of a string replaces.
 enum Replaced {

@@ -253,20 +253,30 @@ fn with_removed_elements() -> Cluster {
     cluster
 }
 
+/// Executes a write, unless it exceeds its budget.
+fn is_long(cluster: &mut Cluster, line: &str) -> bool {
+    let wall_ms = cluster.wall_ms();
+    let outcome = cluster.members[0].within_budget(|member| member.write(wall_ms, 1, &mut |txn| run(txn, line))).0;
+    outcome.is_err_and(|error| error.is_over_budget())
+}
+
 #[test]
 fn removed_rows_count_against_the_budget_until_a_scan_has_passed_them() {
     let mut cluster = with_removed_elements();
-    let is_long = |cluster: &mut Cluster| {
-        let wall_ms = cluster.wall_ms();
-        let scan = &mut |txn: &mut Txn<'_>| run(txn, "LINDEX big 0");
-        cluster.members[0]
-            .within_budget(|member| member.write(wall_ms, 1, scan))
-            .0
-            .is_err_and(|error| error.is_over_budget())
-    };
-    assert!(is_long(&mut cluster));
+    assert!(is_long(&mut cluster, "LINDEX big 0"));
     cluster.pass(200);
-    assert!(!is_long(&mut cluster));
+    assert!(!is_long(&mut cluster, "LINDEX big 0"));
+}
+
+#[test]
+fn written_values_count_against_the_budget() {
+    let mut cluster = cluster(2);
+    for (command, number) in ["SET string", "HSET hash field", "RPUSH list", "XADD stream * field"].into_iter().zip(1..)
+    {
+        let [short, long] = [1000, 10_000].map(|bytes| format!("{command} {}", "x".repeat(bytes)));
+        assert!(!is_long(&mut cluster, &short) && is_long(&mut cluster, &long), "{command}");
+        assert_eq!(cluster.members[0].last_dot().seq, number, "only the short one is written");
+    }
 }
 
 #[test]

@@ -430,13 +430,17 @@ fn by(primary: &Primary<'_>) -> String {
     }
 }
 
+pub(crate) fn awaits_regions(table: &str) -> Error {
+    Error::Unavailable(format!(
+        "table {table} was restored from a backup, and has no primary until the regions that its dials need have \
+         joined; the command was not executed"
+    ))
+}
+
 fn no_home(key: &[u8], why: &NoHome) -> Error {
     let NoHome { table, named, right } = why;
     if right.is_empty() {
-        return Error::Unavailable(format!(
-            "table {table} was restored from a backup, and has no primary until the regions that its dials need have \
-             joined; the command was not executed"
-        ));
+        return awaits_regions(table);
     }
     let right = right.join(", ");
     Error::caller(match named {

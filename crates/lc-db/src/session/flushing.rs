@@ -12,6 +12,7 @@ use lc_policy::{FUNCTIONS_KEY, Primary, Shard, Table, Tables};
 use super::{Engine, Session, refs};
 use crate::arguments::{Args, database, int, is};
 use crate::databases::{number_of, prefix};
+use crate::forwarded_write::awaits_regions;
 use crate::{Arity, Command, Error, Group, KeySpec, ReadRequirement, Reply, Run, Txn, held_here};
 
 /// Deletes the next keys of the shares that its keys stand for. The reply is the next cursor, or 0 at the end.
@@ -86,6 +87,10 @@ impl Session {
             return Err(Error::caller("a flush is several writes while a table has a home, so it cannot have an ID"));
         }
         let (tables, database) = (engine.tables(), (command.name == "flushdb").then_some(self.database));
+        // Such a table has no share, so its keys would stay.
+        if let Some(table) = tables_of(&tables, database).find(|table| tables.homes().waiting.contains(&table.name)) {
+            return Err(awaits_regions(&table.name));
+        }
         let shares = share_keys(&tables, database);
         let mut groups: Vec<Vec<Bytes>> = Vec::new();
         for key in &shares {
@@ -136,12 +141,17 @@ impl Session {
 
 /// A key of every share that can have keys of the database.
 fn share_keys(tables: &Tables, database: Option<u8>) -> Vec<Vec<u8>> {
-    let has_keys = |table: &Table| match database {
+    tables_of(tables, database).flat_map(|table| tables.share_keys(table)).collect()
+}
+
+/// The tables that can have keys of the database.
+fn tables_of(tables: &Tables, database: Option<u8>) -> impl Iterator<Item = &Table> {
+    let has_keys = move |table: &&Table| match database {
         None => true,
         Some(0) => number_of(format!("{}:", table.name).as_bytes()) == 0 || table.policy.hash_tags,
         Some(number) => tables.of_key(prefix(number)).name == table.name,
     };
-    tables.iter().filter(|table| has_keys(table)).flat_map(|table| tables.share_keys(table)).collect()
+    tables.iter().map(AsRef::as_ref).filter(has_keys)
 }
 
 /// Whether one write can delete the keys of both shares, with the acknowledgements that each requires.
@@ -156,6 +166,10 @@ fn are_alike(tables: &Tables, one: &[u8], other: &[u8]) -> bool {
 fn delete_next(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let database = if args[0] == b"*" { None } else { Some(database(args[0])?) };
     let from = u32::try_from(int(args[1])?).map_err(|_| Error::Syntax)?;
+    if from > 0 {
+        // The previous step was full, so this one probably is too, and need not be tried under the lock first.
+        txn.view().charge(EXAMINED_MAX)?;
+    }
     let tables = txn.tables().ok_or(Error::Syntax)?;
     let shares: BTreeSet<_> = args[2..].iter().map(|key| tables.share_of(key)).collect();
     let (mut keys, mut bytes, mut examined, mut last, mut next) = (Vec::new(), 0, 0, from, 0);
@@ -186,3 +200,27 @@ const DELETED_MAX: usize = 8192;
 const EXAMINED_MAX: usize = 65_536;
 /// Keeps the entry far below its limit when keys are long.
 const KEY_BYTES_MAX: usize = 1 << 20;
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use lc_core::Level;
+    use lc_policy::{Homes, Policy, Table, Tables};
+
+    use crate::testing::Replica;
+
+    #[test]
+    fn a_flush_is_refused_while_a_restored_table_has_no_primary() {
+        let mut paris = Replica::new(1);
+        paris.run("MSET plain 1 orders:1 1");
+        let policy = Policy::from_words([("writers", "home(eu-west)")]).unwrap();
+        let table = Table { name: "orders".to_owned(), version: 1, policy, placement_version: 0, target: None };
+        let homes = Homes { waiting: ["orders".to_owned()].into(), ..Homes::default() };
+        let mut paris = paris.under(Arc::new(Tables::new(1, vec![table]).at_level(Level::NEWEST).decided_by(homes)));
+        for command in ["FLUSHDB", "FLUSHALL"] {
+            assert!(paris.run(command).starts_with("UNAVAILABLE table orders was restored"), "{command}");
+        }
+        assert_eq!(paris.run("DBSIZE"), "2");
+    }
+}

@@ -1,8 +1,9 @@
 //! The last write of each recently changed key in tables with a home. A forwarded transaction must fail if a watched
 //! key was written after `WATCH`, even if the key has its old value again.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
+use foldhash::HashMap;
 use lc_core::{Dot, VersionVector};
 
 #[derive(Default)]

@@ -137,6 +137,12 @@ pub fn unpacked(value: Bytes) -> Vec<Bytes> {
 /// The name under which [`Removed`] is kept.
 pub(crate) const REMOVED: &[u8] = b"r";
 
+/// Whether an op only stores a stream's last id or its count of removed entries, as every removal of entries does.
+pub fn is_total(op: &lc_crdt::Op) -> bool {
+    let lc_crdt::Op::Put { at, .. } = op else { return false };
+    at.kind == lc_crdt::Kind::Group && [lc_crdt::LAST_ID, REMOVED].contains(&at.field.as_ref())
+}
+
 /// The entries that a stream has had, as `XINFO` tells of them. It is one value and no counter: regions that trim at once mostly remove the same entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Removed {

@@ -65,6 +65,10 @@ impl Scene {
         write.0
     }
 
+    fn run(&mut self, line: &str) -> Result<Reply, Error> {
+        self.member.write(WALL_MS, 1, &mut |txn| run(txn, line)).0
+    }
+
     fn sync(&mut self) -> Result<(), lc_member::Error> {
         let Some(job) = self.member.begin_sync() else { return Ok(()) };
         self.member.finish_sync(self.now, job.run(), &mut Vec::new()).map(|_| ())
@@ -155,26 +159,29 @@ fn below_the_reserve_clients_may_only_remove_and_peers_are_still_heard() {
 }
 
 #[test]
-fn below_the_reserve_a_copy_of_several_entries_leaves_its_destination_alone() {
-    let run = |scene: &mut Scene, line: &str| {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let Some(lc_db::Run::Write(run)) = lc_db::find(words[0]).map(|it| it.run) else { panic!("{line}") };
-        let write = scene.member.write(WALL_MS, 1, &mut |txn| {
-            txn.bound(lc_db::Bounds { copy_entry_bytes: 160, ..lc_db::Bounds::default() });
-            txn.run_alone();
-            run(txn, &words[1..])
-        });
-        write.0
-    };
+fn below_the_reserve_a_stream_can_shrink_but_not_grow() {
     let mut scene = Scene::new();
     scene.member.set_tables(Arc::new(Tables::default().at_level(Level::NEWEST)));
-    scene.set("destination").unwrap();
-    run(&mut scene, "SADD source a b c d e f g h i j k l m n o p").unwrap();
+    (1..=4).for_each(|id| _ = scene.run(&format!("XADD s {id}-0 f v")).unwrap());
     scene.sync().unwrap();
     scene.disk.set_capacity(Some(used(&scene.disk) + 9_000));
     scene.pass_time();
-    assert!(is_disk_full(&run(&mut scene, "COPY source destination REPLACE")));
-    assert!(is_disk_full(&run(&mut scene, "RENAME source destination")));
+    assert!(is_disk_full(&scene.run("XADD s MAXLEN 1 5-0 f v")) && is_disk_full(&scene.run("XSETID s 9-0")));
+    let removed = ["XDEL s 4-0", "XTRIM s MINID 2", "XTRIM s MAXLEN 0"].map(|line| scene.run(line));
+    assert_eq!(removed, [1, 1, 2].map(|count| Ok(Reply::Array(vec![Reply::Int(count)]))));
+}
+
+#[test]
+fn below_the_reserve_a_copy_of_several_entries_leaves_its_destination_alone() {
+    let mut scene = Scene::new();
+    scene.member.set_tables(Arc::new(Tables::default().at_level(Level::NEWEST)));
+    scene.set("destination").unwrap();
+    scene.run("SADD source a b c d e f g h i j k l m n o p").unwrap();
+    scene.sync().unwrap();
+    scene.disk.set_capacity(Some(used(&scene.disk) + 9_000));
+    scene.pass_time();
+    assert!(is_disk_full(&scene.run("COPY source destination REPLACE")));
+    assert!(is_disk_full(&scene.run("RENAME source destination")));
     assert_eq!(scene.last_seq(), 2, "no part was written");
 }
 

@@ -172,10 +172,11 @@ impl Member {
     }
 }
 
-/// True if a write removes data and adds nothing but its stored reply, which a forwarded write has and which expires by itself.
+/// True if a write removes data, and adds nothing but a stream's totals and its own stored reply, which expires by itself.
 fn only_remove(ops: &[Op]) -> bool {
     let is_reply = |op: &Op| op.key().is_some_and(|key| lc_policy::is_mark(key) && !lc_policy::is_stranded(key));
-    ops.iter().all(removes) || ops.iter().all(|op| removes(op) || is_reply(op)) && !ops.iter().all(is_reply)
+    let is_note = |op: &Op| is_reply(op) || lc_db::is_stream_total(op);
+    ops.iter().all(removes) || ops.iter().all(|op| removes(op) || is_note(op)) && !ops.iter().all(is_note)
 }
 
 /// Whether an op leaves less data to keep. Its own entry is small, and the journal drops it in time.

@@ -491,6 +491,17 @@ def test_large_documents_are_checked_and_merged_without_delay(start_cluster: Cal
 
 
 @pytest.mark.long
+def test_conflicts_of_the_largest_values_can_be_listed(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    cluster.fault("cut", *REGIONS)
+    for index, region in enumerate(REGIONS):
+        cluster.redis(region, socket_timeout=60).set("large", str(index) + '"' * 7_000_000)
+    cluster.fault("heal")
+    cluster.wait_converged()
+    assert "large" in cluster.cli("conflicts", "--limit", "1")
+
+
+@pytest.mark.long
 def test_work_without_rows_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
     create(cluster, "t", "eu-west")

@@ -373,8 +373,8 @@ fn malformed(source: lc_core::wire::Malformed) -> Error {
 
 /// Most losses on one page.
 pub const LISTED_MAX: usize = 1_000;
-/// Bytes of losses on one page, but for a single larger one: two of the largest values.
-const LISTED_BYTES_MAX: u64 = 16 << 20;
+/// Bytes of losses on one page, but for a single larger one. A page is read under the node's lock.
+const LISTED_BYTES_MAX: u64 = 4 << 20;
 /// Order rows read by one scan: enough that a full table seldom scans, and 20 KiB of memory per table.
 const LOOKED_AT_ONCE: usize = 256;
 /// Losses forgotten by one call, which holds the member up a few milliseconds.

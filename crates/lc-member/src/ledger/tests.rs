@@ -401,7 +401,7 @@ fn pages_of_one_table_pass_over_the_others_and_survive_eviction_under_the_cursor
 #[test]
 fn a_page_of_large_values_is_short() {
     let mut house = House::new();
-    let large = vec![b'x'; 7 << 20];
+    let large = vec![b'x'; 3 << 19];
     for n in 1..=3 {
         house.note("t", "k", &write(1, n, NOON_MS, &large), &write(2, n, NOON_MS, b""), WIDE);
     }

@@ -92,7 +92,7 @@ impl Target {
     /// Downloads the bytes at a path; returns the status and the unchanged body.
     pub async fn fetch(&self, path: &str, limit: Duration) -> Result<(u16, Vec<u8>), Error> {
         let failed = |why: String| Error::Asked(format!("GET {}{path}: {why}", self.shown()));
-        let response = self.send("GET", path, None, FETCHED_BYTES_MAX, limit).await.map_err(failed)?;
+        let response = self.send("GET", path, None, ANSWER_BYTES_MAX, limit).await.map_err(failed)?;
         Ok((response.status, response.body.map_err(failed)?))
     }
 
@@ -230,10 +230,9 @@ fn untrusted(text: String) -> String {
 /// Names the ways to say whom to trust.
 const NAME_AUTHORITY: &str = "--authority FILE or LIGHTCONE_AUTHORITY, the CA certificate that signed the node's certificate; to set all of \
     this, source the `operator.sh` that `lightcone cluster init` wrote to the node's directory";
-/// Enough for a status with 63 peers, which takes a hundredth of this.
-const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// A piece of a backup has about 4 MiB, or more if it contains a larger record.
-const FETCHED_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// One conflict has two values of up to 8 MiB, which JSON can make six times as long. A piece of a backup has about
+/// 4 MiB, or more if it contains a larger record.
+const ANSWER_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 #[cfg(test)]
 mod tests {

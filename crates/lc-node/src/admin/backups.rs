@@ -302,7 +302,8 @@ fn refuse_while_filled(member: &lc_member::Member) -> Result<(), Refusal> {
 fn moving() -> Refusal {
     Refusal::new(
         RefusalKind::Conflict,
-        "a table's placement has just changed and this node is still removing its rows; retry shortly",
+        "a table's placement has just changed, or this node has just started, and it is still checking its rows \
+         against the placements; retry shortly",
     )
 }
 

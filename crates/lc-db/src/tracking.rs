@@ -271,7 +271,7 @@ fn bytes_of(key: &[u8], readers: usize) -> usize {
 const TABLE_BYTES_MAX: usize = 64 << 20;
 const KEY_OVERHEAD_BYTES: usize = 96;
 /// Keys that a reader registers in one hold of the lock, which every write needs too.
-const KEYS_AT_ONCE: usize = 4096;
+const KEYS_AT_ONCE: usize = 256;
 /// The evicted keys of a full table fit into one client's queue.
 const EVICT_ONE_IN: usize = 64;
 

@@ -131,7 +131,7 @@ fn a_transaction_with_too_many_keys_is_refused_only_if_they_have_several_primari
         reply(&mut cluster, 2, transaction(&[&line]), 400).map(|it| it.0).map_err(|error| error.to_string())
     };
     assert_eq!(count(ANN), Ok(ints(&[0])));
-    assert!(count(BOB).is_err_and(|why| why.contains("at most 4096 keys, and this one has 4097")));
+    assert!(count(BOB).is_err_and(|why| why.contains("at most 4096 keys, and this one names 4097")));
     assert_clean(&mut cluster, 0);
 }
 

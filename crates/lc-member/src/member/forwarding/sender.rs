@@ -166,7 +166,7 @@ impl Member {
         let keys = write.keys();
         if keys.len() > COORDINATED_KEYS_MAX && needs_coordinator(&self.tables, &write.sample_keys(&self.tables)) {
             let why = format!(
-                "a transaction over several primaries can have at most {COORDINATED_KEYS_MAX} keys, and this one has {}; \
+                "a transaction over several primaries can name at most {COORDINATED_KEYS_MAX} keys, and this one names {}; \
                  it was not executed, split it",
                 keys.len()
             );

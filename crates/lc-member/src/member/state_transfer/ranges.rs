@@ -372,10 +372,11 @@ impl Ranges {
         deletion: &mut SlicedDeletion,
         rows_max: u64,
     ) -> Result<bool, RowError> {
-        let Some(key) = op.key().filter(|key| self.applies_fully(entry, key) || !self.includes(entry, key)) else {
-            return Ok(true);
-        };
+        let Some(key) = op.key() else { return Ok(true) };
         let applies_fully = self.applies_fully(entry, key);
+        if !applies_fully && self.includes(entry, key) {
+            return Ok(true);
+        }
         let open = |kind, field: &[u8]| applies_fully || !self.contexts.covers(&place_of(key, kind, field), entry.dot);
         deletion.advance(rows, &DeletionSlice { stamp: &entry.stamp(), op, open: &open, rows_max })
     }

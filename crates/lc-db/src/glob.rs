@@ -80,7 +80,7 @@ const WASTED_MAX: usize = 1024;
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use proptest::prelude::{any, prop, prop_assert, prop_assert_eq, proptest};
 
     use super::{bit_parallel, matches};
 

@@ -41,7 +41,7 @@ mod tests {
     #[test]
     fn a_task_that_does_not_yield_holds_up_no_other() {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-        let (watchdog, (sender, receiver)) = (Watchdog::start(runtime.handle().clone()), std::sync::mpsc::channel());
+        let (watchdog, (sender, receiver)) = (Watchdog::start(runtime.handle().clone()), super::sync_channel(1));
         let busy = runtime.spawn(async move {
             let timer = tokio::spawn(async move {
                 tokio::time::sleep(Duration::from_millis(400)).await;

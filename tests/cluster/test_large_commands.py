@@ -256,6 +256,24 @@ def longest_wait(
     return max(waits)
 
 
+def sender(cluster: Cluster, commands: list[Command]) -> Callable[[], None]:
+    """A function that runs these commands. It neither encodes nor parses, which would hold up the bystanders' threads."""
+    request = b"".join(map(encoded, [*commands, ["ECHO", "end"]]))
+
+    def send() -> None:
+        with Pipeline(cluster.resp_port(REGIONS[0])) as client:
+            client.socket.settimeout(60)
+            client.socket.sendall(request)
+            received = client.socket.recv(1 << 16)
+            assert not received.startswith(b"-"), received
+            while not received.endswith(b"end\r\n"):
+                more = client.socket.recv(1 << 16)
+                assert more, "the connection was closed"
+                received = received[-4:] + more
+
+    return send
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "commands"),
@@ -485,6 +503,7 @@ def test_large_documents_are_checked_and_merged_without_delay(start_cluster: Cal
         cluster.fault("heal")
         cluster.wait_converged()
         merged.append(clients[0].get("t:document"))
+        assert clients[1].execute_command("WITH", "READ", "quorum(2)", "STRLEN", "t:document") == len(merged[0])
 
     assert longest_wait(cluster, run) < 0.2
     assert len(json.loads(merged[0])) == 240_000
@@ -511,16 +530,7 @@ def test_work_without_rows_delays_no_other_client(start_cluster: Callable[..., C
         ["EVAL", "return #ARGV", 1, "t:key", *range(500_000)],
     ]
     for command in commands:
-        request, replies = encoded(command), []
-        with Pipeline(cluster.resp_port("us-east")) as client:
-            client.socket.settimeout(60)
-
-            def send(request: bytes = request, replies: list[bytes] = replies, client: Pipeline = client) -> None:
-                client.socket.sendall(request)
-                replies.append(client.socket.recv(100))
-
-            assert longest_wait(cluster, send) < 0.2, command[:2]
-        assert not replies[0].startswith(b"-"), replies
+        assert longest_wait(cluster, sender(cluster, [command])) < 0.2, command[:2]
 
 
 @pytest.mark.long

@@ -520,7 +520,11 @@ impl Member {
                 Err(ReadError::TooLarge { .. }) => return Ok(None),
                 Err(ReadError::Rows(error)) => return Err(lc_db::Error::caller(error.to_string())),
             };
-            bytes_left -= of_key.bytes();
+            // The joined rows are merged under the lock.
+            let is_parsed = self.may_omit_rows() && self.tables.merge_of(key).parses_values();
+            let cost = of_key.bytes() * if is_parsed { PARSED_BYTE_COST } else { 1 };
+            let Some(left) = bytes_left.checked_sub(cost) else { return Ok(None) };
+            bytes_left = left;
             rows.push(of_key);
         }
         Ok(Some(rows))
@@ -618,3 +622,5 @@ impl Settled {
 const TIMEOUT_MIN: Time = Time::from_millis(20);
 /// The most bytes of records that one region sends for a quorum read, over all keys and elements.
 const ROWS_BYTES_MAX: usize = 8 << 20;
+/// A byte of JSON counts as so many of these.
+const PARSED_BYTE_COST: usize = 64;

@@ -250,7 +250,7 @@ pub(super) fn forwarded(command: &Command, args: Args<'_>) -> ForwardedWrite {
 }
 
 fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {
-    // The other node may not know the script, nor may whoever takes its place.
+    // A script is sent as text, because the primary or its successor may not have it cached.
     let (name, text) = script_of(command, args).map_or((command.name, None), |(name, text)| (name, Some(text)));
     let args = &args[usize::from(text.is_some())..];
     // One buffer, because the node frees the words while it holds its lock.

@@ -249,6 +249,7 @@ fn truncate_once(node: &Node) {
 
 /// Waits until the journal is durable up to `position`. The store must never contain a write that the journal may still lose.
 fn wait_durable(node: &Node, position: lc_journal::Position) -> bool {
+    let mut stopping_since = None;
     loop {
         {
             let durable = node.durable.borrow();
@@ -260,8 +261,11 @@ fn wait_durable(node: &Node, position: lc_journal::Position) -> bool {
             }
         }
         lc_env::pause(Duration::from_millis(1));
-        // While the node stops, the syncing thread may have ended already.
-        if node.stopping.load(Ordering::SeqCst) && !sync_all(node) && node.durable.borrow().position < position {
+        // While the node stops, the syncing thread may have ended already, or may still run its last sync.
+        if node.stopping.load(Ordering::SeqCst)
+            && !sync_all(node)
+            && node.now() > *stopping_since.get_or_insert(node.now()) + LAST_SYNC_MAX
+        {
             return false;
         }
     }
@@ -281,3 +285,5 @@ const FLUSH_ROOM_BYTES: u64 = 512 << 10;
 const SMALL_FLUSH_BYTES: usize = 4 << 20;
 const FLUSH_LOOK: Duration = Duration::from_millis(20);
 const FLUSH_LOOK_IDLE: Duration = Duration::from_millis(100);
+/// How long the last flush waits for a running sync.
+const LAST_SYNC_MAX: Duration = Duration::from_secs(5);

@@ -96,6 +96,24 @@ fn pass_until(cluster: &mut Cluster, backend: &DelayedBackend, is_done: impl Fn(
 }
 
 #[test]
+fn finding_the_size_of_a_removal_does_not_wait_for_rows() {
+    let mut cluster = Cluster::with_settings(2, Arc::new(Tables::default().at_level(Level::NEWEST)), |_, settings| {
+        settings.slices = Some(SliceSettings::default());
+    });
+    let push = format!("RPUSH list{}", format!(" {}", "v".repeat(50)).repeat(1000));
+    (0..24).for_each(|_| assert!(try_write(&mut cluster, 1, &push)));
+    let is_done = |cluster: &Cluster| cluster.members.iter().all(|it| !it.is_digest_pending()) && cluster.is_settled();
+    cluster.pass_until("both are equal", is_done);
+    for removal in ["LTRIM list 0 11999", "FLUSHALL"] {
+        let (backend, wall_ms) = (cluster.restart_remote(0), cluster.wall_ms());
+        cluster.pass(500);
+        cluster.members[1].write(wall_ms, 1, &mut |txn| run(txn, removal)).0.unwrap();
+        pass_until(&mut cluster, &backend, is_done);
+        assert_eq!(cluster.members[0].blocking_fetches(), 0, "{removal}");
+    }
+}
+
+#[test]
 fn a_flush_of_another_region_does_not_wait_for_rows() {
     let (mut cluster, backend) = cold_cluster(|_| {});
     let wall_ms = cluster.wall_ms();

@@ -195,15 +195,24 @@ impl Member {
         is_large
     }
 
-    /// About how many rows an op changes one by one, and whether that takes several slices.
+    /// About how many rows an op changes one by one, and whether that takes several slices. It does if its size
+    /// depends on rows that have to come from a bucket.
     pub(super) fn size_of_op(&mut self, entry: &Entry, op: &Op) -> (u64, bool) {
         let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return (1, false) };
+        let rows = self.known_size_of_op(entry, op, rows_max).unwrap_or(rows_max + 1);
+        (rows, rows > rows_max)
+    }
+
+    /// `None`: rows are being fetched from a bucket.
+    fn known_size_of_op(&mut self, entry: &Entry, op: &Op, rows_max: u64) -> Option<u64> {
         self.records.filling =
             matches!(op, Op::Clear { .. }) || is_applied_to_missing(&self.records, &self.state_transfer.ranges, op);
-        // Applying the op reports rows that cannot be read.
-        let rows = rows_changed_by(&mut self.records, &entry.stamp(), op, rows_max).unwrap_or(1);
+        let (rows, fetches) = lc_store::without_waiting_if(self.records.is_remote, || {
+            rows_changed_by(&mut self.records, &entry.stamp(), op, rows_max)
+        });
         self.records.filling = false;
-        (rows, rows > rows_max)
+        // Applying the op reports rows that cannot be read.
+        fetches.is_empty().then(|| rows.unwrap_or(1))
     }
 
     pub(super) fn follows_backlog(&self, entry: &Entry) -> bool {
@@ -352,12 +361,15 @@ impl Member {
     }
 
     /// Whether the next step of an entry needs rows from a bucket. Starts fetching them.
-    fn is_next_op_cold(&self, pending: &Pending, slice_rows: u64) -> bool {
+    fn is_next_op_cold(&mut self, pending: &Pending, slice_rows: u64) -> bool {
         let (entry, deletion) = (&*pending.entry, pending.deletion.as_deref());
-        match pending.walk() {
-            Some(clearing) => self.is_clear_cold(entry, clearing, slice_rows),
-            None => self.records.is_op_cold(&entry.stamp(), &entry.ops[pending.next], deletion, slice_rows),
+        if let Some(clearing) = pending.walk() {
+            return self.is_clear_cold(entry, clearing, slice_rows);
         }
+        let (op, rows_max) = (&entry.ops[pending.next], self.settings.slices.unwrap_or_default().entry_rows_max);
+        // With an unknown size, a clear would go key by key although a bulk removal is possible.
+        self.records.is_op_cold(&entry.stamp(), op, deletion, slice_rows)
+            || matches!(op, Op::Clear { .. }) && self.known_size_of_op(entry, op, rows_max).is_none()
     }
 
     fn fail_backlog(&mut self, entry: &Entry, error: &RowError) {

@@ -81,7 +81,7 @@ impl Cluster {
         self.alter_alive(at, |_| {});
         self.members[at].close().unwrap();
         let backend = DelayedBackend::new(self.stores[at].clone());
-        self.start_with(at, Arc::new(RemoteStore::new(backend.clone(), 1 << 20)));
+        self.start_with(at, Arc::new(RemoteStore::new(backend.clone(), 4 << 20)));
         backend
     }
 

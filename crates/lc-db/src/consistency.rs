@@ -7,8 +7,9 @@ use lc_core::VersionVector;
 use lc_policy::{Ack, Copies, Placement, Policy, Read, Tables, Writers};
 
 use crate::arguments::Args;
+use crate::key_list::in_one_buffer;
 use crate::reply_scope::unlisted;
-use crate::{Command, Error, Fetch, ForwardedWrite, Reply, View, commands, read_command};
+use crate::{Command, Error, Fetch, ForwardedCommands, ForwardedWrite, KeyList, Reply, View, commands, read_command};
 
 /// Consistency levels that a request or a connection chooses instead of those of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -36,7 +37,7 @@ pub struct ReadRequirement {
     /// The number of regions whose records are to be merged, including the asked one; at least two.
     pub quorum: Option<usize>,
     /// The keys that a read looks at; empty: it may look at all keys.
-    pub keys: Vec<Bytes>,
+    pub keys: KeyList,
     /// The longest wait, ms.
     pub wait_ms: u64,
     /// The regions that have the keys.
@@ -53,26 +54,32 @@ pub struct ReadRequirement {
 /// Work that one region can do for another.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Work {
-    /// A command that reads: name and arguments.
-    Command(Vec<Bytes>),
+    /// One command that reads.
+    Command(ForwardedCommands),
     /// A write, for the node that decides it.
     Write(Box<ForwardedWrite>),
 }
 
 impl Work {
-    /// The keys that the work looks at; empty if it may look at all keys, or is invalid.
-    pub fn keys(&self) -> Vec<&[u8]> {
+    /// The commands.
+    pub fn commands(&self) -> &ForwardedCommands {
         match self {
-            Work::Command(words) => keys_of(words),
-            Work::Write(write) => write.keys(),
+            Work::Command(command) => command,
+            Work::Write(write) => &write.commands,
         }
+    }
+
+    /// The name and the arguments of a read; empty for a write.
+    pub fn read_words(&self) -> &[Bytes] {
+        if let Work::Command(command) = self { command.first().map_or(&[], Vec::as_slice) } else { &[] }
     }
 
     /// Does the work for another region. Whether its dials allow that is decided by the other region.
     pub fn run(&self, view: &View<'_>) -> Result<Reply, Error> {
-        let Work::Command(words) = self else { return Err(Error::caller("a write is no read")) };
-        let unlisted = view.tables().map(|tables| unlisted(tables, &self.keys())).unwrap_or_default();
-        read_command(&words.iter().map(AsRef::as_ref).collect::<Vec<_>>(), &view.leaving_out(&unlisted))
+        let Work::Command(command) = self else { return Err(Error::caller("a write is no read")) };
+        command.charge(view)?;
+        let unlisted = view.tables().map(|tables| unlisted(tables, &command.sample_keys(tables))).unwrap_or_default();
+        read_command(&self.read_words().iter().map(AsRef::as_ref).collect::<Vec<_>>(), &view.leaving_out(&unlisted))
     }
 }
 
@@ -98,10 +105,18 @@ impl ReadRequirement {
     }
 
     /// Adds the command and its keys, so that another region can run the read.
-    pub(crate) fn into_read(self, command: &Command, args: Args<'_>, keys: &[&[u8]]) -> ReadRequirement {
-        let copied = |words: &[&[u8]]| words.iter().map(|word| Bytes::copy_from_slice(word)).collect::<Vec<_>>();
-        let words = [vec![Bytes::from_static(command.name.as_bytes())], copied(args)].concat();
-        ReadRequirement { keys: copied(keys), work: Some(Work::Command(words)), ..self }
+    pub(crate) fn into_read(self, command: &Command, args: Args<'_>) -> ReadRequirement {
+        let name = Bytes::from_static(command.name.as_bytes());
+        let command = ForwardedCommands::from(vec![[name].into_iter().chain(in_one_buffer(args)).collect()]);
+        ReadRequirement { keys: command.key_list(), work: Some(Work::Command(command)), ..self }
+    }
+
+    /// Picks the samples of many keys now, so that the member need not do so under its lock.
+    pub fn prepare(&self, tables: impl Fn() -> Arc<Tables>) {
+        let of_work = self.work.as_ref().and_then(|work| work.commands().shared_keys());
+        for keys in of_work.into_iter().chain([&self.keys]).filter(|keys| keys.is_sampled()) {
+            keys.samples(&tables());
+        }
     }
 }
 

@@ -1,12 +1,17 @@
-//! The commands of a forwarded write. They can have a million words, and a node clones them and reads their keys while
-//! it holds its lock.
+//! The commands that one node executes for another. They can have a million words, and a node clones them and reads
+//! their keys while it holds its lock.
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use lc_crdt::RowError;
+use lc_policy::Tables;
 
 use crate::consistency::keys_of;
+use crate::session::WAIT_ELSEWHERE_MS;
+use crate::{KeyList, View, commands};
 
 /// Commands, each with its name and arguments. A clone shares them.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -15,33 +20,59 @@ pub struct ForwardedCommands(Arc<Shared>);
 #[derive(PartialEq, Debug, Default)]
 struct Shared {
     commands: Vec<Vec<Bytes>>,
+    /// Only for large commands.
+    summary: Option<Summary>,
+}
+
+/// The results of reading all words.
+#[derive(PartialEq, Debug)]
+struct Summary {
     word_count: usize,
-    /// Only for large commands: all their keys in one buffer, and the length of each.
-    keys: Option<(Vec<u8>, Vec<usize>)>,
+    keys: KeyList,
+    wait: Option<Duration>,
 }
 
 impl ForwardedCommands {
     /// The keys of all commands, in order.
-    pub(crate) fn keys(&self) -> Vec<&[u8]> {
-        let Some((buffer, lengths)) = &self.0.keys else { return find_keys(self) };
-        let mut rest = buffer.as_slice();
-        lengths.iter().filter_map(|&length| rest.split_off(..length)).collect()
+    pub fn keys(&self) -> Vec<&[u8]> {
+        self.shared_keys().map_or_else(|| find_keys(self), |keys| keys.slices().collect())
     }
 
-    /// The number of words, if reading them all takes noticeable time.
-    pub(crate) fn many_words(&self) -> Option<usize> {
-        self.0.keys.as_ref().map(|_| self.0.word_count)
+    /// Like [`KeyList::samples`].
+    pub fn sample_keys(&self, tables: &Tables) -> Vec<&[u8]> {
+        self.shared_keys().map_or_else(|| find_keys(self), |keys| keys.samples(tables))
+    }
+
+    /// The keys, which large commands share with the list.
+    pub fn key_list(&self) -> KeyList {
+        self.shared_keys().cloned().unwrap_or_else(|| KeyList::copied(&find_keys(self)))
+    }
+
+    /// The keys of large commands.
+    pub fn shared_keys(&self) -> Option<&KeyList> {
+        self.0.summary.as_ref().map(|summary| &summary.keys)
+    }
+
+    /// Counts the parsing of many words against the budget of a view.
+    pub(crate) fn charge(&self, view: &View<'_>) -> Result<(), RowError> {
+        view.charge(self.0.summary.as_ref().map_or(0, |summary| summary.word_count / WORDS_PER_LOOKUP))
+    }
+
+    /// How long the primary lets a single blocking command wait. `None` for all other commands.
+    pub(crate) fn wait(&self) -> Option<Duration> {
+        self.0.summary.as_ref().map_or_else(|| find_wait(self), |summary| summary.wait)
     }
 }
 
 impl From<Vec<Vec<Bytes>>> for ForwardedCommands {
     fn from(commands: Vec<Vec<Bytes>>) -> ForwardedCommands {
         let word_count = commands.iter().map(Vec::len).sum();
-        let keys = (word_count > FEW_WORDS_MAX).then(|| {
-            let keys = find_keys(&commands);
-            (keys.concat(), keys.iter().map(|key| key.len()).collect())
+        let summary = (word_count > FEW_WORDS_MAX).then(|| Summary {
+            word_count,
+            keys: KeyList::copied(&find_keys(&commands)),
+            wait: find_wait(&commands),
         });
-        ForwardedCommands(Arc::new(Shared { commands, word_count, keys }))
+        ForwardedCommands(Arc::new(Shared { commands, summary }))
     }
 }
 
@@ -57,7 +88,17 @@ fn find_keys(commands: &[Vec<Bytes>]) -> Vec<&[u8]> {
     commands.iter().flat_map(|words| keys_of(words)).collect()
 }
 
+fn find_wait(commands: &[Vec<Bytes>]) -> Option<Duration> {
+    let [words] = commands else { return None };
+    let command = commands::find(words.first()?).filter(|command| commands::can_wait(command))?;
+    let args: Vec<&[u8]> = words[1..].iter().map(AsRef::as_ref).collect();
+    let patience = command.arity.allows(args.len()).then(|| commands::patience(command, &args))?.ok()??;
+    Some(Duration::from_millis(patience.ms.map_or(WAIT_ELSEWHERE_MS, |ms| ms.min(WAIT_ELSEWHERE_MS))))
+}
+
 const FEW_WORDS_MAX: usize = 256;
+/// Words that are parsed in the time of one lookup.
+const WORDS_PER_LOOKUP: usize = 4;
 
 #[cfg(test)]
 mod tests {
@@ -72,7 +113,7 @@ mod tests {
             let lines = [format!("SADD set{}", " member".repeat(members)), "MSET  1 b 2".to_owned()];
             let commands = ForwardedCommands::from(lines.map(words).to_vec());
             assert_eq!(commands.keys(), ["set", "", "b"].map(str::as_bytes));
-            assert_eq!(commands.many_words(), (members > 1).then_some(members + 7));
+            assert_eq!(commands.shared_keys().is_some(), members > 1);
         }
     }
 }

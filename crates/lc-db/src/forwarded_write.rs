@@ -12,7 +12,7 @@ use crate::command_spec::{Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
 use crate::coordination::{fail_over_separately, needs_coordinator, obstacle};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
-use crate::session::{FORWARDED, Queued, WAIT_ELSEWHERE_MS, run_queue};
+use crate::session::{FORWARDED, Queued, run_queue};
 use crate::{Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
 
 /// One write, as it goes to the node that decides it.
@@ -36,37 +36,27 @@ pub struct ForwardedWrite {
     pub anchor: Option<Bytes>,
     /// Set if this is a coordinator's request for locks, which has no commands.
     pub lock: Option<Box<LockRequest>>,
-    /// Set by [`ForwardedWrite::sample`], with the version of the tables. It is not transmitted.
-    pub samples: Option<(u64, Vec<Bytes>)>,
 }
 
 impl ForwardedWrite {
     /// All keys that the write touches or has watched.
     pub fn keys(&self) -> Vec<&[u8]> {
-        let watched = self.watched.iter().map(|(key, _)| key.as_ref());
-        let locked = self.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.as_ref());
         let mut keys = self.commands.keys();
-        keys.extend(watched.chain(locked));
+        keys.extend(self.other_keys());
         keys
-    }
-
-    /// Prepares [`ForwardedWrite::sample_keys`] if the write is large. Its keys are checked many times on its way.
-    pub fn sample(&mut self, tables: &Tables) {
-        let is_current = self.samples.as_ref().is_some_and(|(version, _)| *version == tables.version);
-        if !is_current && self.commands.many_words().is_some() {
-            let mut is_sample = tables.sample_filter();
-            let samples = self.keys().into_iter().filter(|key| is_sample(key)).map(Bytes::copy_from_slice).collect();
-            drop(is_sample);
-            self.samples = Some((tables.version, samples));
-        }
     }
 
     /// Some or all of the keys, with at least the first one of each table, home and primary.
     pub fn sample_keys(&self, tables: &Tables) -> Vec<&[u8]> {
-        match &self.samples {
-            Some((version, samples)) if *version == tables.version => samples.iter().map(AsRef::as_ref).collect(),
-            _ => self.keys(),
-        }
+        let mut keys = self.commands.sample_keys(tables);
+        keys.extend(self.other_keys());
+        keys
+    }
+
+    /// The keys that are watched or to be locked.
+    pub fn other_keys(&self) -> impl Iterator<Item = &[u8]> {
+        let watched = self.watched.iter().map(|(key, _)| key.as_ref());
+        watched.chain(self.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.as_ref()))
     }
 
     /// Keys of each primary that executes the write.
@@ -118,11 +108,7 @@ impl ForwardedWrite {
 
     /// How long it waits where it is decided, if it is a command that waits and this reply says that there was nothing.
     pub fn waits(&self, reply: &Reply) -> Option<Duration> {
-        let ([words], Reply::Nil | Reply::NilArray) = (&*self.commands, reply) else { return None };
-        let command = commands::find(words.first()?).filter(|command| commands::can_wait(command))?;
-        let args: Vec<&[u8]> = words[1..].iter().map(AsRef::as_ref).collect();
-        let wait_ms = commands::patience(command, &args).ok()??.ms.unwrap_or(WAIT_ELSEWHERE_MS);
-        (!self.is_transaction).then(|| Duration::from_millis(wait_ms.min(WAIT_ELSEWHERE_MS)))
+        (matches!(reply, Reply::Nil | Reply::NilArray) && !self.is_transaction).then(|| self.commands.wait())?
     }
 
     /// Whether a command that waits takes away what it waits for, so that it has to wait for its turn.
@@ -157,9 +143,7 @@ impl ForwardedWrite {
 
     /// Runs the write.
     pub(crate) fn run(&self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
-        if let Some(words) = self.commands.many_words() {
-            txn.view().charge(words / WORDS_PER_LOOKUP)?;
-        }
+        self.commands.charge(&txn.view())?;
         let queue = self.commands.iter().map(|words| queued(words)).collect::<Result<Vec<_>, Error>>()?;
         if let Some(tables) = txn.tables().filter(|tables| !tables.restricted().is_empty()) {
             // Watched keys do not count: the client's region need not hold them.
@@ -306,8 +290,6 @@ fn stored_reply(txn: &mut Txn<'_>, id: &[u8], keys: &[&[u8]]) -> Result<Option<R
 const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID must be stored, but the placements of these keys \
     do not allow that; the write was not applied: put a key first whose regions also store all the other keys, or \
     write one table at a time";
-/// Words that are parsed in the time of one lookup.
-const WORDS_PER_LOOKUP: usize = 4;
 /// How long a request with an id is remembered.
 const REMEMBERED_MS: u64 = 3_600_000;
 /// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.

@@ -447,7 +447,7 @@ impl Session {
         let ack_requirement = ack_requirement.map(|ack| AckRequirement { has_id: self.request_id.is_some(), ..ack });
         let requirement = dials.require(&self.seen(writes), keys, writes)?;
         if !requirement.is_empty() {
-            let requirement = if writes { requirement } else { requirement.into_read(command, args, keys) };
+            let requirement = if writes { requirement } else { requirement.into_read(command, args) };
             if let Some(reply) = self.ask(requirement, engine)? {
                 return Ok(reply);
             }
@@ -490,7 +490,7 @@ impl Session {
                 if let Some(outcome) = self.read_within(engine, sought(command, args), keys, promises, run) {
                     return outcome;
                 }
-                let requirement = dials.require(&self.seen(false), keys, false)?.into_read(command, args, keys);
+                let requirement = dials.require(&self.seen(false), keys, false)?.into_read(command, args);
                 match self.ask(requirement, engine)? {
                     Some(reply) => Ok(reply),
                     None => self.read_together(engine, keys, promises, run).unwrap_or_else(|| Err(Error::arriving())),
@@ -701,11 +701,10 @@ fn sought<'a>(command: &Command, args: Args<'a>) -> Option<&'a [u8]> {
 /// Checks whether `region` may get the reply to some work, which requires that it holds every table that the work looks
 /// at.
 pub fn may_answer(work: &Work, tables: &Tables, region: &str) -> Result<(), Error> {
-    let keys = work.keys();
-    if let Work::Command(words) = work {
-        let words = refs(words);
-        let (name, args) = words.split_first().ok_or(Error::Syntax)?;
-        commands::offered(name, args)?;
+    let keys = work.commands().sample_keys(tables);
+    let (name, args) = work.read_words().split_first().ok_or(Error::Syntax)?;
+    if commands::find(name).is_none() {
+        commands::offered(name, &refs(args))?;
     }
     match tables.withheld_from(region).next() {
         // The command may look at every key.

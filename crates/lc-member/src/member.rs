@@ -45,6 +45,7 @@ mod expiry;
 pub(crate) mod failover;
 pub(crate) mod forwarding;
 mod incarnation;
+pub(crate) mod many_keys;
 mod notices;
 mod opening;
 mod quotas;

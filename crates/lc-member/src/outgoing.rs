@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::NodeId;
+use lc_db::{ForwardedWrite, KeyList};
 use lc_policy::{Table, Tables, table_prefix};
 
 use crate::outline::Outlines;
@@ -25,7 +26,7 @@ pub enum Label {
     /// No keys, values or channel names: heartbeats, leases, votes, the catalogue, metrics.
     Metadata,
     /// Keys or values of the tables of these keys. One key for each table is enough.
-    Keys(Vec<Bytes>),
+    Keys(KeyList),
     /// The reply to a request for these keys from a region that need not store their tables. The receiver stores nothing.
     Transit(Vec<Bytes>),
     /// Keys or values of any table, such as the reply to `SCAN`.
@@ -61,7 +62,20 @@ impl Label {
 
     /// The label of these keys and their values. Keeps only the prefixes, which select the tables.
     pub fn of_keys(keys: &[impl AsRef<[u8]>]) -> Label {
-        Label::Keys(prefixes(keys))
+        Label::Keys(prefixes(keys).into())
+    }
+
+    /// Like [`Label::of_command`]. Many keys are shared with the list, because they can have as many prefixes.
+    pub(crate) fn of_list(keys: &KeyList) -> Label {
+        if keys.is_sampled() { Label::Keys(keys.clone()) } else { Label::of_command(keys) }
+    }
+
+    /// The label of a forwarded write, or of its reply.
+    pub(crate) fn of_write(write: &ForwardedWrite) -> Label {
+        match write.commands.shared_keys().filter(|_| write.other_keys().next().is_none()) {
+            Some(keys) => Label::of_list(keys),
+            None => Label::of_command(&write.keys()),
+        }
     }
 
     /// The label of a reply that the residency dials of these keys' tables allow to leave their placement.
@@ -98,7 +112,7 @@ impl Outgoing {
         match &self.label {
             Label::Metadata => Ok(()),
             Label::AnyTable => Err(withheld(excluded)),
-            Label::Keys(keys) => match keys.iter().find(|key| !tables.may_receive(region, key)) {
+            Label::Keys(keys) => match keys.samples(tables).into_iter().find(|key| !tables.may_receive(region, key)) {
                 Some(key) => Err(withheld(tables.of_key(key))),
                 None => Ok(()),
             },
@@ -129,7 +143,7 @@ mod tests {
     use lc_policy::{Placement, Policy, Table, Tables};
     use lc_repl::Message;
 
-    use super::{Label, Outgoing, Outlines, Withheld};
+    use super::{KeyList, Label, Outgoing, Outlines, Withheld};
     use crate::{placement, wire};
 
     fn check(label: Label, frame: Bytes, region: &str) -> Result<(), Withheld> {
@@ -140,6 +154,10 @@ mod tests {
             &Tables::new(7, vec![table]),
             region,
         )
+    }
+
+    fn many_keys(last: &str) -> KeyList {
+        KeyList::copied(&[vec![b"open:1".as_slice(); 1000], vec![last.as_bytes()]].concat())
     }
 
     fn entries(key: &'static str) -> Bytes {
@@ -156,6 +174,8 @@ mod tests {
             (Label::Metadata, Bytes::new(), Ok(())),
             (Label::of_command(&["open:1", "eu"]), Bytes::new(), Ok(())),
             (Label::of_command(&["open:1", "eu:1"]), Bytes::new(), restricted.clone()),
+            (Label::of_list(&many_keys("open:2")), Bytes::new(), Ok(())),
+            (Label::of_list(&many_keys("eu:1")), Bytes::new(), restricted.clone()),
             (Label::in_transit(&["eu:1"]), Bytes::new(), restricted.clone()),
             (Label::of_command(&[""; 0]), Bytes::new(), restricted.clone()),
             (Label::Filtered { placement: 7 }, Bytes::new(), Ok(())),

@@ -17,10 +17,11 @@ mod unheld_wire;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use lc_core::wire::{Malformed, Reader};
+use lc_core::wire::{Malformed, Reader, put_bytes};
 use lc_core::{Hlc, ReplicaId, VersionVector, limits};
 use lc_crdt::KeyRows;
-use lc_db::{ForwardedWrite, Reply, Work};
+use lc_db::{ForwardedWrite, KeyList, Reply, Work};
+use lc_policy::Tables;
 use lc_repl::ranges::RangeMessage;
 use lc_repl::{JournalState, Known, Message, Pulse, Shared, Standing, Watermark};
 use prost::Message as _;
@@ -97,7 +98,7 @@ pub enum Ask {
     /// Asks for all records of these keys.
     Rows {
         /// The keys.
-        keys: Vec<Bytes>,
+        keys: KeyList,
     },
     /// Asks for the reply to some work, if `covers` is applied there and the data is fresh enough.
     Read {
@@ -120,12 +121,26 @@ pub enum Ask {
 }
 
 impl Ask {
+    /// Picks the samples of many keys now, so that the member need not do so under its lock.
+    pub fn prepare(&self, tables: impl FnOnce() -> Arc<Tables>) {
+        let keys = match self {
+            Ask::Rows { keys } => Some(keys),
+            Ask::Read { work, .. } => work.commands().shared_keys(),
+            Ask::Write(request) => request.write.commands.shared_keys(),
+            Ask::Unheld { .. } => None,
+        };
+        if let Some(keys) = keys.filter(|keys| keys.is_sampled()) {
+            keys.samples(&tables());
+        }
+    }
+
     /// The data that this request names, and that its answer may carry.
     pub(crate) fn label(&self) -> Label {
         match self {
-            Ask::Rows { keys } => Label::of_keys(keys),
-            Ask::Read { work, .. } => Label::of_command(&work.keys()),
-            Ask::Write(decide) => Label::of_command(&decide.write.keys()),
+            Ask::Rows { keys } if keys.is_empty() => Label::of_keys(keys),
+            Ask::Rows { keys } => Label::of_list(keys),
+            Ask::Read { work, .. } => Label::of_list(&work.commands().key_list()),
+            Ask::Write(decide) => Label::of_write(&decide.write),
             Ask::Unheld { .. } => Label::Metadata,
         }
     }
@@ -281,19 +296,12 @@ pub fn encode(message: &Message) -> Bytes {
 /// The bytes of a question.
 pub fn encode_ask(id: u64, ask: &Ask) -> Bytes {
     let ask = match ask {
-        Ask::Rows { keys } => AskMessage { id, keys: keys.clone(), ..AskMessage::default() },
-        Ask::Read { work, covers, fresh_ms, placement } => AskMessage {
-            id,
-            words: match work {
-                Work::Command(words) => words.clone(),
-                // A write is asked about by `Ask::Write`, so no other node ever sees this.
-                Work::Write(_) => Vec::new(),
-            },
-            covers: pairs(covers),
-            fresh_ms: *fresh_ms,
-            placement: *placement,
-            ..AskMessage::default()
-        },
+        Ask::Rows { keys } => return encode_read(id, (KEYS_FIELD, keys), &AskMessage::default()),
+        Ask::Read { work, covers, fresh_ms, placement } => {
+            let rest =
+                AskMessage { covers: pairs(covers), fresh_ms: *fresh_ms, placement: *placement, ..Default::default() };
+            return encode_read(id, (WORDS_FIELD, work.read_words()), &rest);
+        }
         Ask::Write(decide) => {
             AskMessage { id, kind: DECIDE, decide: Some(decide_wire::of(decide)), ..AskMessage::default() }
         }
@@ -303,6 +311,32 @@ pub fn encode_ask(id: u64, ask: &Ask) -> Bytes {
     };
     Control { ask: Some(ask), ..Control::default() }.frame()
 }
+
+/// The frame of an [`AskMessage`] that has these words in one field, and the later fields of `rest`.
+fn encode_read(id: u64, (field, words): (u8, &[Bytes]), rest: &AskMessage) -> Bytes {
+    let mut ask = AskMessage { id, ..AskMessage::default() }.encode_to_vec();
+    let rest = rest.encode_to_vec();
+    put_repeated(&mut ask, field, words);
+    let mut frame = vec![CONTROL, ASK_FIELD << 3 | HAS_LENGTH];
+    prost::encoding::encode_varint((ask.len() + rest.len()) as u64, &mut frame);
+    [frame, ask, rest].concat().into()
+}
+
+/// Appends a repeated field of bytes. Cloning the words into a message first would take several times as long.
+fn put_repeated(out: &mut Vec<u8>, field: u8, words: &[Bytes]) {
+    out.reserve(words.iter().map(|word| word.len() + 5).sum());
+    for word in words {
+        out.push(field << 3 | HAS_LENGTH);
+        put_bytes(out, word);
+    }
+}
+
+/// Protobuf's wire type of bytes and messages.
+const HAS_LENGTH: u8 = 2;
+/// The numbers of `Control::ask`, `AskMessage::keys` and `AskMessage::words`.
+const ASK_FIELD: u8 = 4;
+const KEYS_FIELD: u8 = 2;
+const WORDS_FIELD: u8 = 3;
 
 /// The bytes of an answer.
 pub fn encode_answer(id: u64, answer: &Answer) -> Bytes {
@@ -520,10 +554,10 @@ impl Have {
 impl AskMessage {
     fn decoded(self) -> Result<Ask, FrameError> {
         if self.words.is_empty() {
-            return Ok(Ask::Rows { keys: self.keys });
+            return Ok(Ask::Rows { keys: self.keys.into() });
         }
         let covers = vector(&self.covers)?;
-        let work = Work::Command(self.words);
+        let work = Work::Command(vec![self.words].into());
         Ok(Ask::Read { work, covers, fresh_ms: self.fresh_ms, placement: self.placement })
     }
 }

@@ -11,7 +11,7 @@ use lc_core::{Dot, NodeId, VersionVector};
 use lc_db::{
     AckRequirement, Again, Engine, Error, Host, ReadRequirement, Receipt, Reply, Session, Turn, Txn, View, WatchStamp,
 };
-use lc_member::{LongRead, Member, Request};
+use lc_member::{LongRead, Member, Request, SampledKeys};
 use lc_policy::Tables;
 use tokio::sync::watch;
 
@@ -249,9 +249,11 @@ impl Connection {
         if self.request.reads_merged() {
             return self.request.read(&self.node.member.read(), moment, keys, run);
         }
-        let mut is_long = false;
+        let (mut is_long, sampled) = (self.long.has_many_words(), SampledKeys::of(keys, || self.node.tables()));
         let (member, cold) = (self.node.member.read(), self.node.config.bucket.is_some().then_some(&mut self.cold));
-        let outcome = self.request.read(&member, moment, keys, &mut briefly(run, &mut is_long, cold));
+        let outcome =
+            self.request.read(&member, moment, &sampled.to_check(&member), &mut briefly(run, &mut is_long, cold));
+        self.request.wait_for_unsampled(&member, &sampled);
         if self.cold.is_waiting() {
             member.fetch_heads(keys);
         }
@@ -259,7 +261,7 @@ impl Connection {
         if !is_long {
             return outcome;
         }
-        let again = self.request.read_again(&mut self.node.member.write(), moment, keys, run);
+        let again = self.request.read_again(&mut self.node.member.write(), moment, &sampled, run);
         finish_long_read(again, run)
     }
 
@@ -336,13 +338,16 @@ impl Connection {
 type Read<'a> = dyn FnMut(&View<'_>) -> Result<Reply, Error> + 'a;
 
 /// Wraps a read so that it stops and sets `is_long` before it holds the lock for too long. With `cold`, it does not wait
-/// for a bucket either.
+/// for a bucket either. If `is_long` is set already, the read does not run.
 fn briefly<'a>(
     run: &'a mut Read<'_>,
     is_long: &'a mut bool,
     mut cold: Option<&'a mut ColdReads>,
 ) -> impl FnMut(&View<'_>) -> Result<Reply, Error> + 'a {
     move |view| {
+        if *is_long {
+            return Ok(Reply::Nil);
+        }
         let (outcome, fetches) = lc_store::without_waiting_if(cold.is_some(), || view.read_briefly(run));
         let outcome = match cold.as_mut().map(|cold| cold.after(Part::Read, fetches)) {
             None | Some(Next::Done) => outcome,
@@ -412,18 +417,19 @@ impl Engine for Connection {
     ) -> Result<Reply, Error> {
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
         self.hold = None;
-        let moment = (self.node.wall_ms(), self.node.seed());
+        let (moment, sampled) = ((self.node.wall_ms(), self.node.seed()), SampledKeys::of(keys, || self.node.tables()));
         let mut member = self.node.member.write();
-        let (now, mut is_long) = (self.node.now(), false);
+        let (now, mut is_long, keys) = (self.node.now(), self.long.has_many_words(), sampled.to_check(&member));
         let outcome = self.request.read_latest(
             &mut member,
             now,
             moment,
-            (keys, ack_requirement),
+            (&keys, ack_requirement),
             &mut briefly(run, &mut is_long, self.node.config.bucket.is_some().then_some(&mut self.cold)),
         );
+        self.request.wait_for_unsampled(&member, &sampled);
         let again = match is_long {
-            true => self.request.read_again(&mut member, moment, keys, run),
+            true => self.request.read_again(&mut member, moment, &sampled, run),
             false => ControlFlow::Break(outcome),
         };
         self.hold = hold_read(&self.node, &mut member, &mut self.request);
@@ -437,11 +443,10 @@ impl Engine for Connection {
     }
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
-        if keys.len() > long_commands::UNSAMPLED_KEYS_MAX {
-            return self.check_primary_of_many(keys);
-        }
-        let now = self.node.now();
-        self.node.member.write().check_is_primary(now, keys)
+        let (now, keys) = (self.node.now(), SampledKeys::of(keys, || self.node.tables()));
+        let mut member = self.node.member.write();
+        let keys = keys.to_route(&member);
+        member.check_is_primary(now, keys)
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
@@ -522,11 +527,7 @@ impl Engine for Connection {
         &self.node.config.region
     }
 
-    fn require(&mut self, mut requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
-        if let Some(lc_db::Work::Write(write)) = &mut requirement.work {
-            // The member would do this under its lock.
-            write.sample(&self.node.tables());
-        }
+    fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
         (self.pending, self.hold) = (None, None);
         if requirement.quorum.is_some() && self.node.config.bucket.is_some() && !self.request.is_settled() {
@@ -538,6 +539,7 @@ impl Engine for Connection {
             if let Some(fetch) = requirement.fetch {
                 return Some(pending.insert(node.start_fetch(*fetch)).ticket());
             }
+            requirement.prepare(|| node.tables());
             let mut frames = Vec::new();
             let mut member = node.member.write();
             let ticket = member.require(node.now(), requirement, &mut frames)?;
@@ -565,6 +567,7 @@ impl Engine for Connection {
             return false;
         }
         let (node, mut frames) = (&self.node, Vec::new());
+        requirement.prepare(|| node.tables());
         let mut member = node.member.write();
         let ticket = self.request.forward_ahead(&mut member, node.now(), requirement, &mut frames);
         self.ahead.extend(ticket.map(|ticket| node.waiting.enter(node, ticket)));

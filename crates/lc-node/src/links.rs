@@ -253,14 +253,12 @@ fn on_event(node: &Arc<Node>, event: LinkEvent) {
         // The member bounds what it keeps of a frame by itself, so the frame's room in the link's buffer is free after this.
         LinkEvent::Frame { peer, frame, unread: _unread } => {
             // A forwarded request or a reply can have a million elements, so it is decoded before the lock is taken.
-            let mut decoded = wire::decode(frame.clone()).map(|decoded| (decoded, frame.len()));
-            match &mut decoded {
-                Ok((wire::Frame::Ask { ask: wire::Ask::Write(request), .. }, _)) => {
-                    request.write.sample(&node.tables())
-                }
+            let decoded = wire::decode(frame.clone()).map(|decoded| (decoded, frame.len()));
+            match &decoded {
                 Ok((wire::Frame::Ask { id, ask: wire::Ask::Unheld { keys_max } }, _)) => {
                     return node.respond_with_unheld(NodeId(peer), *id, *keys_max);
                 }
+                Ok((wire::Frame::Ask { ask, .. }, _)) => ask.prepare(|| node.tables()),
                 _ => {}
             }
             member = node.member.write();

@@ -30,10 +30,13 @@ fn frames() -> Vec<(&'static str, Bytes)> {
         ("have", encode(&have(&vector))),
         ("want", encode(&Message::Want { origin: ReplicaId(3), after: 9 })),
         ("entries", entries(&encoded(&two_replicas()), true)),
-        ("ask_rows", encode_ask(7, &Ask::Rows { keys: words.clone() })),
+        ("ask_rows", encode_ask(7, &Ask::Rows { keys: words.clone().into() })),
         (
             "ask_read",
-            encode_ask(8, &Ask::Read { work: Work::Command(words), covers, fresh_ms: Some(500), placement: 0 }),
+            encode_ask(
+                8,
+                &Ask::Read { work: Work::Command(vec![words].into()), covers, fresh_ms: Some(500), placement: 0 },
+            ),
         ),
         ("rows", encode_answer(7, &Answer::Rows { applied: vector.clone(), rows })),
         ("reply", encode_answer(8, &Answer::Reply { reply, applied: vector, staleness_ms: Some(4) })),
@@ -112,13 +115,18 @@ fn exchange() -> Vec<u8> {
     out.extend([5, 2, 0x87]);
     of(entries(&all, false), &mut out);
     out.extend([5, 6, 3, 7]);
-    of(encode_ask(7, &Ask::Rows { keys: vec![Bytes::from_static(b"a"), Bytes::from_static(b"h")] }), &mut out);
+    of(encode_ask(7, &Ask::Rows { keys: vec![Bytes::from_static(b"a"), Bytes::from_static(b"h")].into() }), &mut out);
     out.push(7);
     let words = vec![Bytes::from_static(b"GET"), Bytes::from_static(b"a")];
     of(
         encode_ask(
             8,
-            &Ask::Read { work: Work::Command(words), covers: VersionVector::new(), fresh_ms: Some(500), placement: 0 },
+            &Ask::Read {
+                work: Work::Command(vec![words].into()),
+                covers: VersionVector::new(),
+                fresh_ms: Some(500),
+                placement: 0,
+            },
         ),
         &mut out,
     );

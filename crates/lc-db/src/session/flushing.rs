@@ -128,7 +128,7 @@ impl Session {
                 let ack = self.dials(engine, &keys)?.ack_requirement(engine.region(), engine.zone_count())?;
                 flush.unacknowledged = ack.map(|ack| ReadRequirement {
                     acknowledged: Some(Box::new(ack)),
-                    keys: group.clone(),
+                    keys: group.clone().into(),
                     ..ReadRequirement::default()
                 });
             }

@@ -13,6 +13,7 @@ use crate::consistency::Dials;
 use crate::coordination::needs_coordinator;
 use crate::databases::{named, names_another, unnamed};
 use crate::forwarded_write::{goes_elsewhere, primary_of};
+use crate::key_list::in_one_buffer;
 use crate::routing::Forwardable;
 use crate::session::engine::Engine;
 use crate::session::transaction::Queued;
@@ -253,10 +254,7 @@ fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {
     // A script is sent as text, because the primary or its successor may not have it cached.
     let (name, text) = script_of(command, args).map_or((command.name, None), |(name, text)| (name, Some(text)));
     let args = &args[usize::from(text.is_some())..];
-    // One buffer, because the node frees the words while it holds its lock.
-    let mut buffer = Bytes::from(args.concat());
-    let args = args.iter().map(|arg| buffer.split_to(arg.len()));
-    [Bytes::from_static(name.as_bytes())].into_iter().chain(text).chain(args).collect()
+    [Bytes::from_static(name.as_bytes())].into_iter().chain(text).chain(in_one_buffer(args)).collect()
 }
 
 /// The text of a command's script, if this node knows it, and the name of the command that takes it. This node knows it from then on, as if it ran here.

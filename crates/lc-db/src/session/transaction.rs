@@ -274,7 +274,7 @@ impl Session {
             && !keys.is_empty()
         {
             requirement.fresh_ms = Some(ms);
-            requirement.keys = keys.iter().map(|key| Bytes::copy_from_slice(key)).collect();
+            requirement.keys = crate::KeyList::copied(&keys);
         }
         if !requirement.is_empty() {
             self.ask(requirement, engine)?;

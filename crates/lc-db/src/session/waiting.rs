@@ -14,6 +14,7 @@ use crate::arguments::Args;
 use crate::command_spec::{Command, Group};
 use crate::commands::{find, keys_of, patience, with_last_ids};
 use crate::forwarded_write::goes_elsewhere;
+use crate::key_list::in_one_buffer;
 use crate::session::engine::{Engine, Turn};
 use crate::{Error, Reply};
 
@@ -114,7 +115,7 @@ impl Session {
         let left_ms = until_ms.map_or(WAIT_ELSEWHERE_MS, |until_ms| until_ms.saturating_sub(now_ms)).max(1);
         let patience = patience(command, args).ok().flatten();
         let args = patience.map_or_else(
-            || args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect(),
+            || in_one_buffer(args).collect(),
             |patience| patience.replaced(args, left_ms.min(WAIT_ELSEWHERE_MS)),
         );
         std::iter::once(Bytes::from_static(command.name.as_bytes())).chain(args).collect()

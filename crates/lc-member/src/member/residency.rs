@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lc_core::NodeId;
 use lc_crdt::{Entry, Op, forget_row};
-use lc_db::{ReadRequirement, Work, held_here};
+use lc_db::{KeyList, ReadRequirement, Work, held_here};
 use lc_repl::Digests;
 
 use super::Member;
@@ -56,8 +56,8 @@ impl Member {
 
     /// Whether a peer may be given these keys' records, and this region has them. A region that must not have them any more
     /// would answer that there are none.
-    pub(super) fn may_have(&self, peer: NodeId, keys: &[Bytes]) -> Result<(), lc_db::Error> {
-        let keys: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
+    pub(super) fn may_have(&self, peer: NodeId, keys: &KeyList) -> Result<(), lc_db::Error> {
+        let keys = keys.samples(&self.tables);
         self.check_slots(keys.iter().copied())?;
         held_here(&self.tables, &self.settings.region, &keys)?;
         held_here(&self.tables, self.region_of(peer), &keys)

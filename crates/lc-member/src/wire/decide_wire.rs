@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use lc_core::limits;
-use lc_core::wire::{Malformed, Reader, put_bytes};
+use lc_core::wire::{Malformed, Reader};
 use lc_db::{ForwardedWrite, LockRequest, Reply};
 use prost::Message;
 
-use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
+use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, put_repeated, vector};
 
 pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
     let WriteRequest { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = decide;
@@ -36,15 +36,10 @@ pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
     }
 }
 
-/// The bytes of a [`CommandMessage`]. Building that message first would take several times as long.
+/// The bytes of a [`CommandMessage`].
 fn encode_command(words: &[Bytes]) -> Bytes {
-    /// Field 1, with a length.
-    const WORD_TAG: u8 = 1 << 3 | 2;
-    let mut encoded = Vec::with_capacity(words.iter().map(|word| word.len() + 5).sum());
-    for word in words {
-        encoded.push(WORD_TAG);
-        put_bytes(&mut encoded, word);
-    }
+    let mut encoded = Vec::new();
+    put_repeated(&mut encoded, 1, words);
     encoded.into()
 }
 
@@ -70,7 +65,6 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
         seen: vector(&message.seen)?,
         anchor: message.anchor,
         lock: message.lock.map(LockRequest::decode).transpose()?.map(Box::new),
-        samples: None,
     };
     let WriteRequestMessage { asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = message;
     let intents = [Intent::Execute, Intent::Confirm, Intent::Cancel];

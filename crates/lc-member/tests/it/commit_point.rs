@@ -235,9 +235,14 @@ fn answers_to_other_nodes_wait_too() {
     let mut cluster = cluster_of(5, "majority");
     cluster.isolated = vec![2, 3, 4];
     write(&mut cluster, PRIMARY, "SET t:k 1");
-    let get = Some(Work::Command(forwarded("GET t:k").commands[0].clone()));
-    let quorum =
-        ReadRequirement { quorum: Some(2), keys: vec!["t:k".into()], work: get, wait_ms: 300, ..Default::default() };
+    let get = Some(Work::Command(forwarded("GET t:k").commands));
+    let quorum = ReadRequirement {
+        quorum: Some(2),
+        keys: vec!["t:k".into()].into(),
+        work: get,
+        wait_ms: 300,
+        ..Default::default()
+    };
     let ticket = cluster.require(1, quorum);
     assert!(matches!(outcome(&mut cluster, 1, ticket, 400), Some(Settled::Failed(Error::NoQuorum { .. }))));
     let ticket = ask(&mut cluster, 1, forwarded("SETNX t:k 2"));
@@ -252,7 +257,8 @@ fn a_quorum_read_of_a_large_collection_waits_for_the_writes_of_the_quorum() {
     let members: String = (0..300).map(|number| format!(" {number:030000}")).collect();
     write(&mut cluster, PRIMARY, &format!("SADD t:big{members}"));
     cluster.pass(500);
-    let quorum = ReadRequirement { quorum: Some(3), keys: vec!["t:big".into()], wait_ms: 300, ..Default::default() };
+    let quorum =
+        ReadRequirement { quorum: Some(3), keys: vec!["t:big".into()].into(), wait_ms: 300, ..Default::default() };
     write(&mut cluster, PRIMARY, "SADD t:big last");
     let ticket = cluster.require(1, quorum);
     let Some(Settled::Here(delivered)) = outcome(&mut cluster, 1, ticket, 300) else { panic!("rows were merged") };

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use lc_core::{Hlc, ReplicaId, VersionVector};
 use lc_crdt::KeyRows;
-use lc_db::{Reply, Work};
+use lc_db::Reply;
 use lc_member::wire::{Answer, Ask};
 use lc_member::{Frame, wire};
 use lc_repl::{Known, Message, Shared};
@@ -60,12 +60,11 @@ fn entries_with_and_without_hurry() {
 #[test]
 fn questions_for_rows_and_replies() {
     let Frame::Ask { id: 7, ask: Ask::Rows { keys } } = golden("ask_1_rows") else { panic!("another question") };
-    assert_eq!(keys, [Bytes::from_static(b"cart:1")]);
+    assert_eq!(*keys, [Bytes::from_static(b"cart:1")]);
     let Frame::Ask { id: 8, ask: Ask::Read { work, covers, fresh_ms, placement: 0 } } = golden("ask_1_read") else {
         panic!("another question")
     };
-    let Work::Command(words) = work else { panic!("the file has reads only") };
-    assert_eq!((words.len(), covers, fresh_ms), (2, vector(), Some(500)));
+    assert_eq!((work.read_words().len(), covers, fresh_ms), (2, vector(), Some(500)));
 }
 
 /// Earlier releases know these questions by their fields alone.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId};
 use lc_db::{Error, ForwardedWrite, Reply};
-use lc_member::{Settled, Ticket};
+use lc_member::{SampledKeys, Settled, Ticket};
 use lc_policy::{DiscardedRange, Homes, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
@@ -320,6 +320,29 @@ fn a_locked_key_is_as_stale_as_its_coordinator() {
     let is_fresh =
         |key| cluster.members[2].staleness_of_keys(cluster.now(2), &[key]).is_some_and(|age| age.as_secs() < 1);
     assert!(!is_fresh(BOB) && is_fresh("bank:region-1:other"));
+}
+
+#[test]
+fn a_lock_is_found_among_many_keys() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    cluster.cut_off = Some(0);
+    cluster.pass(1500);
+    let others: Vec<String> = (0..10_000).map(|number| format!("bank:region-1:{number}")).collect();
+    for (last, is_locked) in [("bank:region-1:other", false), (BOB, true)] {
+        let keys: Vec<&[u8]> = others.iter().map(String::as_bytes).chain([last.as_bytes()]).collect();
+        let tables = Arc::new(tables(2, "region-1", Homes::default()));
+        let now = cluster.now(1);
+        let checked = SampledKeys::of(&keys, || tables).to_check(&cluster.members[1]);
+        assert_eq!(checked.len(), 1 + usize::from(is_locked));
+        assert_eq!(cluster.members[1].check_is_primary(now, &checked).is_err(), is_locked);
+
+        let deleted = reply(&mut cluster, 2, forwarded(&format!("DEL {} {last}", others.join(" "))), 6000);
+        match deleted.map(|it| it.0) {
+            Ok(Reply::Error(Error::NoHome(why))) => assert!(is_locked && why.contains("did not get its locks")),
+            reply => assert_eq!((reply, is_locked), (Ok(Reply::Int(0)), false)),
+        }
+    }
 }
 
 #[test]

@@ -39,14 +39,14 @@ impl Node {
         let Some((to, crosses_border)) = self.audit.destinations.read().get(&outgoing.to.0).cloned() else { return };
         let (tables, length) = (self.tables(), outgoing.frame.len());
         let mut parts: BTreeMap<Part<'_>, usize> = BTreeMap::new();
-        let mut by_keys = |keys: &[Bytes]| parts.extend(keys.iter().map(|key| (part_of(&tables, key), length)));
+        let mut add = |key: &[u8]| _ = parts.insert(part_of(&tables, key), length);
         let reason = match &outgoing.label {
             Label::Keys(keys) => {
-                by_keys(keys);
+                keys.samples(&tables).into_iter().for_each(add);
                 "request"
             }
             Label::Transit(keys) => {
-                by_keys(keys);
+                keys.iter().for_each(|key| add(key));
                 "fetch"
             }
             Label::AnyTable | Label::Metadata => "request",

@@ -26,6 +26,11 @@ impl LongCommand {
         self.has_many_words = count > SHORT_WORDS_MAX;
     }
 
+    #[inline]
+    pub(super) fn has_many_words(&self) -> bool {
+        self.has_many_words
+    }
+
     pub(super) fn is_waiting(&self) -> bool {
         self.unlocked.is_some()
     }
@@ -77,17 +82,6 @@ impl Connection {
             self.long.attempts = None;
         }
         outcome
-    }
-
-    /// Checks one key for each table and primary. The write itself checks the locks of all its keys.
-    #[cold]
-    pub(super) fn check_primary_of_many(&self, keys: &[&[u8]]) -> Result<(), Error> {
-        let tables = self.node.tables();
-        let mut is_sample = tables.sample_filter();
-        let samples: Vec<&[u8]> = keys.iter().copied().filter(|key| is_sample(key)).collect();
-        let mut member = self.node.member.write();
-        let keys = if member.tables_version() == tables.version { &samples } else { keys };
-        member.check_is_primary(self.node.now(), keys)
     }
 
     /// Makes a command that has met a locked key wait, and run again.
@@ -147,7 +141,5 @@ impl Connection {
     }
 }
 
-/// Checking so many keys takes about 3 ms.
-pub(super) const UNSAMPLED_KEYS_MAX: usize = 16_384;
 const SHORT_WORDS_MAX: usize = 32_768;
 const RETRY_AFTER: Duration = Duration::from_millis(100);

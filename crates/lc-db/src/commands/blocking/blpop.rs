@@ -7,6 +7,7 @@ use crate::commands::lists::lpop::take;
 use crate::commands::lists::{lmove, lmpop};
 use crate::commands::sorted_sets::{zmpop, zpopmin};
 use crate::commands::streams::xread;
+use crate::key_list::in_one_buffer;
 use crate::lists::End;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
 
@@ -129,7 +130,7 @@ pub(crate) struct Patience {
 impl Patience {
     /// The same arguments with another time.
     pub(crate) fn replaced(self, args: Args<'_>, ms: u64) -> Vec<Bytes> {
-        let mut words: Vec<Bytes> = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
+        let mut words: Vec<Bytes> = in_one_buffer(args).collect();
         words[self.at] = if self.in_ms { ms.to_string() } else { (ms as f64 / 1000.0).to_string() }.into();
         words
     }

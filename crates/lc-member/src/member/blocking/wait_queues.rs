@@ -4,6 +4,7 @@ use lc_crdt::{Kind, Op, StoredHead};
 use lc_policy::Primary;
 use lc_repl::Time;
 
+use super::waiters::{QUEUED_KEYS_MAX, WaitKeys};
 use crate::member::Member;
 use crate::member::reads::requests::{Delivered, Settled, Ticket};
 use crate::unsynced::key_hash;
@@ -11,7 +12,7 @@ use crate::unsynced::key_hash;
 impl Member {
     /// Whether a command may pop an element of these keys now. `ticket` is the client's entry in the wait queue, if it has one.
     pub fn is_free(&mut self, ticket: Option<Ticket>, keys: &[&[u8]]) -> bool {
-        let from = keys.iter().find_map(|key| {
+        let from = keys.iter().take(QUEUED_KEYS_MAX).find_map(|key| {
             // The command itself reports a row that cannot be read.
             let head = StoredHead::read(&self.records, key).ok()?.head;
             let length = head.length(Kind::List) + head.length(Kind::Sorted);
@@ -46,12 +47,12 @@ impl Member {
         &mut self,
         now: Time,
         ticket: Option<Ticket>,
-        keys: &[&[u8]],
+        keys: &WaitKeys,
         takes: bool,
     ) -> (Ticket, bool) {
         self.records.listen(true);
         let ticket = ticket.unwrap_or_else(|| self.exchange.requests.ticket());
-        let runs_again = self.exchange.waiters.enter(now, ticket, &hashes(keys), takes);
+        let runs_again = self.exchange.waiters.enter(now, ticket, keys, takes);
         self.call_waiters();
         (ticket, runs_again)
     }
@@ -89,8 +90,4 @@ impl Member {
         self.records.listen(waiters.listens(now));
         self.call_waiters();
     }
-}
-
-fn hashes(keys: &[&[u8]]) -> Vec<u64> {
-    keys.iter().map(|key| key_hash(key)).collect()
 }

@@ -35,7 +35,7 @@ impl Member {
         if let Label::Keys(keys) = label
             && !self.failover.write_origins.is_empty()
         {
-            self.count_write(Some(sender), keys.iter().map(AsRef::as_ref));
+            self.count_write(Some(sender), keys.samples(&self.tables).into_iter());
         }
     }
 

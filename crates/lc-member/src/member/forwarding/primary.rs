@@ -251,7 +251,7 @@ impl Member {
             // An earlier process may have executed another copy of this attempt. The sender's retry will be marked as such.
             return self.send_identity(route, None, out);
         }
-        let origin = Origin { route, asker: request.asker, id, label: Label::of_command(&request.write.keys()) };
+        let origin = Origin { route, asker: request.asker, id, label: Label::of_write(&request.write) };
         let sender = primary.sender(now, route.node, request);
         let is_accepted = |id| matches!(sender.requests.get(&id), Some(State::Accepted | State::Answered(..)));
         let is_in_order = request.after.is_none_or(is_accepted);
@@ -340,7 +340,7 @@ impl Member {
             return;
         }
         let (earlier, fetches) = lc_store::without_waiting_if(self.records.is_remote, || {
-            let mark = self.mark_of(&request.write.keys(), request.asker, origin.id);
+            let mark = self.mark_of_request(request, origin.id);
             let is_ready = matches!(self.executor_of(&request.write.routing_keys(&self.tables)), Ok(Executor::Here))
                 && !self.awaits_record(&mark);
             is_ready.then(|| self.earlier_outcome((now, wall_ms), request, mark))
@@ -399,6 +399,13 @@ impl Member {
         self.send_along(origin.route, frame, label, out);
     }
 
+    /// The key under which the reply is stored. Only an earlier attempt can have chosen another key than a sample.
+    fn mark_of_request(&self, request: &WriteRequest, id: u64) -> Bytes {
+        let is_first = self.exchange.forwarding.primary.is_first_recipient(request);
+        let keys = if is_first { request.write.sample_keys(&self.tables) } else { request.write.keys() };
+        self.mark_of(&keys, request.asker, id)
+    }
+
     /// The outcome of a request at an earlier primary, or at an earlier process of this node. `None` if neither received it.
     fn earlier_outcome(
         &self,
@@ -431,8 +438,7 @@ impl Member {
         again: Option<&Again>,
     ) -> Result<Executed, Error> {
         let write = &request.write;
-        // Any key may have a lock of a transaction.
-        let keys = if self.records.may_have_locks { write.keys() } else { write.sample_keys(&self.tables) };
+        let keys = self.write_keys_to_check(write);
         self.note_time(now);
         if write.is_read() {
             self.check_latest(&keys)?;
@@ -470,7 +476,7 @@ impl Member {
         // A request may ask for more copies of the data that it reads, or of the write that it repeats, than the table does.
         let shows_earlier = write.is_repeatable() || again.is_some();
         let ack_requirement =
-            ack_requirement.filter(|ack| dot != before || shows_earlier && self.lacks_copies(&write.keys(), ack));
+            ack_requirement.filter(|ack| dot != before || shows_earlier && self.lacks_copies(&keys, ack));
         let ticket = self.hold_reply(now, (dependency, before), ack_requirement);
         if dot == before {
             // The connection's next read must not be older than the rows behind this reply.
@@ -493,7 +499,7 @@ impl Member {
         let primary = &self.exchange.forwarding.primary;
         Execution {
             seed: origin.id ^ primary.process,
-            mark: is_noted.then(|| self.mark_of(&request.write.keys(), request.asker, origin.id)),
+            mark: is_noted.then(|| self.mark_of_request(request, origin.id)),
             attempt: self.executing_attempt().copied(),
             free_bytes: primary.large_replies.free_bytes(),
             messages: Vec::new(),

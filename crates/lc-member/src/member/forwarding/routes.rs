@@ -157,7 +157,9 @@ impl Member {
         let mut tables = BTreeSet::new();
         let keys = match &label {
             Label::Keys(keys) => {
-                keys.iter().filter(|key| tables.insert(&self.tables.of_key(key).name)).cloned().collect()
+                let firsts =
+                    keys.samples(&self.tables).into_iter().filter(|key| tables.insert(&self.tables.of_key(key).name));
+                firsts.map(|key| Bytes::copy_from_slice(lc_policy::table_prefix(key))).collect()
             }
             _ => Vec::new(),
         };
@@ -175,7 +177,7 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) {
         if from == peer && self.replicator.is_up(to) {
-            let label = Label::Keys(keys.clone());
+            let label = Label::Keys(keys.clone().into());
             out.push(Outgoing { to, frame: wire::encode_forwarding(&Message::Relay { from, to, keys, frame }), label });
         }
     }

@@ -163,18 +163,18 @@ impl Member {
             self.exchange.requests.settle(ticket, Settled::Failed(Error::NoHome(why.to_owned())));
             return ticket;
         }
-        let keys = write.keys();
-        if keys.len() > COORDINATED_KEYS_MAX && needs_coordinator(&self.tables, &write.sample_keys(&self.tables)) {
+        let named = write.commands.shared_keys().map_or_else(|| write.commands.keys().len(), |keys| keys.len())
+            + write.other_keys().count();
+        if named > COORDINATED_KEYS_MAX && needs_coordinator(&self.tables, &write.sample_keys(&self.tables)) {
             let why = format!(
-                "a transaction over several primaries can name at most {COORDINATED_KEYS_MAX} keys, and this one names {}; \
-                 it was not executed, split it",
-                keys.len()
+                "a transaction over several primaries can name at most {COORDINATED_KEYS_MAX} keys, and this one names \
+                 {named}; it was not executed, split it"
             );
             self.exchange.requests.settle(ticket, Settled::Failed(Error::caller(why)));
             return ticket;
         }
         let pending = Write {
-            label: Label::of_command(&keys),
+            label: Label::of_write(&write),
             write,
             anchored_at: None,
             since: now,
@@ -213,7 +213,7 @@ impl Member {
         self.note_time(now);
         let Some(Work::Write(write)) = requirement.work else { return None };
         let before = &self.exchange.forwarding.sender.writes.get(&previous)?.write;
-        let primary = |write: &ForwardedWrite| primary_of(&self.tables, &write.keys()).ok();
+        let primary = |write: &ForwardedWrite| primary_of(&self.tables, &write.sample_keys(&self.tables)).ok();
         (primary(before)? == primary(&write)?)
             .then(|| self.forward(now, (*write, requirement.wait_ms), Some(previous), out))
     }
@@ -251,9 +251,6 @@ impl Member {
     }
 
     fn advance_write(&mut self, now: Time, ticket: Ticket, out: &mut Vec<Outgoing>) {
-        if let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket) {
-            write.write.sample(&self.tables);
-        }
         self.update_anchor(ticket);
         if self.is_paused()
             && let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket)
@@ -475,7 +472,7 @@ impl Member {
             return self.exchange.requests.settle(ticket, Settled::Failed(Error::Unknown(why)));
         };
         sender.release_next(&write);
-        let of_table = || write.write.keys().first().map(|key| self.tables.of_key(key).policy.ack);
+        let of_table = || write.write.sample_keys(&self.tables).first().map(|key| self.tables.of_key(key).policy.ack);
         // A strong read takes this path too, and its receipt is that of a read.
         let decided = write.write.ack.or_else(of_table).filter(|_| !write.write.is_read());
         let (regions, copies) = (vec![from], usize::from(held_by));

@@ -205,7 +205,7 @@ impl Member {
             Ask::Rows { keys } if self.records.is_remote => self.fetch_quorum_rows(keys),
             Ask::Read { work, .. } if self.records.is_remote => {
                 let view = View::new(&self.records, self.clocks.right(wall_ms), wall_ms).under(&self.tables);
-                self.fetch_heads(&work.keys());
+                self.fetch_heads(&work.commands().key_list());
                 lc_store::without_waiting(|| view.read_briefly(&mut |view| work.run(view))).1
             }
             _ => return false,
@@ -226,7 +226,7 @@ impl Member {
             }
             Ask::Read { work, covers, fresh_ms, .. } => match self.may_answer(to, work) {
                 Ok(()) => {
-                    let staleness = self.staleness_of_keys(now, &work.keys());
+                    let staleness = self.staleness_of_keys(now, &self.keys_to_check(&work.commands().key_list()));
                     self.answer_read(staleness, wall_ms, work, covers, *fresh_ms)?
                 }
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
@@ -255,13 +255,11 @@ impl Member {
             };
             return (Answer::Refused { why: why.to_owned() }, None);
         };
-        let rows = self.quorum_rows(keys);
-        let refs: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
-        match rows {
+        match self.quorum_rows(keys) {
             Ok(rows) => {
                 let answer = Answer::Rows { applied, rows: rows.unwrap_or_default() };
                 // The answer claims everything that is applied, so all of it must be durable; usually it is.
-                (answer, self.write_path.unsynced.wait_for(&[]).or(self.write_path.unsynced.wait_for(&refs)))
+                (answer, self.write_path.unsynced.wait_for(&[]))
             }
             Err(error) => (Answer::Refused { why: error.to_string() }, None),
         }
@@ -275,7 +273,8 @@ impl Member {
             Ask::Write(_) | Ask::Unheld { .. } => true,
             Ask::Read { work, covers, fresh_ms, placement } => {
                 let knows_holders = fresh_ms.is_none() || *placement <= self.tables.placement_version();
-                knows_holders && self.has_had(&work.keys(), covers) && !self.are_locked(&work.keys())
+                let keys = work.commands().key_list();
+                knows_holders && self.has_had(&keys, covers) && !self.are_locked(&keys)
             }
         }
     }
@@ -294,7 +293,7 @@ impl Member {
             let known = staleness.map_or("unknown".to_owned(), |staleness| format!("{} ms", staleness.as_millis()));
             return Continue((Answer::Refused { why: format!("its staleness is {known}") }, None));
         }
-        let keys = work.keys();
+        let keys = work.commands().key_list();
         if !self.has_had(&keys, covers) {
             return Continue((Answer::Refused { why: "it also lacks some of the required writes".to_owned() }, None));
         }

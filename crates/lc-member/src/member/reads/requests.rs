@@ -154,7 +154,7 @@ impl Member {
             return Some(ticket);
         }
         if let Some(ack) = requirement.acknowledged {
-            let keys: Vec<&[u8]> = requirement.keys.iter().map(AsRef::as_ref).collect();
+            let keys = requirement.keys.samples(&self.tables);
             let (dependency, lacking) =
                 (self.dependency_on_tables(&keys), Some(*ack).filter(|ack| !self.has_copies(ack)));
             return self.hold_reply(now, (dependency, self.last_dot()), lacking);
@@ -234,15 +234,14 @@ impl Member {
         if pending.requirement.quorum.is_some() {
             return self.next_of_quorum(now, pending);
         }
-        let is_fresh = self.is_fresh(now, &pending.requirement);
-        if is_fresh && self.has_had(&pending.requirement.keys, &pending.requirement.covers) {
+        if self.holds_here(now, &pending.requirement) {
             return Step::Settle(Settled::Here(pending.delivered.clone()));
         }
         let elsewhere = pending.requirement.work.is_some();
         // Waiting helps only for writes that the session saw, which are on their way here. Staleness grows meanwhile,
         // and a state transfer can take long.
         let arriving = self.beyond(&pending.requirement.keys) == Some(Beyond::Uneven);
-        let patient = is_fresh && !arriving;
+        let patient = !arriving && self.is_fresh(now, &pending.requirement);
         if patient && now < pending.wait_until {
             return Step::Wait;
         }
@@ -472,8 +471,8 @@ impl Member {
     }
 
     fn is_fresh(&self, now: Time, requirement: &ReadRequirement) -> bool {
-        let fresh = |ms| self.staleness_of_keys(now, &requirement.keys).is_some_and(|age| age <= Time::from_millis(ms));
-        requirement.fresh_ms.is_none_or(fresh)
+        let staleness = || self.staleness_of_keys(now, &self.keys_to_check(&requirement.keys));
+        requirement.fresh_ms.is_none_or(|ms| staleness().is_some_and(|age| age <= Time::from_millis(ms)))
     }
 
     /// Whether the sides together have everything that the session saw. `covers` lists only what is missing here, so without this region's own rows the
@@ -583,7 +582,7 @@ impl Member {
         {
             return lc_db::Error::Stale(format!(
                 "bounded({ms}ms) cannot be met: {here} is {}, and no region that answered is fresher",
-                self.stale_sources(now, &pending.requirement.keys, Time::from_millis(ms))
+                self.stale_sources(now, &self.keys_to_check(&pending.requirement.keys), Time::from_millis(ms))
             ));
         }
         if self.beyond(&pending.requirement.keys) == Some(Beyond::Uneven) {

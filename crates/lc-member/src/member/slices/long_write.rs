@@ -26,6 +26,7 @@ use super::write_locks::{Changes, ManyKeys};
 use crate::Outlines;
 use crate::member::Member;
 use crate::member::state_transfer::claims::Claims;
+use crate::unsynced::key_hash;
 
 /// A long write between [`Member::begin_long_write`] and [`Member::end_long_write`].
 #[must_use = "its keys stay locked until it is ended"]
@@ -314,8 +315,7 @@ impl Member {
             if write.dot.replica != self.me || self.slices.locks.is_overtaken(write.id) {
                 return Err(RowError::locked().into());
             }
-            // Any key may have a lock of a transaction.
-            let checks_all = executed.many_keys.is_some() && (self.records.may_have_locks || write.attempt.is_some());
+            let checks_all = executed.many_keys.is_some() && (write.attempt.is_some() || self.may_meet_lock(executed));
             self.check_ops(if checks_all { &executed.ops } else { &executed.samples })?;
             self.check_not_erasing(&executed.ops)?;
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
@@ -355,6 +355,14 @@ impl Member {
         let encoded = (entry, self.write_path.scratch.len());
         write.last_entry = Some(self.add_to_backlog_with(keys, encoded, Applied::default()));
         Ok((reply, Some(end)))
+    }
+
+    /// Whether a transaction may have locked one of the many keys that a write has changed.
+    fn may_meet_lock(&self, executed: &Executed) -> bool {
+        let samples: Vec<&[u8]> = executed.samples.iter().filter_map(|op| Some(op.key()?.as_ref())).collect();
+        let is_changed = |key: &Bytes| executed.keys.hashes.binary_search(&key_hash(key)).is_ok();
+        self.records.may_have_locks
+            && self.locked_in_tables_of(&samples).is_none_or(|locked| locked.iter().any(is_changed))
     }
 
     /// A `FLUSHALL` locks no key while it looks for increments, and removes all that this node has written before its

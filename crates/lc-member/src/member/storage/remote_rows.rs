@@ -75,11 +75,12 @@ impl Member {
     }
 
     /// Starts fetching the heads of these keys, all at once.
-    pub fn fetch_heads(&self, keys: &[&[u8]]) -> Vec<Fetch> {
+    pub fn fetch_heads<K: AsRef<[u8]>>(&self, keys: &[K]) -> Vec<Fetch> {
         if !self.records.is_remote {
             return Vec::new();
         }
-        prefetching(|| keys.iter().take(PREFETCHED_MAX).for_each(|key| drop(self.records.table.get(&head_row(key)))))
+        let heads = keys.iter().take(PREFETCHED_MAX).map(|key| head_row(key.as_ref()));
+        prefetching(|| heads.for_each(|head| drop(self.records.table.get(&head))))
     }
 
     /// Starts fetching this node's rows for a quorum read.

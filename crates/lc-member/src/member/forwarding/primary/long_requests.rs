@@ -155,7 +155,9 @@ impl Member {
         self.exchange.forwarding.primary.long.mode = Mode::Blocking;
         match outcome {
             Err(error) if error.is_locked() => {
-                self.fetch_heads(&request.write.keys());
+                if self.records.is_remote {
+                    self.fetch_heads(&request.write.keys());
+                }
                 return self.park_or_refuse(origin, request, attempts);
             }
             Err(error) if error.is_over_budget() => {}

@@ -34,7 +34,7 @@ impl Member {
         // A connection gets only one try at a write that a failed primary may have executed, and a transaction could lock
         // one of its keys just before.
         let may_be_locked = |key: &&[u8]| supports_locks(&self.tables, self.tables.of_key(key));
-        is_in_doubt && self.tables.level() >= Level::CONSENSUS && write.keys().iter().any(may_be_locked)
+        is_in_doubt && self.tables.level() >= Level::CONSENSUS && write.sample_keys(&self.tables).iter().any(may_be_locked)
             // A script may have met a lock on a key that it has not declared.
             || self.exchange.forwarding.transactions.participant.has_locks()
             || self.must_queue(write)

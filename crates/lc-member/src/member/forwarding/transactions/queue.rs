@@ -126,9 +126,13 @@ impl Member {
     /// Whether a request must pass the lock queue before it is executed.
     pub(in crate::member::forwarding) fn must_queue(&self, write: &ForwardedWrite) -> bool {
         let is_locked = |(key, mode): (Bytes, LockMode)| self.check_unlocked(&[&key], mode).is_err();
+        let may_meet_lock = || {
+            let has_lock = |key: &&[u8]| self.check_unlocked(&[key], LockMode::Exclusive).is_err();
+            write.commands.shared_keys().is_none() || self.write_keys_to_check(write).iter().any(has_lock)
+        };
         write.anchor.is_some()
             || write.lock.is_some()
-            || self.records.may_have_locks && write.lock_modes().into_iter().any(is_locked)
+            || self.records.may_have_locks && may_meet_lock() && write.lock_modes().into_iter().any(is_locked)
     }
 
     /// The keys that are locked here in the tables of a write that holds no locks. If it waited for only one of them,
@@ -137,7 +141,8 @@ impl Member {
         if write.anchor.is_some() || write.lock.is_some() {
             return Vec::new();
         }
-        let tables: BTreeSet<&String> = write.keys().iter().map(|key| &self.tables.of_key(key).name).collect();
+        let samples = write.sample_keys(&self.tables);
+        let tables: BTreeSet<&String> = samples.iter().map(|key| &self.tables.of_key(key).name).collect();
         let is_locked = |key: &&Bytes| {
             tables.contains(&self.tables.of_key(key).name) && self.check_unlocked(&[key], LockMode::Exclusive).is_err()
         };

@@ -66,7 +66,7 @@ impl Member {
             let refusal = Answer::Refused { why: "it is busy with other long commands".to_owned() };
             return out.push(Outgoing::metadata(*to, wire::encode_answer(*id, &refusal)));
         };
-        let dependency = self.dependency_on_tables(&work.keys());
+        let dependency = self.dependency_on_tables(&work.commands().sample_keys(&self.tables));
         let position = self.write_path.unsynced.wait_for(&[]).unwrap_or_default();
         let placement = self.tables.placement_version();
         self.exchange.answers.long += 1;

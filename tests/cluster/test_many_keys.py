@@ -1,0 +1,50 @@
+"""Commands that name so many keys that a node checks only samples of them."""
+
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import redis
+from harness import Cluster, wait_until
+from harness.pipeline import Command
+from primaries import create
+from test_large_commands import REGIONS, longest_wait, sender
+
+
+def keys(prefix: str, count: int = 10_000) -> list[str]:
+    return [f"{prefix}{number}:name" for number in range(count)]
+
+
+def test_the_last_of_many_keys_counts(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    create(cluster, "t", "eu-west")
+    cluster.create_table("restricted", "--placement", "eu-west")
+    near, far = (cluster.redis(region) for region in REGIONS)
+
+    with ThreadPoolExecutor() as pool:
+        # The first command blocks where it was sent, the second at the primary.
+        for named in (keys("plain:"), keys("t:")):
+            pop = pool.submit(near.blpop, named, 20)
+            wait_until(lambda: near.info("clients")["blocked_clients"], "the client waits")
+            far.rpush(named[-1], "job")
+            assert pop.result() == (named[-1], "job")
+            assert near.blpop(named, 0.1) is None
+
+    named = keys("t:")
+    far.set(named[-1], "latest")
+    for level in ("strong", "quorum(2)", "bounded(30ms)"):
+        read = ("WITH", "READ", level, "MGET", *named)
+        assert wait_until(lambda read=read: near.execute_command(*read), level) == [None] * 9999 + ["latest"]
+        with pytest.raises(redis.ResponseError, match="restricted"):
+            near.execute_command(*read, "restricted:1")
+
+
+@pytest.mark.long
+def test_a_million_keys_delay_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=REGIONS)
+    create(cluster, "t", "eu-west")
+    named = keys("t:", 500_000)
+    commands: list[Command] = [["WITH", "READ", level, "EXISTS", *named] for level in ("strong", "quorum(2)")]
+    commands += [["BLPOP", *named, 0.2], ["BLPOP", *keys("plain:", 1_000_000), 0.2]]
+    for command in commands:
+        assert longest_wait(cluster, sender(cluster, [command])) < 0.4, command[:4]

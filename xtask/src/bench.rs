@@ -22,7 +22,8 @@ use table::{Row, Spread};
 /// Measures, prints the table, and with `--write` puts it into docs/reference/benchmarks.md.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let plan = Plan::parse(arguments)?;
-    process::build(&["lightcone", "lc-bench"])?;
+    process::build(if plan.binary.is_some() { &["lc-bench"] } else { &["lightcone", "lc-bench"] })?;
+    plan.binary.clone().into_iter().for_each(workspace::use_server);
     let rows = measure(&plan)?;
     let markdown = table::markdown(&rows, &plan);
     println!("\n{markdown}");

@@ -21,6 +21,7 @@ mod graph;
 mod house;
 mod kept;
 mod manual;
+mod optimize;
 mod package;
 mod process;
 mod runnable_docs;
@@ -62,6 +63,7 @@ const COMMANDS: &[Chore] = &[
         "rebuild the embedded web console from console/; --pictures also updates the screenshots in docs/images",
         console::run,
     ),
+    ("optimize", "build target/optimized/lightcone with profile-guided optimisation", optimize::run),
     (
         "package",
         "build the tarball, Debian package, container image, Helm chart and Compose file in target/packages; \
@@ -72,7 +74,8 @@ const COMMANDS: &[Chore] = &[
     ("docs", "run the marked command blocks of README.md and docs/", runnable_docs::run),
     (
         "bench",
-        "benchmark against Redis; --short for a quick run, --write to update docs/reference/benchmarks.md",
+        "benchmark against Redis; --short for a quick run, --binary FILE measures a built program, \
+         --write updates docs/reference/benchmarks.md",
         bench::run,
     ),
     ("setup", "install the tools that the other tasks need", setup::run),

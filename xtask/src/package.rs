@@ -11,7 +11,7 @@ use self::tree::Tree;
 use crate::failure::{Failure, While};
 use crate::setup::{debian, kubernetes, python};
 use crate::tally::{Tally, counted};
-use crate::{process, workspace};
+use crate::{optimize, process, workspace};
 
 /// Builds one kind of package from the program's files, and returns its path.
 type Builder = fn(&Release) -> Result<PathBuf, Failure>;
@@ -51,7 +51,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     }
     let binary = match binary {
         Some(binary) => binary,
-        None => process::build_server_with_buckets()?,
+        None => optimize::build()?,
     };
     build(&binary, &out, &kinds)
 }

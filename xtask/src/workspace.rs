@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 pub const PROFILE_VARIABLE: &str = "LIGHTCONE_PROFILE";
 
 static PROFILE: OnceLock<String> = OnceLock::new();
+static SERVER: OnceLock<PathBuf> = OnceLock::new();
 
 /// The root of the workspace.
 pub fn root() -> &'static Path {
@@ -36,7 +37,12 @@ pub fn programs() -> PathBuf {
 
 /// A program of this workspace.
 pub fn program(name: &str) -> PathBuf {
-    programs().join(name)
+    SERVER.get().filter(|_| name == "lightcone").cloned().unwrap_or_else(|| programs().join(name))
+}
+
+/// Makes this process run another build of `lightcone`.
+pub fn use_server(program: PathBuf) {
+    assert!(SERVER.set(program).is_ok(), "the program is chosen once");
 }
 
 /// Every Rust source of our own, sorted, so that findings come in the same order everywhere.

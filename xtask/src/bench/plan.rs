@@ -1,5 +1,6 @@
 //! How long each measurement is.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::bench::Load;
@@ -19,6 +20,8 @@ pub struct Plan {
     pub idle: Duration,
     /// Whether docs/reference/benchmarks.md gets the table.
     pub write: bool,
+    /// A built program to measure, instead of a release build.
+    pub binary: Option<PathBuf>,
     /// The command that made it, for the page.
     pub command: String,
     durable_requests: u64,
@@ -26,21 +29,25 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Understands `--short`, `--write` and `--repetitions N`.
+    /// Understands `--short`, `--write`, `--binary FILE` and `--repetitions N`.
     pub fn parse(arguments: &[String]) -> Result<Self, Failure> {
         let mut plan = Self::full();
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             match word.as_str() {
-                "--short" => plan = Self { write: plan.write, ..Self::short() },
+                "--short" => plan = Self { write: plan.write, binary: plan.binary, ..Self::short() },
                 "--write" => plan.write = true,
+                "--binary" => {
+                    let file = words.next().and_then(|file| std::fs::canonicalize(file).ok());
+                    plan.binary = Some(file.ok_or_else(|| Failure::new("--binary needs an existing file"))?);
+                }
                 "--repetitions" => {
                     let count = words.next().and_then(|count| count.parse().ok()).filter(|count| *count > 0);
                     plan.repetitions = count.ok_or_else(|| Failure::new("--repetitions needs a number"))?;
                 }
                 _ => {
                     return Err(Failure::new(format!(
-                        "unknown option {word}; the options are --short, --write and --repetitions N"
+                        "unknown option {word}; the options are --short, --write, --binary FILE and --repetitions N"
                     )));
                 }
             }
@@ -60,6 +67,7 @@ impl Plan {
             gets_seconds: 8,
             idle: Duration::from_secs(10),
             write: false,
+            binary: None,
             command: String::new(),
             durable_requests: 100_000,
             pipelined_requests: 1_000_000,

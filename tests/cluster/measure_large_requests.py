@@ -45,8 +45,10 @@ def test_many_words(start_cluster: Callable[..., Cluster]) -> None:
     report(cluster, "forwarded RPUSH", lambda run: [["RPUSH", f"t:list{run}", *range(300_000)]])
     report(cluster, "forwarded EVAL", lambda _: [["EVAL", "return #ARGV", 1, "t:key", *range(500_000)]])
     report(cluster, "tracked MGET", lambda _: [["CLIENT", "TRACKING", "ON"], ["MGET", *range(500_000)]])
-    for count in (50_000, 200_000):
-        for level in ("strong", "quorum(2)", "bounded(20ms)"):
-            command: Command = ["WITH", "READ", level, "MGET", *keys("t:", count)]
-            report(cluster, f"{level} MGET of {count}", lambda _, command=command: [command])
-        report(cluster, f"forwarded BLPOP on {count}", lambda _, count=count: [["BLPOP", *keys("t:", count), 0.2]])
+    # A forwarded request has at most 12.8 MiB, which is about 900,000 of these keys.
+    for level in ("strong", "quorum(2)", "bounded(20ms)"):
+        for name, count in (("MGET", 200_000), ("EXISTS", 800_000)):
+            command: Command = ["WITH", "READ", level, name, *keys("t:", count)]
+            report(cluster, f"{level} {name} of {count}", lambda _, command=command: [command])
+    report(cluster, "forwarded BLPOP on 800,000", lambda _: [["BLPOP", *keys("t:", 800_000), 0.2]])
+    report(cluster, "local BLPOP on 1,000,000", lambda _: [["BLPOP", *keys("", 1_000_000), 0.2]])

@@ -7,7 +7,7 @@ import pytest
 import redis
 from harness import Cluster, wait_until
 from harness.pipeline import Command
-from primaries import create
+from primaries import create, incr
 from test_large_commands import REGIONS, longest_wait, sender
 
 
@@ -37,6 +37,16 @@ def test_the_last_of_many_keys_counts(start_cluster: Callable[..., Cluster]) -> 
         assert wait_until(lambda read=read: near.execute_command(*read), level) == [None] * 9999 + ["latest"]
         with pytest.raises(redis.ResponseError, match="restricted"):
             near.execute_command(*read, "restricted:1")
+
+
+@pytest.mark.long
+def test_a_replaced_primary_refuses_a_strong_read_of_many_keys(cluster: Cluster) -> None:
+    create(cluster, "t", "us-east", "--ack-timeout-ms", "300")
+    for other in cluster.regions[1:]:
+        cluster.fault("cut", "us-east", other)
+    incr(cluster, "eu-west", "t:0:name")
+    with pytest.raises(redis.ResponseError, match="NOHOME"):
+        cluster.redis("us-east").execute_command("WITH", "READ", "strong", "EXISTS", *keys("t:", 40_000))
 
 
 @pytest.mark.long

@@ -249,10 +249,14 @@ impl Connection {
         if self.request.reads_merged() {
             return self.request.read(&self.node.member.read(), moment, keys, run);
         }
-        let (mut is_long, sampled) = (self.long.has_many_words(), SampledKeys::of(keys, || self.node.tables()));
+        let (mut is_long, sampled) = (false, SampledKeys::of(keys, || self.node.tables()));
         let (member, cold) = (self.node.member.read(), self.node.config.bucket.is_some().then_some(&mut self.cold));
-        let outcome =
-            self.request.read(&member, moment, &sampled.to_check(&member), &mut briefly(run, &mut is_long, cold));
+        let outcome = self.request.read(
+            &member,
+            moment,
+            &sampled.to_check(&member),
+            &mut briefly(run, (self.long.has_many_words(), &mut is_long), cold),
+        );
         self.request.wait_for_unsampled(&member, &sampled);
         if self.cold.is_waiting() {
             member.fetch_heads(keys);
@@ -338,14 +342,15 @@ impl Connection {
 type Read<'a> = dyn FnMut(&View<'_>) -> Result<Reply, Error> + 'a;
 
 /// Wraps a read so that it stops and sets `is_long` before it holds the lock for too long. With `cold`, it does not wait
-/// for a bucket either. If `is_long` is set already, the read does not run.
+/// for a bucket either. A command that `has_many_words` is long without running.
 fn briefly<'a>(
     run: &'a mut Read<'_>,
-    is_long: &'a mut bool,
+    (has_many_words, is_long): (bool, &'a mut bool),
     mut cold: Option<&'a mut ColdReads>,
 ) -> impl FnMut(&View<'_>) -> Result<Reply, Error> + 'a {
     move |view| {
-        if *is_long {
+        if has_many_words {
+            *is_long = true;
             return Ok(Reply::Nil);
         }
         let (outcome, fetches) = lc_store::without_waiting_if(cold.is_some(), || view.read_briefly(run));
@@ -419,13 +424,17 @@ impl Engine for Connection {
         self.hold = None;
         let (moment, sampled) = ((self.node.wall_ms(), self.node.seed()), SampledKeys::of(keys, || self.node.tables()));
         let mut member = self.node.member.write();
-        let (now, mut is_long, keys) = (self.node.now(), self.long.has_many_words(), sampled.to_check(&member));
+        let (now, mut is_long, keys) = (self.node.now(), false, sampled.to_check(&member));
         let outcome = self.request.read_latest(
             &mut member,
             now,
             moment,
             (&keys, ack_requirement),
-            &mut briefly(run, &mut is_long, self.node.config.bucket.is_some().then_some(&mut self.cold)),
+            &mut briefly(
+                run,
+                (self.long.has_many_words(), &mut is_long),
+                self.node.config.bucket.is_some().then_some(&mut self.cold),
+            ),
         );
         self.request.wait_for_unsampled(&member, &sampled);
         let again = match is_long {

@@ -98,7 +98,8 @@ fn machine() -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let redis = said(process::command("redis-server").arg("--version"));
     let redis = redis.split("v=").nth(1).and_then(|rest| rest.split(' ').next()).unwrap_or("?").to_owned();
-    let commit = said(process::command("git").args(["rev-parse", "--short", "HEAD"]));
+    let version = said(process::command(workspace::program("lightcone")).arg("--version"));
+    let commit = version.split(['(', ')']).nth(1).unwrap_or("unknown");
     let today = said(process::command("date").arg("+%Y-%m-%d"));
     format!(
         "{today}, commit {commit}, {cores} cores of {cpu}, Redis {redis}; servers and load generators share those cores."

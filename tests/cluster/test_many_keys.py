@@ -50,6 +50,25 @@ def test_a_replaced_primary_refuses_a_strong_read_of_many_keys(cluster: Cluster)
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("home", REGIONS)
+def test_many_keys_wait_for_a_lock_and_delay_no_other_client(cluster: Cluster, home: str) -> None:
+    cluster.create_table("x", "--writers", "consensus", "--home", "segment(2)", "--ack-timeout-ms", "10000")
+    locked, other = f"x:{home}:locked", "x:ap-northeast:other"
+    for key in (locked, other):
+        incr(cluster, "ap-northeast", key)
+    coordinator = cluster.redis("ap-northeast")
+    script = "for i = 1, 4e7 do end redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
+    delete = sender(cluster, [["DEL", *keys(f"x:{home}:", 400_000), locked]])
+    with ThreadPoolExecutor() as pool:
+        transaction = pool.submit(coordinator.eval, script, 2, other, locked)
+        wait_until(lambda: cluster.metric("lightcone_locked_keys", home), "the key is locked")
+        wait = longest_wait(cluster, delete)
+        print(f"the longest wait was {1000 * wait:.0f} ms")
+        assert wait < 0.4 and transaction.result() == 2
+    assert cluster.metric("lightcone_lock_waits_total", home) >= 1 and not coordinator.exists(locked)
+
+
+@pytest.mark.long
 def test_a_million_keys_delay_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
     create(cluster, "t", "eu-west")

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
-use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work, fail_over_separately, needs_coordinator, primary_of};
+use lc_db::{
+    Error, ForwardedCommands, ForwardedWrite, ReadRequirement, Reply, Work, fail_over_separately, needs_coordinator,
+    primary_of,
+};
+use lc_policy::Primary;
 use lc_repl::Time;
 
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
@@ -104,6 +108,13 @@ impl Sender {
         self.writes.remove(&ticket);
     }
 
+    /// Puts the commands back into a request that this node has sent to itself. False if the write has ended meanwhile.
+    pub(super) fn restore_commands(&self, ticket: Ticket, request: &mut WriteRequest) -> bool {
+        let is_complete = !request.write.commands.is_empty() || request.write.lock.is_some();
+        let write = self.writes.get(&ticket).filter(|_| !is_complete);
+        write.inspect(|write| request.write.commands = write.write.commands.clone()).is_some() || is_complete
+    }
+
     pub(super) fn set_clock(&mut self, now: Time, wall_ms: u64) {
         self.clock = Some((now, wall_ms));
     }
@@ -153,7 +164,10 @@ impl Member {
     ) -> Ticket {
         let (ticket, bytes) = (self.exchange.requests.ticket(), request_bytes(&write));
         if bytes > PAYLOAD_BYTES_MAX {
-            let error = Error::TooLarge { what: "forwarded write", bytes, max: PAYLOAD_BYTES_MAX };
+            let error = match primary_of(&self.tables, &write.sample_keys(&self.tables)) {
+                Ok(Primary::Node(node, _)) if node == self.settings.node => Error::NoHome(TOO_LARGE_TO_WAIT.to_owned()),
+                _ => Error::TooLarge { what: "forwarded write", bytes, max: PAYLOAD_BYTES_MAX },
+            };
             self.exchange.requests.settle(ticket, Settled::Failed(error));
             return ticket;
         }
@@ -404,8 +418,11 @@ impl Member {
             true => (write.first_sent, write.is_noted),
             false => (now, self.tables.level() >= Level::ANSWERS),
         };
+        // Decoding a million words would hold the member for too long.
+        let omits_commands = to == self.settings.node && write.write.commands.shared_keys().is_some();
+        let commands = if omits_commands { ForwardedCommands::default() } else { write.write.commands.clone() };
         let request = WriteRequest {
-            write: write.write.clone(),
+            write: ForwardedWrite { commands, ..write.write.clone() },
             asker: self.exchange.requests.begin(),
             settled_below: sender.writes.keys().next().unwrap_or(&ticket).0,
             // No process has the number 0, so the new primary looks for the reply of the previous one.
@@ -501,10 +518,12 @@ fn primary_failed() -> Error {
     Error::Unknown("the primary failed before it answered: the write may have been applied".to_owned())
 }
 
+const TOO_LARGE_TO_WAIT: &str = "a transaction has locked one of the keys, or this primary is not ready, and the command \
+    is too large to wait; it was not executed, retry";
 const NO_BLOCKING: &str = "a command cannot block on tables that differ in placement or ack, because they can fail over \
     separately; use its non-blocking form, or give the tables the same placement and ack";
 /// A primary takes and releases all locks of a transaction at once, in about 7 µs for each key.
-const COORDINATED_KEYS_MAX: usize = 4096;
+pub(super) const COORDINATED_KEYS_MAX: usize = 4096;
 /// The tag and the length of a field.
 const FRAMING_BYTES: usize = 5;
 /// An attempt is retried after two round trips plus this margin.

@@ -7,6 +7,7 @@
 //! The entry has the timestamp and the dependencies of the snapshot, so entries that arrive meanwhile are concurrent
 //! with it. Local writes continue, so it gets its sequence number only when it is committed.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,7 +27,6 @@ use super::write_locks::{Changes, ManyKeys};
 use crate::Outlines;
 use crate::member::Member;
 use crate::member::state_transfer::claims::Claims;
-use crate::unsynced::key_hash;
 
 /// A long write between [`Member::begin_long_write`] and [`Member::end_long_write`].
 #[must_use = "its keys stay locked until it is ended"]
@@ -315,8 +315,7 @@ impl Member {
             if write.dot.replica != self.me || self.slices.locks.is_overtaken(write.id) {
                 return Err(RowError::locked().into());
             }
-            let checks_all = executed.many_keys.is_some() && (write.attempt.is_some() || self.may_meet_lock(executed));
-            self.check_ops(if checks_all { &executed.ops } else { &executed.samples })?;
+            self.check_ops(&self.ops_to_check(executed, write.attempt.is_some()))?;
             self.check_not_erasing(&executed.ops)?;
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
             let changes = executed.many_keys.as_ref().map_or(Changes::Few(&executed.ops), Changes::Many);
@@ -357,12 +356,21 @@ impl Member {
         Ok((reply, Some(end)))
     }
 
-    /// Whether a transaction may have locked one of the many keys that a write has changed.
-    fn may_meet_lock(&self, executed: &Executed) -> bool {
-        let samples: Vec<&[u8]> = executed.samples.iter().filter_map(|op| Some(op.key()?.as_ref())).collect();
-        let is_changed = |key: &Bytes| executed.keys.hashes.binary_search(&key_hash(key)).is_ok();
-        self.records.may_have_locks
-            && self.locked_in_tables_of(&samples).is_none_or(|locked| locked.iter().any(is_changed))
+    /// The samples of a write, and its ops on keys that a transaction has locked.
+    fn ops_to_check<'a>(&self, executed: &'a Executed, holds_locks: bool) -> Cow<'a, [Op]> {
+        let Executed { ops, samples, .. } = executed;
+        if executed.many_keys.is_none() || !holds_locks && !self.records.may_have_locks {
+            return samples.into();
+        }
+        let keys: Vec<&[u8]> = samples.iter().filter_map(|op| Some(op.key()?.as_ref())).collect();
+        match self.locked_in_tables_of(&keys).filter(|_| !holds_locks) {
+            None => ops.into(),
+            Some(locked) if locked.is_empty() => samples.into(),
+            Some(locked) => {
+                let on_locked = ops.iter().filter(|op| op.key().is_some_and(|key| locked.contains(key)));
+                samples.iter().chain(on_locked).cloned().collect()
+            }
+        }
     }
 
     /// A `FLUSHALL` locks no key while it looks for increments, and removes all that this node has written before its

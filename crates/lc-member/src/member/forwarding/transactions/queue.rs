@@ -15,7 +15,7 @@ use crate::Outgoing;
 use crate::member::Member;
 use crate::member::forwarding::primary::{Executed, Origin};
 use crate::member::forwarding::primary_lookup::Executor;
-use crate::member::forwarding::sender::{FAILOVER_TIME, request_bytes};
+use crate::member::forwarding::sender::{COORDINATED_KEYS_MAX, FAILOVER_TIME, request_bytes};
 use crate::member::slices::long_write::Attempts;
 use crate::wire::WriteRequest;
 
@@ -126,13 +126,22 @@ impl Member {
     /// Whether a request must pass the lock queue before it is executed.
     pub(in crate::member::forwarding) fn must_queue(&self, write: &ForwardedWrite) -> bool {
         let is_locked = |(key, mode): (Bytes, LockMode)| self.check_unlocked(&[&key], mode).is_err();
-        let may_meet_lock = || {
-            let has_lock = |key: &&[u8]| self.check_unlocked(&[key], LockMode::Exclusive).is_err();
-            write.commands.shared_keys().is_none() || self.write_keys_to_check(write).iter().any(has_lock)
-        };
         write.anchor.is_some()
             || write.lock.is_some()
-            || self.records.may_have_locks && may_meet_lock() && write.lock_modes().into_iter().any(is_locked)
+            || self.records.may_have_locks && self.awaited_keys(write).into_iter().any(is_locked)
+    }
+
+    /// The keys for which a request waits in the queue. One with very many keys waits only for those that are locked now,
+    /// and is queued again if it then meets another lock.
+    fn awaited_keys(&self, write: &ForwardedWrite) -> Keys {
+        let is_large = write.commands.shared_keys().is_some_and(|keys| keys.len() > COORDINATED_KEYS_MAX);
+        if !is_large || write.anchor.is_some() {
+            return write.lock_modes();
+        }
+        let mode = if write.is_read() { LockMode::Shared } else { LockMode::Exclusive };
+        let locked =
+            self.write_keys_to_check(write).into_iter().filter(|key| self.check_unlocked(&[key], mode).is_err());
+        locked.map(|key| (Bytes::copy_from_slice(key), mode)).collect()
     }
 
     /// The keys that are locked here in the tables of a write that holds no locks. If it waited for only one of them,
@@ -158,7 +167,7 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) {
         let bytes = request_bytes(&request.write) + undeclared.iter().map(Bytes::len).sum::<usize>() + WAITER_BYTES;
-        let mut keys = request.write.lock_modes();
+        let mut keys = self.awaited_keys(&request.write);
         keys.extend(undeclared.into_iter().map(|key| (key, LockMode::Exclusive)));
         if self.exchange.forwarding.transactions.queue.bytes + bytes > BYTES_MAX {
             return self.refuse(&origin, request, "too many commands are waiting for locks", out);
@@ -255,7 +264,7 @@ impl Member {
     /// Executes or refuses a waiter. One that is still waiting has timed out.
     fn dequeue(&mut self, (now, wall_ms): (Time, u64), mut waiter: Waiter, next: Next, out: &mut Vec<Outgoing>) {
         if let Some(since) = waiter.blocked_since {
-            self.count_lock_wait(&waiter.request.write.keys(), now.saturating_sub(since));
+            self.count_lock_wait(&waiter.request.write.sample_keys(&self.tables), now.saturating_sub(since));
         }
         if matches!(next, Next::Execute) {
             waiter.request.asked_ms += now.saturating_sub(waiter.since).as_millis() as u64;

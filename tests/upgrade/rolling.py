@@ -27,14 +27,31 @@ class Step:
     findings: list[Finding] = field(default_factory=list)
 
 
+def has_ops(entry: bytes) -> bool:
+    """Reads an entry's header, as docs/formats/entry.md describes it."""
+    rest = iter(entry[1:])
+
+    def varint() -> int:
+        number, shift = 0, 0
+        while (byte := next(rest)) & 0x80:
+            number, shift = number | (byte & 0x7F) << shift, shift + 7
+        return number | byte << shift
+
+    _replica, _sequence, _previous = varint(), varint(), varint()
+    _timestamp = [next(rest) for _ in range(8)]
+    _dependencies = [(varint(), varint()) for _ in range(varint())]
+    return varint() > 0
+
+
 class Witness(Examiner):
-    """Where a table may not be, its writes are notes without contents, which are no other writes."""
+    """Where a table may not be, its writes are notes without contents, which are no other writes. Nor is an
+    entry that was emptied because a failover discarded it: a primary of an earlier release stops without a handover."""
 
     def journalled(self) -> Iterator[Finding]:
         for name, reader in self.journals.items():
             for record in reader.new_records():
                 known = self.entries.get(record.dot)
-                if NOTE in record.payload:
+                if NOTE in record.payload or not has_ops(record.payload):
                     continue
                 self.entries[record.dot] = record.fingerprint
                 if known not in (None, record.fingerprint):

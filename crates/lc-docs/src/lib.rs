@@ -1,4 +1,4 @@
-//! `lightcone docs`: collaborative documents for Yjs editors, over the y-websocket protocol.
+//! `lightcone documents`: collaborative documents for Yjs editors, over the y-websocket protocol.
 //!
 //! In:    WebSocket connections of editors; a document's hash and its cursors, from one node.
 //! Out:   each edit as a field of that hash, and to the other editors once it is durable.

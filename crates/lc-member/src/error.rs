@@ -24,7 +24,7 @@ pub enum Error {
     #[error(
         "{source}: {what} cannot be read, and the data that is missing from it exists only in other regions. Move the \
             data directory away, start the node with an empty one, and reinitialize it with `lightcone region \
-            renew-node`. In a single-region cluster, restore a backup"
+            reinitialize-node`. In a single-region cluster, restore a backup"
     )]
     Rotten {
         /// The part that cannot be read.

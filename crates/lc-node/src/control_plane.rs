@@ -552,4 +552,4 @@ const COPIED: &str =
     "its data directory is a copy or an outdated version, so other nodes may have later writes from this node";
 /// The operator's ways out for such a directory.
 const AMENDS: &str = "if the directory has no other copy, start the node once with `lightcone server --only-copy`; otherwise \
-    reinitialize the node (lightcone region renew-node) and restart it";
+    reinitialize the node (lightcone region reinitialize-node) and restart it";

@@ -34,7 +34,7 @@ pub enum Error {
     /// The log of the control plane's group is corrupt, and this node has no other copy of it.
     #[error(
         "control plane: {0}. Move the data directory away, start with an empty one, and reinitialize the node \
-         with `lightcone region renew-node`; in a single-region cluster, restore a backup"
+         with `lightcone region reinitialize-node`; in a single-region cluster, restore a backup"
     )]
     RottenGroup(lc_raft::Error),
     /// A file of the data directory cannot be read or written.

@@ -71,7 +71,7 @@ fn regions(reading: &Reading) -> Vec<Finding> {
         let is_own = peers.iter().any(|peer| peer.is_neighbour);
         if away.len() == peers.len() && !is_own {
             let text = format!("{region} is unreachable from this node");
-            let action = "`lightcone rpo` shows the writes that only this region has; for tables with their home there, run `lightcone home take` unless they have already failed over";
+            let action = "`lightcone rpo` shows the writes that only this region has; for tables with their home there, run `lightcone home failover` unless they have already failed over";
             let finding = Finding::new(Kind::RegionLost, Severity::Critical, region, text, action);
             found.push(finding.after(patience_ms(&away, LOST_MS)));
         } else {

@@ -1,9 +1,13 @@
 //! The command line.
 
+pub mod groups;
+#[cfg(test)]
+mod released_names;
+
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
-use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Arg, Args, FromArgMatches, Parser, Subcommand};
 
 pub use crate::client::options::{DEFAULT_AT, DoorOptions};
 pub use crate::commands::archive::ArchiveOptions;
@@ -50,7 +54,7 @@ impl Cli {
     /// Reads the command line, and ends the program if that is wrong. An environment variable that is set to nothing counts as not set.
     pub fn read() -> Cli {
         let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.is_empty());
-        let matches = without_variables(Cli::command(), &is_empty).get_matches();
+        let matches = without_variables(groups::command(), &is_empty).get_matches();
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 }
@@ -62,102 +66,140 @@ fn without_variables(command: clap::Command, named: &dyn Fn(&OsStr) -> bool) -> 
     command.mut_args(plain).mut_subcommands(|inner| without_variables(inner, named))
 }
 
-/// The command.
+/// The command. Each one is listed in [`groups::GROUPS`]. An alias is the name that an earlier release used.
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Create a production cluster by initializing its first node.
+    /// Create a production cluster and its first node.
     Cluster(ClusterOptions),
     /// Run one node.
     Server(ServerOptions),
-    /// Run a reverse proxy that routes an HTTP application's requests between regions.
+    /// Run a proxy that routes HTTP requests between regions.
     Gateway(Box<GatewayOptions>),
-    /// Run a dev cluster on this machine, with one process per node and realistic latency between regions.
+    /// Run a three-region cluster on this machine.
+    ///
+    /// Each node of this dev cluster is a process, and the latency between regions is realistic.
     Dev(DevOptions),
-    /// Run an edge: a Redis-protocol cache for a place without a replica.
+    /// Run a Redis cache in a place that has no replica.
     Edge(EdgeOptions),
-    /// Serve collaborative documents to Yjs editors, create their tickets, and show or delete a document.
-    Docs(Box<DocsOptions>),
-    /// Estimate dials, latency, capacity, failover and cost for planned regions and tables, and show the calculations.
+    /// Serve collaborative documents to Yjs editors.
+    ///
+    /// The subcommands create the editors' tickets, and show or delete a document.
+    #[command(alias = "docs")]
+    Documents(Box<DocsOptions>),
+    /// Estimate the latency, capacity and cost of a deployment.
+    ///
+    /// For planned regions and tables, it also suggests dials, estimates failovers, and shows its calculations.
     Plan(PlanOptions),
-    /// Inject faults into the dev cluster: partitions, latency, packet loss, and crashes of regions or nodes.
+    /// Inject partitions, delays and crashes into the dev cluster.
     Fault(FaultOptions),
-    /// Show a node's status and the replication lag of its peers.
+    /// Show a node's health and replication lag.
     Status(StatusOptions),
-    /// Show live metrics of regions and links in a terminal.
+    /// Show live metrics of regions and links.
     Top(TopOptions),
-    /// List active alarms, silence an alarm temporarily, or test the webhooks.
+    /// List or silence alarms, and test webhooks.
     Alarms(AlarmsOptions),
-    /// Show each table's success rate on all nodes. Exits with status 1 if a table is below the target.
+    /// Show each table's success rate.
+    ///
+    /// Covers all nodes. Exits with status 1 if a table is below the target.
     Availability(AvailabilityOptions),
-    /// Show a node's traffic to other regions by table, and its cost.
+    /// Show a node's cross-region traffic and its cost, by table.
     Cost(CostOptions),
     /// Generate a Grafana dashboard and Prometheus alert rules.
     Dashboards(DashboardsOptions),
-    /// Create tables, change their dials online, and show each dial's guarantees and costs.
+    /// Create and change tables, and show their guarantees.
     Table(TableOptions),
     /// Move records between the partitions of a table.
     Record(RecordOptions),
     /// Move a table's home region, or fail over manually.
     Home(HomeOptions),
-    /// List writes that lost a conflict with a concurrent write, and restore their values.
+    /// List and restore writes that lost to a concurrent write.
     Conflicts(ConflictsOptions),
-    /// List values whose timestamps are in the future, and rewrite them with the current time.
-    Stamps(StampsOptions),
-    /// Repair a node by replacing divergent records with another region's copies. Writes continue meanwhile.
+    /// List and rewrite values with timestamps in the future.
+    #[command(alias = "stamps")]
+    Timestamps(StampsOptions),
+    /// Replace a node's divergent records from another region.
+    ///
+    /// Writes continue meanwhile.
     Repair(RepairOptions),
     /// List, invite, drain and remove regions and nodes.
     Region(RegionOptions),
-    /// Replicate with remote regions through signed, encrypted files.
+    /// Replicate with remote regions through files.
+    ///
+    /// The files are signed and encrypted.
     Bundle(crate::commands::bundle::BundleOptions),
-    /// Divide the keys among shards, each with its own nodes in every region.
+    /// List shards, or split the keys among more of them.
+    ///
+    /// Each shard has its own nodes in every region.
     Shard(crate::commands::shard::ShardOptions),
-    /// Declare services, and show where clients are routed and why.
+    /// Declare services, and show where clients are routed.
     Route(RouteOptions),
-    /// Return traffic to a region in steps, with an automatic rollback.
+    /// Return traffic to a region in steps, with automatic rollback.
     Canary(CanaryOptions),
     /// Simulate a region failure and measure the failover.
     Drill(DrillOptions),
-    /// Show the writes that would be lost if a region failed now (recovery point objective).
+    /// Show the writes that a region failure would lose now.
+    ///
+    /// RPO stands for recovery point objective.
     Rpo(RpoOptions),
-    /// List, replay, drop or export stranded writes: writes that a failover discarded or only a removed region has.
+    /// List, replay or drop writes that a failover discarded.
+    ///
+    /// It also exports the writes that only a removed region has.
     Stranded(StrandedOptions),
-    /// Erase keys from every node's records, journal, conflict ledger and stranded writes, and from restores.
+    /// Erase keys permanently from all nodes and from restores.
+    ///
+    /// Covers every node's records, journal, conflict ledger and stranded writes.
     Erase(EraseOptions),
-    /// Count records across regions. Only rounded figures of large groups leave a region.
+    /// Count records across regions without moving them.
+    ///
+    /// Only rounded figures of large groups leave a region.
     Report(ReportOptions),
-    /// Print a table's changes as JSON lines, optionally after a snapshot.
+    /// Print a table's changes as JSON lines.
+    ///
+    /// The changes can follow a snapshot of the table.
     Changes(crate::commands::changes::options::ChangesOptions),
     /// List, create, change and delete users.
     User(crate::commands::user::options::UserOptions),
-    /// List, create, change and delete roles: sets of permissions that users share.
+    /// List, create, change and delete shared sets of permissions.
     Role(crate::commands::user::options::RoleOptions),
-    /// Enable and verify the audit log, and print its reports.
+    /// Enable, verify and read the audit log.
     Audit(crate::commands::audit::options::AuditOptions),
     /// Rotate the key that signs session tokens.
     Session(SessionOptions),
-    /// Add this machine to a cluster as a new node, using an invitation token.
+    /// Add this machine to a cluster with an invitation token.
     Join(JoinOptions),
-    /// Show or renew the local node's certificates, or rotate the certificate authority (CA).
+    /// Show or renew TLS certificates, or rotate their CA.
+    ///
+    /// Works on the certificates of the local node. CA stands for certificate authority.
     Certificate(CertificateOptions),
-    /// Show or rotate the keys with which a node encrypts its files.
-    Keys(KeysOptions),
-    /// Take a consistent, verified backup of a running region, either full or incremental.
+    /// Show or rotate the keys that encrypt a node's files.
+    #[command(alias = "keys")]
+    Encryption(KeysOptions),
+    /// Take a full or incremental backup of a running region.
+    ///
+    /// The backup is consistent and verified.
     Backup(BackupOptions),
-    /// List the times to which an archive of continuous backup can restore.
-    Archive(ArchiveOptions),
-    /// Restore a node's data directory from a backup or an archive, before the node's first start.
+    /// List the times that a continuous backup can restore.
+    #[command(alias = "archive")]
+    RestorePoints(ArchiveOptions),
+    /// Restore a node's data from a backup or an archive.
+    ///
+    /// Run it before the node's first start.
     Restore(RestoreOptions),
-    /// Create a backup's tables in a running cluster that lacks them. A restored cluster does not need this.
+    /// Create a backup's tables in a running cluster.
+    ///
+    /// Creates the tables that the cluster lacks. A restored cluster does not need this.
     RestoreTables(RestoreTablesOptions),
-    /// Copy the keys of an RDB file or of a running Redis or Valkey, follow its writes until the cut-over, and verify them.
+    /// Copy keys in from Redis, Valkey or an RDB file.
+    ///
+    /// From a running server, it also follows the writes until the cut-over, and verifies the keys.
     Import(Box<crate::commands::migration::options::ImportOptions>),
-    /// Copy all keys to an RDB file or to a running Redis or Valkey.
+    /// Copy all keys out to Redis, Valkey or an RDB file.
     Export(Box<crate::commands::migration::options::ExportOptions>),
-    /// Validate node.toml, or print an example or the reference of its settings.
+    /// Check node.toml, or print an example of it.
     Config(ConfigOptions),
     /// Print a shell's completion script.
     Completions(CompletionsOptions),
-    /// Print the man page, or write the man pages of all commands to a directory.
+    /// Print the man page, or write all man pages to a directory.
     Man(ManOptions),
 }
 
@@ -248,15 +290,18 @@ pub struct FaultOptions {
 /// The fault to inject or clear.
 #[derive(Subcommand, Debug)]
 pub enum Fault {
-    /// Partition two regions from each other, or isolate one region. Nodes within a region stay connected.
+    /// Partition two regions from each other, or isolate one region.
+    ///
+    /// Nodes within a region stay connected.
     Cut {
         /// A region, or a single node such as eu-west/2.
         a: String,
         /// The other region or node. Default: all others.
         b: Option<String>,
     },
-    /// Clear partitions, added latency and packet loss: everywhere, around one region, or between two regions. Waits up
-    /// to 10 s for the regions to catch up.
+    /// Clear partitions, added latency and packet loss.
+    ///
+    /// Clears them everywhere, around one region, or between two regions. Waits up to 10 s for the regions to catch up.
     Heal {
         /// A region or node. Default: the whole cluster.
         a: Option<String>,
@@ -325,9 +370,12 @@ pub struct ConfigOptions {
 pub enum ConfigAction {
     /// Print a node.toml with every setting, its description and its default.
     Example,
-    /// Print the configuration reference, docs/reference/configuration.md.
-    Page,
-    /// Reject a configuration that the server would reject on this machine, without starting a node.
+    /// Print the reference of all settings as Markdown.
+    #[command(alias = "page")]
+    Reference,
+    /// Check a configuration file without starting a node.
+    ///
+    /// Rejects a configuration that the server would reject on this machine.
     Check {
         /// The configuration file.
         file: PathBuf,

@@ -54,7 +54,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Gateway(options) => on(Builder::new_multi_thread(), commands::gateway::run(*options)),
         Command::Dev(options) => on(Builder::new_current_thread(), dev::run(options)),
         Command::Edge(options) => on(Builder::new_multi_thread(), commands::edge::run(options)),
-        Command::Docs(options) => on(Builder::new_multi_thread(), commands::docs::run(*options)),
+        Command::Documents(options) => on(Builder::new_multi_thread(), commands::docs::run(*options)),
         Command::Plan(options) => on(Builder::new_current_thread(), plan::run(options)),
         Command::Fault(options) => on(Builder::new_current_thread(), fault::run(options)),
         Command::Status(options) => on(Builder::new_current_thread(), status::run(options)),
@@ -68,7 +68,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Drill(options) => on(Builder::new_current_thread(), drill::run(options)),
         Command::Rpo(options) => on(Builder::new_current_thread(), rpo::run(options)),
         Command::Conflicts(options) => on(Builder::new_current_thread(), conflicts::run(options)),
-        Command::Stamps(options) => on(Builder::new_current_thread(), stamps::run(options)),
+        Command::Timestamps(options) => on(Builder::new_current_thread(), stamps::run(options)),
         Command::Repair(options) => on(Builder::new_current_thread(), repair::run(options)),
         Command::Record(options) => on(Builder::new_current_thread(), commands::record::run(options)),
         Command::Region(options) => on(Builder::new_current_thread(), region::run(options)),
@@ -85,9 +85,9 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Audit(options) => on(Builder::new_current_thread(), commands::audit::run(options)),
         Command::Session(options) => on(Builder::new_current_thread(), session::run(options)),
         Command::Certificate(options) => on(Builder::new_current_thread(), certificate::run(options)),
-        Command::Keys(options) => on(Builder::new_current_thread(), commands::keys::run(options)),
+        Command::Encryption(options) => on(Builder::new_current_thread(), commands::keys::run(options)),
         Command::Backup(options) => on(Builder::new_current_thread(), backup::run(options)),
-        Command::Archive(options) => on(Builder::new_current_thread(), commands::archive::run(options)),
+        Command::RestorePoints(options) => on(Builder::new_current_thread(), commands::archive::run(options)),
         Command::Restore(options) => on(Builder::new_multi_thread(), restore::run(options)),
         Command::RestoreTables(options) => on(Builder::new_current_thread(), restore::tables::declare_tables(options)),
         Command::Import(options) => on(Builder::new_multi_thread(), commands::migration::import::run(*options)),
@@ -110,7 +110,7 @@ fn on(mut builder: Builder, work: impl Future<Output = Result<(), Error>>) -> Re
 fn config_action(action: &ConfigAction) -> Result<(), Error> {
     match action {
         ConfigAction::Example => print!("{}", config::page::example()),
-        ConfigAction::Page => print!("{}", config::page::document()),
+        ConfigAction::Reference => print!("{}", config::page::document()),
         ConfigAction::Check { file } => {
             let mut config = config::load(file)?;
             for trouble in config::troubles(&config, RealClock::default().wall_ms()) {

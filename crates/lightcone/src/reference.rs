@@ -3,9 +3,9 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 
-use crate::cli::Cli;
+use crate::cli::groups::{self, GROUPS};
 use crate::server::metrics::{self, Metric};
 
 fn assert_is_current(name: &str, generated: &str) {
@@ -28,19 +28,18 @@ fn inline(text: impl ToString) -> String {
 fn write_command(page: &mut String, command: &mut Command, depth: usize) {
     let name = command.get_bin_name().unwrap_or_default().to_owned();
     let about = command.get_long_about().or(command.get_about()).map(inline).unwrap_or_default();
+    let former: String =
+        command.get_all_aliases().map(|alias| format!("\n\nThe former name `{alias}` still works.")).collect();
     let usage = command.render_usage().to_string().replace("Usage: ", "").replace("\n       ", "\n");
-    writeln!(page, "\n{} `{name}`\n\n{about}\n\n```text\n{usage}\n```", "#".repeat(depth)).expect("a String grows");
+    writeln!(page, "\n{} `{name}`\n\n{about}{former}\n\n```text\n{usage}\n```", "#".repeat(depth))
+        .expect("a String grows");
     let is_shown = |option: &&Arg| !option.is_hide_set() && option.get_id() != "help";
     let rows: String = command.get_arguments().filter(is_shown).map(option_row).collect();
     if !rows.is_empty() {
         write!(page, "\n| option | default | meaning |\n|---|---|---|\n{rows}").expect("a String grows");
     }
-    write_subcommands(page, command, depth + 1);
-}
-
-fn write_subcommands(page: &mut String, command: &mut Command, depth: usize) {
     let shown = command.get_subcommands_mut().filter(|inner| !inner.is_hide_set() && inner.get_name() != "help");
-    shown.for_each(|inner| write_command(page, inner, depth));
+    shown.for_each(|inner| write_command(page, inner, depth + 1));
 }
 
 fn option_row(option: &Arg) -> String {
@@ -55,9 +54,18 @@ fn option_row(option: &Arg) -> String {
 #[test]
 fn the_cli_reference_is_current() {
     let mut page = "# Command line\n\nEvery command of `lightcone`, as `--help` describes it. This page is generated from the code.\n".to_owned();
-    let mut command = Cli::command();
+    let mut command = groups::command();
     command.build();
-    write_subcommands(&mut page, &mut command, 2);
+    for group in &GROUPS {
+        let introduction = group.introduction.map(|text| format!("{text}\n\n")).unwrap_or_default();
+        let row = |(name, summary)| format!("| [`{name}`](#lightcone-{name}) | {} |\n", inline(summary));
+        let rows: String = group.summaries(&command).map(row).collect();
+        write!(page, "\n## {}\n\n{introduction}| command | purpose |\n|---|---|\n{rows}", group.heading)
+            .expect("a String grows");
+        for name in group.commands {
+            write_command(&mut page, command.find_subcommand_mut(name).expect("a command"), 3);
+        }
+    }
     assert_is_current("cli.md", &page);
 }
 

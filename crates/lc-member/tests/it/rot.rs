@@ -752,7 +752,7 @@ fn a_crash_between_files_leaves_the_old_or_the_new_and_gaps_are_known_before() {
     let notes = scene.node(1).dir.path().join("records/notes");
     std::fs::write(&notes, b"something else").unwrap();
     let error = open_store(scene.node(1).dir.path(), false).map(drop).unwrap_err().to_string();
-    assert!(error.contains("renew-node") && notes.exists(), "{error}");
+    assert!(error.contains("reinitialize-node") && notes.exists(), "{error}");
 }
 
 fn copied(dir: &Path) -> tempfile::TempDir {
@@ -890,7 +890,7 @@ fn a_journal_that_rotted_beyond_the_rows_says_so_at_the_next_start_and_what_to_d
     let node = scene.node(1);
     let store = open_store(node.dir.path(), true).unwrap();
     let refused = Member::open(settings(1, 1), Arc::new(node.disk.clone()), store).map(drop).unwrap_err().to_string();
-    assert!(refused.contains("corrupt") && refused.contains("renew-node"), "{refused}");
+    assert!(refused.contains("corrupt") && refused.contains("reinitialize-node"), "{refused}");
 }
 
 mod long_form {

@@ -31,7 +31,7 @@ impl Node {
             return Err(Refusal::new(
                 RefusalKind::Unknown,
                 "the home has moved, but the previous primary has not handed over yet, and writes wait until it does; \
-                 if it has failed and failover is manual, run `lightcone home take`",
+                 if it has failed and failover is manual, run `lightcone home failover`",
             ));
         }
         self.control_plane.wait_for(self.control_plane.catalogue().version()).await;

@@ -1,4 +1,4 @@
-//! `lightcone archive`: lists the times to which an archive can restore.
+//! `lightcone restore-points`: lists the times to which an archive can restore.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use crate::output::text_table::TextTable;
 use crate::output::utc::utc;
 use crate::server::config::{self, ArchiveConfig};
 
-/// `lightcone archive`.
+/// `lightcone restore-points`.
 #[derive(Args, Debug)]
 pub struct ArchiveOptions {
     /// A node's configuration file, whose `[archive]` section has the archive's URL and credentials.

@@ -1,4 +1,4 @@
-//! `lightcone docs`: serves collaborative documents, creates tickets, and shows or deletes a document.
+//! `lightcone documents`: serves collaborative documents, creates tickets, and shows or deletes a document.
 
 use std::path::Path;
 

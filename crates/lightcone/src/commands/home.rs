@@ -1,4 +1,4 @@
-//! `lightcone home`: gives the decision on a table's writes to another region.
+//! `lightcone home`: moves a table's home region, or fails over manually.
 
 pub(crate) mod options;
 
@@ -15,7 +15,7 @@ use crate::output::terminal;
 pub async fn run(options: HomeOptions) -> Result<(), Error> {
     let door = NodeDoor::open(&options.door)?;
     let (table, to, from, accept_loss) = match options.action {
-        HomeAction::Take { table, to, from, accept_loss } => (table, to, from, accept_loss),
+        HomeAction::Failover { table, to, from, accept_loss } => (table, to, from, accept_loss),
         HomeAction::Move { ref table, ref to, ref with } => {
             let mut warnings = Vec::new();
             for table in std::iter::once(table).chain(with) {

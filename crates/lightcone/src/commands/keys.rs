@@ -1,4 +1,4 @@
-//! `lightcone keys`: shows and rotates a node's encryption keys.
+//! `lightcone encryption`: shows and rotates a node's encryption keys.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::output::text_table::TextTable;
 use crate::output::utc::utc;
 use crate::server::config;
 
-/// `lightcone keys`.
+/// `lightcone encryption`.
 #[derive(Args, Debug)]
 pub struct KeysOptions {
     /// The node to connect to.
@@ -28,7 +28,7 @@ pub struct KeysOptions {
     pub action: KeysAction,
 }
 
-/// The action of `lightcone keys`.
+/// The action of `lightcone encryption`.
 #[derive(Subcommand, Debug)]
 pub enum KeysAction {
     /// Show the node's region key, the bytes under each data key, and the bytes that are not encrypted.

@@ -68,7 +68,7 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
             let region = shown(&body.json()?["region"]);
             (body, format!("node {node} in {region} is no longer part of the cluster; stop it\n"))
         }
-        RegionAction::RenewNode { node } => {
+        RegionAction::ReinitializeNode { node } => {
             let body = door.ask("POST", &format!("/v1/nodes/{node}/renewals"), None, NEXT_STEPS).await?;
             let incarnation = shown(&body.json()?["incarnation"]);
             (
@@ -445,7 +445,7 @@ invitation        region  node  state       created (UTC)            expires (UT
         let (_, asked) = answer(&["remove", "oslo", "--anew-in", "new york"], 200, json!({ "region": "oslo" })).await;
         assert_eq!(asked, "DELETE /v1/regions/oslo?anew_in=new%20york");
         let renewed = json!({ "node_id": 4, "region": "oslo", "incarnation": 1 });
-        let (text, asked) = answer(&["renew-node", "4"], 200, renewed).await;
+        let (text, asked) = answer(&["reinitialize-node", "4"], 200, renewed).await;
         assert!(text.expect("renewed").contains("incarnation 1"));
         assert_eq!(asked, "POST /v1/nodes/4/renewals");
     }

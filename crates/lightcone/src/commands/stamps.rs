@@ -1,4 +1,4 @@
-//! `lightcone stamps`: lists values whose stamp lies in the future, and rewrites them with a current stamp.
+//! `lightcone timestamps`: lists values whose stamp lies in the future, and rewrites them with a current stamp.
 
 pub(crate) mod options;
 

@@ -258,7 +258,7 @@ fn clock(clock: &Value) -> String {
         _ => UNKNOWN.to_owned(),
     };
     if let Some(ms) = clock["stamps_ahead_ms"].as_u64().filter(|ms| *ms > STAMPS_AHEAD_SHOWN_MS) {
-        let _ = write!(text, "; timestamps {ms} ms ahead of this clock were seen (`lightcone stamps`)");
+        let _ = write!(text, "; timestamps {ms} ms ahead of this clock were seen (`lightcone timestamps`)");
     }
     text
 }
@@ -355,7 +355,7 @@ us-east (node 1, replica r1) of dev, up 75 s: accepts reads and writes
   durable  nothing yet
   digest   00ff
   tables   catalogue version 4, led by eu-west
-  clock    in sync; timestamps 60000 ms ahead of this clock were seen (`lightcone stamps`)
+  clock    in sync; timestamps 60000 ms ahead of this clock were seen (`lightcone timestamps`)
   homes    this node holds its lease; failed: oslo (node 4); failovers so far: 1
 
 peer     node  link  RTT ms   heard      stale ms  lag entries  sent     received  queued   clock ms  has

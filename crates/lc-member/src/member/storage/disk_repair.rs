@@ -534,6 +534,6 @@ const LOOK_AGAIN_AFTER: Time = Time::from_secs(60);
 /// The pause after a scan that found all rows readable: such scans should be rare.
 const SUSPICION_AFTER: Time = Time::from_secs(600);
 const STUCK: &str = "this node's local metadata became unreadable during a state transfer; start the node with an \
-    empty data directory and reinitialize it with `lightcone region renew-node`";
+    empty data directory and reinitialize it with `lightcone region reinitialize-node`";
 const ALONE: &str = "no other region has them; the node serves the remaining records, and the lost records can only be \
     restored from a backup";

@@ -61,7 +61,8 @@ pub struct RestoreOptions {
     /// The region whose archive is read. Default: the region that this node replaces.
     #[arg(long, value_name = "REGION")]
     pub source_region: Option<String>,
-    /// The cluster whose archive is read, as `lightcone archive` lists it. Needed only if several clusters match.
+    /// The cluster whose archive is read, as `lightcone restore-points` lists it. Needed only if several clusters
+    /// match.
     #[arg(long, value_name = "NAME")]
     pub source_cluster: Option<String>,
     /// The new node's configuration file. Its data directory must be empty or absent.

@@ -1,4 +1,4 @@
-//! The command line of `lightcone docs`.
+//! The command line of `lightcone documents`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -7,11 +7,11 @@ use clap::{Args, Subcommand};
 
 use crate::commands::stamps::options::duration_ms;
 
-/// `lightcone docs`. Without a subcommand, it serves documents.
+/// `lightcone documents`. Without a subcommand, it serves documents.
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct DocsOptions {
-    /// Something else than serving.
+    /// The action. Default: serve documents.
     #[command(subcommand)]
     pub action: Option<DocsAction>,
     /// The table of the documents. The room `42` is stored under the key `TABLE:42`.
@@ -41,7 +41,7 @@ pub struct DocsOptions {
     pub exit_with_stdin: bool,
 }
 
-/// The subcommands of `lightcone docs`.
+/// The subcommands of `lightcone documents`.
 #[derive(Subcommand, Debug)]
 pub enum DocsAction {
     /// Print a ticket for one document.

@@ -18,8 +18,9 @@ pub struct HomeOptions {
 /// Actions on home regions.
 #[derive(Subcommand, Debug)]
 pub enum HomeAction {
-    /// Move a table's home to another region without losing writes. Writes wait for about one round trip during the
-    /// handover.
+    /// Move a table's home to another region without losing writes.
+    ///
+    /// Writes wait for about one round trip during the handover.
     Move {
         /// The table.
         table: String,
@@ -30,9 +31,11 @@ pub enum HomeAction {
         #[arg(long, value_name = "TABLES", value_delimiter = ',')]
         with: Vec<String>,
     },
-    /// Fail over manually when the primary is unreachable or cannot write. Only for tables with --failover manual, or
-    /// when too few nodes remain for automatic failover.
-    Take {
+    /// Fail over manually when the primary is unreachable or cannot write.
+    ///
+    /// Only for tables with --failover manual, or when too few nodes remain for automatic failover.
+    #[command(alias = "take")]
+    Failover {
         /// The table.
         table: String,
         /// The region of the new primary.
@@ -51,7 +54,7 @@ impl HomeOptions {
     /// The change of a table's dials that does the same as a move.
     pub fn into_table(self) -> TableOptions {
         let with = if let HomeAction::Move { with, .. } = &self.action { with.clone() } else { Vec::new() };
-        let (HomeAction::Move { table: name, to, .. } | HomeAction::Take { table: name, to, .. }) = self.action;
+        let (HomeAction::Move { table: name, to, .. } | HomeAction::Failover { table: name, to, .. }) = self.action;
         let dials = Box::new(DialOptions { home: Some(to), with, ..DialOptions::default() });
         let action = TableAction::Alter { name, dials, dry_run: false, expect_version: None, collapse: false };
         TableOptions { door: self.door, action }

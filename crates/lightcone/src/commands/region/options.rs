@@ -109,9 +109,11 @@ pub enum RegionAction {
         #[arg(long, value_name = "NAME", requires = "without_majority")]
         cluster: Option<String>,
     },
-    /// Reinitialize a node as a new incarnation. Use this if its data directory was restored from a backup or is a
-    /// copy.
-    RenewNode {
+    /// Reinitialize a node as a new incarnation.
+    ///
+    /// Use this if its data directory was restored from a backup or is a copy.
+    #[command(alias = "renew-node")]
+    ReinitializeNode {
         /// The node's id, as shown by `region list`.
         #[arg(value_name = "ID", value_parser = clap::value_parser!(u16).range(1..=1023))]
         node: u16,

@@ -1,10 +1,10 @@
-//! `lightcone stamps`.
+//! `lightcone timestamps`.
 
 use clap::{Args, Subcommand};
 
 use crate::cli::DoorOptions;
 
-/// `lightcone stamps`.
+/// `lightcone timestamps`.
 #[derive(Args, Debug)]
 pub struct StampsOptions {
     /// The node to connect to.

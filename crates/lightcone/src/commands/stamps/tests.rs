@@ -7,8 +7,8 @@ use crate::client::endpoint::NodeDoor;
 use crate::client::test_endpoint::{TestDoor, problem};
 
 fn options(words: &[&str]) -> Result<StampsOptions, clap::Error> {
-    match Cli::try_parse_from(["lightcone", "stamps"].iter().chain(words))?.command {
-        Command::Stamps(options) => Ok(options),
+    match Cli::try_parse_from(["lightcone", "timestamps"].iter().chain(words))?.command {
+        Command::Timestamps(options) => Ok(options),
         other => panic!("{other:?}"),
     }
 }

@@ -107,7 +107,8 @@ fn lost(told: &Value, dials: &Value) -> Option<String> {
             }
             (true, false) => "the table fails over to another region within seconds",
             (false, false) => {
-                "writes to keys with their home there stop until the region is back or you run `lightcone home take`"
+                "writes to keys with their home there stop until the region is back or you run `lightcone home \
+                 failover`"
             }
         };
         let reads = if dials["read"] == "strong" { "strong reads wait for a primary" } else { "reads continue" };

@@ -191,7 +191,7 @@ fn timeline_of(node: &Node, state: &State) -> Timeline {
     Timeline { cluster, region: config.region.clone(), node: config.node_id, began_ms: state.at_ms }
 }
 
-const MARKER_TEXT: &str = "This is a Lightcone archive. `lightcone archive` lists what it can restore.\n";
+const MARKER_TEXT: &str = "This is a Lightcone archive. `lightcone restore-points` lists what it can restore.\n";
 /// The interval of empty segments.
 const IDLE_MS: u64 = 10_000;
 /// Empty segments continue for this long after a write, until they prove that no earlier write is still on its way.

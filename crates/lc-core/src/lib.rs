@@ -20,7 +20,7 @@ pub mod wire;
 pub use dot::Dot;
 pub use fault::Fault;
 pub use hlc::{Hlc, HlcClock, TooFarAhead};
-pub use id::{NodeId, NodeSet, ReplicaId};
+pub use id::{NodeId, NodeSet, Numbering, ReplicaId};
 pub use level::Level;
 pub use slot::Slot;
 pub use span::Span;

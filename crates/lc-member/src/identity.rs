@@ -1,6 +1,6 @@
 //! The node that a data directory belongs to, so that a configuration cannot pick up another node's journal.
 
-use lc_core::{Level, NodeId, ReplicaId};
+use lc_core::{Level, NodeId, Numbering, ReplicaId};
 use lc_env::Disk;
 
 use crate::Error;
@@ -52,6 +52,7 @@ impl Identity {
     /// Reads the identity of a data directory, or writes the first one; tells whether it is new.
     pub(crate) fn open(disk: &dyn Disk, cluster: &str, node: NodeId) -> Result<(Identity, bool), Error> {
         if let Some(stored) = Identity::read(disk, cluster, node)? {
+            Numbering::needed_for(node, stored.incarnation).adopt();
             return Ok((stored, false));
         }
         let fresh = Identity::new(cluster, node, 0);
@@ -155,7 +156,8 @@ impl Identity {
         let has_level = next("lightcone")? != "1";
         let cluster = next("cluster")?;
         let node = NodeId(next("node")?.parse().ok()?);
-        let incarnation = next("incarnation")?.parse().ok().filter(|it| *it <= node.incarnation_max())?;
+        let incarnation =
+            next("incarnation")?.parse().ok().filter(|it| *it <= Numbering::Legacy.incarnation_max(node))?;
         let first_seq = next("first-seq")?.parse().ok()?;
         let level = if has_level { Level(next("level")?.parse().ok()?) } else { Level::FIRST };
         // Later lines only help to count, and later releases may add others.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::{NodeId, ReplicaId, VersionVector};
+use lc_core::{NodeId, Numbering, ReplicaId, VersionVector};
 use lc_journal::{Position, ReadJob};
 use lc_member::backup::{Item, items, put_entry, put_row};
 use lc_member::{BackupMoment, Member, entry_for_archive, frozen_rows, is_row_for_archive};
@@ -74,6 +74,9 @@ pub struct Definitions {
     /// The users and the audit log's settings; null if there are none.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub access: Value,
+    /// Whether the cluster's replica ids have the [legacy numbering](Numbering::Legacy).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub legacy_numbering: bool,
 }
 
 /// A node at one moment, as its archive sees it.
@@ -232,7 +235,9 @@ impl State {
         let ranges = homes.discards.iter().map(|(table, ranges)| (table.clone(), ranges.iter().map(stored).collect()));
         let discards = Discards { ranges: ranges.collect(), untagged: homes.untagged_discards.clone() };
         let access = crate::restored::access_to_json(self.catalogue.access());
-        Definitions { tables: crate::restored::tables::to_json(&self.tables), discards, level: self.level, access }
+        let tables = crate::restored::tables::to_json(&self.tables);
+        let legacy_numbering = Numbering::of_process() == Numbering::Legacy;
+        Definitions { tables, discards, level: self.level, access, legacy_numbering }
     }
 
     /// Whether a node in `region` has rows that the archive must not have.

@@ -425,6 +425,7 @@ async fn apply_changes(node: Arc<Node>) {
 }
 
 fn apply(node: &Node, catalogue: &Catalogue) {
+    catalogue.numbering().adopt();
     let known = Arc::new(Known::of(catalogue, &node.config, &node.control_plane));
     let plain = known.tables.all_plain();
     let peers_changed = node.known().peers != known.peers || node.known().distant != known.distant;

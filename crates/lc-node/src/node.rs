@@ -105,6 +105,7 @@ impl Node {
         let (store, is_clone) = open_store(&config, &disk)?;
         // Opened first, because the tables' rules decide which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
+        control_plane.catalogue().numbering().adopt();
         let known = Arc::new(Known::of(&control_plane.catalogue(), &config, &control_plane));
         let mut member = Member::open(settings(&config, &known), disk, store.clone())?;
         configure(&mut member, &config);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_api::erasures::ErasureList;
 use lc_catalogue::{Access, Restore, RestoredTable};
-use lc_core::{Hlc, Level, NodeId, ReplicaId, VersionVector};
+use lc_core::{Hlc, Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_env::RealDisk;
 use lc_env::encryption::Keys;
 use lc_member::{BackupMoment, Restoring};
@@ -162,14 +162,24 @@ impl Draft {
 
     /// Ends the entries of one backup, and checks the records against its moment.
     pub fn entries_end(&mut self, moment: &Value) -> Result<(), Error> {
-        self.needs(moment["level"].as_u64().and_then(|level| level.try_into().ok()).map_or(Level::FIRST, Level))?;
-        Ok(self.restoring.entries_end(&moment_of(moment)?)?)
+        let level = moment["level"].as_u64().and_then(|level| level.try_into().ok()).map_or(Level::FIRST, Level);
+        self.needs(level)?;
+        let end = moment_of(moment)?;
+        // Releases c1fe62a and 9eb22f9 do not name their numbering, but no node above 63 exists at their levels.
+        let has_high_id = end.vector.iter().any(|(id, _)| Numbering::Standard.decode(id).0.0 > NodeId::SHORT_MAX);
+        if moment["legacy_numbering"] == true || level < Level::HANDOVER && has_high_id {
+            Numbering::Legacy.adopt();
+        }
+        Ok(self.restoring.entries_end(&end)?)
     }
 
     /// Makes this a restore from an archive, which leaves out discarded writes and the entries from `before_ms` on.
     pub fn stop_at(&mut self, before_ms: Option<u64>, definitions: &Definitions) -> Result<(), Error> {
         let tables = self.tables.as_ref().clone().decided_by(definitions.discards.homes());
         self.restoring.stop_at(before_ms, Arc::new(tables));
+        if definitions.legacy_numbering {
+            Numbering::Legacy.adopt();
+        }
         self.needs(Level(definitions.level))
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lc_core::{Level, NodeId};
+use lc_core::{Level, NodeId, Numbering};
 
 use super::membership::check_claim;
 use super::{Catalogue, Done};
@@ -89,7 +89,7 @@ impl Catalogue {
             jurisdictions: newcomer.jurisdictions.clone(),
             ..NodeClaim::new(node, &invitation.region, newcomer.address)
         };
-        check_claim(&claim)?;
+        check_claim(&claim, self.numbering_max())?;
         self.check_address_free(&claim)?;
         if self.node(node).is_some() {
             return Err(Refused::NodeTaken { node: node.0 });
@@ -125,7 +125,11 @@ impl Catalogue {
     /// Checks that every node can read this id, and that the cluster may have one more node.
     pub(super) fn check_room_for(&self, node: NodeId) -> Result<(), Refused> {
         if node.0 > self.node_id_max() {
-            let right = format!("ids above {} need every node to run a release that supports them", NodeId::SHORT_MAX);
+            let need = match self.numbering() {
+                Numbering::Standard => "every node to run a release that supports them",
+                Numbering::Legacy => "a cluster in which no node was reinitialized more than 511 times",
+            };
+            let right = format!("ids above {} need {need}", NodeId::SHORT_MAX);
             return Err(Refused::bounds("node id", node.0, right));
         }
         if self.storing_nodes().count() >= limits::ACTIVE_NODES_MAX {
@@ -137,7 +141,9 @@ impl Catalogue {
 
     /// Checks that version vectors can hold one more replica.
     pub(super) fn check_replica_count(&self) -> Result<(), Refused> {
-        if self.nodes.values().map(|node| usize::from(node.incarnation) + 1).sum::<usize>() < limits::REPLICAS_MAX {
+        let count: usize = self.nodes.values().map(|node| usize::from(node.incarnation) + 1).sum();
+        // Releases c1fe62a and 9eb22f9 have no such limit, and their logs must give the same catalogue here.
+        if count < limits::REPLICAS_MAX || self.level() < Level::HANDOVER {
             return Ok(());
         }
         let right = format!("it can add and reinitialize nodes {} times in its lifetime", limits::REPLICAS_MAX);
@@ -145,7 +151,8 @@ impl Catalogue {
     }
 
     fn node_id_max(&self) -> u16 {
-        if self.level() >= Level::CONSENSUS { NodeId::MAX } else { NodeId::SHORT_MAX }
+        let has_long_ids = self.level() >= Level::CONSENSUS && self.numbering() == Numbering::Standard;
+        if has_long_ids { NodeId::MAX } else { NodeId::SHORT_MAX }
     }
 
     /// Checks that no invitation reserves this id.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_core::{Level, NodeId};
+use lc_core::{Level, NodeId, Numbering};
 use lc_policy::{DEFAULT_TABLE, Policy, Topology, Writers};
 
 use super::{Catalogue, Cluster, Done};
@@ -49,7 +49,7 @@ impl Catalogue {
             begun.level = Level::CONSENSUS.0;
         }
         for claim in claims {
-            check_claim(claim)?;
+            check_claim(claim, begun.numbering_max())?;
             if begun.nodes.contains_key(&claim.node.0) {
                 return Err(Refused::NodeTaken { node: claim.node.0 });
             }
@@ -64,7 +64,7 @@ impl Catalogue {
     }
 
     pub(super) fn register(&mut self, command: &Command, claim: &NodeClaim) -> Result<Done, Refused> {
-        check_claim(claim)?;
+        check_claim(claim, self.numbering_max())?;
         let outcome = Outcome::Registered { node: claim.node };
         let Some(known) = self.nodes.get(&claim.node.0) else {
             self.check_not_reserved(claim.node, command.at_ms)?;
@@ -177,9 +177,33 @@ impl Catalogue {
         (has >= wanted && left < wanted).then(why)
     }
 
+    /// The numbering of this cluster's replica ids.
+    pub fn numbering(&self) -> Numbering {
+        let needed = self.nodes.values().map(|node| Numbering::needed_for(node.id, node.incarnation));
+        needed.chain(self.restored.as_ref().map(|restored| restored.numbering())).max().unwrap_or_default()
+    }
+
+    /// The greatest numbering that this cluster can change to. An id above 63 rules out the legacy numbering.
+    pub(super) fn numbering_max(&self) -> Numbering {
+        let mut ids = self.nodes.keys().copied().chain(self.invitations().map(|invitation| invitation.node.0));
+        if ids.any(|id| id > NodeId::SHORT_MAX) { Numbering::Standard } else { Numbering::Legacy }
+    }
+
+    /// Checks that a node has another incarnation left in this numbering, and that version vectors can hold it.
+    pub fn check_renewal(&self, id: NodeId, numbering: Numbering) -> Result<(), Refused> {
+        let max = numbering.incarnation_max(id);
+        if self.node(id).is_some_and(|node| node.incarnation >= max) {
+            let right = format!("this node can be reinitialized at most {max} times; remove it and add a new node");
+            return Err(Refused::Full { what: format!("node {}", id.0), right });
+        }
+        self.check_replica_count()
+    }
+
     /// Makes the catalogue forget which data directory has the id. A repeated request changes nothing.
     pub(super) fn renew_node(&mut self, id: NodeId, replaces: u16) -> Result<Done, Refused> {
-        let fits = self.check_replica_count();
+        // Releases c1fe62a and 9eb22f9 accept incarnations up to 1023, and their logs must give the same catalogue here.
+        let numbering = if self.level() < Level::HANDOVER { Numbering::Legacy } else { self.numbering() };
+        let fits = self.check_renewal(id, numbering);
         let node = self.nodes.get_mut(&id.0).ok_or(Refused::NoSuchNode { node: id.0 })?;
         if !node.is_active() {
             return Err(Refused::Left { node: id.0 });
@@ -191,13 +215,6 @@ impl Catalogue {
         }
         if node.incarnation > replaces {
             return Ok(Done::unchanged(Outcome::Renewed { node: id, incarnation: node.incarnation }));
-        }
-        if node.incarnation >= id.incarnation_max() {
-            let right = format!(
-                "this node can be reinitialized at most {} times; remove it and add a new node",
-                id.incarnation_max()
-            );
-            return Err(Refused::Full { what: format!("node {}", id.0), right });
         }
         fits?;
         (node.instance, node.incarnation) = (None, node.incarnation + 1);
@@ -369,13 +386,13 @@ impl Leaving<'_> {
     }
 }
 
-/// Checks the parts of a claim that do not depend on the catalogue.
-pub(super) fn check_claim(claim: &NodeClaim) -> Result<(), Refused> {
+/// Checks the parts of a claim that depend only on the numbering of replica ids.
+pub(super) fn check_claim(claim: &NodeClaim, numbering: Numbering) -> Result<(), Refused> {
     Refused::check_node_id(claim.node)?;
     names::check_place("region", &claim.region)?;
     names::check_address(&claim.address)?;
-    if claim.incarnation > claim.node.incarnation_max() {
-        let right = format!("at most {}", claim.node.incarnation_max());
+    if claim.incarnation > numbering.incarnation_max(claim.node) {
+        let right = format!("at most {}", numbering.incarnation_max(claim.node));
         return Err(Refused::bounds("incarnation", claim.incarnation, right));
     }
     if claim.coordinates.is_some_and(|coordinates: Coordinates| !coordinates.is_on_earth()) {

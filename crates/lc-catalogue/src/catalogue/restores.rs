@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::{Level, NodeId};
+use lc_core::{Level, NodeId, Numbering};
 use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Writers};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,19 @@ pub struct Restore {
     /// late node cannot bring a deleted user back.
     #[serde(default, skip_serializing_if = "Access::is_empty")]
     pub access: Access,
+}
+
+impl Restore {
+    /// The numbering that the backup's records need.
+    pub fn numbering(&self) -> Numbering {
+        numbering_of(self.incarnations.iter().copied())
+    }
+}
+
+/// The numbering that records need, given each node's first incarnation that wrote none of them.
+fn numbering_of(unused: impl Iterator<Item = (u16, u16)>) -> Numbering {
+    let needed = unused.map(|(node, first)| Numbering::needed_for(NodeId(node), first.saturating_sub(1)));
+    needed.max().unwrap_or_default()
 }
 
 /// A table of a backup.
@@ -67,6 +80,12 @@ pub(super) struct Restored {
     pub has_own_access: bool,
 }
 
+impl Restored {
+    pub(super) fn numbering(&self) -> Numbering {
+        numbering_of(self.incarnations.iter().map(|(node, first)| (*node, *first)))
+    }
+}
+
 impl Catalogue {
     /// The restored tables whose records only a backup can bring to the first node of `region`, because no other
     /// region of the cluster stores them.
@@ -83,6 +102,11 @@ impl Catalogue {
     }
 
     pub(super) fn add_restore(&mut self, command: &Command, restore: &Restore) -> Result<Done, Refused> {
+        let numbering = self.numbering().max(restore.numbering());
+        if numbering > self.numbering_max() {
+            let right = "a backup of a node that was reinitialized more than 511 times needs node ids up to 63";
+            return Err(Refused::bounds("node id", "above 63", right));
+        }
         let mut after = self.clone();
         // A restored data directory has this level, and a node links only with releases that can read its records.
         after.level = after.level.max(Level::CONSENSUS.0);
@@ -95,7 +119,7 @@ impl Catalogue {
         for &(node, incarnation) in &restore.incarnations {
             Refused::check_node_id(NodeId(node))?;
             let first = restored.incarnations.entry(node).or_default();
-            *first = incarnation.min(NodeId(node).incarnation_max()).max(*first);
+            *first = incarnation.min(numbering.incarnation_max(NodeId(node))).max(*first);
         }
         // Each table gets at most one version per command, so the tables that are declared below come renamed.
         if let Some((old, new)) = &restore.replaces {

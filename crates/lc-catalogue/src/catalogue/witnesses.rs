@@ -47,7 +47,8 @@ impl Catalogue {
     pub(super) fn is_known_to(&self, primary: NodeId, table: &str, peer: NodeId) -> bool {
         // A primary knows the table's floor, and every node in the floor had joined before.
         let mut floor = self.primaries.floors.get(table).into_iter().flatten();
-        floor.any(|(replica, _)| ReplicaId(*replica).node() == peer)
+        let numbering = self.numbering();
+        floor.any(|(replica, _)| numbering.decode(ReplicaId(*replica)).0 == peer)
             || self.primaries.witnesses.get(&primary.0).is_some_and(|witnesses| witnesses.known.contains(&peer.0))
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::{Level, NodeId, VersionVector};
+use lc_core::{Level, NodeId, Numbering, VersionVector};
 use lc_crdt::{Entry, Kind, RowKind, Rows, element_prefix, forget_row, head_row};
 use lc_env::Disk;
 use lc_policy::Tables;
@@ -191,9 +191,13 @@ fn drop_locks(records: &mut Records) -> Result<(), Error> {
 /// The incarnation above every one of the node that wrote anything, because a dot is never used twice. It is never 0,
 /// like that of every node in a restored cluster.
 fn unused_incarnation(vector: &VersionVector, node: NodeId) -> Result<u16, Error> {
+    let numbering = Numbering::of_process();
+    if numbering == Numbering::Legacy && node.0 > NodeId::SHORT_MAX {
+        return Err(wrong("the backup's cluster reinitialized a node more than 511 times; choose a node id up to 63"));
+    }
     let used = vector.iter().filter(|(replica, _)| replica.node() == node).map(|(replica, _)| replica.incarnation());
     let incarnation = used.max().unwrap_or(0) + 1;
-    if incarnation > node.incarnation_max() {
+    if incarnation > numbering.incarnation_max(node) {
         return Err(wrong(&format!("node id {} has been used {incarnation} times; choose another node id", node.0)));
     }
     Ok(incarnation)

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::{ReplicaId, VersionVector};
+use lc_core::{Numbering, ReplicaId, VersionVector};
 use lc_env::{Random, RealRandom};
 use lc_journal::Position;
 use lc_member::{BackupMoment, backup, frozen_rows};
@@ -78,6 +78,9 @@ impl Node {
         let mut end = moment(&end);
         // Read after the last entry was decided, so no entry needs a higher level.
         end["level"] = control_plane::of_records(self).0.into();
+        if Numbering::of_process() == Numbering::Legacy {
+            end["legacy_numbering"] = true.into();
+        }
         Ok(json!({ "end": end }))
     }
 

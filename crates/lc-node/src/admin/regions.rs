@@ -218,8 +218,10 @@ impl Node {
 
     /// Lets a node's data begin anew, as another incarnation.
     pub async fn renew_node(&self, node_id: u16) -> Result<Value, Refusal> {
-        let known =
-            self.control_plane.catalogue().node(NodeId(node_id)).map(|node| (node.incarnation, node.region.clone()));
+        let catalogue = self.control_plane.catalogue();
+        // During an upgrade the catalogue itself allows a 512th incarnation, which would rule out node ids above 63.
+        catalogue.check_renewal(NodeId(node_id), catalogue.numbering()).map_err(Refusal::of_catalogue)?;
+        let known = catalogue.node(NodeId(node_id)).map(|node| (node.incarnation, node.region.clone()));
         let (replaces, region) = known.ok_or_else(|| Refusal::of_catalogue(Refused::NoSuchNode { node: node_id }))?;
         match self.propose(Change::RenewNode { node: NodeId(node_id), replaces }).await?.outcome {
             Outcome::Renewed { incarnation, .. } => {

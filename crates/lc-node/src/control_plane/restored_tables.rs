@@ -37,6 +37,7 @@ impl RestoredTables {
         let restore: Restore = serde_json::from_slice(&disk.read(RESTORED_TABLES)?).map_err(|error| {
             Error::Restore(format!("the file {RESTORED_TABLES} is corrupt ({error}); restore this node again"))
         })?;
+        restore.numbering().adopt();
         let table = |RestoredTable { name, policy, .. }: &RestoredTable| Table {
             name: name.clone(),
             version: 0,

@@ -1,8 +1,8 @@
-use lc_core::NodeId;
+use lc_core::{Level, NodeId, Numbering};
 
 use crate::catalogue::Catalogue;
 use crate::catalogue::testing::{HOUR_MS, apply, claim, consume, invite, revoke, three_regions};
-use crate::{Answer, Change, Outcome, Refused, TokenHash, limits};
+use crate::{Answer, Change, Outcome, Refused, Restore, TokenHash, limits};
 
 fn invited_id(answer: Answer) -> u16 {
     match answer.outcome {
@@ -183,6 +183,56 @@ fn ids_above_63_need_the_newest_level_and_only_127_nodes_are_active() {
     let renewed = others.map(|(node, replaces)| apply(&mut catalogue, 26, Change::RenewNode { node, replaces }));
     assert_eq!(renewed.take_while(Result::is_ok).count(), 2000 - 127 - 31);
     assert!(apply(&mut catalogue, 27, register(1023)).unwrap_err().to_string().contains("2000 times"));
+}
+
+/// Reinitializes a node until the catalogue refuses or the node has this incarnation, and returns its incarnation.
+fn renew_up_to(catalogue: &mut Catalogue, node: u16, incarnation: u16) -> u16 {
+    loop {
+        let (node, replaces) = (NodeId(node), catalogue.node(NodeId(node)).expect("a member").incarnation);
+        if replaces == incarnation || apply(catalogue, 20, Change::RenewNode { node, replaces }).is_err() {
+            return replaces;
+        }
+    }
+}
+
+fn upgraded(mut catalogue: Catalogue) -> Catalogue {
+    let nodes = [1, 2, 3].map(NodeId).to_vec();
+    apply(&mut catalogue, 20, Change::Level { level: Level::CONSENSUS.0, nodes }).expect("never refused");
+    catalogue
+}
+
+#[test]
+fn a_cluster_that_an_early_release_reinitialized_512_times_keeps_its_numbering() {
+    let mut catalogue = three_regions();
+    assert_eq!([1, 2].map(|node| renew_up_to(&mut catalogue, node, 1000)), [1000, 1000]);
+    assert_eq!(Catalogue::restore(&catalogue.snapshot()).expect("readable").numbering(), Numbering::Legacy);
+
+    let mut catalogue = three_regions();
+    assert_eq!(renew_up_to(&mut catalogue, 2, 512), 512);
+    let mut catalogue = upgraded(catalogue);
+    let refused = apply(&mut catalogue, 21, Change::RegisterNode(claim(64, "oslo"))).expect_err("its ids are taken");
+    assert!(refused.to_string().contains("more than 511 times"), "{refused}");
+    assert_eq!(renew_up_to(&mut catalogue, 2, u16::MAX), 1023);
+    apply(&mut catalogue, 22, Change::RemoveNode { node: NodeId(2) }).expect("others are left");
+    assert_eq!(catalogue.numbering(), Numbering::Legacy, "the removed node's writes remain");
+}
+
+#[test]
+fn an_upgraded_cluster_changes_its_numbering_only_for_restored_records() {
+    let mut catalogue = upgraded(three_regions());
+    assert_eq!((renew_up_to(&mut catalogue, 2, u16::MAX), catalogue.numbering()), (511, Numbering::Standard));
+    let restore = |first| Change::Restore(Restore { incarnations: vec![(5, first)], ..Restore::default() });
+    apply(&mut catalogue, 21, restore(512)).expect("incarnation 511 wrote last");
+    assert_eq!(catalogue.numbering(), Numbering::Standard);
+
+    let mut with_long_id = catalogue.clone();
+    apply(&mut with_long_id, 22, Change::RegisterNode(claim(64, "oslo"))).expect("the id is free");
+    assert!(apply(&mut with_long_id, 23, restore(513)).is_err());
+    let restored_node = crate::NodeClaim { incarnation: 513, ..claim(5, "oslo") };
+    assert!(apply(&mut with_long_id, 23, Change::RegisterNode(restored_node)).is_err());
+
+    apply(&mut catalogue, 23, restore(513)).expect("no node above 63");
+    assert_eq!(catalogue.numbering(), Numbering::Legacy);
 }
 
 #[test]

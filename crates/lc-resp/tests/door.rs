@@ -402,9 +402,13 @@ async fn one_client_too_many_is_told_so() {
     while world.connected.load(Ordering::SeqCst) > 1 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    // The door notices the end of the task shortly after the client is dropped.
-    tokio::time::sleep(Duration::from_millis(50)).await;
-    talk(&mut connect(address).await, b"get k\r\n", "$-1\r\n").await;
+    // The listener frees the slot shortly after the client is dropped.
+    let mut connections = Vec::new();
+    while world.connected.load(Ordering::SeqCst) < 2 {
+        assert!(connections.len() < 300, "the slot was not freed");
+        connections.push(connect(address).await);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -515,7 +519,7 @@ async fn a_write_of_which_nobody_knows_whether_it_was_done_ends_the_connection()
 
 /// Waits until `so` returns true.
 async fn until(what: &str, so: impl Fn() -> bool) {
-    for _ in 0..500 {
+    for _ in 0..3000 {
         if so() {
             return;
         }
@@ -525,7 +529,7 @@ async fn until(what: &str, so: impl Fn() -> bool) {
 }
 
 fn impatient() -> Settings {
-    Settings { stall_timeout: Some(Duration::from_millis(300)), ..settings() }
+    Settings { stall_timeout: Some(Duration::from_secs(2)), ..settings() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -549,8 +553,9 @@ async fn a_client_that_takes_its_replies_slowly_but_takes_them_stays() {
     let value = vec![b'v'; 8 << 20];
     talk(&mut slow, &request(&[b"SET", b"k", &value]), "+OK\r\n").await;
     slow.write_all(b"get k\r\n").await.expect("the door reads");
-    let (mut taken, mut piece) = (0, vec![0; 1 << 20]);
+    let (mut taken, mut piece) = (0, vec![0; 1 << 16]);
     let whole = value.len() + "$8388608\r\n\r\n".len();
+    // At least 128 reads, which together take longer than the stall timeout.
     while taken < whole {
         tokio::time::sleep(Duration::from_millis(20)).await;
         taken += slow.read(&mut piece).await.expect("it is not closed");

@@ -99,7 +99,7 @@ async fn one_connection_too_many_waits_until_another_ends() {
 #[tokio::test]
 async fn an_answer_that_nobody_takes_is_given_up_and_others_find_room_again() {
     let settings =
-        Settings { bodies_bytes_max: 8 << 20, stall_timeout: Some(Duration::from_millis(300)), ..Settings::default() };
+        Settings { bodies_bytes_max: 8 << 20, stall_timeout: Some(Duration::from_secs(3)), ..Settings::default() };
     let client = Client::with(furnished(), settings).await;
     client.node.run(&format!("SET greeting {}", "x".repeat(7 << 20)));
     let mut deaf = TcpStream::connect(client.address).await.expect("the door is open");
@@ -109,7 +109,7 @@ async fn an_answer_that_nobody_takes_is_given_up_and_others_find_room_again() {
     assert!(deaf.read(&mut some).await.expect("an answer") > 0);
     let refused = client.get(&format!("{GREETING}?raw")).await;
     assert_eq!((refused.status, refused.code().as_str()), (503, "busy"));
-    for _ in 0..100 {
+    for _ in 0..600 {
         tokio::time::sleep(Duration::from_millis(50)).await;
         if client.node.unread() == 1 {
             break;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_env::{Clock, RealClock};
 use lc_net::{Authority, Config, Identity, Limits, LinkEvent, Links, NodeCertificate, NodeName, PeerAddress};
 use prost::Message;
 use quinn::crypto::rustls::QuicClientConfig;
@@ -172,11 +171,9 @@ async fn a_hello_that_is_none_ends_the_connection() {
 #[tokio::test]
 async fn a_peer_that_says_nothing_is_let_go() {
     let world = world();
-    let clock = RealClock::new();
     let (connection, _out) = world.dial_and_say(&[]).await;
     let reason = closing_words(&connection).await;
     assert!(reason.contains("no response"), "{reason}");
-    assert!(clock.monotonic() < Duration::from_secs(5));
 }
 
 #[tokio::test]

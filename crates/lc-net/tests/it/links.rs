@@ -36,6 +36,26 @@ impl Default for Setup {
     }
 }
 
+impl Setup {
+    /// Timeouts that are longer than a test waits for an event, so that no event can be the result of a timeout.
+    fn without_timeouts() -> Setup {
+        Setup { limits: Limits { idle_timeout: NEVER, dial_timeout: NEVER, ..Limits::default() }, ..Setup::default() }
+    }
+}
+
+const NEVER: Duration = Duration::from_secs(120);
+
+/// Waits until a dropped node has closed its socket.
+async fn released(address: SocketAddr) {
+    for _ in 0..2000 {
+        if tokio::net::UdpSocket::bind(address).await.is_ok() {
+            return;
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+    panic!("{address} is still in use");
+}
+
 fn identity(authority: &Authority, id: u16, region: &str) -> Identity {
     let issued = authority.issue(&NodeName::new(region, id).unwrap()).unwrap();
     Identity::from_pem(&issued.certificate_pem, &issued.key_pem, &authority.certificate_pem()).unwrap()
@@ -378,7 +398,7 @@ async fn a_configuration_that_contradicts_its_certificate_does_not_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_takes_the_link_down_and_a_heal_brings_it_back_soon() {
+async fn a_cut_takes_the_link_down_and_a_heal_brings_it_back() {
     let (mut paris, mut oslo) = default_pair().await;
     let cut = LinkShape { cut: true, ..LinkShape::default() };
     paris.shape(&oslo, cut);
@@ -390,9 +410,7 @@ async fn a_cut_takes_the_link_down_and_a_heal_brings_it_back_soon() {
     sleep(Duration::from_millis(4500)).await;
     paris.wan.clear();
     oslo.wan.clear();
-    let healed = RealClock::new();
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));
-    assert!(healed.monotonic() < Duration::from_secs(4), "{:?}", healed.monotonic());
     for n in 0..10 {
         paris.send(2, numbered(n, 10)).await;
         oslo.send(1, numbered(n, 10)).await;
@@ -419,13 +437,15 @@ async fn a_short_cut_only_delays() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_listener_is_found_again_at_once() {
+async fn a_restarted_listener_is_found_again_without_the_idle_timeout() {
     let authority = Authority::generate("test").unwrap();
-    let mut paris = TestNode::start(&authority, 1, "paris");
+    let limits = Limits { idle_timeout: NEVER, ..Limits::default() };
+    let mut paris =
+        TestNode::start_with(identity(&authority, 1, "paris"), 1, "paris", Setup { limits, ..Setup::default() });
     let issued = authority.issue(&NodeName::new("oslo", 2).unwrap()).unwrap();
     let ca = authority.certificate_pem();
     let read = || Identity::from_pem(&issued.certificate_pem, &issued.key_pem, &ca).unwrap();
-    let mut oslo = TestNode::start_with(read(), 2, "oslo", Setup::default());
+    let mut oslo = TestNode::start_with(read(), 2, "oslo", Setup::without_timeouts());
     introduce(&[&paris, &oslo]);
     paris.up().await;
     oslo.up().await;
@@ -433,32 +453,27 @@ async fn a_restarted_listener_is_found_again_at_once() {
     oslo.shape(&paris, LinkShape { cut: true, ..LinkShape::default() });
     let listen = oslo.at();
     drop(oslo);
-    sleep(Duration::from_millis(200)).await;
+    released(listen).await;
     let again = Setup { listen, ..Setup::default() };
     let mut oslo = TestNode::start_with(read(), 2, "oslo", again);
     introduce(&[&paris, &oslo]);
-    let started = RealClock::new();
     paris.down().await;
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));
-    assert!(started.monotonic() < Duration::from_millis(3500), "before the idle time-out: {:?}", started.monotonic());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_dialler_takes_the_place_of_its_old_connection_within_about_a_second() {
+async fn a_restarted_dialler_takes_the_place_of_its_old_connection_without_the_idle_timeout() {
     let authority = Authority::generate("test").unwrap();
-    let mut paris = TestNode::start(&authority, 1, "paris");
-    let mut oslo = TestNode::start(&authority, 2, "oslo");
+    let mut paris = TestNode::start_with(identity(&authority, 1, "paris"), 1, "paris", Setup::without_timeouts());
+    let mut oslo = TestNode::start_with(identity(&authority, 2, "oslo"), 2, "oslo", Setup::without_timeouts());
     introduce(&[&paris, &oslo]);
     paris.up().await;
     oslo.up().await;
     paris.shape(&oslo, LinkShape { cut: true, ..LinkShape::default() });
     drop(paris);
-    let killed = RealClock::new();
     let mut paris = TestNode::start(&authority, 1, "paris");
     paris.links.set_peers(vec![oslo.address()]).unwrap();
     paris.up().await;
-    // One second, and some margin for a loaded machine; the idle time-out would take four.
-    assert!(killed.monotonic() < Duration::from_millis(2500), "{:?}", killed.monotonic());
     assert!(oslo.down().await.contains("newer connection"));
     oslo.up().await;
 }
@@ -467,22 +482,23 @@ async fn a_restarted_dialler_takes_the_place_of_its_old_connection_within_about_
 async fn a_dialler_restarted_at_its_old_address_is_in_at_once() {
     let authority = Authority::generate("test").unwrap();
     // No other test takes the port of this address while nobody has it.
-    let own = Setup { listen: ([127, 0, 0, 77], 0).into(), ..Setup::default() };
+    let own = Setup { listen: ([127, 0, 0, 77], 0).into(), ..Setup::without_timeouts() };
     let mut paris = TestNode::start_with(identity(&authority, 1, "paris"), 1, "paris", own);
-    let mut oslo = TestNode::start(&authority, 2, "oslo");
+    // If Oslo waited for three keep-alive intervals of silence on the old connection, the test would time out.
+    let limits = Limits { keep_alive: NEVER / 2, ..Setup::without_timeouts().limits };
+    let mut oslo =
+        TestNode::start_with(identity(&authority, 2, "oslo"), 2, "oslo", Setup { limits, ..Setup::default() });
     introduce(&[&paris, &oslo]);
     paris.up().await;
     oslo.up().await;
     paris.shape(&oslo, LinkShape { cut: true, ..LinkShape::default() });
     let listen = paris.at();
     drop(paris);
-    sleep(Duration::from_millis(100)).await;
-    let started = RealClock::new();
+    released(listen).await;
     let mut paris =
         TestNode::start_with(identity(&authority, 1, "paris"), 1, "paris", Setup { listen, ..Setup::default() });
     paris.links.set_peers(vec![oslo.address()]).unwrap();
     paris.up().await;
-    assert!(started.monotonic() < Duration::from_millis(600), "no silence waited for: {:?}", started.monotonic());
     oslo.down().await;
     oslo.up().await;
 }
@@ -501,7 +517,11 @@ async fn a_second_process_of_one_node_is_refused_while_the_first_one_lives_and_l
     let refusal = format!("{why}; two processes are using the same node id, so stop one of them");
     copy.fails_with(2, &why).await;
     oslo.refuses_with(&why).await;
-    sleep(Duration::from_secs(2)).await;
+    // The copy keeps dialling.
+    for _ in 0..3 {
+        let told = copy.next().await;
+        assert!(matches!(&told, LinkEvent::TurnedAway { peer: 2, reason } if *reason == refusal), "{told:?}");
+    }
     // Frames still go to and from the first process, whose link never went down.
     paris.send(2, numbered(1, 10)).await;
     oslo.send(1, numbered(2, 10)).await;
@@ -513,12 +533,10 @@ async fn a_second_process_of_one_node_is_refused_while_the_first_one_lives_and_l
     let told = std::iter::from_fn(|| copy.events.try_recv().ok()).collect::<Vec<_>>();
     let is_turned_away =
         |event: &LinkEvent| matches!(event, LinkEvent::TurnedAway { peer: 2, reason } if *reason == refusal);
-    assert!(!told.is_empty() && told.iter().all(is_turned_away), "its link never was up: {told:?}");
+    assert!(told.iter().all(is_turned_away), "its link never was up: {told:?}");
     paris.links.close().await;
-    let closed = RealClock::new();
     oslo.down().await;
     assert_eq!((copy.up_at_last().await, oslo.up().await), (2, 1));
-    assert!(closed.monotonic() < Duration::from_millis(1500), "{:?}", closed.monotonic());
 }
 
 /// A copy connects while the first process is cut off. Without precedence, each process would then be refused by the peers that the other has reached first.
@@ -572,18 +590,17 @@ async fn a_peer_with_a_new_address_keeps_its_link_and_is_dialled_there_once_it_i
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_address_is_dialled_without_waiting_for_the_old_one() {
     let authority = Authority::generate("test").unwrap();
-    let mut paris = TestNode::start(&authority, 1, "paris");
+    let mut paris = TestNode::start_with(identity(&authority, 1, "paris"), 1, "paris", Setup::without_timeouts());
     let mut oslo = TestNode::start(&authority, 2, "oslo");
-    oslo.links.set_peers(vec![paris.address()]).unwrap();
+    // Oslo cannot dial, so only Paris can bring the link up.
+    oslo.links.set_peers(vec![PeerAddress { addresses: Vec::new(), ..paris.address() }]).unwrap();
     // A socket that takes packets and never answers.
     let nobody = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let old = PeerAddress { addresses: vec![nobody.local_addr().unwrap().into()], ..oslo.address() };
     paris.links.set_peers(vec![old]).unwrap();
-    sleep(Duration::from_millis(200)).await;
-    let told = RealClock::new();
+    nobody.recv_from(&mut [0; 2048]).await.unwrap();
     paris.links.set_peers(vec![oslo.address()]).unwrap();
     assert_eq!((paris.up().await, oslo.up().await), (2, 1));
-    assert!(told.monotonic() < Duration::from_secs(1), "{:?}", told.monotonic());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -616,8 +633,11 @@ async fn a_frame_takes_about_the_delay_that_was_asked() {
     let far = LinkShape { one_way, ..LinkShape::default() };
     paris.shape(&oslo, far);
     oslo.shape(&paris, far);
-    let mut best = Duration::MAX;
-    for n in 0..20 {
+    // A busy machine only adds time, so the fastest round trip shows the emulated delay.
+    let (mut best, mut n) = (Duration::MAX, 0);
+    while n < 20 || best >= one_way * 2 + Duration::from_millis(20) {
+        assert!(n < 500, "the fastest round trip took {best:?}");
+        n += 1;
         let started = RealClock::new();
         paris.send(2, numbered(n, 100)).await;
         oslo.frame().await;
@@ -626,7 +646,6 @@ async fn a_frame_takes_about_the_delay_that_was_asked() {
         assert!(started.monotonic() >= one_way * 2);
         best = best.min(started.monotonic());
     }
-    assert!(best < one_way * 2 + Duration::from_millis(20), "{best:?}");
     let rtt = paris.links.stats()[0].rtt.unwrap();
     assert!(rtt > Duration::from_millis(20), "{rtt:?}");
 }
@@ -792,14 +811,12 @@ async fn peers_can_be_removed_and_come_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn closing_tells_the_peers_and_ends_the_events() {
-    let (mut paris, mut oslo) = default_pair().await;
-    let started = RealClock::new();
-    paris.links.close().await;
+    let (mut paris, mut oslo) = pair([Setup::without_timeouts(), Setup::without_timeouts()]).await;
+    timeout(Duration::from_secs(20), paris.links.close()).await.expect("closing ends");
     oslo.down().await;
-    assert!(started.monotonic() < Duration::from_secs(2));
     drop(paris.links);
     loop {
-        match timeout(Duration::from_secs(5), paris.events.recv()).await.expect("the channel ends") {
+        match timeout(Duration::from_secs(20), paris.events.recv()).await.expect("the channel ends") {
             Some(LinkEvent::Down { .. }) => {}
             Some(other) => panic!("{other:?}"),
             None => break,

@@ -1,7 +1,4 @@
-use std::sync::LazyLock;
 use std::time::Duration;
-
-use lc_env::{Clock, RealClock};
 
 use super::{Failure, Script, check, run};
 use crate::{Limits, Value, only_reads, use_clock};
@@ -18,9 +15,9 @@ fn outcome(text: &str, arguments: &[&[u8]]) -> Result<Value, Failure> {
     })
 }
 
+/// Uses the thread's processor time, as a node does, so other load on the machine does not count.
 fn with_a_clock() {
-    static CLOCK: LazyLock<RealClock> = LazyLock::new(RealClock::new);
-    use_clock(|| CLOCK.monotonic());
+    use_clock(lc_env::thread_time);
 }
 
 /// The value as Redis' client shows it.

@@ -71,7 +71,7 @@ impl DevWorld {
     #[track_caller]
     fn comes_to(&self, region: u16, command: &str, expected: &str) {
         let mut last = Ok(String::new());
-        for _ in 0..200 {
+        for _ in 0..POLLS_MAX {
             last = self.ask(region, command);
             if last.as_ref().is_ok_and(|answer| answer == expected) {
                 return;
@@ -164,7 +164,7 @@ fn a_copied_directory_started_beside_the_first_one_gets_no_link_and_takes_no_wri
     move_to(&copy.join("node.toml"), &[("resp", resp), ("http", http), ("link", link)]);
     let _second = Second::start(&copy.join("node.toml"), &[]);
     let trouble = |http: u16| status(http)["trouble"].as_str().unwrap_or_default().to_owned();
-    let told = (0..200).any(|_| {
+    let told = (0..POLLS_MAX).any(|_| {
         pause();
         trouble(http).contains("node 1 in us-east is already connected from 127.0.0.1:")
     });
@@ -229,7 +229,7 @@ fn status(http: u16) -> serde_json::Value {
 
 /// The number of different digests once all regions have applied the same writes.
 fn digests(world: &DevWorld) -> usize {
-    for _ in 0..200 {
+    for _ in 0..POLLS_MAX {
         let all: Vec<_> = (0..3).map(|region| status(world.base + 3 + region)).collect();
         if all.iter().all(|one| one["applied"] == all[0]["applied"]) {
             let digests: std::collections::BTreeSet<String> = all.iter().map(|one| one["digest"].to_string()).collect();
@@ -272,7 +272,7 @@ fn nodes_end_with_a_supervisor_that_is_killed() {
     let world = DevWorld::start(dir.path());
     let base = world.base;
     drop(world);
-    for _ in 0..200 {
+    for _ in 0..POLLS_MAX {
         if (0..3).all(|region| TcpStream::connect(("127.0.0.1", base + region)).is_err()) {
             return;
         }
@@ -281,4 +281,6 @@ fn nodes_end_with_a_supervisor_that_is_killed() {
     panic!("nodes outlive their supervisor");
 }
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const PATIENCE: Duration = Duration::from_secs(60);
+/// How often a test polls for a condition, with a [`pause`] in between.
+const POLLS_MAX: usize = 1200;

@@ -71,7 +71,7 @@ impl Drop for World {
 fn exchange(port: u16, words: &str) -> String {
     let mut answer = String::new();
     if let Ok(mut stream) = TcpStream::connect(("127.0.0.1", port)) {
-        stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a timeout");
+        stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
         let _ = stream.write_all(words.as_bytes()).and_then(|()| stream.read_to_string(&mut answer).map(drop));
     }
     answer
@@ -89,7 +89,7 @@ fn free_ports() -> u16 {
 /// Repeats `look` until `is_so` holds, for half a minute.
 #[track_caller]
 fn comes_to<T: std::fmt::Debug>(what: &str, look: impl Fn() -> T, is_so: impl Fn(&T) -> bool) -> T {
-    for _ in 0..300 {
+    for _ in 0..900 {
         let seen = look();
         if is_so(&seen) {
             return seen;

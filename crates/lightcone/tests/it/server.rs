@@ -145,8 +145,11 @@ fn run(words: &[&str]) -> Output {
     Command::new(LIGHTCONE).args(words).output().expect("the binary runs")
 }
 
+/// How often a test polls for a condition, 50 ms apart.
+const POLLS_MAX: usize = 1200;
+
 async fn connect(port: u16) -> TcpStream {
-    for _ in 0..200 {
+    for _ in 0..POLLS_MAX {
         if let Ok(stream) = TcpStream::connect(("127.0.0.1", port)).await {
             return stream;
         }
@@ -224,7 +227,7 @@ async fn a_renewed_certificate_is_shown_after_sighup_and_a_broken_one_is_not() {
     place.renew("node");
     server.hang_up();
     let mut second = shown().await;
-    for _ in 0..100 {
+    for _ in 0..POLLS_MAX {
         if second != first {
             break;
         }
@@ -234,7 +237,7 @@ async fn a_renewed_certificate_is_shown_after_sighup_and_a_broken_one_is_not() {
     assert_ne!(second, first);
     fs::write(place.file("node.pem"), "-----BEGIN CERTIFICATE-----\nhalf").expect("written");
     server.hang_up();
-    for _ in 0..100 {
+    for _ in 0..POLLS_MAX {
         if status().await.contains("\"not_taken\":\"") {
             break;
         }
@@ -284,7 +287,7 @@ fn a_configuration_can_be_checked_without_starting() {
 /// Waits until the catalogue is founded.
 async fn begun(place: &Place) {
     connect(place.http).await;
-    for _ in 0..200 {
+    for _ in 0..POLLS_MAX {
         if place.operate(&["region", "list"]).stdout.windows(6).any(|text| text == b"active") {
             return;
         }
@@ -383,7 +386,7 @@ async fn a_new_password_and_a_new_token_hold_after_sighup_and_an_empty_file_chan
         fs::write(place.file(secret), format!("another {secret}\n")).expect("written");
     }
     server.hang_up();
-    for _ in 0..100 {
+    for _ in 0..POLLS_MAX {
         if ask(place.resp, "AUTH \"another password\"").await[0] == "+OK" {
             break;
         }
@@ -395,7 +398,12 @@ async fn a_new_password_and_a_new_token_hold_after_sighup_and_an_empty_file_chan
     assert!(files.contains("http token") && !files.contains("another"), "{files}");
     fs::write(place.file("password"), "\n").expect("written");
     server.hang_up();
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    for _ in 0..POLLS_MAX {
+        if place.done(&["status"])["files"].to_string().contains("the file's first line is empty") {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     assert_eq!(ask(place.resp, "AUTH \"another password\"").await[0], "+OK");
     assert!(place.done(&["status"])["files"].to_string().contains("the file's first line is empty"));
 }

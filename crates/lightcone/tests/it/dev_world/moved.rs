@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use super::{DevWorld, Second, ask_at, copy_all, move_to, pause, status};
+use super::{DevWorld, POLLS_MAX, Second, ask_at, copy_all, move_to, pause, status};
 
 /// Makes a data directory look as if its volume had another device number since the last start, or had been cloned: replaces the stored mark by that
 /// of the same file on another device.
@@ -104,7 +104,7 @@ fn a_clone_of_a_node_that_wrote_on_never_writes() {
 
 #[track_caller]
 fn comes_to_say(http: u16, expected: &str) {
-    let told = (0..200).any(|_| {
+    let told = (0..POLLS_MAX).any(|_| {
         pause();
         trouble(http).contains(expected)
     });

@@ -22,7 +22,7 @@ use crate::history::History;
 use crate::region::Region;
 use crate::report::Violation;
 
-pub(crate) use reference::claims;
+pub(crate) use reference::{claims, unpredictable_keys};
 pub(crate) use unaltered::check_one as unlike_decided;
 
 pub(crate) fn check_all(regions: &[Region], history: &History) -> Vec<Violation> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::Dot;
+use lc_core::{Dot, NodeId, VersionVector};
 use lc_crdt::{Entry, Op};
 use lc_policy::{Copies, Read};
 
@@ -34,8 +34,8 @@ pub(crate) struct History {
     /// Whether records of two regions were merged that could not get each other's entries. Then increments that one of them had
     /// seen reset may count again.
     pub merged: bool,
-    /// Whether a node has the writes of a lost machine only as records. No journal may show then which of them remain.
-    pub has_unknown_survivors: bool,
+    /// The removal of a lost machine, from the moment when the first node learns of it.
+    pub removal: Option<Removal>,
     /// Operations of sessions on numbered keys, in the order in which they happened.
     pub steps: Vec<Step>,
     /// Writes that several regions or zones had to hold, with the answers that their clients got.
@@ -75,6 +75,16 @@ impl History {
         self.steps.retain(|step| !matches!(step, Step::Told { key, number, .. } if is_unowed(key, *number)));
         self.lost = gone;
     }
+}
+
+/// What the surviving nodes have of a removed node's writes.
+pub(crate) struct Removal {
+    pub node: NodeId,
+    /// The writes that were durable on a survivor before any node knew of the removal. They must all remain.
+    pub replicated: VersionVector,
+    /// The union of the survivors' adopted vectors. A survivor that has only some records of the removed node's last writes
+    /// raises its vector beyond them, so this may cover writes that remain partly or not at all.
+    pub adopted: VersionVector,
 }
 
 /// An event of a numbered key. One session writes the key, each time a higher number.

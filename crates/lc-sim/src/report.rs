@@ -59,6 +59,8 @@ pub struct Report {
     pub catch_ups: u64,
     /// Times that received records were merged, because neither side could get the other's entries any more.
     pub merges: u64,
+    /// Keys that were not compared with the reference, because a removed node's last writes to them may remain only partly.
+    pub unchecked_keys: u64,
     /// Commands that were refused, by the code of the error.
     pub refused: BTreeMap<&'static str, u64>,
     /// Hash of the trace.

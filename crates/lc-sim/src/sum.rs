@@ -39,6 +39,8 @@ impl Sum {
             ("went on from records", report.catch_ups),
             ("repairs", report.repairs),
             ("merged answers", report.merges),
+            ("runs with unchecked keys", u64::from(report.unchecked_keys > 0)),
+            ("unchecked keys", report.unchecked_keys),
         ];
         self.counts.resize(counts.len(), ("", 0));
         for (sum, (name, count)) in self.counts.iter_mut().zip(counts) {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use lc_core::{Dot, ReplicaId};
+use lc_core::{Dot, NodeId, ReplicaId};
 use lc_crdt::{
     Address, Cell, Decimal, Entry, Head, Kind, Lengths, Number, Op, Reset, RowKind, element_of, element_prefix, head_of,
 };
@@ -18,17 +18,40 @@ use crate::region::Region;
 use crate::report::Violation;
 
 pub(crate) fn check(regions: &[Region], history: &History) -> Vec<Violation> {
-    if history.has_unknown_survivors {
-        return Vec::new();
-    }
-    let entries: BTreeMap<Dot, Entry> = regions
+    let mut entries: BTreeMap<Dot, Entry> = regions
         .iter()
         .flat_map(|region| region.machine.entries().unwrap_or_default())
         .map(|entry| (entry.dot, entry))
         .collect();
+    if let Some(removal) = &history.removal {
+        // Writes that survivors received by state transfer are in none of their journals.
+        let replicated = durable_writes(history, removal.node).filter(|entry| removal.replicated.covers(entry.dot));
+        entries.extend(replicated.map(|entry| (entry.dot, entry.clone())));
+    }
     let entries: Vec<Entry> = entries.into_values().collect();
-    let expected = Expected::of(&entries);
-    regions.iter().flat_map(|region| compare(region, &expected, history.merged)).collect()
+    let (mut expected, unchecked) = (Expected::of(&entries), unpredictable_keys(history));
+    unchecked.iter().for_each(|key| expected.forget(key));
+    regions.iter().flat_map(|region| compare(region, &expected, &unchecked, history.merged)).collect()
+}
+
+/// The keys of a removed node's writes that a survivor counts as applied, although none had them durably before the removal.
+/// Each such key may or may not include these writes.
+pub(crate) fn unpredictable_keys(history: &History) -> BTreeSet<Bytes> {
+    let Some(removal) = &history.removal else { return BTreeSet::new() };
+    let mut ops: Vec<&Op> = durable_writes(history, removal.node)
+        .filter(|entry| removal.adopted.covers(entry.dot) && !removal.replicated.covers(entry.dot))
+        .flat_map(|entry| entry.ops.iter())
+        .collect();
+    if ops.iter().any(|op| matches!(op, Op::Clear { .. })) {
+        ops = history.entries.values().flat_map(|entry| entry.ops.iter()).collect();
+    }
+    ops.into_iter().filter_map(Op::key).cloned().collect()
+}
+
+/// A node's entries, except those that one of its crashes is known to have lost.
+fn durable_writes(history: &History, node: NodeId) -> impl Iterator<Item = &Entry> {
+    let lost = lost(&history.entries);
+    history.entries.values().filter(move |entry| entry.dot.replica.node() == node && !lost.contains(&entry.dot))
 }
 
 /// The content of a cell: values with their writes, and each replica's standing increments.
@@ -206,10 +229,11 @@ fn gone(act: &Act<'_>, acts: &[Act<'_>], removes: impl Fn(&Act<'_>) -> bool) -> 
     acts.iter().any(|other| removes(other) && other.saw(act))
 }
 
-/// Compares a region's rows with those that the entries make which the region claims to have there. `entries` are all that were ever
-/// decided. A key for which the region claims nothing is not checked.
-pub(crate) fn claims(region: &Region, entries: &BTreeMap<Dot, Entry>, more: bool) -> Vec<Violation> {
+/// Compares a region's rows with those that the entries make which the region claims to have there. A key for which the region
+/// claims nothing is not checked.
+pub(crate) fn claims(region: &Region, history: &History) -> Vec<Violation> {
     let Some(member) = &region.machine.member else { return Vec::new() };
+    let (entries, unchecked) = (&history.entries, unpredictable_keys(history));
     let lost = lost(entries);
     let acts = entries.values().filter(|entry| !lost.contains(&entry.dot)).flat_map(acts);
     let (by_key, clears) = by_key(&acts.collect::<Vec<_>>());
@@ -220,7 +244,7 @@ pub(crate) fn claims(region: &Region, entries: &BTreeMap<Dot, Entry>, more: bool
     }
     let mut expected = Expected::default();
     for (key, mut of_key) in by_key {
-        let Some(covered) = member.covered(&key) else {
+        let Some(covered) = member.covered(&key).filter(|_| !unchecked.contains(&key)) else {
             found.forget(&key);
             continue;
         };
@@ -228,7 +252,7 @@ pub(crate) fn claims(region: &Region, entries: &BTreeMap<Dot, Entry>, more: bool
         of_key.retain(|act| covered.covers(act.entry.dot));
         expected.add_key(&key, &of_key);
     }
-    found.differences(&expected, more, &mut wrong);
+    found.differences(&expected, history.merged, &mut wrong);
     wrong.into_iter().map(|what| Violation { checker: "claims", what: format!("{}: {what}", region.node) }).collect()
 }
 
@@ -248,11 +272,12 @@ fn lost(entries: &BTreeMap<Dot, Entry>) -> BTreeSet<Dot> {
 }
 
 /// `more`: increments may be more than they should be, equally in every region.
-fn compare(region: &Region, expected: &Expected, more: bool) -> Vec<Violation> {
+fn compare(region: &Region, expected: &Expected, unchecked: &BTreeSet<Bytes>, more: bool) -> Vec<Violation> {
     let Some(member) = &region.machine.member else { return Vec::new() };
-    let (found, lengths, mut wrong) = found(member);
-    found.differences(expected, more, &mut wrong);
+    let (mut found, lengths, mut wrong) = found(member);
     found.check_lengths(&lengths, &mut wrong);
+    unchecked.iter().for_each(|key| found.forget(key));
+    found.differences(expected, more, &mut wrong);
     wrong.into_iter().map(|what| Violation { checker: "reference", what: format!("{}: {what}", region.node) }).collect()
 }
 
@@ -361,4 +386,38 @@ fn parse_element(row: &[u8]) -> Option<Address> {
     let prefix = element_prefix(key, kind);
     let (_, field) = element_of(row, prefix.len());
     Some(Address { key: Bytes::copy_from_slice(key), kind, field: Bytes::copy_from_slice(field) })
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use lc_core::{Dot, Hlc, ReplicaId, VersionVector};
+    use lc_crdt::{Entry, Op};
+
+    use super::unpredictable_keys;
+    use crate::history::{History, Removal};
+
+    #[test]
+    fn only_keys_of_adopted_writes_that_were_not_replicated_are_unchecked() {
+        let replica = ReplicaId(1);
+        let vector = |seq: u64| {
+            let mut vector = VersionVector::new();
+            vector.raise(replica, seq);
+            vector
+        };
+        let unchecked = |replicated: u64, adopted: u64| {
+            let removal = Removal { node: replica.node(), replicated: vector(replicated), adopted: vector(adopted) };
+            let mut history = History { removal: Some(removal), ..History::default() };
+            for seq in 1..=4_u64 {
+                let dot = Dot::new(replica, seq);
+                let ops = vec![Op::Delete { key: Bytes::from(format!("k{seq}")), resets: Vec::new() }];
+                let entry = Entry { dot, prev_seq: seq - 1, hlc: Hlc(seq), deps: VersionVector::new(), ops };
+                history.entries.insert(dot, entry);
+            }
+            unpredictable_keys(&history).into_iter().collect::<Vec<Bytes>>()
+        };
+        assert!(unchecked(2, 2).is_empty());
+        assert_eq!(unchecked(2, 3), [Bytes::from("k3")]);
+        assert_eq!(unchecked(2, 65), [Bytes::from("k3"), Bytes::from("k4")]);
+    }
 }

@@ -301,6 +301,7 @@ impl ReplicationScenario {
             self.history.steps.iter().filter(|step| matches!(step, Step::Shown { .. })).count() as u64;
         self.report.held = self.history.promises.len() as u64;
         self.report.losses = self.losses();
+        self.report.unchecked_keys = checkers::unpredictable_keys(&self.history).len() as u64;
         let Outcome { simulated, violations, refused, trace_hash, trace } = self.sim.finish();
         Report { simulated, violations, refused, trace_hash, trace, ..self.report }
     }
@@ -310,13 +311,13 @@ impl ReplicationScenario {
         let turn = self.sim.now.as_millis() as u64 / 10 + 7 * index as u64;
         let Some(member) = &self.regions[index].machine.member else { return };
         self.history.merged |= member.counters().merges > 0;
-        let lost = self.regions.iter().find(|region| region.machine.lost).map(|region| region.node);
-        self.history.has_unknown_survivors |= member.adopted().iter().any(|(replica, _)| Some(replica.node()) == lost);
-        let every = if member.is_transferring() { CLAIMS_EVERY_FILLING } else { CLAIMS_EVERY };
-        if self.history.has_unknown_survivors || !turn.is_multiple_of(every) {
+        if let Some(removal) = &mut self.history.removal {
+            removal.adopted.merge(member.adopted());
+        }
+        if !turn.is_multiple_of(if member.is_transferring() { CLAIMS_EVERY_FILLING } else { CLAIMS_EVERY }) {
             return;
         }
-        let wrong = checkers::claims(&self.regions[index], &self.history.entries, self.history.merged);
+        let wrong = checkers::claims(&self.regions[index], &self.history);
         self.sim.violations(wrong);
     }
 

@@ -9,6 +9,7 @@ use super::{Event, ReplicationScenario};
 use crate::cluster::client::seen_by;
 use crate::cluster::ms;
 use crate::faults::FaultKind;
+use crate::history::Removal;
 use crate::region::Region;
 use crate::rng::Rng;
 
@@ -63,7 +64,22 @@ impl ReplicationScenario {
             return self.sim.after(self.sim.rng.between(ms(50), ms(800)), Event::Part { region: index });
         }
         self.sim.note(format_args!("{index} hears that node {} is gone", lost.0));
+        if self.history.removal.is_none() {
+            let replicated = self.durable_on_survivors();
+            self.history.removal = Some(Removal { node: lost, replicated, adopted: VersionVector::new() });
+        }
         self.regions[index].machine.part_from(lost);
+    }
+
+    fn durable_on_survivors(&self) -> VersionVector {
+        let mut durable = VersionVector::new();
+        for region in self.living() {
+            durable.merge(&region.durable);
+            if let Some(member) = &region.machine.member {
+                durable.merge(&member.snapshot().durable);
+            }
+        }
+        durable
     }
 
     /// Lets every node hear soon of a machine that was lost.

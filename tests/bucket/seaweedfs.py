@@ -14,14 +14,15 @@ from harness import wait_until
 
 KEY_ID, SECRET, BUCKET = "test-key", "test-secret", "records"
 VOLUMES = ["volume-1", "volume-2", "volume-3"]
+SERVERS = ["master", *VOLUMES, "filer", "s3"]
 
 
 class SeaweedFs:
-    """Uses six ports from `port` on, and the same ports plus 10,000. Every object has two copies."""
+    """Uses twelve ports from `port` on. Every object has two copies."""
 
     def __init__(self, weed: str, directory: Path, port: int) -> None:
         self.weed, self.directory, self.port = weed, directory, port
-        self.endpoint = f"http://127.0.0.1:{port + 5}"
+        self.endpoint = f"http://127.0.0.1:{port + SERVERS.index('s3')}"
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         identity = {"name": "test", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}
         (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
@@ -30,17 +31,24 @@ class SeaweedFs:
         self.secret_file.write_text(SECRET)
 
     def arguments(self, name: str) -> list[str]:
-        local, master = ["-ip=127.0.0.1", "-ip.bind=127.0.0.1"], f"-master=127.0.0.1:{self.port}"
-        if name == "master":
-            options = ["-mdir=.", "-peers=none", "-telemetry=false", "-defaultReplication=001", "-volumeSizeLimitMB=256"]
-            return ["master", *local, f"-port={self.port}", *options]
-        if name == "filer":
-            return ["filer", *local, master, f"-port={self.port + 4}", "-defaultStoreDir=.", "-localSocket=filer.sock"]
+        port = self.port + SERVERS.index(name)
+        own = ["-ip.bind=127.0.0.1", f"-port={port}", f"-port.grpc={port + len(SERVERS)}"]
         if name == "s3":
             options = ["-port.iceberg=0", "-config=../s3.json", "-localSocket=s3.sock"]
-            return ["s3", local[1], f"-filer=127.0.0.1:{self.port + 4}", f"-port={self.port + 5}", *options]
-        options = ["-dir=.", "-max=100", "-minFreeSpace=0", "-preStopSeconds=0"]
-        return ["volume", *local, master, f"-port={self.port + 1 + VOLUMES.index(name)}", *options]
+            return ["s3", *own, f"-filer={self.address('filer')}", *options]
+        own.append("-ip=127.0.0.1")
+        if name == "master":
+            options = ["-mdir=.", "-peers=none", "-telemetry=false", "-defaultReplication=001", "-volumeSizeLimitMB=256"]
+            return ["master", *own, *options]
+        own.append(f"-master={self.address('master')}")
+        if name == "filer":
+            return ["filer", *own, "-defaultStoreDir=.", "-localSocket=filer.sock"]
+        return ["volume", *own, "-dir=.", "-max=100", "-minFreeSpace=0", "-preStopSeconds=0"]
+
+    def address(self, name: str) -> str:
+        """A server's address as SeaweedFS writes it, with its HTTP port and its gRPC port."""
+        port = self.port + SERVERS.index(name)
+        return f"127.0.0.1:{port}.{port + len(SERVERS)}"
 
     def start(self, name: str) -> None:
         (self.directory / name).mkdir(exist_ok=True)
@@ -54,7 +62,7 @@ class SeaweedFs:
         process.wait()
 
     def start_all(self) -> None:
-        for name in ["master", *VOLUMES, "filer", "s3"]:
+        for name in SERVERS:
             self.start(name)
         wait_until(lambda: self.request("PUT", "")[0] in (200, 409), "SeaweedFS creates a bucket", timeout_s=120)
         self.wait_ready()

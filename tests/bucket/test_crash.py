@@ -6,12 +6,14 @@ import sys
 import threading
 import time
 from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from harness.ports import BLOCK, port_block
 from seaweedfs import VOLUMES, SeaweedFs
 
-sys.path += [str(Path(__file__).parents[1] / folder) for folder in ("crash", "presets")]
+sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ("crash", "presets")]
 
 import load as writers
 import rounds
@@ -59,6 +61,13 @@ class BucketPlay(Play):
         if any(node.bucket for node in dead):
             # A node does not start without its bucket.
             self.s3.wait_ready()
+
+
+@pytest.fixture(autouse=True)
+def reserved_ports(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    with port_block() as first:
+        monkeypatch.setattr("cluster.BASES", list(range(first, first + BLOCK, 20)))
+        yield
 
 
 @pytest.mark.timeout(3600)

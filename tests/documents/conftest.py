@@ -9,10 +9,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness import Cluster, wait_until
+from harness import Cluster, running_cluster, wait_until
 from harness.fixtures import new_node, node  # noqa: F401
-
-BASE_PORT = 24_600
 
 
 class Servers:
@@ -26,7 +24,7 @@ class Servers:
             self.start(region)
 
     def address(self, region: str) -> str:
-        return f"127.0.0.1:{BASE_PORT + 280 + self.cluster.regions.index(region)}"
+        return f"127.0.0.1:{self.cluster.base_port + 280 + self.cluster.regions.index(region)}"
 
     def node(self, region: str) -> list[str]:
         return ["--of", f"redis://127.0.0.1:{self.cluster.resp_port(region)}"]
@@ -53,13 +51,9 @@ class Servers:
 
 @pytest.fixture(scope="module")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    cluster = Cluster(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path_factory.mktemp("c"), BASE_PORT)
-    try:
-        cluster.wait_ready()
+    with running_cluster(tmp_path_factory.mktemp("c")) as cluster:
         cluster.create_table("notes")
         yield cluster
-    finally:
-        cluster.stop()
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Shared support for the pytest suites in `tests/cluster` and `tests/homes`: a dev cluster, its ports, and waiting."""
+"""Shared support for the pytest suites: a dev cluster, its ports, and waiting."""
 
 from .cluster import Cluster
 from .convergence import wait_converged

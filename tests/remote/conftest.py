@@ -5,13 +5,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from harness.ports import port_block
 from sites import Sites
 
 
 @pytest.fixture
 def sites(tmp_path: Path) -> Iterator[Sites]:
-    made = Sites(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path)
-    try:
-        yield made
-    finally:
-        made.stop()
+    with port_block() as base_port:
+        made = Sites(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path, base_port)
+        try:
+            yield made
+        finally:
+            made.stop()

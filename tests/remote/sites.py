@@ -1,4 +1,4 @@
-"""Nodes and dev clusters on this suite's ports, and a courier for their bundles."""
+"""Nodes and dev clusters on a block of ports, and a courier for their bundles."""
 
 import json
 import random
@@ -9,17 +9,15 @@ from typing import Any
 
 from harness import Cluster, Node, wait_until
 
-FIRST_PORT, DEV_PORT = 24_900, 25_000
-
 
 class Sites:
-    def __init__(self, program: Path, directory: Path) -> None:
-        self.program, self.directory = program, directory
+    def __init__(self, program: Path, directory: Path, base_port: int) -> None:
+        self.program, self.directory, self.base_port = program, directory, base_port
         self.running: list[Node | Cluster] = []
 
     def node(self, region: str, inviter: Node | None = None, remote: bool = False, settings: str = "") -> Node:
         """Starts a node. A remote one has no link, and is not healthy before its first bundle."""
-        port, directory = FIRST_PORT + 3 * len(self.running), self.directory / f"{region}-{len(self.running)}"
+        port, directory = self.base_port + 3 * len(self.running), self.directory / f"{region}-{len(self.running)}"
         node = Node(self.program, directory, port, region, inviter, invitation=["--remote"] if remote else [])
         node.configure(settings)
         self.running.append(node)
@@ -27,7 +25,7 @@ class Sites:
         return node
 
     def dev(self, regions: Sequence[str], options: Sequence[str]) -> Cluster:
-        cluster = Cluster(self.program, self.directory, DEV_PORT, regions, options=options)
+        cluster = Cluster(self.program, self.directory, self.base_port + 100, regions, options=options)
         self.running.append(cluster)
         cluster.wait_ready()
         cluster.regions += [name for name in ("moon", "mars") if any(name in option for option in options)]

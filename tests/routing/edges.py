@@ -1,30 +1,40 @@
 """Support for the tests of caches and failover clients: a raw Redis connection, an edge, and a link that can be cut."""
 
 import contextlib
+import itertools
 import os
 import queue
 import socket
 import subprocess
 import threading
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Self
 
 import redis
 from harness import wait_until
+from harness.ports import BLOCK, port_block
+
+
+def reserved_ports() -> Iterator[int]:
+    with port_block() as first:
+        yield from itertools.cycle(range(first, first + BLOCK))
+
+
+# The block is reserved at its first use, and until the process ends.
+PORTS = reserved_ports()
 
 
 def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
+    return next(PORTS)
 
 
 class Raw:
     """A connection that shows replies as they are: errors as `-text`, and pushes in `pushes`."""
 
     def __init__(self, port: int, protocol: int = 3) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=20)
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.file = self.socket.makefile("rb")
         self.pushes: list[Any] = []

@@ -33,6 +33,7 @@ def disk_bytes(directory: Path) -> int:
     return sum(file.stat().st_size for file in directory.rglob("*") if file.is_file())
 
 
+@pytest.mark.timeout(1800)
 def test_a_node_serves_ten_times_its_caches(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
     """The caches have 33 MiB of memory and 8 MiB of disk, and the values 420 MiB."""
     node, count, size = new_node(), 26_880, 16_384
@@ -72,6 +73,30 @@ def test_uncached_keys_give_the_same_replies(new_node: Callable[..., Node], s3: 
         assert len(set(node.redis().scan_iter(count=500))) == 808
     assert replies[0] == replies[1]
     assert remote.metric("lightcone_bucket_fetches_total") > 50 and remote.metric(BLOCKING) == 0
+
+
+@pytest.mark.short
+def test_a_crash_during_an_outage_loses_no_write(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
+    node = new_node()
+    configure(node, bucket={**s3.settings(prefix), "disk_cache_bytes": 0}, storage={**SMALL, "cache_bytes": 64 * MIB})
+    node.start()
+    fill(node, 1000)
+    restart(node)
+    client = node.redis()
+    assert s3.stored_bytes(prefix) > 400_000
+    check(node, range(1))
+    with s3.outage():
+        # These writes begin a flush that cannot finish.
+        assert all(client.set("key:0", value(n, 600_000)) for n in range(2))
+        with pytest.raises(redis.ResponseError, match="UNAVAILABLE.*the bucket does not respond"):
+            for n in range(100, 200):
+                client.get(f"key:{n}")
+        assert client.get("key:0") == value(1, 600_000)
+        node.process.kill()
+        node.stop()
+    node.start()
+    check(node, range(1, 1000, 7))
+    assert node.redis().get("key:0") == value(1, 600_000)
 
 
 def test_during_an_outage_cached_keys_answer_and_leases_hold(

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 from consumers import Follower
 from harness import Cluster, Node, running_cluster
-from harness.fixtures import new_node, node  # noqa: F401
+from harness.fixtures import new_node, node, start_cluster  # noqa: F401
 
 
 @pytest.fixture(scope="module")

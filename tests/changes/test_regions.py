@@ -23,14 +23,16 @@ def healed(request):
         request.getfixturevalue("shared").fault("heal")
 
 
-def test_a_consumer_that_changes_region_misses_nothing(shared, follow):
-    shared.create_table("a")
-    urls = [shared.url(region) for region in (US, EU, ASIA)]
+@pytest.mark.parametrize("failures", [pytest.param(1, marks=pytest.mark.short), 3])
+def test_a_consumer_that_changes_region_misses_nothing(start_cluster, follow, failures):
+    cluster = start_cluster()
+    cluster.create_table("a")
+    urls = [cluster.url(region) for region in (US, EU, ASIA)]
     followers = [follow(urls, "a"), follow(urls, "a", "--snapshot")]
     acknowledged, stopped = {US: [], EU: [], ASIA: []}, threading.Event()
 
     def write(region):
-        client = shared.redis(region)
+        client = cluster.redis(region)
         for n in count():
             if stopped.wait(0.02):
                 return
@@ -49,28 +51,28 @@ def test_a_consumer_that_changes_region_misses_nothing(shared, follow):
     for writer in writers:
         writer.start()
     try:
-        for current, following in [(US, EU), (EU, ASIA), (ASIA, US)]:
+        for current, following in [(US, EU), (EU, ASIA), (ASIA, US)][:failures]:
             # The consumers get writes that no other region has, and must continue without them.
-            shared.fault("cut", current)
+            cluster.fault("cut", current)
             wait_for_writes_of(current)
-            shared.fault("kill", current)
+            cluster.fault("kill", current)
             wait_for_writes_of(following)
-            shared.fault("start", current)
-            shared.fault("heal")
+            cluster.fault("start", current)
+            cluster.fault("heal")
             wait_for_writes_of(current)
     finally:
         stopped.set()
         for writer in writers:
             writer.join()
-    shared.wait_converged()
+    cluster.wait_converged()
     for follower in followers:
         for region, values in acknowledged.items():
             follower.wait_for(event="change", value=values[-1])
             first = {it["id"]: it["value"] for it in follower.events(event="change", key="a:last", region=region)}
             assert [value for value in first.values() if value in set(values)] == values
         increments = {it["id"] for it in follower.events(event="change", key="a:count")}
-        assert len(increments) == int(shared.redis(US).get("a:count"))
-    wait_until(lambda: copy_of(followers[1].events()) == contents(shared.redis(EU), "a"), "the copy is equal")
+        assert len(increments) == int(cluster.redis(US).get("a:count"))
+    wait_until(lambda: copy_of(followers[1].events()) == contents(cluster.redis(EU), "a"), "the copy is equal")
 
 
 def test_a_write_that_a_failover_discards_is_hidden_or_revoked(shared, follow):

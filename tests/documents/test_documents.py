@@ -20,6 +20,7 @@ def wait_text(js, name, text):
     wait_until(lambda: js("state", name)["text"] == text, f"{name} has the text {text[:40]!r}", timeout_s=90)
 
 
+@pytest.mark.short
 def test_clients_converge_under_partitions_and_kills(cluster, servers, js):
     for region in REGIONS:
         js("open", region, *servers.editor(region, "chaos"))
@@ -44,19 +45,24 @@ def test_clients_converge_under_partitions_and_kills(cluster, servers, js):
     for region in REGIONS:
         show = partial(servers.cli, "show", "notes:chaos", "--json", *servers.node(region))
         wait_until(lambda show=show: json.loads(show()) == expected, f"{region} has stored every edit")
-    fields = cluster.redis(EAST).hkeys("notes:chaos")
-    assert any(name.startswith("s") for name in fields) and len(fields) < 700, "1,800 edits were compacted"
+
+    def is_compacted() -> bool:
+        fields = cluster.redis(EAST).hkeys("notes:chaos")
+        return any(name.startswith("s") for name in fields) and len(fields) < 700
+
+    wait_until(is_compacted, "1,800 edits are compacted")
     js("close", ASIA)
+    # After 30 s, the client would drop a silent cursor by itself.
     wait_until(lambda: ASIA not in js("state", EAST)["people"], "a cursor leaves with its editor", timeout_s=20)
 
 
 def test_two_chromium_editors_converge_after_a_partition(cluster, servers, js):
     handler = partial(SimpleHTTPRequestHandler, directory=os.environ["EDITOR_DIR"] + "/dist")
-    with ThreadingHTTPServer(("127.0.0.1", 24_899), handler) as files:
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as files:
         threading.Thread(target=files.serve_forever, daemon=True).start()
         for name in (EAST, WEST):
             url, room, ticket = servers.editor(name, "browser")
-            js("page", name, f"http://127.0.0.1:24899/?server={url}&room={room}&name={name}&ticket={ticket}")
+            js("page", name, f"http://127.0.0.1:{files.server_port}/?server={url}&room={room}&name={name}&ticket={ticket}")
         files.shutdown()
     js("type", EAST, "shared")
     wait_until(lambda: js("shown", WEST) == {"text": "shared", "cursors": [EAST]}, "the text and the cursor arrive")

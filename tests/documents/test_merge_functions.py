@@ -3,6 +3,7 @@
 import json
 import subprocess
 
+import pytest
 from harness import wait_until
 
 EAST, WEST, ASIA = "us-east", "eu-west", "ap-northeast"
@@ -72,6 +73,7 @@ def test_a_dry_run_shows_results_and_failures_and_changes_nothing(cluster, tmp_p
     assert "the limit is 8192" in cluster.run(*alter).stderr
 
 
+@pytest.mark.short
 def test_a_function_changes_during_a_partition(cluster):
     cluster.create_table("changed", "--merge", joining("+"))
     conflict(cluster, {"changed:1": ("a", "b")})

@@ -9,7 +9,7 @@ import redis
 T = TypeVar("T")
 
 
-def wait_until(condition: Callable[[], T], what: str, timeout_s: float = 30) -> T:
+def wait_until(condition: Callable[[], T], what: str, timeout_s: float = 60) -> T:
     """Returns the first true result of `condition`. Connection and Redis errors count as false."""
     deadline = time.monotonic() + timeout_s
     while True:

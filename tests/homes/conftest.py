@@ -18,7 +18,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "kill" in metafunc.fixturenames:
-        metafunc.parametrize("kill", range(metafunc.config.getoption("kills")))
+        later_kills = range(1, metafunc.config.getoption("kills"))
+        metafunc.parametrize("kill", [pytest.param(0, marks=pytest.mark.short), *later_kills])
 
 
 @pytest.fixture(scope="module")

@@ -9,7 +9,7 @@ from itertools import islice, repeat
 from typing import Self
 
 import redis
-from harness import Cluster
+from harness import Cluster, wait_until
 
 
 @dataclass(repr=False)
@@ -121,6 +121,11 @@ class Load:
     @property
     def is_over(self) -> bool:
         return not any(client.is_alive() for client in self.clients)
+
+    def wait_for_more(self, regions: Iterable[str]) -> None:
+        """Waits until each of these regions has had further increments acknowledged."""
+        goals = {region: len(self.outcomes(region).sums) + 10 for region in regions}
+        wait_until(lambda: all(len(self.outcomes(it).sums) >= goals[it] for it in goals), "increments are acknowledged")
 
     def outcomes(self, region: str | None = None) -> Outcomes:
         """The replies to the clients of one region, or of all regions."""

@@ -89,7 +89,7 @@ def test_watch_notices_a_change_after_the_home_has_moved(cluster: Cluster) -> No
         client.execute_command("WATCH", "stock:apple")
     cluster.cli("home", "move", "stock", "--to", WEST, node=HOME)
     call(cluster, WEST, "DECR", "stock:apple")
-    wait_until(lambda: call(cluster, HOME, "GET", "stock:apple") == "0", "the last apple is sold", 10)
+    wait_until(lambda: call(cluster, HOME, "GET", "stock:apple") == "0", "the last apple is sold")
     for key, client in clients.items():
         client.execute_command("MULTI")
         client.execute_command("DECR", key)

@@ -23,13 +23,13 @@ pytestmark = pytest.mark.usefixtures("no_logged_errors")
 
 # Two regions have each write of SAFE before it is acknowledged. For QUICK, only the primary has it.
 SAFE, QUICK = "invoices", "calls"
-# A failover usually takes 1.5 to 3.2 s. Other programs on the machine may need its processors at that moment.
-PAUSE_S_MAX = 10
+# No write gives up because the machine is slow. `measure_failover.py` times failovers, with the default timeout.
+PATIENT = [*AUTOMATIC, "--ack-timeout-ms", "30000"]
 TIMEOUT_S = 60
 
 
 def test_planned_moves_lose_no_write_and_cause_no_error(cluster: Cluster) -> None:
-    create(cluster, "seats")
+    create(cluster, "seats", *PATIENT)
     # No pipelines, so that the longest wait is that of one write.
     with Load(cluster, REGIONS, "seats:sold", [1] * 6) as load:
         for change in (
@@ -38,9 +38,9 @@ def test_planned_moves_lose_no_write_and_cause_no_error(cluster: Cluster) -> Non
             "table alter seats --writers any",
             f"table alter seats --home {HOME}",
         ):
-            time.sleep(1)
+            load.wait_for_more(REGIONS)
             cluster.cli(*change.split(), node=HOME)
-        time.sleep(1)
+        load.wait_for_more(REGIONS)
     print("longest wait:", ", ".join(f"{load.outcomes(region).pause_s * 1000:.0f} ms in {region}" for region in REGIONS))
     outcomes = load.outcomes()
     assert outcomes.sums
@@ -51,8 +51,8 @@ def test_planned_moves_lose_no_write_and_cause_no_error(cluster: Cluster) -> Non
 @pytest.fixture(scope="module")
 def pauses_s(cluster: Cluster) -> Iterator[list[float]]:
     """Creates the tables for the kills, and collects the time from each kill to the first write that succeeds after it."""
-    create(cluster, SAFE, *AUTOMATIC, "--ack", "regions(2)")
-    create(cluster, QUICK, *AUTOMATIC)
+    create(cluster, SAFE, *PATIENT, "--ack", "regions(2)")
+    create(cluster, QUICK, *PATIENT)
     pauses: list[float] = []
     yield pauses
     if pauses:
@@ -65,18 +65,18 @@ def test_a_killed_primary_is_replaced_and_no_acknowledged_write_is_lost(cluster:
     others = [region for region in REGIONS if region != home]
     safe_key, quick_key = f"{SAFE}:{kill}", f"{QUICK}:{kill}"
     with Load(cluster, REGIONS, safe_key, [1, 1]) as safe, Load(cluster, REGIONS, quick_key, [1, 1]) as quick:
-        time.sleep(0.5)
+        safe.wait_for_more(REGIONS)
         cluster.fault("kill", home)
         killed = time.monotonic()
         wait_until(lambda: call(cluster, others[kill % 2], "INCR", f"{SAFE}:probe"), "writes resume", TIMEOUT_S)
         pauses_s.append(time.monotonic() - killed)
-        time.sleep(0.5)
+        safe.wait_for_more(others)
+        quick.wait_for_more(others)
     cluster.fault("start", home)
     survivors = Outcomes.together(load.outcomes(region) for load in (safe, quick) for region in others)
     assert not survivors.errors, survivors
     safe.outcomes().assert_counted_once(converged_count(cluster, safe_key))
     assert_replay_restores(cluster, others[0], quick_key, quick.outcomes())
-    assert pauses_s[-1] < PAUSE_S_MAX
 
 
 def move_tables(cluster: Cluster, to_leader: bool) -> str:

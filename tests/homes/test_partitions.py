@@ -33,12 +33,13 @@ PARTITIONS_S = [0.1, 0.3, 1.4, 4]
 
 
 def test_an_isolated_primary_acknowledges_only_what_its_dials_allow(cluster: Cluster) -> None:
-    create(cluster, "replaced", *AUTOMATIC, *TIMEOUT)
-    create(cluster, "alone", *MANUAL, *TIMEOUT)
-    create(cluster, "careful", *MANUAL, *TIMEOUT, "--ack", "regions(2)")
+    create(cluster, "replaced", *AUTOMATIC)
+    create(cluster, "alone", *MANUAL)
+    create(cluster, "careful", *MANUAL, "--ack", "regions(2)")
     create(cluster, "patient", *AUTOMATIC, "--ack-timeout-ms", "20000")
     for table in "replaced", "alone", "careful":
         call(cluster, HOME, "INCR", f"{table}:all")
+        cluster.cli("table", "alter", table, *TIMEOUT, node=HOME)
     cluster.fault("cut", HOME)
     time.sleep(LEASE_S)
     assert error_code(cluster, HOME, "INCR", "replaced:all") == "NOHOME"

@@ -1,9 +1,5 @@
 """Invalid requests get a clear error at once and change nothing. The presets with a home do what they promise."""
 
-import time
-from collections.abc import Iterator
-from contextlib import contextmanager
-
 import pytest
 import redis
 from harness import Cluster, wait_converged, wait_until
@@ -11,8 +7,8 @@ from home_tables import EAST, HOME, REGIONS, WEST, call, create, error_code
 
 pytestmark = pytest.mark.usefixtures("no_logged_errors")
 
-# A reply that comes sooner has not waited for a timeout, however slow the machine is.
-WAIT_MS = 30_000
+# Longer than any client here waits, so a request that waited for its table's timeout would get no reply.
+WAIT_MS = 600_000
 ONE, OTHER = f"users:{HOME}:2", f"users:{EAST}:2"
 SAME_PRIMARY = "^CROSSHOME .*have different primaries"
 
@@ -23,13 +19,6 @@ def users(cluster: Cluster) -> None:
     create(cluster, "users", "--home", "segment(2)", "--ack-timeout-ms", str(WAIT_MS), "--wait-ms", str(WAIT_MS))
     for region in REGIONS:
         assert call(cluster, WEST, "SET", f"users:{region}:1", region)
-
-
-@contextmanager
-def without_waiting() -> Iterator[None]:
-    begun = time.monotonic()
-    yield
-    assert time.monotonic() - begun < WAIT_MS / 1000
 
 
 @pytest.mark.parametrize(
@@ -46,7 +35,7 @@ def without_waiting() -> Iterator[None]:
 )
 def test_a_command_without_a_single_primary_is_refused(cluster: Cluster, error: str, words: list[str]) -> None:
     before = wait_converged(cluster)
-    with without_waiting(), pytest.raises(redis.ResponseError, match=error):
+    with pytest.raises(redis.ResponseError, match=error):
         call(cluster, WEST, *words)
     assert wait_converged(cluster) == before
 
@@ -56,7 +45,7 @@ def test_a_transaction_across_homes_is_refused(cluster: Cluster) -> None:
     with cluster.redis(WEST, single_connection_client=True) as client:
         for words in ["MULTI"], ["SET", ONE, "a"], ["SET", OTHER, "b"]:
             client.execute_command(*words)
-        with without_waiting(), pytest.raises(redis.ResponseError, match=SAME_PRIMARY):
+        with pytest.raises(redis.ResponseError, match=SAME_PRIMARY):
             client.execute_command("EXEC")
     assert wait_converged(cluster) == before
 
@@ -82,8 +71,7 @@ def test_a_transaction_across_homes_is_refused(cluster: Cluster) -> None:
 )
 def test_an_invalid_cli_command_changes_no_table(cluster: Cluster, error: str, command: str) -> None:
     before = cluster.json("table", "list", node=WEST)
-    with without_waiting():
-        done = cluster.run(*command.split(), "--json", node=WEST)
+    done = cluster.run(*command.split(), "--json", node=WEST)
     assert done.returncode != 0
     assert error in done.stderr
     assert cluster.json("table", "list", node=WEST) == before
@@ -93,8 +81,7 @@ def test_http_forwards_a_write_and_refuses_a_key_without_a_home(cluster: Cluster
     status, body = cluster.http("POST", f"/v1/tables/users/records/{HOME}:hits/increment", {"by": 2}, node=WEST)
     assert status == 200, body
     assert call(cluster, HOME, "GET", f"users:{HOME}:hits") == "2"
-    with without_waiting():
-        status, body = cluster.http("PUT", "/v1/tables/users/records/mars%3A1", {"value": "x"}, node=WEST)
+    status, body = cluster.http("PUT", "/v1/tables/users/records/mars%3A1", {"value": "x"}, node=WEST)
     assert status == 400
     assert "'mars' is not a region" in body["detail"]
 
@@ -108,9 +95,9 @@ def test_the_home_region_preset_accepts_keys_of_every_region(cluster: Cluster) -
 def test_the_partitioned_preset_keeps_records_at_home_until_the_placement_is_widened(cluster: Cluster) -> None:
     create(cluster, "citizens", "--preset", "partitioned", "--home", HOME)
     assert call(cluster, HOME, "SET", "citizens:1", "x")
-    wait_until(lambda: error_code(cluster, WEST, "GET", "citizens:1") == "ELSEWHERE", f"{WEST} refuses the read", 10)
+    wait_until(lambda: error_code(cluster, WEST, "GET", "citizens:1") == "ELSEWHERE", f"{WEST} refuses the read")
     cluster.cli("table", "alter", "citizens", "--placement", "everywhere", node=HOME)
-    wait_until(lambda: call(cluster, WEST, "GET", "citizens:1") == "x", f"{WEST} reads the record", 10)
+    wait_until(lambda: call(cluster, WEST, "GET", "citizens:1") == "x", f"{WEST} reads the record")
 
 
 def test_the_synchronous_preset_shows_a_write_everywhere_at_once(cluster: Cluster) -> None:

@@ -46,6 +46,7 @@ def test_three_regions_sell_exactly_1000_units(
         assert [info(cluster, node)[name] for name in ("total", "reserved", "available")] == [1000, 1000, 0]
 
 
+@pytest.mark.short
 def test_an_isolated_region_sells_only_its_share_and_a_write_off_ends_the_freeze(cluster: Cluster) -> None:
     create(cluster, 90)
     cluster.fault("cut", "ap-northeast")

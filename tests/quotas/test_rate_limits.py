@@ -11,6 +11,7 @@ from harness import Cluster, wait_until
 WINDOW_MS = 366 * 86_400_000
 
 
+@pytest.mark.short
 def test_a_partition_and_a_kill_do_not_raise_the_limit(cluster: Cluster) -> None:
     allowed = 0
 

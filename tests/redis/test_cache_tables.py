@@ -42,11 +42,16 @@ def test_keys_that_another_region_reads_are_kept(start_cluster: Callable[..., Cl
     writer.set("orders:1", "stays")
     fill(writer, range(180))
     wait_until(lambda: len(reader.keys("pages:*")) == 180, "the keys arrive")
+    # Idle times are whole seconds.
     time.sleep(2)
     hot = [f"pages:{number}" for number in range(20)]
     assert reader.touch(*hot) == 20
-    wait_until(lambda: writer.object("idletime", hot[-1]) < 2, "the reads are reported")
-    time.sleep(0.5)
+
+    def knows_of_the_reads(client: redis.Redis) -> bool:
+        return client.object("idletime", "pages:179") > max(client.object("idletime", key) for key in hot)
+
+    for region in cluster.regions[1:] if "--placement" in dials else cluster.regions:
+        wait_until(lambda region=region: knows_of_the_reads(cluster.redis(region)), f"the reads reach {region}")
     fill(writer, range(180, 280))
     wait_within_limit(writer)
     wait_until(lambda: reader.keys("pages:279"), "the new keys arrive")
@@ -55,6 +60,7 @@ def test_keys_that_another_region_reads_are_kept(start_cluster: Callable[..., Cl
     assert sum(cluster.metric("lightcone_keys_evicted_total", node) for node in cluster.nodes) >= 80
 
 
+@pytest.mark.short
 def test_eviction_continues_while_the_first_region_is_down(cluster: Cluster):
     cluster.create_table("pages", "--cache", "lfu(200KB)")
     cluster.fault("kill", "us-east")

@@ -33,6 +33,7 @@ def state(client: redis.Redis, prefix: str = "") -> list:
     ]
 
 
+@pytest.mark.short
 def test_writes_during_a_partition_merge_and_survive_a_kill_and_a_restore(cluster: Cluster, node: Node, tmp_path: Path) -> None:
     clients = [cluster.redis(region) for region in REGIONS]
     fill(clients[0], "alone:", range(300))

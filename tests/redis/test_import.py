@@ -4,8 +4,8 @@ import random
 import signal
 import subprocess
 import threading
-import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -184,21 +184,27 @@ def test_migrate_and_dump_work_with_redis(start_redis: Start, target: int):
     assert 9000 < client(target).ttl("bits") <= 9999
 
 
+@pytest.mark.short
 def test_writes_count_once_through_kills_of_both_sides(start_redis: Start, server: Node, target: int, stack: ExitStack, tmp_path: Path):
     source, state = start_redis("--repl-backlog-size", "64mb"), ("--state", tmp_path / "state")
+
+    def wait_for_replay() -> None:
+        goal = client(source).incr("mark")
+        wait_until(lambda: int(client(target).get("mark") or 0) >= goal, "the import replays a new write")
+
     with writing(source):
         first = Following(stack, source, target, *state)
         assert first.wait_ready()["counts"]["repaired"] == 0
-        time.sleep(0.7)
+        wait_for_replay()
         first.process.kill()
         second = Following(stack, source, target, *state)
         assert second.wait_ready()["lag_ms"] is not None
         client(source).execute_command("CLIENT", "KILL", "TYPE", "replica")
-        time.sleep(1)
+        wait_for_replay()
         server.process.kill()
         server.process.wait()
         server.start()
-        time.sleep(1)
+        wait_for_replay()
     client(source).execute_command("FUNCTION", "LOAD", LIBRARY)
     counts = second.cut_over()["counts"]
     assert (counts["snapshots"], counts["repaired"], counts["source_is_active"]) == (0, 0, False)
@@ -207,11 +213,27 @@ def test_writes_count_once_through_kills_of_both_sides(start_redis: Start, serve
     assert client(target).execute_command("FCALL", "answer", 0) == 42
 
 
+@pytest.mark.short
+def test_an_export_continues_after_a_crash_of_its_node(start_redis: Start, server: Node, target: int):
+    back, values = start_redis(), {f"key:{number}": b"%d" % number for number in range(3000)}
+    client(target).mset(values)
+    client(back).execute_command("CLIENT", "PAUSE", 600_000, "WRITE")
+    with ThreadPoolExecutor() as pool:
+        export = pool.submit(transfer, "export", "--from", url(target), "--to", url(back))
+        wait_until(lambda: b"blocked_clients:1" in client(back).info("clients"), "the export writes its first keys")
+        server.process.kill()
+        server.process.wait()
+        client(back).execute_command("CLIENT", "UNPAUSE")
+        server.start()
+        assert export.result()["counts"]["copied"] == len(values)
+    assert client(back).mget(list(values)) == list(values.values())
+
+
 def test_a_key_that_expires_while_the_import_lags_is_renewed_whole(start_redis: Start, target: int, stack: ExitStack):
     source = start_redis()
     run, following = client(source).execute_command, Following(stack, source, target)
     following.wait_ready()
-    run("EVAL", "redis.call('hset', 'session', 'user', 'ann') redis.call('pexpire', 'session', 3000)", 0)
+    run("EVAL", "redis.call('hset', 'session', 'user', 'ann') redis.call('pexpire', 'session', 20000)", 0)
     wait_until(lambda: client(target).pttl("session") > 0, "the key arrives")
     following.process.send_signal(signal.SIGSTOP)
     run("HSET", "session", "page", 2)

@@ -71,7 +71,8 @@ def test_a_slow_command_is_logged_but_a_blocked_one_is_not(server: Node) -> None
     assert client.execute_command("LATENCY", "HISTOGRAM", "eval")[1][:2] == ["calls", 1]
     assert client.latency_reset("command") == 1
     client.config_set("slowlog-log-slower-than", 900_000)
-    assert client.slowlog_reset() and client.blpop("none", 1) is None and client.slowlog_len() == 0
+    assert client.slowlog_reset() and client.blpop("none", 1) is None
+    assert not [entry for entry in client.slowlog_get(-1) if entry["command"].startswith(b"BLPOP")]
 
 
 def test_users_see_only_commands_on_their_keys(server: Node) -> None:
@@ -110,6 +111,7 @@ def test_a_monitor_that_never_reads_is_disconnected(server: Node) -> None:
     assert server.metric("lightcone_clients_stopped_total") == 1
 
 
+@pytest.mark.short
 def test_wait_counts_the_nodes_that_have_the_writes(cluster: Cluster) -> None:
     cluster.create_table("orders", "--home", EU, "--failover", "manual")
     cluster.create_table("papers", "--placement", f"{US},{EU}")
@@ -120,12 +122,12 @@ def test_wait_counts_the_nodes_that_have_the_writes(cluster: Cluster) -> None:
     restricted, monitor = cluster.redis(US, single_connection_client=True), Wire(cluster.resp_port(US), 2)
     ask(monitor, "MONITOR")
     wait_until(lambda: restricted.set("papers:1", "secret"), "the table accepts writes")
-    assert restricted.wait(2, 1500) == 1
+    assert restricted.wait(1, 0) == restricted.wait(2, 1500) == 1
     assert '0 "SET" "(redacted)"' in monitored(monitor, "WAIT")
 
     cluster.fault("kill", AP)
     forwarded = cluster.redis(US, single_connection_client=True)
-    assert forwarded.set("orders:1", 1) and forwarded.wait(2, 500) == 1
+    assert forwarded.set("orders:1", 1) and forwarded.wait(1, 0) == forwarded.wait(2, 500) == 1
     cluster.fault("cut", US, EU)
     assert near.set("a", 2) and near.wait(1, 500) == 0
     with ThreadPoolExecutor() as pool:

@@ -10,6 +10,7 @@ from harness import wait_until
 from sites import Sites, converge, exchange, export, fill, kill, load, refusal, state
 
 
+@pytest.mark.short
 def test_files_alone_give_equal_digests_despite_kills(sites: Sites) -> None:
     earth = sites.node("earth")
     mars = sites.node("mars", earth, remote=True)

@@ -6,13 +6,15 @@ import socket
 import subprocess
 import time
 
+import pytest
 from harness import wait_until
 from sites import Sites
 
 
-def test_the_moon_reconnects_and_does_not_stop_a_failover(sites: Sites) -> None:
-    # 1.28 s times 1.4 is a round trip of 3.6 s.
-    options = ["--remote", "moon,mars", "--rtt-scale", "1.4", "--mars-speedup", "500"]
+# 1.28 s times 1.4 is a round trip of 3.6 s.
+@pytest.mark.parametrize("scale", [pytest.param("0.1", marks=pytest.mark.short), "1.4"])
+def test_the_moon_reconnects_and_does_not_stop_a_failover(sites: Sites, scale: str) -> None:
+    options = ["--remote", "moon,mars", "--rtt-scale", scale, "--mars-speedup", "500"]
     cluster = sites.dev(["us-east", "eu-west", "us-west"], options)
 
     def run(*words: str) -> None:

@@ -111,6 +111,7 @@ def test_witnesses_expose_a_log_that_was_rewritten_with_a_valid_chain(audited: C
     assert "rewritten or cut" in verdicts(audited)[EU]["problems"][0]
 
 
+@pytest.mark.short
 def test_a_crash_leaves_a_gap_and_a_restart_repeats_no_record(audited: Cluster) -> None:
     verdicts(audited)
     audited.redis(ASIA).get("people:1")

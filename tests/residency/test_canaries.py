@@ -4,6 +4,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
 from canaries import ALSO_INSIDE, INSIDE, MARKER, OUTSIDE, Scene, files_with_canaries
 from harness import wait_until
 from receivers import Receiver
@@ -50,6 +51,16 @@ def transfer_state(scene: Scene, region: str) -> None:
     scene.settle()
     # Until then, the control plane would not survive the loss of another node.
     wait_until(lambda: len(cluster.http("GET", "/status", node=other)[1]["control_plane"]["voters"]) == 3, "it votes")
+
+
+@pytest.mark.short
+def test_no_canary_leaves_through_a_failover_or_around_a_partition(scene: Scene) -> None:
+    scene.create_tables()
+    conflict_and_fail_over(scene)
+    replicate_around_a_partition(scene)
+    scene.settle()
+    assert scene.found_in(OUTSIDE) == []
+    assert {place.split()[0] for place in scene.found_in(INSIDE)} == {"file", "frames", "route"}
 
 
 def test_no_canary_leaves_the_jurisdiction(scene: Scene, tmp_path: Path) -> None:

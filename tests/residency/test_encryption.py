@@ -76,6 +76,7 @@ def test_no_canary_is_on_any_disk(start_cluster: Callable[..., Cluster], tmp_pat
         assert MARKER.encode() in content, "the canaries are there, but encrypted"
 
 
+@pytest.mark.short
 def test_an_existing_node_is_converted_and_keeps_no_plaintext(node: Node, key: KeyFile) -> None:
     node.start()
     fill(node)

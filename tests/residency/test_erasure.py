@@ -94,6 +94,7 @@ def test_records_journals_ledgers_and_stranded_writes_lose_the_keys(
     assert [cluster.http("GET", "/status", node=node)[1]["counters"]["alarms"] for node in cluster.nodes] == [0] * 3
 
 
+@pytest.mark.short
 def test_an_isolated_region_keeps_it_pending_and_its_writes_are_erased_too(start_cluster: Callable[..., Cluster]) -> None:
     cluster, secret = start_cluster(options=FAST), unique()
     us, asia = cluster.redis("us-east"), cluster.redis("ap-northeast")
@@ -265,7 +266,9 @@ def test_a_purge_says_what_it_waits_for(nodes: Nodes) -> None:
     node.config.write_text(f"{settings}\n[storage]\njournal_truncate = false\n")
     node.start().redis.set("ann", secret := unique())
     pending = lightcone("erase", "ann", "--now", "--timeout", "3s", "--at", node.url)
-    assert pending.returncode == 1 and "journal_truncate" in pending.stderr
+    assert pending.returncode == 1
+    purge = ("erase", "purge", "--timeout", "1s", "--at", node.url)
+    wait_until(lambda: "journal_truncate" in lightcone(*purge).stderr, "the purge names the setting")
     node.stop(is_crash=True)
     node.config.write_text(settings)
     assert "purged" in node.start().cli("erase", "purge") and files_with_canaries(node.directory, secret) == []

@@ -94,6 +94,7 @@ def test_the_list_of_global_fields_changes_online(start_cluster: Callable[..., C
     assert scene.found_in(OUTSIDE) == []
 
 
+@pytest.mark.short
 def test_a_failover_discards_a_write_in_the_copy_too(scene: Scene) -> None:
     cluster = scene.cluster
     cluster.create_table(

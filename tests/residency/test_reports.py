@@ -6,6 +6,7 @@ import sqlite3
 from collections.abc import Callable
 from typing import Any
 
+import pytest
 from canaries import files_with_canaries
 from harness import Cluster, wait_until
 
@@ -66,6 +67,7 @@ def test_the_figures_equal_those_of_sqlite_and_nothing_else_leaves(start_cluster
     assert [bool(files_with_canaries(cluster.directory(node), rare)) for node in cluster.nodes] == [False, True, False]
 
 
+@pytest.mark.short
 def test_a_missing_region_is_named_and_another_holder_steps_in(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(options=FAST)
     cluster.create_table("us", "--placement", "us-east")

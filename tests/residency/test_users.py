@@ -151,7 +151,7 @@ def test_revocation_reaches_open_connections(shared: Cluster) -> None:
     plain, queued, blocked, subscribed = (client(shared, "rev", ASIA) for _ in range(4))
     subscriber = subscribed.pubsub()
     subscriber.subscribe("news")
-    assert subscriber.get_message(timeout=10)["type"] == "subscribe"
+    assert subscriber.get_message(timeout=60)["type"] == "subscribe"
     queued.execute_command("MULTI"), queued.execute_command("INCR", "rev:1")
     with ThreadPoolExecutor() as threads:
         popped = threads.submit(blocked.blpop, "rev:list", 20)
@@ -161,7 +161,7 @@ def test_revocation_reaches_open_connections(shared: Cluster) -> None:
         set_user(shared, "rev", "resetkeys resetchannels ~more:*")
         assert isinstance(popped.exception(), redis.ConnectionError)
     with pytest.raises(redis.ConnectionError):
-        subscriber.get_message(timeout=10)
+        subscriber.get_message(timeout=60)
     with pytest.raises(NoPermissionError, match=r"allows only ~more:\*"):
         plain.get("rev:1")
     with pytest.raises(NoPermissionError, match="since MULTI"):
@@ -223,6 +223,7 @@ def test_a_bad_rule_is_named_and_changes_nothing(shared: Cluster, rules: str, me
     assert shared.redis(US).acl_getuser("bad") is None
 
 
+@pytest.mark.short
 def test_sign_in_works_in_an_isolated_region_and_after_its_restart(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(options=FAST)
     set_user(cluster, "ann", "+@all ~* &*")

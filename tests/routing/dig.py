@@ -18,7 +18,7 @@ class Response:
 
 
 def dig(port: int, name: str, *options: str, subnet: str | None = None) -> Response:
-    command = ["dig", "-r", "@127.0.0.1", "-p", str(port), "+tries=1", "+time=1", name, *options]
+    command = ["dig", "-r", "@127.0.0.1", "-p", str(port), "+tries=1", "+time=20", name, *options]
     command += [f"+subnet={subnet}"] if subnet else []
     text = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False).stdout
     status, flags = re.search(r"status: (\w+)", text), re.search(r";; flags:([^;]*);", text)

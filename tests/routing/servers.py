@@ -91,9 +91,9 @@ class Browser:
         self, to: Address, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None
     ) -> Reply:
         if self.tls:
-            connection: http.client.HTTPConnection = http.client.HTTPSConnection(*to, timeout=20, context=self.tls)
+            connection: http.client.HTTPConnection = http.client.HTTPSConnection(*to, timeout=60, context=self.tls)
         else:
-            connection = http.client.HTTPConnection(*to, timeout=20)
+            connection = http.client.HTTPConnection(*to, timeout=60)
         jar = {"Cookie": "; ".join(f"{name}={value}" for name, value in self.cookies.items())} if self.cookies else {}
         try:
             connection.request(method, path, body, {**jar, **(headers or {})})

@@ -108,6 +108,7 @@ def test_a_damaged_geo_database_is_not_loaded_by_a_running_node(cluster: Cluster
     wait_until(lambda: cluster.metric("lightcone_file_not_taken", "us-east") == 0, "the file is loaded")
 
 
+@pytest.mark.short
 def test_failures_change_the_answers_and_never_break_a_restriction(cluster: Cluster, dns: int) -> None:
     declare_service(cluster, "bank", dns_name="bank.lightcone.test", endpoints=ENDPOINTS, within=["ap-northeast"])
     cluster.fault("kill", "ap-northeast")
@@ -143,11 +144,13 @@ def test_udp_responses_to_one_network_are_limited(node: Node) -> None:
     wait_until(lambda: dig(port, "geo.test", "+tcp").answers == ["127.0.0.1"], "the node answers for itself")
     truncated = []
     with socket.socket(type=socket.SOCK_DGRAM) as client, suppress(TimeoutError):
-        client.settimeout(1)
+        client.settimeout(60)
         for number in range(100):
             query = struct.pack(">6H", number, 0, 1, 0, 0, 0) + b"\x03geo\x04test\x00\x00\x01\x00\x01"
             client.sendto(query, ("127.0.0.1", port))
         while True:
             truncated.append(bool(client.recv(512)[2] & 2))
+            if any(truncated):
+                client.settimeout(1)
     assert not any(truncated[:5]) and any(truncated) and len(truncated) < 100
     assert dig(port, "geo.test", "+tcp").answers == ["127.0.0.1"]

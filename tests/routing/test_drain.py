@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import Any
 
+import pytest
 from harness import Cluster, wait_until
 from route_map import (
     AP,
@@ -51,6 +52,7 @@ def create_tables(cluster: Cluster) -> None:
     wait_health(cluster)
 
 
+@pytest.mark.short
 def test_a_drain_fails_no_request_and_undrain_returns_the_primaries(cluster: Cluster) -> None:
     create_tables(cluster)
     clients, counts = {region: cluster.redis(region) for region in cluster.regions}, dict.fromkeys(KEYS, 0)
@@ -133,6 +135,7 @@ def test_a_canary_needs_requests_and_rolls_back_by_itself(cluster: Cluster) -> N
     assert order(cluster, "--location", PARIS)[0] == EU
 
 
+@pytest.mark.short
 def test_a_canary_is_rolled_back_when_its_region_dies_with_the_leader(cluster: Cluster) -> None:
     wait_health(cluster)
     leader = wait_until(lambda: cluster.http("GET", "/status")[1]["control_plane"]["leader"], "there is a leader")

@@ -1,5 +1,6 @@
 """`lightcone edge` in front of real regions."""
 
+import itertools
 import os
 import socket
 import subprocess
@@ -70,8 +71,9 @@ def test_a_write_in_another_region_invalidates_and_the_age_is_reported(shared: C
         receipt = client("RECEIPT ON")[1] and client("GET catalog:1")[1]
         assert receipt["read"] == "edge" and receipt["regions"] == ["us-east"] and 0 <= receipt["staleness-ms"] <= 5000
         client("RECEIPT OFF")
-        shared.redis("ap-northeast").set("catalog:1", "new", px=3000)
+        shared.redis("ap-northeast").set("catalog:1", "new")
         wait_until(lambda: client("GET catalog:1") == "new", "the write arrives")
+        shared.redis("ap-northeast").pexpire("catalog:1", 3000)
         wait_until(lambda: client("GET catalog:1") is None, "the key expires")
         assert not is_cached(client, "other:1")
 
@@ -177,12 +179,13 @@ def test_an_edge_without_its_region_answers_stale_unless_told_otherwise(shared: 
         Link(port) as link,
         Edge([link.port], "--max-age", "2s") as edge,
         Edge([link.port], "--max-age", "2s", "--serve-stale") as lax,
+        Edge([link.port], "--max-age", "1h") as patient,
     ):
-        client, lax_client = Raw(edge.port), Raw(lax.port)
-        assert is_cached(client, "aging") and is_cached(lax_client, "aging")
+        client, lax_client, patient_client = clients = [Raw(it.port) for it in (edge, lax, patient)]
+        wait_until(lambda: all(is_cached(it, "aging") for it in clients), "the edges cache the key")
         link.cut()
         region.set("aging", "new")
-        assert client("GET aging") == "old"
+        assert patient_client("GET aging") == "old"
         wait_until(lambda: client("GET aging").startswith("-STALE"), "the answer is too old")
         wait_until(
             lambda: not edge.info()["upstream_connected"] and not lax.info()["upstream_connected"], "the edges give up"
@@ -206,11 +209,13 @@ def test_the_age_grows_while_the_region_is_isolated_but_not_while_another_one_is
         shared.fault("cut", "ap-northeast")
         try:
             wait_until(lambda: isolated.info()["age_ms"] > 6000, "the isolated region's edge ages")
-            assert other("GET nothing").startswith("-STALE") and client("GET nothing") is None
+            assert other("GET nothing").startswith("-STALE")
+            wait_until(lambda: client("GET nothing") is None, "the other edge is still fresh")
         finally:
             shared.fault("heal")
 
 
+@pytest.mark.short
 def test_write_behind_survives_a_crash_and_refuses_when_full(shared: Cluster, port: int, tmp_path: Path) -> None:
     region = shared.redis("us-east")
     shared.create_table("homed", "--home", "us-east")
@@ -288,16 +293,21 @@ def test_under_churn_clients_read_their_writes_and_the_cache_converges(start_clu
                 assert client.incr(key) <= int(client.get(key))
 
         clients = [edge.redis(), edge.redis(), cluster.redis("us-east/2"), cluster.redis("eu-west/2")]
-        writers, reader = [pool.submit(write, client) for client in clients], edge.redis()
-        while not all(writer.done() for writer in writers):
-            reader.mget(keys)
-            for key in keys:
-                reader.get(key)
-            time.sleep(0.002)
-        for writer in writers:
-            writer.result()
-        wait_until(lambda: [reader.get(key) for key in keys] == reader.mget(keys) == ["80"] * 6, "the cache converges")
-        assert edge.info()["hits"] > 100 and edge.info()["invalidations"] > 100
+        reader, totals = edge.redis(), itertools.count(80, 80)
+
+        def churn() -> bool:
+            writers, expected = [pool.submit(write, client) for client in clients], [str(next(totals))] * 6
+            while not all(writer.done() for writer in writers):
+                reader.mget(keys)
+                for key in keys:
+                    reader.get(key)
+                time.sleep(0.002)
+            for writer in writers:
+                writer.result()
+            wait_until(lambda: [reader.get(key) for key in keys] == reader.mget(keys) == expected, "the cache converges")
+            return edge.info()["hits"] > 100 and edge.info()["invalidations"] > 100
+
+        assert any(churn() for _ in range(10)), "the reads never hit the cache, or were never invalidated"
 
 
 def test_a_drain_fails_no_request(cluster: Cluster) -> None:

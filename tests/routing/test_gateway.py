@@ -123,7 +123,7 @@ def test_only_the_declared_upstream_is_reached(site: Site) -> None:
     assert (reply.json()["port"], reply.json()["target"]) == (site.apps[US].address[1], "/absolute")
     assert Browser().send(site.at[US], "CONNECT", str(other)).error == "bad_request"
     assert site.seen(EU, "/absolute") == 0
-    with socket.create_connection(site.at[US], timeout=10) as client:
+    with socket.create_connection(site.at[US], timeout=60) as client:
         client.sendall(b"not http\r\n\r\n")
         assert client.recv(100).startswith(b"HTTP/1.1 400")
 
@@ -169,7 +169,7 @@ def test_a_user_reads_their_writes_in_another_region(site: Site) -> None:
         assert all(read_after_write(f"with {n}") for n in range(5))
         site.gateways[EU].kill()
         site.gateway(EU, site.apps[EU], "--affinity", "0s", "--no-sessions")
-        assert not all(read_after_write(f"without {n}") for n in range(5)), "the delay is too short to matter"
+        wait_until(lambda: not read_after_write(os.urandom(8).hex()), "a read without a session misses a write")
     finally:
         site.cluster.fault("heal")
 
@@ -196,13 +196,13 @@ def test_writes_that_do_not_arrive_are_announced_or_refused(site: Site) -> None:
 
 
 def test_only_safe_or_undelivered_requests_are_retried(site: Site) -> None:
-    site.start("--response-timeout", "500ms", *KEYS)
+    site.start("--response-timeout", "10s", *KEYS)
     assert Browser().send(site.at[US], "GET", f"/safe?break-in={US}").region == EU
     assert Browser().send(site.at[US], "GET", "/").region == US
     for at in (US, EU):
         assert Browser().send(site.at[at], "POST", f"/orders?break-in={US}", b"x").error == "outcome_unknown"
     assert (site.seen(US, "/orders"), site.seen(EU, "/orders")) == (2, 0)
-    assert Browser().send(site.at[EU], "GET", "/slow?sleep=3").status == 504
+    assert Browser().send(site.at[EU], "GET", "/slow?sleep=600").status == 504
     assert (site.seen(US, "/slow"), site.seen(EU, "/slow")) == (0, 1)
     site.apps[US].kill()
     for at, body in [(EU, b"x"), (US, bytes(1 << 20))]:
@@ -246,7 +246,7 @@ def test_websockets_pass_through_one_and_two_gateways(site: Site) -> None:
         async with aiohttp.ClientSession() as session, session.ws_connect(url) as connection:
             for text in ("a", "b"):
                 await connection.send_str(text)
-            return [await connection.receive_str(timeout=10) for _ in range(2)]
+            return [await connection.receive_str(timeout=60) for _ in range(2)]
 
     site.start("--key", "profiles:{query:user}")
     assert asyncio.run(chat("")) == [f"{US}: a", f"{US}: b"]
@@ -336,6 +336,7 @@ def test_a_probe_tests_the_local_application(site: Site) -> None:
     wait_until(lambda: Browser().send(site.at[EU], "GET", "/").error == "unknown_service", "the service is gone")
 
 
+@pytest.mark.short
 def test_a_gateway_leaves_its_dead_region_and_serves_when_all_are_dead(site: Site) -> None:
     site.start(*KEYS)
     browser = Browser()
@@ -361,7 +362,7 @@ def test_a_session_covers_every_node_of_a_region(start_cluster: Any) -> None:
     for value in map(str, range(5)):
         cluster.redis(f"{US}/2").set("key", value)
         token = cluster.http("POST", "/v1/sessions?scope=region", node=f"{US}/1")[1]["session"]
-        assert wait(token, f"{EU}/1", 10_000) == (200, {"covered": True})
+        assert wait(token, f"{EU}/1", 25_000) == (200, {"covered": True})
         assert [cluster.redis(f"{EU}/{n}").get("key") for n in (2, 1)] == [value] * 2
     cluster.fault("cut", US)
     cluster.redis(f"{US}/2").set("key", "unseen")

@@ -61,6 +61,7 @@ def test_the_session_follows_a_failover_and_a_failback(cluster: Cluster, links: 
         assert client.sessions_lost == 0
 
 
+@pytest.mark.short
 def test_a_write_in_doubt_is_repeated_only_with_an_id(cluster: Cluster, links: Links) -> None:
     cluster.create_table("orders", "--home", "eu-west")
     with connect(links) as client, connect(links) as other:
@@ -80,9 +81,14 @@ def test_a_write_in_doubt_is_repeated_only_with_an_id(cluster: Cluster, links: L
 
 def test_writes_that_died_with_their_region_are_reported(cluster: Cluster, links: Links) -> None:
     with connect(links) as client, connect(links, "--strict") as strict:
+        # The clients reach no other region, so they cannot leave the isolated one before they have written.
+        others = [links["eu-west"], links["ap-northeast"]]
+        for link in others:
+            link.cut()
         cluster.fault("cut", "us-east")
         assert client("SET lost 1") == strict("SET lost 2") == "OK" and client.region == strict.region == "us-east"
         cluster.fault("kill", "us-east")
+        others[0].heal()
         assert (client("GET lost"), client("INCR n"), client.region, client.sessions_lost) == ("nil", "1", "eu-west", 1)
         assert strict("GET lost").startswith("error BEHIND") and strict("INCR n").startswith("error BEHIND")
 

@@ -99,7 +99,7 @@ class User(Actor):
 
     def resolve(self) -> str:
         while time.monotonic() >= self.expiry and not self.stopping.is_set():
-            response = dig(next(self.name_servers), NAME, subnet=self.subnet)
+            response = dig(next(self.name_servers), NAME, "+time=1", subnet=self.subnet)
             if response.answers:
                 self.address, self.expiry = response.answers[0], time.monotonic() + response.ttl_s
         return self.address
@@ -188,11 +188,20 @@ def test_a_drain_an_isolation_and_a_kill(
         stack.callback(actor.join)
         stack.callback(actor.stopping.set)
 
+    def next_requests() -> list[Event]:
+        """Waits for two DNS TTLs, and until everybody has made new requests of every kind. Returns these requests."""
+        start = time.monotonic()
+        time.sleep(2 * TTL_S)
+
+        def requests() -> list[Event]:
+            new = [it for it in events if it.start > start]
+            actors = Counter(it.actor for it in new)
+            return new if all(actors[it] >= 4 for it in [*CITIES, "edge"]) else []
+
+        return wait_until(requests, "everybody makes requests")
+
     def all_succeed() -> bool:
-        """Whether everybody's latest requests, which are of every kind, began just now and succeeded."""
-        recent = [it for it in events if it.start > time.monotonic() - 4]
-        actors = Counter(it.actor for it in recent)
-        return all(it.outcome != "error" for it in recent) and all(actors[it] >= 4 for it in [*CITIES, "edge"])
+        return all(it.outcome != "error" for it in next_requests())
 
     def phase(name: str, region: str, fault: Callable[[], object]) -> list[Event]:
         wait_until(all_succeed, f"all is well before the {name}", timeout_s=60)
@@ -215,9 +224,10 @@ def test_a_drain_an_isolation_and_a_kill(
     cluster.cli("region", "undrain", US)
     wait_healthy(cluster, "app")
 
-    during_isolation = phase("isolation", AP, lambda: cluster.fault("cut", AP))
+    phase("isolation", AP, lambda: cluster.fault("cut", AP))
     # The isolated name server still gives its own region to everybody, but that region's gateway forwards them.
-    assert [it for it in during_isolation[len(during_isolation) // 2 :] if it.detail.endswith(AP)] == []
+    wait_until(lambda: not any(it.detail.endswith(AP) for it in next_requests()), "the isolated region serves nobody")
+    assert [it for it in next_requests() if it.detail.endswith(AP)] == []
     cluster.fault("heal")
     wait_healthy(cluster, "app")
 

@@ -105,7 +105,7 @@ def test_writes_of_other_regions_invalidate_also_a_blocked_connection(shared: Cl
 
 def test_a_key_is_invalidated_when_it_expires_although_its_removal_waits(shared: Cluster) -> None:
     port = shared.resp_port("us-east")
-    shared.redis("eu-west").execute_command("WITH", "ACK", "all", "SET", "brief", "1", "PX", 3000)
+    shared.redis("eu-west").execute_command("WITH", "ACK", "all", "SET", "brief", "1", "PX", 20_000)
     reader, listener = tracking(port), tracking(port, "BCAST PREFIX bri")
     assert reader("GET brief") == "1"
     shared.fault("cut", "eu-west")
@@ -148,6 +148,7 @@ def test_a_policy_change_flushes_and_strict_reads_are_never_cached(shared: Clust
         assert key in reader.invalidated()
 
 
+@pytest.mark.short
 def test_a_forwarded_write_invalidates_and_so_does_its_rollback(shared: Cluster) -> None:
     shared.create_table("t", "--home", "eu-west", "--failover", "manual")
     remote = tracking(shared.resp_port("us-east"))

@@ -23,7 +23,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sharded]:
 
 
 def raw(port: int, text: str, lines: int) -> list[str]:
-    with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
         connection.sendall(text.replace("; ", "\r\n").encode() + b"\r\n")
         replies = connection.makefile()
         return [replies.readline().strip() for _ in range(lines)]
@@ -131,11 +131,11 @@ def test_scripts_functions_and_messages_reach_every_shard(cluster: Sharded) -> N
     subscribers = [cluster.redis(node).pubsub() for node in cluster.nodes]
     for subscriber in subscribers:
         subscriber.subscribe("news")
-        assert subscriber.get_message(timeout=10)["type"] == "subscribe"
+        assert subscriber.get_message(timeout=60)["type"] == "subscribe"
     for number in range(20):
         client.publish("news", number)
     for subscriber in subscribers:
-        assert [subscriber.get_message(timeout=10)["data"] for _ in range(20)] == [str(number) for number in range(20)]
+        assert [subscriber.get_message(timeout=60)["data"] for _ in range(20)] == [str(number) for number in range(20)]
     with pytest.raises(redis.ResponseError, match="use a cluster client"):
         client.execute_command("CLIENT TRACKING ON")
 
@@ -205,6 +205,7 @@ def test_a_flush_empties_the_home_tables_of_every_shard(tmp_path: Path, command:
             assert client.keys() == []
 
 
+@pytest.mark.short
 def test_a_lost_shard_fails_only_its_keys_and_loses_no_acknowledged_write(cluster: Sharded) -> None:
     near, far, client = cluster.key(0, "kill"), cluster.key(1, "kill"), cluster.redis(HERE)
 

@@ -25,6 +25,7 @@ from splitting import (
 )
 
 HALVES = [(1, 2, 3), (4, 5, 6)]
+FAULTS = [("kill", ["us-east/1"]), ("freeze", ["ap-northeast/2"]), ("kill", ["us-east", "eu-west", "ap-northeast"])]
 NODE_MODULES = Path(__file__).parents[2] / "target" / "node"
 
 
@@ -209,10 +210,13 @@ def test_a_split_is_refused_while_a_node_is_down(six_nodes: Cluster) -> None:
 
 
 # A split of six nodes takes 13 versions of the catalogue: its beginning, six stops and six confirmations.
-@pytest.mark.parametrize("step", [1, 7, 9, 13])
 @pytest.mark.parametrize(
-    ("fault", "victims"),
-    [("kill", ["us-east/1"]), ("freeze", ["ap-northeast/2"]), ("kill", ["us-east", "eu-west", "ap-northeast"])],
+    ("step", "fault", "victims"),
+    [
+        pytest.param(step, *fault, marks=[pytest.mark.short] if (step, fault) == (9, FAULTS[0]) else [])
+        for step in (1, 7, 9, 13)
+        for fault in FAULTS
+    ],
 )
 def test_a_fault_at_any_step_leaves_each_slot_with_one_owner(
     six_nodes: Cluster, step: int, fault: str, victims: list[str]

@@ -24,16 +24,16 @@ class Counters:
         """Waits until a cluster of the earlier release has reached its own level."""
         if level(self.nodes[0]) is None:
             return
-        self.old_level = max(peer["link_version"] or 0 for peer in self.nodes[0].region.status()["peers"])
-        reached = comes(lambda: all(level(node) == self.old_level for node in self.nodes), 30)
+        self.old_level = link_version(self.nodes[0])
+        reached = comes(lambda: all(level(node) == self.old_level for node in self.nodes))
         self.checks.hold(reached, f"the earlier release reaches level {self.old_level}")
 
     def look(self, when: str, number: int, exact: bool) -> None:
         """`exact`: every node runs the new program."""
         levels = {level(node) for node in self.nodes} - {None}
         if exact:
-            risen = comes(lambda: all((level(node) or 0) > self.old_level for node in self.nodes), 20)
-            self.checks.hold(risen, f"{when}: the level rises by itself, to {level(self.nodes[0])} in every region")
+            risen = comes(lambda: all(level(node) == link_version(node) >= self.old_level for node in self.nodes))
+            self.checks.hold(risen, f"{when}: every region reaches the newest level by itself: {level(self.nodes[0])}")
         else:
             self.checks.hold(levels <= {self.old_level}, f"{when}: the level stays where an earlier release reads all: {levels or ''}")
         self.sums(when, number, "12345678901234.57" if exact or self.old_level > FIRST_LEVEL else "12345678901234.6")
@@ -70,6 +70,11 @@ def read(node: Node, key: str) -> Any:
     reply = wire.ask("GET", key).reply
     wire.close()
     return reply
+
+
+def link_version(node: Node) -> int:
+    """The newest version that a node has in common with any peer."""
+    return max(peer["link_version"] or 0 for peer in node.region.status()["peers"])
 
 
 def level(node: Node) -> int | None:

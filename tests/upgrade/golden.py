@@ -7,6 +7,7 @@ import argparse
 import hashlib
 import json
 import shutil
+import subprocess
 import sys
 import tarfile
 import time
@@ -22,8 +23,10 @@ import redis
 from checks import Checks
 from cluster import Cluster, Node, Sizes, pass_for_the_first, template
 from contents import contents
+from discards import Journals, discarded_ranges
+from journal import Reader
 from mixture import asked, session, takes, url
-from patience import comes
+from patience import PATIENCE_S, comes
 from rolling import Program
 from rounds import equal, quiet
 
@@ -69,24 +72,30 @@ class Golden:
         for data in home.glob("*/data"):
             pass_for_the_first(data)
         self.cluster = Cluster(new.binary, home)
+        self.journals = Journals({table: ("eu-west", "us-east") for table in (PLACED, "bull")})
+        records = [(node.name, record) for node in self.cluster.nodes for record in Reader(node.data).new_records()]
+        findings = [finding for region, record in records for finding in self.journals.add(region, record)]
+        self.hold(not findings, f"its {len(records)} journal records agree {findings[:1] or ''}".rstrip())
 
     def opened(self) -> None:
         try:
             # One alone first: what it has, nobody can have told it again.
             first = self.cluster.nodes[-1]
             self.cluster.start(first, Sizes(), alone=True)
-            if not self.hold(comes(lambda: answers(first), 30), f"{first.name} opens it {first.ended_by_itself()}".rstrip()):
+            if not self.hold(comes(lambda: answers(first)), f"{first.name} opens it {first.ended_by_itself()}".rstrip()):
                 return
             self.compare(first, "alone")
             first.stop()
             for node in self.cluster.nodes:
                 self.cluster.start(node, Sizes())
-            ready = all(comes(lambda n=node: answers(n) and node_is_ready(n), 30) for node in self.cluster.nodes)
+            ready = all(comes(lambda n=node: answers(n) and node_is_ready(n)) for node in self.cluster.nodes)
             self.hold(ready, "all regions open theirs and take writes")
-            self.hold(comes(lambda: agreed(self.cluster.nodes), 20), "and agree")
+            self.hold(comes(lambda: agreed(self.cluster.nodes)), "and agree")
             for node in self.cluster.nodes:
                 self.compare(node, "with the others")
             self.goes_on()
+            if self.has_homes:
+                self.emptied_entries()
         finally:
             self.cluster.end()
 
@@ -112,11 +121,19 @@ class Golden:
         right = int(self.told[self.cluster.nodes[0].name]["contents"]["counter"][0]) + len(self.cluster.nodes)
         counted = all(comes(lambda n=node: door(n).get("counter") == str(right)) for node in self.cluster.nodes)
         self.hold(counted, f"counters go on from there, to {right}")
-        self.hold(comes(lambda: agreed(self.cluster.nodes), 20), "regions are equal afterwards")
+        self.hold(comes(lambda: agreed(self.cluster.nodes)), "regions are equal afterwards")
         alarms = [node.region.status()["counters"]["alarms"] for node in self.cluster.nodes]
         self.hold(not any(alarms), "nobody raised an alarm")
         said = [line for node in self.cluster.nodes for line in node.complaints()]
         self.hold(not said, f"and no log has an error {said[:1] or ''}".rstrip())
+
+    def emptied_entries(self) -> None:
+        """The directory has a failover, so it also tests the rule that the rolling upgrade applies to emptied entries."""
+        ranges = discarded_ranges(self.cluster, self.cluster.nodes[0])
+        emptied, unexplained = len(self.journals.emptied), self.journals.unexplained(ranges)
+        self.hold(emptied > 0 and not unexplained, f"the catalogue lists all {emptied} emptied entries as discarded")
+        of_another_table = {"other": [each for listed in ranges.values() for each in listed]}
+        self.hold(len(self.journals.unexplained(of_another_table)) == emptied, "another table's failover would explain none")
 
     def hold(self, held: bool, claim: str) -> bool:
         self.checks.hold(held, claim)
@@ -175,7 +192,7 @@ def differing(right: Any, found: Any) -> str:
 
 
 def door(node: Node) -> redis.Redis:
-    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=20)
+    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=PATIENCE_S)
 
 
 def answers(node: Node) -> bool:
@@ -204,7 +221,9 @@ def make(binary: str, name: str, home: Path) -> None:
     """A world with something of every format, ended: one node in order, two with SIGKILL."""
     shutil.rmtree(home, ignore_errors=True)
     home.parent.mkdir(parents=True, exist_ok=True)
-    template(binary, home, TABLES + golden_homes.TABLES)
+    # Releases from level 12 on would give the keys `{bull}:…` to the table `bull`.
+    untagged = ["--hash-tags", "off"] if has_handovers(binary) else []
+    template(binary, home, TABLES + [[*table, *untagged] for table in golden_homes.TABLES])
     world = Cluster(binary, home)
     try:
         begin(world, alone=False)
@@ -229,7 +248,12 @@ def make(binary: str, name: str, home: Path) -> None:
         world.end()
     GOLDEN.mkdir(exist_ok=True)
     (GOLDEN / f"{name}.json").write_text(json.dumps(told, indent=1, sort_keys=True) + "\n")
-    pack(home, GOLDEN / f"{name}.tar.xz")
+    pack(home, GOLDEN / f"{name}.tar.xz", "*/data/**/*")
+
+
+def has_handovers(binary: str) -> bool:
+    """Whether a release has level 12 or higher."""
+    return b"--failback" in subprocess.run([binary, "table", "create", "--help"], capture_output=True, timeout=60, check=True).stdout
 
 
 def begin(world: Cluster, alone: bool) -> None:
@@ -290,19 +314,19 @@ def after(world: Cluster) -> None:
 
 
 def wait(true: Any, what: str) -> None:
-    if not comes(true, 30):
+    if not comes(true):
         raise RuntimeError(f"not in time: {what}")
 
 
-def pack(home: Path, archive: Path) -> None:
-    """The data directories alone, in an order of their own, with no times and owners."""
+def pack(home: Path, archive: Path, pattern: str) -> None:
+    """The files that match the pattern, sorted, without times and owners."""
 
     def bare(info: tarfile.TarInfo) -> tarfile.TarInfo:
         info.mtime, info.uid, info.gid, info.uname, info.gname, info.mode = 0, 0, 0, "", "", 0o644
         return info
 
     with tarfile.open(archive, "w:xz", preset=9) as packed:
-        for path in sorted(path for path in home.glob("*/data/**/*") if path.is_file()):
+        for path in sorted(path for path in home.glob(pattern) if path.is_file()):
             packed.add(path, path.relative_to(home).as_posix(), filter=bare)
 
 
@@ -314,9 +338,10 @@ def unpack(archive: Path, home: Path) -> None:
             assert at.resolve().is_relative_to(home.resolve()), "inside of the directory"
             at.parent.mkdir(parents=True, exist_ok=True)
             source = packed.extractfile(info)
+            at.touch(mode=0o600)
             with at.open("wb") as file:
                 while block := source.read(1 << 16):
-                    file.seek(len(block), 1) if not any(block) else file.write(block)
+                    file.seek(len(block), 1) if block.count(0) == len(block) else file.write(block)
                 file.truncate(info.size)
 
 

@@ -11,9 +11,11 @@ from checks import Checks
 from cluster import Cluster, Node
 from commands import Lightcone
 from counters import Counters
-from patience import comes
+from patience import PATIENCE_S, comes
 from rolling import Program
 from wire import Wire
+
+CONSENSUS_LEVEL = 13
 
 
 class Mixture:
@@ -64,8 +66,15 @@ class Mixture:
         code, error = decided(first, nodes[(self.number + 2) % 3], ["table", "drop", name])
         gone = all(comes(lambda o=other: version_of(o, name) is None) for other in nodes)
         self.checks.hold(code == 0 and gone, f"{when}: a table is dropped {error}".rstrip())
-        versions = {node.name: node.region.status()["control_plane"]["catalogue_version"] for node in nodes}
-        self.checks.hold(len(set(versions.values())) == 1, f"{when}: one catalogue everywhere: {versions}")
+        self.one_catalogue(f"{when}: one catalogue everywhere")
+
+    def one_catalogue(self, claim: str) -> None:
+        """Nodes of level 12 and higher also change the catalogue by themselves, so it can be ahead at one for a moment."""
+
+        def versions() -> list[int]:
+            return [node.region.status()["control_plane"]["catalogue_version"] for node in self.cluster.nodes]
+
+        self.checks.hold(comes(lambda: len(set(versions())) == 1), f"{claim}: {versions()}")
 
     def widened(self, when: str) -> None:
         """A table that is to lie in one more region: releases may know that or not, but all nodes must say the same of it."""
@@ -83,14 +92,13 @@ class Mixture:
         found = {node.name: placement_of(node, name) for node in self.cluster.nodes}
         done = f"is refused in all regions: {told[0][:160] if told else ''}" if code else "arrives there"
         self.checks.hold(same, f"{when}: widening a placement {done}" + ("" if same else f" {found}"))
-        versions = {node.name: node.region.status()["control_plane"]["catalogue_version"] for node in self.cluster.nodes}
-        self.checks.hold(len(set(versions.values())) == 1, f"{when}: and still one catalogue: {versions}")
+        self.one_catalogue(f"{when}: and still one catalogue")
 
     def consensus(self, when: str, all_new: bool) -> None:
-        """A consensus table is refused while any node runs the previous program, and takes writes afterwards."""
+        """A consensus table is refused while any node runs a release below level 13, and takes writes otherwise."""
         name, nodes = f"agreed{self.number}", self.cluster.nodes
         new, words = self.programs[1], ["table", "create", name, "--preset", "external"]
-        if not all_new:
+        if not all_new and self.counters.old_level < CONSENSUS_LEVEL:
             codes = [Lightcone(new.binary).text(*words, "--at", url(node))[0] for node in nodes]
             refused = all(codes) and all(version_of(node, name) is None for node in nodes)
             self.checks.hold(refused, f"{when}: every node refuses a consensus table")
@@ -99,7 +107,7 @@ class Mixture:
         known = code == 0 and all(comes(lambda n=node: version_of(n, name) == 1) for node in nodes)
         counts = [Wire(node.region.resp_port).ask("INCR", f"{name}:n").reply for node in nodes]
         self.checks.hold(known and counts == [1, 2, 3], f"{when}: a consensus table counts {counts} {error}".rstrip())
-        if version_of(nodes[0], "homed") is not None:
+        if all_new and version_of(nodes[0], "homed") is not None:
             code, error = decided(new, nodes[0], ["table", "alter", "homed", "--writers", "consensus"])
             self.checks.hold(code == 0, f"{when}: a home table becomes a consensus table {error}".rstrip())
 
@@ -124,7 +132,7 @@ class Mixture:
 
 def decided(program: Program, node: Node, words: list[str]) -> tuple[int, str]:
     """A cluster whose leader has just been stopped decides nothing for a moment."""
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + PATIENCE_S
     while True:
         code, _, error = Lightcone(program.binary).text(*words, "--at", url(node))
         if code == 0 or time.monotonic() > deadline:
@@ -145,7 +153,7 @@ def placement_of(node: Node, table: str) -> list[str]:
 
 
 def session(node: Node) -> str:
-    with urllib.request.urlopen(urllib.request.Request(f"{url(node)}/v1/sessions", method="POST"), timeout=10) as answer:
+    with urllib.request.urlopen(urllib.request.Request(f"{url(node)}/v1/sessions", method="POST"), timeout=PATIENCE_S) as answer:
         return str(json.load(answer)["session"])
 
 
@@ -153,14 +161,14 @@ def takes(node: Node, token: str) -> bool:
     """Whether a read that waits for what the session saw is answered: nothing stands there."""
     request = urllib.request.Request(f"{url(node)}/v1/tables/default/records/none", headers={"Lightcone-Session": token})
     try:
-        urllib.request.urlopen(request, timeout=10).close()
+        urllib.request.urlopen(request, timeout=PATIENCE_S).close()
     except urllib.error.HTTPError as error:
         return bool(json.load(error)["code"] == "no_such_record")
     return False
 
 
 def asked(where: str) -> Any:
-    with urllib.request.urlopen(where, timeout=10) as answer:
+    with urllib.request.urlopen(where, timeout=PATIENCE_S) as answer:
         return json.load(answer)
 
 

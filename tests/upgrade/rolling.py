@@ -8,9 +8,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster import Node, Sizes
+from cluster import Cluster, Node, Sizes
 from dials import HOLDERS, RESTRICTED, Dials
+from discards import Journals
 from examination import Examiner, Finding
+from load import Load
 from rounds import Play
 
 
@@ -27,35 +29,20 @@ class Step:
     findings: list[Finding] = field(default_factory=list)
 
 
-def has_ops(entry: bytes) -> bool:
-    """Reads an entry's header, as docs/formats/entry.md describes it."""
-    rest = iter(entry[1:])
-
-    def varint() -> int:
-        number, shift = 0, 0
-        while (byte := next(rest)) & 0x80:
-            number, shift = number | (byte & 0x7F) << shift, shift + 7
-        return number | byte << shift
-
-    _replica, _sequence, _previous = varint(), varint(), varint()
-    _timestamp = [next(rest) for _ in range(8)]
-    _dependencies = [(varint(), varint()) for _ in range(varint())]
-    return varint() > 0
-
-
 class Witness(Examiner):
-    """Where a table may not be, its writes are notes without contents, which are no other writes. Nor is an
-    entry that was emptied because a failover discarded it: a primary of an earlier release stops without a handover."""
+    """Allows for placeholders where a table is not placed, and collects the emptied entries for `World.everything`."""
+
+    def __init__(self, cluster: Cluster, load: Load) -> None:
+        super().__init__(cluster, load)
+        self.seen = Journals({RESTRICTED: HOLDERS})
 
     def journalled(self) -> Iterator[Finding]:
         for name, reader in self.journals.items():
             for record in reader.new_records():
-                known = self.entries.get(record.dot)
-                if NOTE in record.payload or not has_ops(record.payload):
-                    continue
-                self.entries[record.dot] = record.fingerprint
-                if known not in (None, record.fingerprint):
-                    yield Finding("doubled", f"the write {record.dot} is another one in the journal of {name}")
+                yield from self.seen.add(name, record)
+
+    def counts(self) -> dict[str, int]:
+        return {**super().counts(), "entries_compared": len(self.seen.headers), "entries_discarded": len(self.seen.emptied)}
 
 
 class Rolling(Play):
@@ -133,8 +120,6 @@ class Program:
     binary: str
 
 
-# An op with tag 9 and the name of the table, docs/formats/entry.md.
-NOTE = bytes([9, len(RESTRICTED)]) + RESTRICTED.encode()
 # Earlier releases log "unreadable".
 UNREADABLE = re.compile("(unreadable|malformed) frame from a peer")
 # More than a writer can make while one node changes.

@@ -4,6 +4,9 @@
 (b) Before the last one does, one region goes back to the previous program and forward again.
 (c) The new program opens what the previous one left when it was killed, in all regions at once.
 (d) It opens the data directories in golden/, which earlier releases wrote, and restores the previous one's backup.
+(e) It opens a cluster in which one node was reinitialized 512 times.
+
+The fixture of a bucket needs the feature `bucket`, and SeaweedFS' program in the variable WEED.
 
 Ends by itself; ends only what it started. Exit code 1 if a promise was broken; data directories are kept then."""
 
@@ -15,6 +18,7 @@ import subprocess
 import sys
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -24,12 +28,14 @@ sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets
 
 import cluster
 import dials
+import fixtures
 import golden
 import home_load
-import rounds
+import reinitialized
 from checks import Checks
 from cluster import Cluster, template
 from commands import Lightcone
+from discards import discarded_ranges
 from load import MAJORITY_TABLE, Load
 from mixture import Mixture, url
 from rolling import Program, Rolling, Step, Witness
@@ -77,11 +83,15 @@ class World:
             print(f"       {finding.sort:<10} {finding.text}", flush=True)
 
     def everything(self) -> None:
-        """All that was ever written."""
+        """All that was ever written. Stops one node."""
         findings = self.play.examiner.everything()
         kept = self.play.examiner.kept() + self.play.dials.kept()
         self.checks.hold(not findings, f"all {kept:,} keys hold what they should, in every region")
-        for finding in findings[:10]:
+        # A primary of a release below level 12 stops without a handover, so a failover can discard its last writes.
+        journals = self.play.examiner.seen
+        unexplained = journals.unexplained(discarded_ranges(self.cluster, self.cluster.nodes[0]))
+        self.checks.hold(not unexplained, f"the catalogue lists all {len(journals.emptied)} emptied entries as discarded")
+        for finding in (findings + unexplained)[:10]:
             print(f"       {finding.sort:<10} {finding.text}", flush=True)
 
     def counts(self) -> dict[str, Any]:
@@ -117,8 +127,8 @@ def rolled(world: World, home: Path) -> None:
     world.step([back], world.new, f"{back} goes forward again")
     world.step([last], world.new, f"{last} changes as the last one, and nobody goes back from here")
     world.mixture.look("all are new", all_new=True)
-    world.everything()
     restored(world, home)
+    world.everything()
 
 
 def opened(world: World, home: Path) -> None:
@@ -163,14 +173,12 @@ def main() -> int:
     signal.alarm(options.seconds_max)
     told_to, sys.stdout = sys.stdout, sys.stderr if options.json == "-" else sys.stdout
     cluster.BASES = list(range(9400, 9500, 20))
-    # Nothing is timed here, and whatever built the programs may still be at work.
-    rounds.START_S_MAX = rounds.SETTLE_S_MAX = 60
     home = options.data.resolve()
     shutil.rmtree(home, ignore_errors=True)
     home.mkdir(parents=True)
     checks, figures, began = Checks(), {}, time.monotonic()
     new = Program("new", options.binary)
-    golden.all_opened(new, home / "golden", checks)
+    open_stored_data(new, home, checks)
     for number, binary in enumerate([] if options.golden else options.previous):
         previous = Program("previous", binary)
         called = options.called[number] if number < len(options.called) else binary
@@ -178,6 +186,8 @@ def main() -> int:
         (home / str(number)).mkdir()
         figures[called] = {name: play(name, story, home / str(number), previous, new, checks) for name, story in STORIES.items()}
         show(figures[called])
+        if not golden.has_handovers(binary):
+            reinitialized.upgrade(previous, new, home / str(number) / "reinitialized", checks)
     seconds = round(time.monotonic() - began, 1)
     told = {"seconds": seconds, "passed": checks.passed, "failed": checks.failed, "releases": figures}
     write(told, options.json, told_to)
@@ -187,6 +197,18 @@ def main() -> int:
         return 1
     shutil.rmtree(home)
     return 0
+
+
+def open_stored_data(new: Program, home: Path, checks: Checks) -> None:
+    """The part that needs no earlier program. Its two halves mostly wait, so they run side by side."""
+    of_fixtures = Checks()
+    with ThreadPoolExecutor() as pool:
+        verified = pool.submit(fixtures.verify_all, new.binary, home / "fixtures", of_fixtures)
+        golden.all_opened(new, home / "golden", checks)
+        reinitialized.upgrade(None, new, home / "reinitialized", checks)
+        verified.result()
+    checks.passed += of_fixtures.passed
+    checks.failed += of_fixtures.failed
 
 
 def play(name: str, story: Any, home: Path, previous: Program, new: Program, checks: Checks) -> dict[str, Any]:
@@ -236,7 +258,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--called", action="append", default=[], metavar="NAME", help="the name of each --previous in the output")
     parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew; kept if something failed")
     parser.add_argument("--json", nargs="?", const="-", metavar="FILE", help="all counts as JSON; without FILE on standard output")
-    parser.add_argument("--seconds-max", type=int, default=1200, metavar="S", help="give up after this long (1200)")
+    parser.add_argument("--seconds-max", type=int, default=3600, metavar="S", help="give up after this long (3600)")
     return parser.parse_args()
 
 

@@ -1,0 +1,471 @@
+"""Data that a release wrote for one feature each: this release must open it, show the same contents, and continue with it.
+
+`golden/RELEASE/NAME.tar.xz` has the files, and `NAME.json` the replies of that release. To write them, once for each release:
+`WEED=FILE python fixtures.py --binary FILE --name RELEASE --data DIR`, with a program that has the feature `bucket`.
+
+The files have no private key of a certificate, and no configuration: the program under test creates both."""
+
+import argparse
+import hashlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+TESTS = Path(__file__).parents[1]
+sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets", "backup", "bucket"))]
+
+import redis
+from checks import Checks
+from cluster import pass_for_the_first
+from golden import GOLDEN, differing, pack, unpack
+from harness import Cluster, Node, wait_until
+from harness.ports import port_block
+from patience import PATIENCE_S
+from seaweedfs import BUCKET, KEY_ID, SECRET, SeaweedFs
+
+REGION = "us-east"
+REGION_KEY = hashlib.sha256(b"the region key of the upgrade fixtures").hexdigest()
+YEAR_2096_MS = 4_000_000_000_000
+QUEUED = {"seen:ann": "second", "seen:bob": "x" * 500}
+
+
+class Site:
+    """A directory and ports for the processes of one fixture. `files` has the contents of its tar file."""
+
+    def __init__(self, program: str, directory: Path, stack: ExitStack) -> None:
+        self.program, self.directory, self.stack = Path(program).resolve(), directory, stack
+        self.files = directory / "files"
+        self.files.mkdir(parents=True)
+        self.base_port = stack.enter_context(port_block())
+        self.ports = iter(range(self.base_port, self.base_port + 200, 3))
+        self.key_config = directory / "encryption.toml"
+        self.encryption = ""
+
+    def encrypt(self) -> None:
+        """Encrypts the nodes and edges that are created from now on."""
+        key = self.directory / "region.key"
+        key.touch(mode=0o600)
+        key.write_text(f"{REGION_KEY}\n")
+        self.encryption = section("encryption", provider="file", key_file=str(key))
+        self.key_config.write_text(self.encryption)
+
+    def node(self, region: str = REGION, inviter: Node | None = None) -> Node:
+        """The first node of a new cluster, or a remote node of the inviter's cluster. It is not started."""
+        port, invitation = next(self.ports), ("--remote", "--absence-max", "3650d")
+        node = Node(self.program, self.directory / f"node-{port}", port, region, inviter, invitation=invitation)
+        node.configure(self.encryption)
+        self.stack.callback(node.stop)
+        return node
+
+    def run(self, *words: object) -> str:
+        command = [str(self.program), *map(str, words)]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+        assert done.returncode == 0, f"{' '.join(command)}: {done.stdout}{done.stderr}"
+        return done.stdout
+
+    def save(self, data: Path, name: str) -> None:
+        shutil.move(data, self.files / name)
+
+    def load(self, name: str, data: Path) -> None:
+        """Replaces a data directory by a saved one."""
+        shutil.rmtree(data, ignore_errors=True)
+        shutil.move(self.files / name, data)
+        pass_for_the_first(data)
+
+
+def section(name: str, **settings: object) -> str:
+    return f"\n[{name}]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())
+
+
+def data_of(node: Node) -> Path:
+    return node.directory / "data"
+
+
+def start(node: Node) -> redis.Redis:
+    node.start()
+    wait_until(lambda: node.http("GET", "/status")[1]["takes_writes"], "the node accepts writes", PATIENCE_S)
+    return node.redis()
+
+
+def kill(node: Node) -> None:
+    node.process.kill()
+    node.stop()
+
+
+# The records of every fixture.
+
+
+def write_records(client: redis.Redis, batch: int) -> None:
+    """Writes every data type. A second batch changes and extends the keys of the first."""
+    for command in (
+        ("SET", f"text:{batch}", f"value {batch}"),
+        ("SET", "large", str(batch) * 5000),
+        ("SET", "expiring", batch, "PXAT", YEAR_2096_MS + batch),
+        ("INCRBY", "counter", 10 * batch),
+        ("INCRBYFLOAT", "decimal", "0.1"),
+        ("HSET", "hash", f"field {batch}", batch),
+        ("HPEXPIREAT", "hash", YEAR_2096_MS, "FIELDS", 1, f"field {batch}"),
+        ("SADD", "set", batch),
+        ("ZADD", "sorted", batch / 8, f"member {batch}"),
+        ("RPUSH", "list", "a", batch),
+        ("XADD", "stream", "*", "batch", batch),
+        ("SETBIT", "bits", 5000 * batch, 1),
+        ("PFADD", "visitors", "ann", batch),
+        ("QUOTA.CREATE", "stock", 90),
+        ("SET", f"deleted:{batch}", 1),
+        ("DEL", "deleted:1"),
+        ("ACL", "SETUSER", f"user{batch}", "on", ">password", "~text:*", "+get"),
+    ):
+        client.execute_command(*command)
+
+
+def records(client: redis.Redis) -> dict[str, Any]:
+    """The unparsed replies of commands that read all those keys."""
+    client.response_callbacks.clear()
+    reads = (
+        "DBSIZE", "GET text:1", "GET text:2", "STRLEN large", "GETRANGE large 4990 -1", "PEXPIRETIME expiring",
+        "GET counter", "GET decimal", "HLEN hash", "SMISMEMBER set 1 2 3", "ZRANGE sorted 0 -1 WITHSCORES",
+        "LRANGE list 0 -1", "XRANGE stream - +", "BITCOUNT bits", "BITPOS bits 1", "PFCOUNT visitors", "EXISTS stock",
+        "EXISTS deleted:1", "EXISTS deleted:2", "ACL USERS",
+    )  # fmt: skip
+    replies = {read: client.execute_command(*read.split()) for read in reads}
+    return {**replies, "field expiry": client.execute_command("HPEXPIRETIME", "hash", "FIELDS", 2, "field 1", "field 2")}
+
+
+class Verifier:
+    """Compares a fixture's contents with the replies of the release that wrote it."""
+
+    def __init__(self, name: str, expected: dict[str, Any], checks: Checks) -> None:
+        self.name, self.expected, self.checks = name, expected, checks
+
+    def equal(self, found: Any, wanted: Any, claim: str) -> None:
+        difference = "" if found == wanted else differing(wanted, found)
+        self.checks.hold(found == wanted, f"{self.name}: {claim}{difference}")
+
+    def usable(self, client: redis.Redis, what: str, state: str = "records") -> None:
+        """Checks all records, and writes over them."""
+        wanted = self.expected[state]
+        self.equal(records(client), wanted, f"{what} has the same records")
+        written = [client.incrby("counter", 1), client.rpush("list", "new")]
+        self.equal(written, [int(wanted["GET counter"]) + 1, len(wanted["LRANGE list 0 -1"]) + 1], f"{what} accepts writes")
+
+
+# One node, with its backups, its archive, a cursor of its change feed, and the queue of an edge.
+
+
+def write_node(site: Site) -> dict[str, Any]:
+    node, files = site.node(), site.files
+    (files / "archive").mkdir()
+    node.configure(section("archive", url=str(files / "archive"), location=REGION, interval_ms=200))
+    backup = ("backup", "--region", REGION, "--to", files / "backups", "--at", node.url, "--json")
+    write_records(start(node), 1)
+    expected = {"first records": records(node.redis())}
+    site.run(*backup)
+    expected["cursor"] = changes(site, node)[-1]["cursor"]
+    # The first batch is in the record store after this, and the second one only in the journal.
+    node.stop()
+    start(node)
+    wait_archived(site, node)
+    expected["first time"] = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S.%f}"[:-3]
+    write_records(node.redis(), 2)
+    expected["records"] = records(node.redis())
+    # A restore to a time takes the latest users.
+    expected["first records"]["ACL USERS"] = expected["records"]["ACL USERS"]
+    expected["changes"] = changes_after(site, node, expected["cursor"])
+    assert len(expected["changes"]) > 10
+    assert json.loads(site.run(*backup, "--incremental"))["kind"] == "increment"
+    wait_archived(site, node)
+    with edge(site, node) as client:
+        kill(node)
+        wait_until(lambda: not client.info("edge")["upstream_connected"], "the edge loses its node")
+        for key, value in [("seen:ann", "first"), *QUEUED.items()]:
+            assert client.set(key, value)
+    site.save(data_of(node), "data")
+    return expected
+
+
+def verify_node(site: Site, verifier: Verifier) -> None:
+    node, expected = site.node(), verifier.expected
+    site.load("data", data_of(node))
+    client = start(node)
+    verifier.equal(changes_after(site, node, expected["cursor"]), expected["changes"], "the feed resumes at the cursor")
+    verifier.usable(client, "the node")
+    verifier.equal(client.execute_command("QUOTA.RESERVE", "stock", 2), 88, "the node still has its share of a quota")
+    with edge(site, node):
+        wait_until(lambda: client.exists("seen:bob"), "the edge sends its queue", PATIENCE_S)
+    verifier.equal(dict(zip(QUEUED, client.mget(*QUEUED), strict=True)), QUEUED, "the edge sends its queue in order")
+    node.stop()
+    for what, state, source, *options in (
+        ("a restored chain of backups", "records", "backups"),
+        ("a restored archive", "records", "archive"),
+        ("an archive restored to a time", "first records", "archive", "--to-time", expected["first time"]),
+    ):
+        node = site.node()
+        site.run("restore", "--config", node.config, "--from", site.files / source, *options)
+        verifier.usable(start(node), what, state)
+        node.stop()
+
+
+def changes(site: Site, node: Node, *options: str) -> list[dict[str, Any]]:
+    return [json.loads(line) for line in site.run("changes", "default", "--at", node.url, *options).splitlines()]
+
+
+def changes_after(site: Site, node: Node, cursor: str) -> list[list[Any]]:
+    events = changes(site, node, f"--cursor={cursor}")
+    return [[event[name] for name in ("id", "op", "key", "region")] for event in events if event["event"] == "change"]
+
+
+def wait_archived(site: Site, node: Node) -> None:
+    def reaches(ms: int) -> bool:
+        command = [site.program, "archive", "--config", node.config, "--json"]
+        done = subprocess.run(command, capture_output=True, timeout=PATIENCE_S, check=False)
+        return done.returncode == 0 and any((it["until_ms"] or 0) > ms for it in json.loads(done.stdout)["timelines"])
+
+    now_ms = time.time_ns() // 1_000_000
+    wait_until(lambda: reaches(now_ms), "the archive has all writes", PATIENCE_S)
+
+
+@contextmanager
+def edge(site: Site, node: Node) -> Iterator[redis.Redis]:
+    """An edge that has reached the node. It is killed at the end."""
+    port = next(site.ports)
+    command = [site.program, "edge", "--of", f"redis://127.0.0.1:{node.port}", "--listen", f"127.0.0.1:{port}"]
+    command += ["--write-behind", "seen:*", "--data", site.files / "edge", "--exit-with-stdin"]
+    command += ["--key-config", site.key_config] if site.encryption else []
+    with (site.directory / "edge.log").open("a") as log, subprocess.Popen(command, stdin=subprocess.PIPE, stderr=log) as process:
+        try:
+            client = redis.Redis(host="127.0.0.1", port=port, decode_responses=True, socket_timeout=PATIENCE_S, retry=None)
+            wait_until(lambda: "age_ms" in client.info("edge"), "the edge connects", PATIENCE_S)
+            yield client
+        finally:
+            process.kill()
+
+
+def write_encrypted(site: Site) -> dict[str, Any]:
+    site.encrypt()
+    expected = write_node(site)
+    assert not any(b"text:1" in path.read_bytes() for path in site.files.rglob("*") if path.is_file())
+    return expected
+
+
+def verify_encrypted(site: Site, verifier: Verifier) -> None:
+    site.encrypt()
+    verify_node(site, verifier)
+
+
+# Three regions with two shards, and tables of the levels 12 and 13.
+
+SHARDED_TABLES = {"agreed": ("--preset", "external"), "homed": ("--home", "eu-west", "--hash-tags", "on")}
+SHARDED_KEYS = [key for table in SHARDED_TABLES for key in (*(f"{table}:{n}" for n in range(8)), f"{{{table}}}:tagged")]
+
+
+def sharded(site: Site) -> tuple[Cluster, list[Path]]:
+    cluster = Cluster(site.program, site.directory, site.base_port, options=("--shards", "2", "--rtt-scale", "0.1"))
+    site.stack.callback(cluster.stop)
+    cluster.wait_ready()
+    return cluster, sorted(cluster.data.glob("*/data"))
+
+
+def write_shards(site: Site) -> dict[str, Any]:
+    cluster, directories = sharded(site)
+    client = cluster.redis(REGION)
+    for table, options in SHARDED_TABLES.items():
+        cluster.create_table(table, *options)
+        for shard in ("0", "1"):
+            wait_until(lambda t=table, s=shard: cluster.run("table", "show", t, "--shard", s).returncode == 0, "both shards have it")
+    for batch in (1, 2):
+        write_records(client, batch)
+    for key in SHARDED_KEYS:
+        wait_until(lambda key=key: client.set(key, key), f"{key} accepts writes")
+    expected = {"records": records(client), "session": cluster.http("POST", "/v1/sessions")[1]["session"]}
+    for region in cluster.regions:
+        wait_until(lambda region=region: records(cluster.redis(region)) == expected["records"], f"{region} has all writes")
+    cluster.stop()
+    for data in directories:
+        site.save(data, data.parent.name)
+    return expected
+
+
+def verify_shards(site: Site, verifier: Verifier) -> None:
+    cluster, directories = sharded(site)
+    cluster.stop()
+    for data in directories:
+        site.load(data.parent.name, data)
+    cluster.start()
+    cluster.wait_ready()
+    for region in cluster.regions:
+        found = wait_until(lambda region=region: records(cluster.redis(region)), "both shards respond", PATIENCE_S)
+        verifier.equal(found, verifier.expected["records"], f"{region} has the same records")
+    verifier.usable(cluster.redis(REGION), "the cluster")
+    client = cluster.redis("ap-northeast")
+    # Primaries are elected again after the start. `GETSET` with an id can be retried until then.
+    old = [wait_until(lambda k=key: client.execute_command("WITH", "ID", "new", "GETSET", k, 1), key, PATIENCE_S) for key in SHARDED_KEYS]
+    verifier.equal(old, SHARDED_KEYS, "consensus and home tables have their records and accept writes")
+    headers = {"Lightcone-Session": verifier.expected["session"]}
+    status = cluster.http("GET", "/v1/tables/default/records/text:1", node="eu-west", headers=headers)[0]
+    verifier.equal(status, 200, "a session token is accepted")
+
+
+# A node with its records in a bucket.
+
+PREFIX = "fixture"
+
+
+def bucket_node(site: Site) -> tuple[SeaweedFs, Node]:
+    (site.directory / "s3").mkdir()
+    weed = os.environ["WEED"]
+    s3 = SeaweedFs(os.path.abspath(weed) if "/" in weed else weed, site.directory / "s3", site.base_port + 280)
+    site.stack.callback(s3.stop)
+    s3.start_all()
+    node = site.node()
+    node.configure(section("bucket", **s3.settings(PREFIX)))
+    return s3, node
+
+
+def copy_object(s3: SeaweedFs, key: str, direction: str, file: Path) -> None:
+    """`direction` is curl's option `--output` or `--upload-file`."""
+    command = ["curl", "-sSf", "--noproxy", "*", "--create-dirs", "--aws-sigv4", "aws:amz:us-east-1:s3"]
+    command += ["--user", f"{KEY_ID}:{SECRET}", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+    subprocess.run([*command, direction, file, f"{s3.endpoint}/{BUCKET}/{key}"], timeout=PATIENCE_S, check=True)
+
+
+def write_bucket(site: Site) -> dict[str, Any]:
+    s3, node = bucket_node(site)
+    write_records(start(node), 1)
+    # The first batch is in the bucket after this, and the second one only in the journal.
+    node.stop()
+    write_records(start(node), 2)
+    expected = {"records": records(node.redis())}
+    kill(node)
+    for key in re.findall("<Key>(.*?)</Key>", s3.request("GET", f"?list-type=2&prefix={PREFIX}%2F")[1]):
+        copy_object(s3, key, "--output", site.files / "objects" / key)
+    shutil.rmtree(data_of(node) / "bucket-cache")
+    site.save(data_of(node), "data")
+    return expected
+
+
+def verify_bucket(site: Site, verifier: Verifier) -> None:
+    s3, node = bucket_node(site)
+    objects = site.files / "objects"
+    for file in sorted(path for path in objects.rglob("*") if path.is_file()):
+        copy_object(s3, file.relative_to(objects).as_posix(), "--upload-file", file)
+    site.load("data", data_of(node))
+    verifier.usable(start(node), "the node")
+    written = records(node.redis())
+    node.stop()
+    verifier.equal(records(start(node)), written, "the node has its new writes after a flush and a restart")
+
+
+# A region and a remote region, with a bundle on its way in each direction.
+
+
+def earth_and_mars(site: Site) -> dict[str, Node]:
+    earth = site.node("earth")
+    start(earth)
+    return {"earth": earth, "mars": site.node("mars", earth)}
+
+
+def export(site: Site, sender: Node, region: str, *options: str) -> Path:
+    words = ("bundle", "export", "--for", region, "--to", site.directory / "outbox", "--json", "--at", sender.url)
+    return Path(json.loads(site.run(*words, *options))["file"])
+
+
+def write_bundles(site: Site) -> dict[str, Any]:
+    nodes = earth_and_mars(site)
+    earth, mars = nodes.values()
+    mars.start(healthy=False)
+    site.run("bundle", "import", export(site, earth, "mars"), "--at", mars.url)
+    site.run("bundle", "import", export(site, mars, "earth"), "--at", earth.url)
+    write_records(earth.redis(), 1)
+    export(site, earth, "mars", "--full").rename(site.files / "mars-1.bundle")
+    write_records(earth.redis(), 2)
+    export(site, earth, "mars").rename(site.files / "mars-2.bundle")
+    wait_until(lambda: mars.redis().set("from-mars", "rock"), "mars accepts writes")
+    export(site, mars, "earth").rename(site.files / "earth-1.bundle")
+    expected = {"records": records(earth.redis())}
+    expected["records"]["DBSIZE"] += 1
+    for name, node in nodes.items():
+        node.stop()
+        site.save(data_of(node), name)
+    shutil.copy(mars.directory / "bundle.key", site.files)
+    shutil.copy(authority_of(earth), site.files / "authority.pem")
+    return expected
+
+
+def verify_bundles(site: Site, verifier: Verifier) -> None:
+    nodes = earth_and_mars(site)
+    earth, mars = nodes.values()
+    earth.stop()
+    mars.write_secret("bundle.key", (site.files / "bundle.key").read_text().strip())
+    for name, node in nodes.items():
+        site.load(name, data_of(node))
+        # As during a replacement of the CA. A signature counts if its certificate was valid at the time of signing.
+        authority_of(node).write_text(authority_of(node).read_text() + (site.files / "authority.pem").read_text())
+        start(node)
+        site.run("bundle", "import", *sorted(site.files.glob(f"{name}-*.bundle")), "--at", node.url)
+    verifier.equal(earth.redis().get("from-mars"), "rock", "a bundle of a remote region is imported")
+    verifier.usable(mars.redis(), "a remote region that has imported two bundles")
+    site.run("bundle", "import", export(site, mars, "earth"), "--at", earth.url)
+    verifier.equal(records(earth.redis()), records(mars.redis()), "a new bundle makes both regions equal")
+
+
+def authority_of(node: Node) -> Path:
+    return node.directory / re.search(r'^authority\w* = "(.*)"', node.config.read_text(), re.MULTILINE)[1]
+
+
+FIXTURES: dict[str, tuple[Callable[[Site], dict[str, Any]], Callable[[Site, Verifier], None]]] = {
+    "plain": (write_node, verify_node),
+    "encrypted": (write_encrypted, verify_encrypted),
+    "shards": (write_shards, verify_shards),
+    "bucket": (write_bucket, verify_bucket),
+    "bundles": (write_bundles, verify_bundles),
+}
+
+
+def verify_all(program: str, home: Path, checks: Checks) -> None:
+    """Every release that has a folder must have every fixture."""
+    releases = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
+    checks.hold(bool(releases), f"there are fixtures of features: {', '.join(releases)}")
+    for release in releases:
+        for name, (_, verify) in FIXTURES.items():
+            if name == "bucket" and "WEED" not in os.environ:
+                print(f"skipped: {release} {name} needs SeaweedFS' program in the variable WEED", flush=True)
+                continue
+            try:
+                with ExitStack() as stack:
+                    site = Site(program, home / release / name, stack)
+                    unpack(GOLDEN / release / f"{name}.tar.xz", site.files)
+                    verify(site, Verifier(f"{release} {name}", json.loads((GOLDEN / release / f"{name}.json").read_text()), checks))
+            except Exception as error:  # noqa: BLE001 - any error is reported as a failure
+                checks.hold(False, f"{release} {name}: {type(error).__name__}: {error}")
+
+
+def write_all(program: str, release: str, home: Path, names: Sequence[str]) -> None:
+    (GOLDEN / release).mkdir(exist_ok=True)
+    for name in names:
+        shutil.rmtree(home / name, ignore_errors=True)
+        with ExitStack() as stack:
+            site = Site(program, home / name, stack)
+            expected = FIXTURES[name][0](site)
+        (GOLDEN / release / f"{name}.json").write_text(json.dumps(expected, indent=1, sort_keys=True) + "\n")
+        pack(site.files, GOLDEN / release / f"{name}.tar.xz", "**/*")
+        print(f"{name}: {(GOLDEN / release / f'{name}.tar.xz').stat().st_size} bytes")
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--binary", required=True, metavar="FILE", help="the program of the release")
+    parser.add_argument("--name", required=True, metavar="RELEASE", help="the first seven digits of its commit")
+    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="a scratch directory")
+    parser.add_argument("--only", action="append", choices=FIXTURES, help="write only this fixture; may be repeated")
+    options = parser.parse_args()
+    write_all(options.binary, options.name, options.data.resolve(), options.only or list(FIXTURES))

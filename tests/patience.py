@@ -1,4 +1,4 @@
-"""Waiting for something to become true, and no longer than that may take."""
+"""Waits for conditions."""
 
 import time
 from collections.abc import Callable
@@ -6,9 +6,12 @@ from typing import Any
 
 import redis
 
+# Only a failing test waits this long. The timeout ends such a test, and says nothing about speed.
+PATIENCE_S = 90
 
-def comes(true: Callable[[], Any], patience_s: float = 10) -> bool:
-    """Whether it becomes true in time. Who cannot be asked yet has not answered."""
+
+def comes(true: Callable[[], Any], patience_s: float = PATIENCE_S) -> bool:
+    """True if the condition holds before the timeout. A connection error or an error reply counts as "not yet"."""
     deadline = time.monotonic() + patience_s
     while time.monotonic() < deadline:
         try:

@@ -53,7 +53,13 @@ class ThreeRegions:
 
     def settled(self, *without: str) -> tuple[bool, str]:
         """Whether all regions but these have applied the same and hold the same, after the time that they need."""
-        return settled([doors.region for name, doors in self.doors.items() if name not in without], SETTLE_S_MAX)
+        return settled([doors.region for name, doors in self.doors.items() if name not in without])
+
+    def heal(self) -> None:
+        """Ends all partitions and waits for every link. `fault heal` does not wait for a link that writes have gone around."""
+        self.fault("heal")
+        if not comes(lambda: all(peer["up"] for region in self.described.regions for peer in region.status()["peers"])):
+            raise RuntimeError("a link is still down after the partition has ended")
 
     def errors(self) -> list[str]:
         """Errors and panics in the nodes' logs."""
@@ -83,7 +89,6 @@ RESP, HTTP = 1, 11
 # `cargo xtask` looks for ports from 17,100 on and does not get here.
 BASES = list(range(23_000, 23_300, 20))
 START_S_MAX = DECIDED_S_MAX = 90
-SETTLE_S_MAX = 60
 WRONG = re.compile(r" ERROR |panicked at")
 # openraft logs this as an error when a node that is asked to stop is asked something else at the same moment.
 STOPPED = "RaftInner<_>::recv_msg: error: raft stopped"

@@ -30,7 +30,7 @@ COMMANDS = [
 
 def facts(servers: Servers, checks: Checks) -> None:
     # A rate takes two counts, and the server has just started.
-    checks.hold(comes(lambda: knows_its_rate(servers.port), 5), "INFO soon says how many commands come in a second")
+    checks.hold(comes(lambda: knows_its_rate(servers.port)), "INFO soon says how many commands come in a second")
     theirs, ours = (told(port) for port in (servers.redis_port, servers.port))
     missing = [name for name in SERVER if name not in ours]
     checks.hold(not missing, f"INFO has the {len(SERVER)} fields that exporters read {missing or ''}")

@@ -35,7 +35,7 @@ class Servers:
     def start(self, name: str, ready: str, *command: str) -> None:
         """Only a server that says itself that it has its port is ours, and may be emptied."""
         program = self.stack.enter_context(Program(self.home / f"{name}.log", *command))
-        if not program.says(ready, 30):
+        if not program.says(ready):
             self.stack.close()
             sys.exit(f"{name} does not start:\n{program.log.read_text()}")
 

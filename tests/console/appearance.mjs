@@ -47,7 +47,7 @@ export async function everyoneCanUseIt(page, world) {
   for (let presses = 0; presses < 40 && !(await isFocused()); presses += 1) await page.keyboard.press("Tab");
   await page.keyboard.press("Enter");
   const isChosen = async () => (await region.getAttribute("aria-pressed")) === "true";
-  hold(await comes(isChosen, 1000), "a region is chosen by keyboard");
+  hold(await comes(isChosen), "a region is chosen by keyboard");
 
   const ground = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
   await page.emulateMedia({ colorScheme: "light" });

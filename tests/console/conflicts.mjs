@@ -16,12 +16,12 @@ export async function conflictIsPutBack(page, world) {
   await world.write("eu-west", "default", "plan", "ship on Friday");
   await world.heal();
   const conflict = page.locator(".conflict").filter({ hasText: "plan" });
-  await conflict.waitFor({ timeout: 15_000 });
+  await conflict.waitFor();
   const [won, lost] = await Promise.all([".won pre", ".lost pre"].map((side) => conflict.locator(side).textContent()));
   hold(won === "ship on Friday" && lost === "ship on Monday", `winner and loser are side by side: ${won} | ${lost}`);
 
   await conflict.getByRole("button", { name: "Restore us-east's value" }).click();
   await conflict.getByText("Restored as a new write").waitFor();
   const isBack = async () => (await world.read("eu-west", "default", "plan")) === "ship on Monday";
-  hold(await comes(isBack, 10_000), "the value that lost is put back, and eu-west reads it");
+  hold(await comes(isBack), "the value that lost is put back, and eu-west reads it");
 }

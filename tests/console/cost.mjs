@@ -16,7 +16,7 @@ export async function costFollowsPrices(page, world) {
   const price = row.getByRole("spinbutton");
   const cost = row.getByRole("cell").last();
   const becomes = async (/** @type {(dollars: number) => boolean} */ holds) =>
-    comes(async () => holds(amount(await cost.textContent())), 5000);
+    comes(async () => holds(amount(await cost.textContent())));
   await price.fill("1000");
   await price.press("Tab");
   hold(await becomes((dollars) => dollars > 1), `a gigabyte for $1000 makes that ${await cost.textContent()} a month`);

@@ -13,6 +13,7 @@ export async function recordsAreEdited(page, world) {
   await receipt.waitFor();
   hold(/ap-northeast/.test((await receipt.textContent()) ?? ""), `the receipt says: ${await receipt.textContent()}`);
 
+  await comes(async () => (await world.read("us-east", "default", "greeting")) !== null);
   await page.getByLabel("Find a key").fill("greet");
   await page.getByRole("link", { name: "greeting" }).click();
   const value = page.getByLabel("Value", { exact: true });
@@ -23,7 +24,7 @@ export async function recordsAreEdited(page, world) {
   await value.fill("good evening");
   await page.getByRole("button", { name: "Save" }).click();
   const saved = async () => (await world.read("eu-west", "default", "greeting")) === "good evening";
-  hold(await comes(saved, 10_000), "an edited value is everywhere");
+  hold(await comes(saved), "an edited value is everywhere");
 
   await run(page, "HSET user name Ann", "us-east");
   await page.getByLabel("Find a key").fill("user");

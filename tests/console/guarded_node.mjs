@@ -35,7 +35,7 @@ export async function withGuardedNode(lightcone, act) {
         ({ ok }) => ok,
         () => false,
       );
-    if (!(await comes(isHealthy, 20_000))) throw new Error("a node with a token does not start");
+    if (!(await comes(isHealthy))) throw new Error("a node with a token does not start");
     await act(`http://${http}`);
   } finally {
     const isOver = node.exitCode === null ? once(node, "exit") : undefined;

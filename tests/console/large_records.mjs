@@ -38,7 +38,7 @@ export async function everyRecordIsShown(page, world) {
   await value.pressSequentially("c");
   await page.getByRole("button", { name: "Save" }).click();
   const kept = async () => (await world.read("us-east", "shelf", "lines")) === "a\r\nbc";
-  hold(await comes(kept, 10_000), "editing keeps a carriage return");
+  hold(await comes(kept), "editing keeps a carriage return");
 
   await open("k".repeat(500));
   await page.getByRole("heading", { name: "k".repeat(500) }).waitFor();
@@ -47,5 +47,5 @@ export async function everyRecordIsShown(page, world) {
 
   await page.getByRole("link", { name: "Tables", exact: true }).click();
   const records = page.getByRole("row").filter({ hasText: "shelf" }).locator('[data-title="Records"]');
-  hold(await comes(async () => (await records.textContent()) === "5", 15_000), "a table's records are counted");
+  hold(await comes(async () => (await records.textContent()) === "5"), "a table's records are counted");
 }

@@ -11,7 +11,7 @@ const KEYS = ["basket", "letter", "photo"];
 export async function lossIsForetold(page, world) {
   await world.write("eu-west", "default", "safe", "everywhere");
   const arrived = async () => (await world.read("us-east", "default", "safe")) === "everywhere";
-  hold(await comes(arrived, 10_000), "a write from before the cut is elsewhere");
+  hold(await comes(arrived), "a write from before the cut is elsewhere");
 
   await page.goto(`${world.door("eu-west")}/#/loss/eu-west`);
   await page.getByText("Nothing would be lost").waitFor();
@@ -21,14 +21,14 @@ export async function lossIsForetold(page, world) {
   for (const key of KEYS) await world.write("eu-west", "default", key, "only here");
   const verdict = page.locator("[data-writes]");
   const counted = async () => (await verdict.getAttribute("data-writes")) === String(KEYS.length);
-  hold(await comes(counted, 10_000), `the page counts them: ${await verdict.textContent()}`);
+  hold(await comes(counted), `the page counts them: ${await verdict.textContent()}`);
   const foretold = (await page.locator(".keys li").allTextContents()).sort();
 
   await page.goto(`${world.door("us-east")}/#/faults`);
   await page.getByRole("button", { name: "Kill eu-west" }).click();
   await page.getByRole("link", { name: "Map" }).click();
   const lost = page.locator('.region.lost[data-region="eu-west"]');
-  await lost.waitFor({ timeout: 10_000 });
+  await lost.waitFor();
   hold(true, "the map shows that the region is lost");
   await world.fault("heal");
   const known = ["safe", ...KEYS];
@@ -42,5 +42,5 @@ export async function lossIsForetold(page, world) {
   await page.getByRole("link", { name: "Faults" }).click();
   await page.getByRole("button", { name: "Start eu-west" }).click();
   const back = async () => (await world.read("us-east", "default", "photo")) === "only here";
-  hold(await comes(back, 30_000), "it is started by a button, and brings its writes");
+  hold(await comes(back), "it is started by a button, and brings its writes");
 }

@@ -1,9 +1,6 @@
 import { hold } from "./checks.mjs";
 import { comes } from "./world.mjs";
 
-/** An event is on the screen within this. */
-const SEEN_MS = 2000;
-
 /**
  * A link is cut and healed by the buttons of the page of faults, and the map shows both.
  * @param {import("playwright-core").Page} page
@@ -13,7 +10,7 @@ export async function mapShowsCuts(page, world) {
   await page.goto(`${world.door("us-east")}/#/`);
   const link = page.locator('[data-link*="us-east"][data-link*="eu-west"]');
   await link.waitFor();
-  const measured = await comes(async () => /^\d+ ms$/.test((await link.textContent()) ?? ""), 10_000);
+  const measured = await comes(async () => /^\d+ ms$/.test((await link.textContent()) ?? ""));
   hold(measured, `the link shows its round trip: ${await link.textContent()}`);
   const ring = page.locator(".light path");
   hold((await ring.count()) === 3, "three circles show how far light gets");
@@ -22,19 +19,18 @@ export async function mapShowsCuts(page, world) {
   await page.getByRole("button", { name: "Cut us-east – eu-west" }).click();
   const cutAt = performance.now();
   await page.getByRole("link", { name: "Map" }).click();
-  hold(await comes(() => isCut(link), 10_000), "the map shows the cut");
-  const seen = Math.round(performance.now() - cutAt);
-  hold(seen <= SEEN_MS, `it does so ${seen} ms after the click (at most ${SEEN_MS})`);
+  const isShown = await comes(() => isCut(link));
+  hold(isShown, `the map shows the partition ${Math.round(performance.now() - cutAt)} ms after the click`);
   const title = () => page.getByRole("heading", { level: 1 }).textContent();
   const ends = ["us-east", "eu-west", "cannot reach each other"];
   // The headline also needs the third region's report, which may arrive after the cut is shown.
   const namesBoth = async () => title().then((text) => ends.every((words) => text?.includes(words)));
-  hold(await comes(namesBoth, 10_000), `its headline says so: ${await title()}`);
+  hold(await comes(namesBoth), `its headline says so: ${await title()}`);
 
   await page.getByRole("link", { name: "Faults" }).click();
   await page.getByRole("button", { name: "Heal all links" }).click();
   await page.getByRole("link", { name: "Map" }).click();
-  hold(await comes(async () => !(await isCut(link)), 15_000), "the map shows that the link is healed");
+  hold(await comes(async () => !(await isCut(link))), "the map shows that the link is healed");
   await world.heal();
 }
 

@@ -22,7 +22,7 @@ export async function residencyIsShown(page, world) {
   await world.run("audit", "enable");
   const report = () =>
     world.write("eu-west", "default", "flow", "1").then(() => world.ask("us-east", "GET", "/v1/audit/report"));
-  await comes(async () => (await report()).flows.some((/** @type {any} */ flow) => flow.from === "eu-west"), 15_000);
+  await comes(async () => (await report()).flows.some((/** @type {any} */ flow) => flow.from === "eu-west"));
   await page.getByLabel("Period").selectOption("7");
   await page.getByRole("table", { name: "Flows across borders" }).getByText("eu-west").first().waitFor();
   hold(true, "flows across borders are listed");
@@ -39,7 +39,7 @@ export async function pendingWorkIsNamed(page, world) {
   for (let guest = 0; guest < 21; guest += 1) await world.write("us-east", "guests", `${guest}`, '{"plan":"pro"}');
   await world.fault("cut", "ap-northeast");
   const report = { tables: ["guests", "visitors"], group_by: "plan" };
-  await comes(() => world.ask("us-east", "PUT", "/v1/reports/plans", report).then(Boolean, () => false), 30_000);
+  await comes(() => world.ask("us-east", "PUT", "/v1/reports/plans", report).then(Boolean, () => false));
   await page.goto(`${world.door("us-east")}/#/reports`);
   const group = await page.getByRole("row").filter({ hasText: "pro" }).innerText();
   await page.getByText("visitors (ap-northeast) is not in the totals").waitFor();
@@ -52,7 +52,7 @@ export async function pendingWorkIsNamed(page, world) {
   await page.getByText("ap-northeast unreachable").waitFor();
   await world.fault("heal");
   await page.getByRole("button", { name: "Purge now" }).click();
-  await page.getByText("0 erasures pending").waitFor({ timeout: 60_000 });
+  await page.getByText("0 erasures pending").waitFor();
   hold((await world.read("ap-northeast", "guests", "7")) === null, "an erasure names what it waits for, and ends");
 }
 

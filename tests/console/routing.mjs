@@ -20,7 +20,7 @@ export async function mapShowsRoutes(page, world) {
   const shows = async (sentence, region) => {
     const isShown = async () =>
       (await card.getByText(sentence).count()) + (await page.locator(`[data-route="${region}"]`).count()) === 2;
-    hold(await comes(isShown, 20_000), `the map and its text show: ${sentence}`);
+    hold(await comes(isShown), `the map and its text show: ${sentence}`);
   };
 
   await card.getByLabel("Users in").selectOption("Berlin");

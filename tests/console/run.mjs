@@ -17,7 +17,7 @@ import { mapShowsRoutes } from "./routing.mjs";
 import { tokensAreAsked } from "./sign_in.mjs";
 import { strandedWriteIsReplayed } from "./stranded.mjs";
 import { dialsAreTurned } from "./tables.mjs";
-import { World } from "./world.mjs";
+import { PATIENCE_MS, World } from "./world.mjs";
 
 const { values: options } = parseArgs({ options: { world: { type: "string" }, pictures: { type: "string" } } });
 if (options.world === undefined) throw new Error("--world FILE: the description that `cargo xtask` writes");
@@ -28,7 +28,7 @@ try {
   await firstLoad(chromium, world);
   const context = await chromium.newContext({ viewport: { width: 1280, height: 860 } });
   const page = await context.newPage();
-  page.setDefaultTimeout(15_000);
+  page.setDefaultTimeout(PATIENCE_MS);
   const watch = new Watch(page);
   for (const story of [
     mapShowsRoutes,

@@ -12,22 +12,25 @@ export async function strandedWriteIsReplayed(page, world) {
       () => true,
       () => false,
     );
-  await world.ask("us-east", "POST", "/v1/tables", { name: "tickets", writers: "home(ap-northeast)" });
-  await comes(written("us-east", "before"), 15_000);
+  // With manual failover the primary needs no lease, so it accepts a write at any time after the partition.
+  const table = { name: "tickets", writers: "home(ap-northeast)", failover: "manual" };
+  await world.ask("us-east", "POST", "/v1/tables", table);
+  await comes(written("us-east", "before"));
   await page.goto(`${world.door("us-east")}/#/nodes`);
   const node = page.getByRole("row").filter({ hasText: "ap-northeast" });
   await node.getByText("accepts writes").waitFor();
-  // The primary's lease lasts a second, in which it still accepts this write. On a busy machine, try again.
-  for (let tries = 0; tries < 5; tries += 1) {
-    await world.fault("cut", "ap-northeast");
-    if (await written("ap-northeast", "stranded")()) break;
-    await world.fault("heal");
-    await world.ask("us-east", "PATCH", "/v1/tables/tickets", { writers: "home(ap-northeast)" });
-    await comes(written("ap-northeast", "before"), 15_000);
-  }
+  await world.fault("cut", "ap-northeast");
+  await world.write("ap-northeast", "tickets", "stranded", "sold");
   await node.getByText("unreachable").waitFor();
-  hold(await comes(written("us-east", "after"), 30_000), "an isolated node is listed, and its table fails over");
-  await world.fault("heal");
+  // The isolated node may have been the catalogue's leader.
+  await comes(() =>
+    world.run("home", "take", "tickets", "--to", "us-east").then(
+      () => true,
+      () => false,
+    ),
+  );
+  hold(await comes(written("us-east", "after")), "an isolated node is listed, and its table is failed over");
+  await world.heal();
 
   await page.getByRole("link", { name: "Stranded writes" }).click();
   const write = page.getByRole("row").filter({ hasText: "SET tickets:stranded sold" });

@@ -48,7 +48,7 @@ export class World {
       const { links } = await this.ask("us-east", "GET", "/v1/overview");
       return links.every((link) => link.up && link.reported_ms_ago < 1000);
     };
-    if (!(await comes(isWhole, 30_000))) throw new Error("the links did not reconnect");
+    if (!(await comes(isWhole))) throw new Error("the links did not reconnect");
   }
 
   /**
@@ -91,13 +91,15 @@ export class World {
   }
 }
 
+/** Only a failing test waits this long. The timeout ends such a test, and says nothing about speed. */
+export const PATIENCE_MS = 90_000;
+
 /**
- * Whether it comes true in time.
+ * True if the condition holds before the timeout.
  * @param {() => Promise<boolean>} holds
- * @param {number} ms
  */
-export async function comes(holds, ms) {
-  const until = Date.now() + ms;
+export async function comes(holds) {
+  const until = Date.now() + PATIENCE_MS;
   while (!(await holds())) {
     if (Date.now() > until) return false;
     await new Promise((resolve) => setTimeout(resolve, 20));

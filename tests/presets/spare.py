@@ -9,6 +9,7 @@ from types import TracebackType
 from typing import Self
 
 from clients import Client, Doors
+from patience import PATIENCE_S, comes
 from world import Region, World
 
 
@@ -55,7 +56,7 @@ class Program:
             self.process.kill()
             self.process.wait()
 
-    def says(self, word: str, patience_s: float) -> bool:
+    def says(self, word: str, patience_s: float = PATIENCE_S) -> bool:
         """Waits until its output has this word; false if it ends or patience does."""
         deadline = time.monotonic() + patience_s
         while word not in self.log.read_text():
@@ -79,7 +80,7 @@ class OtherWorld:
         data = ["--data", str(home / "data")]
         self.program = Program(home / "log.txt", self.world.lightcone, "dev", "--regions", "us-east", *ports, *data)
         self.program.__enter__()
-        if not self.program.says("ready", 30):
+        if not self.program.says("ready"):
             raise RuntimeError(f"another world does not start: {(home / 'log.txt').read_text()}")
         doors = Doors(self.world, Region("us-east", resp, http))
         self.wait_for_sessions(doors.client())
@@ -87,9 +88,7 @@ class OtherWorld:
 
     def wait_for_sessions(self, client: Client) -> None:
         """A cluster that has just begun has no key to sign with."""
-        deadline = time.monotonic() + 10
-        while not client.attempt("SESSION", "TOKEN").ok and time.monotonic() < deadline:
-            time.sleep(0.02)
+        comes(lambda: client.attempt("SESSION", "TOKEN").ok)
         client.close()
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:

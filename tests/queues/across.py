@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import redis
 from checks import Checks
 from connections import HOMED, client
-from patience import comes
+from patience import PATIENCE_S, comes
 from three_regions import HOME, REGIONS, WEST, ThreeRegions
 
 COUNT = 200
@@ -20,11 +20,15 @@ def popped_twice_is_counted(checks: Checks, world: ThreeRegions) -> None:
     for database in (HOMED, 0):
         client(world, HOME, database).rpush("backlog", *range(COUNT))
         world.settled()
+        if database != HOMED:
+            # Neither region learns of the other's pops, however slowly the workers run.
+            world.fault("cut", WEST)
         with ThreadPoolExecutor() as pool:
             twice = sum(pool.map(work, [client(world, region, database) for region in TWO])) - COUNT
+        world.heal()
         world.settled()
         counted = [client(world, region).info()["elements_popped_twice"] for region in REGIONS]
-        is_right = counted == [twice] * len(REGIONS) and (twice == 0) == (database == HOMED)
+        is_right = counted == [twice] * len(REGIONS) and twice == (0 if database == HOMED else COUNT)
         checks.hold(is_right, f"database {database}: {twice} of {COUNT} jobs are given out twice, and the regions count {counted}")
     checks.hold(comes(lambda: "popped-twice:default" in world.doors[WEST].cli("alarms").out), "an alarm names the table")
 
@@ -83,12 +87,12 @@ def dropped_messages_are_counted(checks: Checks, world: ThreeRegions) -> None:
 
     with other.pubsub() as subscriber:
         subscriber.subscribe("news")
-        subscriber.get_message(timeout=10)
+        subscriber.get_message(timeout=PATIENCE_S)
         world.fault("cut", *TWO)
-        comes(lambda: publish() or dropped() > 3, 30)
+        comes(lambda: publish() or dropped() > 3)
         world.fault("heal")
-        comes(lambda: publish() or published in heard, 30)
-    is_right = 0 < dropped() == published - len(heard) and heard == sorted(set(heard))
+        comes(lambda: publish() or published in heard)
+    is_right = comes(lambda: 0 < dropped() == published - len(heard)) and heard == sorted(set(heard))
     checks.hold(is_right, f"of {published} messages around a cut {len(heard)} come, and {dropped()} are counted as dropped")
 
 

@@ -53,12 +53,11 @@ def hanging_up_loses_no_job(checks: Checks, world: ThreeRegions) -> None:
             client(world, region).client_kill_filter(_id=waiter.id)
         else:
             waiter.hang_up(resets=way == "reset")
-        time.sleep(0.2)
+        comes(lambda region=region: client(world, region).info()["blocked_clients"] == 0)
         home.lpush(key, "job")
         time.sleep(0.3)
-        is_kept = comes(lambda key=key: home.lrange(key, 0, -1) == ["job"], 5)
+        is_kept = comes(lambda key=key: home.lrange(key, 0, -1) == ["job"])
         checks.hold(is_kept, f"a job stays in its queue after a waiting connection in {region} was {way}")
-        comes(lambda region=region: client(world, region).info()["blocked_clients"] == 0)
 
 
 def a_pipeline_waits_too(checks: Checks, world: ThreeRegions) -> None:

@@ -4,16 +4,15 @@ import socket
 import struct
 
 import redis
-from patience import comes
+from patience import PATIENCE_S, comes
 from three_regions import ThreeRegions
 
 # The database whose table has a home.
 HOMED = 1
-WAITS_S = 20
 
 
 def client(world: ThreeRegions, region: str, database: int = 0) -> redis.Redis:
-    return redis.Redis(port=world.doors[region].region.resp_port, db=database, decode_responses=True, socket_timeout=WAITS_S)
+    return redis.Redis(port=world.doors[region].region.resp_port, db=database, decode_responses=True, socket_timeout=PATIENCE_S)
 
 
 class Waiter:
@@ -22,7 +21,7 @@ class Waiter:
     def __init__(self, world: ThreeRegions, region: str, command: str, database: int = 0) -> None:
         observer = client(world, region)
         before = observer.info()["blocked_clients"]
-        self.socket = socket.create_connection(("127.0.0.1", world.doors[region].region.resp_port), WAITS_S)
+        self.socket = socket.create_connection(("127.0.0.1", world.doors[region].region.resp_port), PATIENCE_S)
         self.ask(f"SELECT {database}")
         self.id = int(self.ask("CLIENT ID")[1:])
         self.socket.sendall(f"{command}\r\n".encode())

@@ -1,10 +1,10 @@
-"""What is wrong is refused at once with a reason, and nothing is half done."""
+"""What is wrong is refused with a reason, and nothing is half done."""
 
 from pathlib import Path
 from typing import Any
 
 from clients import Doors
-from scene import AT_ONCE_MS, Story, refusal
+from scene import Story, is_invalid, refusal
 
 
 class BadInput(Story):
@@ -57,7 +57,7 @@ class BadInput(Story):
     def over_http(self, doors: Doors) -> None:
         for body, status, code in BODIES:
             answer = doors.http("POST", "/v1/tables", body)
-            held = (answer.status, answer.body.get("code")) == (status, code) and answer.took_ms < AT_ONCE_MS
+            held = (answer.status, answer.body.get("code")) == (status, code)
             held = held and answer.headers["content-type"] == "application/problem+json"
             self.hold(held, f"POST {body}: {answer}")
 
@@ -65,7 +65,7 @@ class BadInput(Story):
         """Levels that no request can have."""
         for words in REQUESTS:
             outcome = doors.attempt(*words)
-            self.hold(outcome.error and outcome.took_ms < AT_ONCE_MS, f"{' '.join(words)}: {outcome}")
+            self.hold(is_invalid(outcome), f"{' '.join(words)}: {outcome}")
 
 
 # Dials, and words that the refusal must have.

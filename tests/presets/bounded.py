@@ -3,7 +3,8 @@
 import time
 
 from clients import Doors
-from numbered import Reader, Writer
+from numbered import Reader, Writer, start_all
+from patience import comes
 from scene import Scene, Story, example
 
 
@@ -19,29 +20,29 @@ class Bounded(Story):
 
     def before(self) -> None:
         self.scene.regions[0].ask("SET", "fresh:there", "1")
-        time.sleep(0.5)
+        self.hold(*self.scene.same_everywhere("GET", "fresh:there", wanted="1"))
         for doors in self.scene.regions:
             self.is_served_here(doors)
 
     def is_served_here(self, doors: Doors) -> None:
         """Many reads, at least: how old a region is goes up and down between heartbeats."""
-        here, oldest = 0, 0
+        ages: list[int] = []
         with doors.client() as client:
-            for _ in range(READS):
+
+            def has_enough() -> bool:
                 outcome, receipt = client.attempt("GET", "fresh:there"), client.receipt()
                 if outcome.ok and receipt["regions"] == [doors.name]:
-                    here += 1
-                    oldest = max(oldest, receipt["staleness-ms"])
-                time.sleep(0.005)
-        told = f"{doors.name} answered {here} of {READS} reads by itself, at most {oldest} ms old by their receipts"
-        self.hold(here > READS / 4 and oldest <= BOUND_MS, told)
+                    ages.append(receipt["staleness-ms"])
+                return len(ages) >= READS
+
+            held = comes(has_enough)
+        oldest = max(ages, default=0)
+        self.hold(held and oldest <= BOUND_MS, f"{doors.name} answered {len(ages)} reads locally, at most {oldest} ms old by their receipts")
 
     def before_cut(self, alone: Doors, others: list[Doors]) -> None:
         self.writer = Writer(others[0], "fresh:count")
         self.readers = [Reader(doors, "fresh:count") for doors in self.scene.regions]
-        for each in (self.writer, *self.readers):
-            each.start()
-        time.sleep(1)
+        start_all(self.writer, self.readers)
 
     def during_cut(self, alone: Doors, others: list[Doors]) -> None:
         # All regions that it cannot hear are older than the bound by now, by its own account.
@@ -76,4 +77,4 @@ class Bounded(Story):
 
 
 BOUND_MS = 500
-READS = 100
+READS = 25

@@ -40,13 +40,23 @@ class Explained(Story):
         return f"p50 <= {self.scene.nearest_rtt_ms(doors, 1) + 2:.1f}"
 
     def agrees(self, doors: Doors, table: str, kind: str, figure: Figure) -> None:
-        """Not below what light needs, and about what the measured round trips say."""
-        floors = doors.table(table)["explanation"]["floors"]
-        floor = next(row for row in floors if row["region"] == doors.name)
-        least, told = floor[f"{kind}_floor_ms"], floor[f"{kind}_measured_ms"]
-        held = told is not None and least <= figure.p50 and abs(figure.p50 - told) <= SLACK_MS + told * SLACK_PART
+        """Neither the clients nor the node measure less than light needs, and the node's estimate is the emulated round trip
+        to the last region that the command needs."""
+
+        def estimate() -> tuple[float, float | None, float]:
+            told = doors.table(table)["explanation"]
+            floor = next(row for row in told["floors"] if row["region"] == doors.name)
+            needed = told["write_acks" if kind == "write" else "read_answers"]
+            return floor[f"{kind}_floor_ms"], floor[f"{kind}_measured_ms"], self.scene.nearest_rtt_ms(doors, needed - 1)
+
+        def is_right() -> bool:
+            least, told, emulated = estimate()
+            return told is not None and least <= min(told, figure.p50) and abs(told - emulated) <= SLACK_MS + emulated * SLACK_PART
+
+        held = comes(is_right)
+        least, told, emulated = estimate()
         claim = f"{table}: {kind} in {doors.name} {figure.p50:.1f} ms at the median, by light {least}, by round trips {told}"
-        self.hold(held, claim)
+        self.hold(held and figure.p50 >= emulated * (1 - SLACK_PART), claim)
 
     def during_cut(self, alone: Doors, others: list[Doors]) -> None:
         """Two regions are lost to the one, one to the two. Whether they go on is what `table show` says."""
@@ -74,7 +84,7 @@ class Explained(Story):
     def afterwards(self) -> None:
         """Nobody writes any more, so no write is in one region only."""
         for doors in self.scene.regions:
-            held = comes(lambda doors=doors: doors.table("geode")["explanation"]["rpo_writes"] == 0, 10)
+            held = comes(lambda doors=doors: doors.table("geode")["explanation"]["rpo_writes"] == 0)
             told = doors.table("geode")["explanation"]
             self.hold(held, f"RPO of geode in {doors.name}: {told['rpo']}; {told['wan_bytes_per_write']} WAN bytes per write")
 
@@ -99,6 +109,6 @@ def took(outcome: Outcome) -> float:
 
 
 SAMPLES = 25
-# What a busy machine may add to a median, or to the round trips that a node measures; less than between two distances.
+# How close a node's measured round trip must come to the emulated one; less than the difference between two distances.
 SLACK_MS = 25.0
 SLACK_PART = 0.2

@@ -4,6 +4,7 @@ import time
 
 from clients import Doors
 from numbered import Writer
+from patience import comes
 from scene import Story
 
 
@@ -67,7 +68,7 @@ class FullGeode(Story):
     def before_kill(self, dead: Doors, others: list[Doors]) -> None:
         self.writer = Writer(dead, "geode:killed", pause_s=0.002)
         self.writer.start()
-        time.sleep(0.5)
+        comes(lambda: len(self.writer.numbers) >= 100)
 
     def during_kill(self, dead: Doors, others: list[Doors]) -> None:
         self.writer.end()

@@ -45,7 +45,7 @@ class Identity(Story):
     def wrong_certificate(self, first: Doors, second: Doors) -> None:
         home, _ = self.copied(second, "wrong-certificate", certificate_of=first)
         with self.server(home) as server:
-            ended = comes(lambda: server.process.poll() is not None, 10)
+            ended = comes(lambda: server.process.poll() is not None)
         said = server.log.read_text().strip().splitlines()[-1]
         held = ended and server.process.returncode != 0 and "certificate" in said and first.name in said
         self.hold(held, f"a server for {second.name} with the certificate of {first.name} does not start: {said}")
@@ -55,7 +55,7 @@ class Identity(Story):
         home, region = self.copied(doors, "claimed-twice", certificate_of=doors)
         with self.server(home) as server:
             second = Doors(self.scene.world, region)
-            started = server.says("ready", 10)
+            started = server.says("ready")
             accepted, refusals = self.keeps_trying(second) if started else (0, {server.log.read_text()[-300:]})
             said = "; ".join(sorted(refusals))[-300:]
             self.hold(not accepted and refusals, f"a second node {doors.name} took {accepted} writes, and says: {said}")
@@ -64,7 +64,7 @@ class Identity(Story):
         outcome = doors.attempt("SET", "geode:true", "3")
         self.hold(outcome.ok, f"and afterwards: {outcome}")
         self.hold(*self.scene.same_everywhere("GET", "geode:true", wanted="3"))
-        equal, told = settled(self.scene.world.regions, 10)
+        equal, told = settled(self.scene.world.regions)
         self.hold(equal, f"all regions are equal: {told}")
 
     def keeps_trying(self, second: Doors) -> tuple[int, set[str]]:

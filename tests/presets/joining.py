@@ -26,7 +26,7 @@ class Joining(Story):
         self.used_token_is_refused(token, link)
         command = [self.scene.world.lightcone, "server", "--config", str(self.home / "node.toml")]
         with Program(self.home / "log.txt", *command) as server:
-            if not server.says("ready", 20):
+            if not server.says("ready"):
                 self.hold(False, f"the fourth region starts: {server.log.read_text()[-500:]}")
                 return
             fourth = Doors(self.scene.world, Region(NAME, self.resp, self.http))
@@ -49,18 +49,18 @@ class Joining(Story):
 
     def takes_part(self, fourth: Doors) -> None:
         everyone = [*self.scene.regions, fourth]
-        listed = comes(lambda: all(NAME in self.listed(doors) for doors in everyone), 10)
+        listed = comes(lambda: all(NAME in self.listed(doors) for doors in everyone))
         self.hold(listed, f"region list in every region: {self.listed(everyone[0])}")
-        votes = comes(lambda: all(NAME in self.voters(doors) for doors in everyone), 15)
+        votes = comes(lambda: all(NAME in self.voters(doors) for doors in everyone))
         self.hold(votes, f"it votes on the catalogue: {self.voters(fourth)}")
-        equal, told = settled([doors.region for doors in everyone], 20)
+        equal, told = settled([doors.region for doors in everyone])
         self.hold(equal, f"it has all data: {told}")
         tables = [{t["name"]: t["version"] for t in doors.http("GET", "/v1/tables").body["tables"]} for doors in everyone]
         self.hold(all(each == tables[0] for each in tables), f"it has all {len(tables[0])} tables")
         refused = fourth.attempt("GET", "narrow:x")
         self.hold(refused.refused_as("ELSEWHERE"), f"it is on no table's list of regions: {refused}")
         # Its tables and its vote are there a moment before the confirmation that its id is its own.
-        writes = comes(lambda: fourth.attempt("SET", "geode:from-the-fourth", "1").ok, 15)
+        writes = comes(lambda: fourth.attempt("SET", "geode:from-the-fourth", "1").ok)
         self.hold(writes, "it takes writes")
         self.hold(*self.scene.same_everywhere("GET", "geode:from-the-fourth", wanted="1"))
         self.all_hold(4)
@@ -85,10 +85,10 @@ class Joining(Story):
         told = self.scene.regions[1].cli("region", "remove", NAME)
         everyone = self.scene.regions
         gone = comes(
-            lambda: all(len(self.listed(doors)) == 3 and len(self.voters(doors)) == 3 for doors in everyone), 15
+            lambda: all(len(self.listed(doors)) == 3 and len(self.voters(doors)) == 3 for doors in everyone)
         )
         self.hold(told.code == 0 and gone, f"region remove {NAME}: {told if told.code else self.listed(everyone[0])}")
-        refused = comes(lambda: fourth.attempt("SET", "geode:removed", "1").refused_as("UNAVAILABLE"), 10)
+        refused = comes(lambda: fourth.attempt("SET", "geode:removed", "1").refused_as("UNAVAILABLE"))
         self.hold(refused, f"the region that was removed takes no writes: {fourth.attempt('SET', 'geode:removed', '1')}")
         self.all_hold(3)
         for doors in everyone:

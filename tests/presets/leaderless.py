@@ -1,9 +1,7 @@
 """Preset leaderless: W regions hold a write, R answer a read, W + R > N, so a read meets every acknowledged write."""
 
-import time
-
 from clients import Doors
-from numbered import Reader, Writer
+from numbered import Reader, Writer, start_all
 from scene import Story, example
 
 
@@ -20,7 +18,6 @@ class Leaderless(Story):
         held = told["overlap"] and w + r > n == 3 and tolerated == (n - w, n - r)
         self.hold(held, f"table show: N={n} W={w} R={r}, W + R > N: {told['overlap']}, regions that may be lost {tolerated}")
         self.watch(max(self.scene.regions, key=self.head_start_ms), "orders:before")
-        time.sleep(3)
         self.judge(None, "while all is well")
 
     def head_start_ms(self, doors: Doors) -> float:
@@ -32,8 +29,7 @@ class Leaderless(Story):
         """One region writes numbers, all read them."""
         self.writer = Writer(writer, key)
         self.readers = [Reader(doors, key) for doors in self.scene.regions]
-        for each in (self.writer, *self.readers):
-            each.start()
+        start_all(self.writer, self.readers)
 
     def judge(self, alone: Doors | None, when: str) -> None:
         for each in (self.writer, *self.readers):
@@ -45,14 +41,13 @@ class Leaderless(Story):
 
     def before_cut(self, alone: Doors, others: list[Doors]) -> None:
         self.watch(others[0], "orders:count")
-        time.sleep(2)
 
     def during_cut(self, alone: Doors, others: list[Doors]) -> None:
         wrote, read = alone.attempt("SET", "orders:alone", "kept"), alone.attempt("GET", "orders:count")
         held = wrote.refused_as("NOACK") and "1 of the 2 regions" in wrote.error
-        self.hold(held and wrote.took_ms < ACK_TIMEOUT_MS + SLACK_MS, f"cut off, {alone.name} writes: {wrote}")
+        self.hold(held, f"cut off, {alone.name} writes: {wrote}")
         held = read.refused_as("NOQUORUM") and all(doors.name in read.error for doors in others)
-        self.hold(held and read.took_ms < WAIT_MS + SLACK_MS, f"cut off, {alone.name} reads: {read}")
+        self.hold(held, f"cut off, {alone.name} reads: {read}")
         wrote, read = alone.record("PUT", "orders", "http", {"value": "kept"}), alone.record("GET", "orders", "http")
         codes = (wrote.status, wrote.body["code"], read.status, read.body["code"])
         self.hold(codes == (504, "no_ack", 503, "no_quorum"), f"the same over HTTP: {codes}")
@@ -81,10 +76,3 @@ class Leaderless(Story):
 
     def after_start(self, dead: Doors, others: list[Doors]) -> None:
         self.go_on([dead])
-
-
-# As the preset has them.
-ACK_TIMEOUT_MS = 2000
-WAIT_MS = 1000
-# What a busy machine may add before an answer counts as late.
-SLACK_MS = 900

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from clients import Doors, Outcome
+from patience import comes
 
 
 class Endless(threading.Thread):
@@ -106,3 +107,10 @@ class Reader(Endless):
         """Answers below an earlier one."""
         numbers = [look.number for look in self.answered()]
         return [f"{self.doors.name} read {b} after {a}" for a, b in pairwise(numbers) if b < a]
+
+
+def start_all(writer: Writer, readers: list[Reader]) -> None:
+    """Starts them, and waits until each has twenty successful replies."""
+    for each in (writer, *readers):
+        each.start()
+    comes(lambda: min(len(writer.numbers), *(len(reader.answered()) for reader in readers)) >= 20)

@@ -48,11 +48,11 @@ class AckChange(Story):
         for flow in flows:
             flow.start()
         for place, ack in enumerate(ACKS[1:]):
-            time.sleep(PHASE_S)
+            await_level(flows, ACKS[place])
             doors = self.scene.regions[place]
             told = doors.cli("table", "alter", "flow", "--ack", ack, "--expect-version", str(place + 1))
             self.hold(told.code == 0, f"{doors.name} changes ack to {ack}: {version(told)}")
-        time.sleep(PHASE_S)
+        await_level(flows, ACKS[-1])
         for flow in flows:
             flow.end()
         for flow in flows:
@@ -110,7 +110,7 @@ class Collapse(Story):
         self.hold(held, f"the dry run counts {counted} and leaves {both} siblings")
         done = third.cli("table", "alter", "drain", "--merge", "lww", "--collapse")
         self.hold(done.code == 0, f"with --collapse in {third.name}: {version(done)}")
-        time.sleep(0.5)
+        await_level(flows, "local")
         for flow in flows:
             flow.end()
             told = f"{flow.doors.name}: {len(flow.acknowledged)} writes meanwhile, {len(flow.errors)} refused"
@@ -121,7 +121,7 @@ class Collapse(Story):
     def is_collapsed(self) -> None:
         """One value of each key everywhere, the other in every ledger, and the change in the history."""
         one = comes(
-            lambda: all(len(doors.ask("SIBLINGS", key)[1]) == 1 for doors in self.scene.regions for key in self.keys), 10
+            lambda: all(len(doors.ask("SIBLINGS", key)[1]) == 1 for doors in self.scene.regions for key in self.keys)
         )
         self.hold(one, f"the {KEYS} keys have one value in every region")
         for doors in self.scene.regions:
@@ -133,6 +133,12 @@ class Collapse(Story):
         history = self.scene.regions[0].cli("table", "history", "drain").json["history"]
         kept = [(entry["version"], entry["policy"]["merge"]) for entry in history]
         self.hold(kept == [(1, "siblings"), (2, "lww")], f"table history: {kept}")
+
+
+def await_level(flows: list[Flow], ack: str) -> None:
+    """Waits until five more writes of each flow were acknowledged at this level."""
+    before = [len(flow.levels) for flow in flows]
+    comes(lambda: all(sum(level == ack for level, _ in flow.levels[at:]) >= 5 for flow, at in zip(flows, before, strict=True)))
 
 
 def version(told: Told) -> str:
@@ -151,13 +157,12 @@ def arrived(story: Story, flows: list[Flow]) -> None:
             found.update(zip(keys, doors.ask("MGET", *keys), strict=True))
             return found == wanted
 
-        comes(all_there, 10)
+        comes(all_there)
         missing = [key for key in keys if found.get(key) != wanted[key]]
         told = f"{doors.name}: of {len(keys)} acknowledged writes {len(missing)} are missing"
         story.hold(not missing, f"{told}{example(missing)}")
 
 
 ACKS = ("local", "majority", "all", "local")
-PHASE_S = 1.2
 APART_S = 0.02
 KEYS = 3

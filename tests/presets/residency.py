@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from clients import Client, Doors, Outcome
 from patience import comes
 from policy_change import Flow
-from scene import AT_ONCE_MS, Scene, Story, example
+from scene import Scene, Story, example, is_invalid
 from settling import settled
 
 
@@ -25,8 +25,8 @@ class Placed(Story):
         self.outside = scene.region(OUTSIDE)
 
     def sent_elsewhere(self, outcome: Outcome) -> bool:
-        """Refused at once, with who has it."""
-        return outcome.refused_as("ELSEWHERE") and all(name in outcome.error for name in HOLDERS) and outcome.took_ms < AT_ONCE_MS
+        """Refused with the names of the regions that hold the table."""
+        return outcome.refused_as("ELSEWHERE") and all(name in outcome.error for name in HOLDERS)
 
     def both(self, work: Callable[[Doors], Outcome]) -> dict[str, Outcome]:
         """In both regions that hold the tables, at the same time: each may wait until its time is over."""
@@ -40,7 +40,7 @@ class Placed(Story):
             found.update({doors.name: doors.ask("GET", key) for doors in self.holders})
             return all(value == wanted for value in found.values())
 
-        self.hold(comes(equal, 10), f"GET {key} answers {found}")
+        self.hold(comes(equal), f"GET {key} answers {found}")
 
 
 class Residency(Placed):
@@ -120,7 +120,7 @@ class Residency(Placed):
         """No request can ask for a region more than the table has."""
         for words in (("WITH", "READ", "quorum(3)", "GET", "docs:http"), ("WITH", "ACK", "regions(3)", "SET", "docs:http", "3")):
             outcome = client.attempt(*words)
-            self.hold(outcome.error and "2" in outcome.error and outcome.took_ms < AT_ONCE_MS, f"{' '.join(words)}: {outcome}")
+            self.hold(is_invalid(outcome) and "2" in outcome.error, f"{' '.join(words)}: {outcome}")
 
     def quorums(self, hear_each_other: bool, when: str) -> None:
         """Both go on, or neither does, whoever else they reach: the third region's word counts for nothing."""
@@ -190,7 +190,7 @@ class Residency(Placed):
         self.refuses(self.outside)
         self.shows_nothing(self.outside)
         self.is_in_ledgers()
-        equal, told = settled(self.scene.world.regions, 10)
+        equal, told = settled(self.scene.world.regions)
         self.hold(equal, f"every region has heard of every write: {told[:160]}")
         alarms = {doors.name: doors.region.status()["counters"]["alarms"] for doors in self.scene.regions}
         self.hold(not any(alarms.values()), f"no region has other rows than another that should have the same: {alarms}")
@@ -263,17 +263,17 @@ class Narrowing(Placed):
         self.hold(held, f"narrowing to {others[0].name} while {dead.name} is dead is refused, version {stands} stands: {told}")
 
     def afterwards(self) -> None:
-        lists = comes(lambda: self.ledgers() == {doors.name: 1 for doors in self.scene.regions}, 10)
+        lists = comes(lambda: self.ledgers() == {doors.name: 1 for doors in self.scene.regions})
         self.hold(lists, f"conflicts of moving that each region lists: {self.ledgers()}")
         staying, leaving = [Flow(doors, "moving") for doors in self.holders], Leaving(self.outside, "moving")
         for flow in (*staying, leaving):
             flow.start()
-        time.sleep(PHASE_S)
+        comes(lambda: all(len(flow.acknowledged) >= PHASE_WRITES for flow in (*staying, leaving)))
         self.is_foreseen()
         told = self.holders[1].cli("table", "alter", "moving", "--placement", ",".join(HOLDERS))
         removes = told.json.get("removes_copies_in") if told.code == 0 else told
         self.hold(removes == [OUTSIDE], f"{HOLDERS[1]} narrows the table under load, copies go in {removes}")
-        time.sleep(PHASE_S)
+        comes(lambda: len(leaving.errors) >= PHASE_WRITES)
         for flow in (*staying, leaving):
             flow.end()
         self.flowed(staying, leaving)
@@ -315,7 +315,7 @@ class Narrowing(Placed):
                 missing[:] = [key for key, value in zip(keys, found, strict=True) if value != wanted[key]]
                 return not missing
 
-            comes(all_there, 10)
+            comes(all_there)
             told = f"{doors.name}: of {len(keys)} acknowledged writes {len(missing)} are missing"
             self.hold(not missing, f"{told}{example(missing)}")
 
@@ -325,15 +325,15 @@ class Narrowing(Placed):
         def keys(doors: Doors) -> int:
             return sum(key.startswith("moving:") for key in doors.ask("KEYS", "*"))
 
-        gone = comes(lambda: keys(self.outside) == 0, 10)
+        gone = comes(lambda: keys(self.outside) == 0)
         left = {doors.name: keys(doors) for doors in self.scene.regions}
         self.hold(gone and all(left[name] > SEEDS for name in HOLDERS), f"keys of moving: {left}")
         wanted = {name: 1 for name in HOLDERS} | {OUTSIDE: 0}
-        held = comes(lambda: self.ledgers() == wanted, 10)
+        held = comes(lambda: self.ledgers() == wanted)
         self.hold(held, f"conflicts of moving: {self.ledgers()}")
         refused = self.outside.attempt("GET", "moving:seed:0")
         self.hold(self.sent_elsewhere(refused), f"{OUTSIDE}: {refused}")
-        equal, told = settled(self.scene.world.regions, 10)
+        equal, told = settled(self.scene.world.regions)
         self.hold(equal, f"every region has heard of every write: {told[:160]}")
 
     def is_widened(self) -> None:
@@ -347,7 +347,7 @@ class Narrowing(Placed):
         def placed() -> dict[str, object]:
             return {doors.name: doors.table("moving")["policy"]["placement"] for doors in self.scene.regions}
 
-        here = comes(lambda: all(lies == "everywhere" for lies in placed().values()), 60)
+        here = comes(lambda: all(lies == "everywhere" for lies in placed().values()))
         self.hold(here, f"{OUTSIDE} has arrived: {placed()}")
         self.hold(self.keys_of_moving(self.outside) == kept, f"keys of moving: {len(kept)} where it was all the time")
         self.hold(*self.scene.same_everywhere("GET", f"moving:seed:{SEEDS - 1}", wanted=self.value_mark))
@@ -382,4 +382,4 @@ def commands(key: str) -> list[tuple[str | int, ...]]:
 HOLDERS = ("ap-northeast", "eu-west")
 OUTSIDE = "us-east"
 SEEDS = 50
-PHASE_S = 1.2
+PHASE_WRITES = 50

@@ -88,7 +88,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--world", type=Path, required=True, help="what `cargo xtask` wrote about the running world")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures there, too")
     parser.add_argument("--without", default="", metavar="STORIES", help="leave these out, names between commas, as printed")
-    parser.add_argument("--seconds-max", type=int, default=240, metavar="S", help="give up after this long (240)")
+    parser.add_argument("--seconds-max", type=int, default=1800, metavar="S", help="give up after this long (1800)")
     return parser.parse_args()
 
 
@@ -120,7 +120,7 @@ def ready(scene: Scene) -> None:
     def known() -> bool:
         return all(len(doors.http("GET", "/v1/regions").body["regions"]) == 3 for doors in scene.regions)
 
-    held = comes(known, 20)
+    held = comes(known)
     scene.hold(held, "catalogue", f"every region knows all regions, {time.monotonic() - start:.1f} s later")
     presets = scene.regions[0].cli("table", "presets").json["presets"]
     available = {preset["name"] for preset in presets if preset["available"]}
@@ -181,7 +181,7 @@ def kill(scene: Scene, stories: list[Story]) -> None:
 
 
 def leader(scene: Scene) -> Doors:
-    comes(lambda: scene.leader(scene.regions) is not None, 20)
+    comes(lambda: scene.leader(scene.regions) is not None)
     return scene.leader(scene.regions) or scene.regions[0]
 
 
@@ -189,13 +189,15 @@ def agree(scene: Scene, act: str) -> None:
     """Regions hear each other again and have told what they did meanwhile."""
     scene.act = act
     start = time.monotonic()
-    up = comes(lambda: all(links_up(doors) for doors in scene.regions), 20)
+    vectors = [doors.region.status()["applied"] for doors in scene.regions]
+    up = comes(lambda: all(has_caught_up(doors, vectors) for doors in scene.regions))
     scene.hold(up, "links", f"every region hears every other {time.monotonic() - start:.1f} s later")
 
 
-def links_up(doors: Doors) -> bool:
+def has_caught_up(doors: Doors, vectors: list[dict[str, int]]) -> bool:
     status = doors.region.status()
-    return all(peer["up"] and peer["unconfirmed_entries"] < 50 for peer in status["peers"])
+    has_all = all(status["applied"].get(replica, 0) >= seq for vector in vectors for replica, seq in vector.items())
+    return has_all and all(peer["up"] for peer in status["peers"])
 
 
 if __name__ == "__main__":

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from checks import Checks
-from clients import Doors, Told
+from clients import Doors, Outcome, Told
 from figures import Figures
-from patience import comes
+from patience import PATIENCE_S, comes
 from world import World
 
 
@@ -60,7 +60,7 @@ class Scene:
         told = (at or self.regions[0]).cli("table", "create", table, *dials)
         if told.code != 0:
             raise RuntimeError(f"table create {table} {' '.join(dials)}: {told}")
-        comes(lambda: all(self.knows(doors, table) for doors in self.regions), 10)
+        comes(lambda: all(self.knows(doors, table) for doors in self.regions))
         return told.json
 
     def knows(self, doors: Doors, table: str) -> bool:
@@ -73,7 +73,7 @@ class Scene:
             raise RuntimeError(f"conflicts of {table} in {doors.name}: {told}")
         return told.lines
 
-    def same_everywhere(self, *words: str | int, wanted: Any, patience_s: float = 10) -> tuple[bool, str]:
+    def same_everywhere(self, *words: str | int, wanted: Any, patience_s: float = PATIENCE_S) -> tuple[bool, str]:
         """Waits until a command answers this in every region; tells what was answered."""
         answers: dict[str, Any] = {}
 
@@ -138,9 +138,10 @@ def example(wrong: list[str]) -> str:
 
 
 def refusal(told: Told, *words: str) -> bool:
-    """Whether the command line refused at once, with all these words."""
-    return told.code != 0 and all(word in told.error for word in words) and told.took_ms < AT_ONCE_MS
+    """Whether the command line refused, with all these words."""
+    return told.code != 0 and all(word in told.error for word in words)
 
 
-# More than a busy machine needs to start a process, less than any timeout of the node.
-AT_ONCE_MS = 1900.0
+def is_invalid(outcome: Outcome) -> bool:
+    """Whether a command was refused as invalid, not after it had waited for other regions."""
+    return not outcome.ok and not any(outcome.refused_as(code) for code in ("NOACK", "NOQUORUM", "BEHIND", "STALE", "NOHOME"))

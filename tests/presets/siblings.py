@@ -65,7 +65,7 @@ class Siblings(Story):
         context, _ = at.ask("SIBLINGS", key)
         left = at.ask("RESOLVE", key, context, "both")
         held, told = self.scene.same_everywhere("GET", key, wanted="both")
-        one = comes(lambda: all(len(doors.ask("SIBLINGS", key)[1]) == 1 for doors in self.scene.regions), 10)
+        one = comes(lambda: all(len(doors.ask("SIBLINGS", key)[1]) == 1 for doors in self.scene.regions))
         self.hold(held and one and left == 1, f"RESOLVE {context} in {at.name} leaves {left}; {told}, nothing beside it")
 
     def resolved_late(self, key: str, at: Doors, late: Doors) -> None:

@@ -167,7 +167,7 @@ def by_journal(scene: Scene, source: Node, receiver: Node, many_bytes: int) -> f
     scene.wait(lambda: int(status(receiver)["counters"]["entries_applied"]) >= wanted, "large values are there", 120, tell=False)
     took = time.monotonic() - began
     to.delete(*[f"large:{number}" for number in range(LARGE_KEYS)])
-    scene.wait(lambda: status(receiver)["digest"] == status(source)["digest"], "and gone again", 60, tell=False)
+    scene.wait(lambda: status(receiver)["digest"] == status(source)["digest"], "and gone again", tell=False)
     return took
 
 

@@ -22,8 +22,8 @@ def lost(run: Any) -> None:
     for book in books:
         book.write(300)
     with client(eu) as there:
-        scene.wait(lambda: there.set("alone:1", "here") and there.set("shared:1", "both"), "both tables are written to", 10, tell=False)
-    scene.wait(lambda: read(ap, "shared:1") == "both", f"{AP} has what {EU} wrote", 10)
+        scene.wait(lambda: there.set("alone:1", "here") and there.set("shared:1", "both"), "both tables are written to", tell=False)
+    scene.wait(lambda: read(ap, "shared:1") == "both", f"{AP} has what {EU} wrote")
 
     scene.links.cut(eu, ap)
     with client(eu) as there:
@@ -31,7 +31,7 @@ def lost(run: Any) -> None:
             pipe = there.pipeline(transaction=True)
             pipe.set(f"shared:late:{number}", "only here").set(f"open:{number}", "everywhere")
             pipe.execute()
-    scene.wait(lambda: read(us, f"open:{WRITES - 1}") == "everywhere", f"{US} has what it may have of {WRITES} writes more", 10)
+    scene.wait(lambda: read(us, f"open:{WRITES - 1}") == "everywhere", f"{US} has what it may have of {WRITES} writes more")
     eu.kill()
     scene.hold(client(us).set("open:after", "1"), f"{US} writes on")
 
@@ -40,10 +40,10 @@ def lost(run: Any) -> None:
         return code != 0 and '"alone"' in told and "--anew-in" in told
 
     # It may have led the control plane, which decides nothing until another one leads.
-    scene.wait(refused, "it is not taken out just like that: the table that it alone holds is named, and what to say", 30)
+    scene.wait(refused, "it is not taken out just like that: the table that it alone holds is named, and what to say")
     scene.decided("region", "remove", EU, "--anew-in", AP, *at)
     scene.nodes.remove(eu)
-    scene.wait(lambda: read(ap, "open:after") == "1", f"{AP} gets what {US} wrote after it", 30)
+    scene.wait(lambda: read(ap, "open:after") == "1", f"{AP} gets what {US} wrote after it")
     scene.hold(read(ap, f"open:{WRITES - 1}") == "everywhere", "and of the last writes what is left of them")
     without = status(ap)["counters"]["entries_incomplete"]
     counted = scrape(ap)["lightcone_entries_incomplete_total"]
@@ -55,12 +55,12 @@ def lost(run: Any) -> None:
     scene.hold(f"region {EU} was lost" in notes, f"its history says so: {notes.strip()}")
     for table in ("alone", "shared"):
         scene.decided("table", "alter", table, "--placement", "everywhere", *at)
-    scene.wait(lambda: (read(us, "alone:2"), read(us, "shared:1")) == ("anew", "both"), "tables move again", 30)
+    scene.wait(lambda: (read(us, "alone:2"), read(us, "shared:1")) == ("anew", "both"), "tables move again")
     scene.books = [book for book in scene.books if book.node is not eu]
     for book in scene.books:
         book.write(300)
     scene.nobody_complains("lost")
-    scene.wait(lambda: status(us)["digest"] == status(ap)["digest"], "both regions are equal once they hold the same", 30)
+    scene.wait(lambda: status(us)["digest"] == status(ap)["digest"], "both regions are equal once they hold the same")
     scene.end()
 
 

@@ -13,7 +13,7 @@ from book import SHARED_COUNTERS, Book
 from checks import Checks
 from cluster import Node, Sizes, copy_of, spare_ports
 from commands import Lightcone
-from patience import comes
+from patience import PATIENCE_S, comes
 from settling import settled
 
 MIB = 1 << 20
@@ -65,7 +65,7 @@ class Scene:
 
     def ready(self, node: Node) -> None:
         try:
-            self.wait(lambda: status(node)["takes_writes"], f"{node.name} takes writes", 30, tell=False)
+            self.wait(lambda: status(node)["takes_writes"], f"{node.name} takes writes", tell=False)
         except RuntimeError as error:
             told = status(node)
             raise RuntimeError(f"{error}: {told['trouble']} {told['control_plane']}") from error
@@ -85,7 +85,7 @@ class Scene:
 
     def decided(self, *words: str) -> Any:
         """What the catalogue decides; a cluster that has just lost its leader decides nothing for a moment."""
-        deadline = time.monotonic() + 40
+        deadline = time.monotonic() + PATIENCE_S
         while True:
             code, told, error = self.lightcone.json(*words)
             if code == 0:
@@ -121,7 +121,7 @@ class Scene:
         self.books.append(book)
         return book
 
-    def outgrow(self, books: list[Book], seconds: float = 40) -> None:
+    def outgrow(self, books: list[Book], seconds: float = 5 * PATIENCE_S) -> None:
         """Writes until every journal has dropped what was written since we began, and more."""
         ends = {book.name: position(book.node) for book in books}
         deadline = time.monotonic() + seconds
@@ -139,7 +139,7 @@ class Scene:
         self.checks.hold(held, claim)
         return held
 
-    def wait(self, until: Callable[[], Any], what: str, seconds: float, tell: bool = True) -> None:
+    def wait(self, until: Callable[[], Any], what: str, seconds: float = PATIENCE_S, tell: bool = True) -> None:
         """Claims that something becomes true in time. What is not worth telling must be true for the story to go on."""
 
         def true() -> Any:
@@ -154,7 +154,7 @@ class Scene:
         elif not held:
             raise RuntimeError(f"not within {seconds:g} s: {what}")
 
-    def ends_equal(self, what: str, seconds: float = 60, quietly: bool = True) -> None:
+    def ends_equal(self, what: str, seconds: float = PATIENCE_S, quietly: bool = True) -> None:
         """Everybody rests; then all regions have the same, every key is what it must be, and nobody complains (`quietly`)."""
         for book in self.books:
             book.rest()

@@ -37,7 +37,7 @@ def rotten(run: Any) -> None:
         told = [[each["found"] for each in status(node)["diverged"]] for node in (us, eu, ap)]
         return [len(each) for each in told] == [1, 2, 1] and all(found for each in told for found in each)
 
-    scene.wait(found, f"all three know that {EU} differs, and by what", 40)
+    scene.wait(found, f"all three know that {EU} differs, and by what")
     told = {node.name: status(node) for node in (us, eu, ap)}
     each = [region["found"] for node in told.values() for region in node["diverged"]]
     right = all((it["records"], it["rows"], it["examples"]) == (1, 1, ["note:17"]) for it in each)
@@ -45,6 +45,7 @@ def rotten(run: Any) -> None:
     scene.hold("are corrupt" in told[EU]["trouble"], f"{EU} says that its disk is wrong: {told[EU]['trouble'][:60]}...")
     scene.hold(EU in told[US]["trouble"] and "note:17" in told[US]["trouble"], f"{US} says: {told[US]['trouble'][:100]}...")
     # The log is written a moment after it is known, and once only however long one looks.
+    scene.wait(lambda: "note:17" in us.log.read_text(errors="replace"), f"{US} logs it", tell=False)
     time.sleep(1)
     logged = [line for line in us.complaints() if "note:17" in line]
     scene.hold(len(logged) == 1, f"{US} logged it once {logged if len(logged) != 1 else ''}")
@@ -63,7 +64,7 @@ def rotten(run: Any) -> None:
     def quiet() -> bool:
         return all(not status(node)["diverged"] and not status(node)["trouble"] for node in scene.nodes)
 
-    scene.wait(quiet, "no region says any more that something differs", 20)
+    scene.wait(quiet, "no region says any more that something differs")
     scene.hold(command(scene, 0, "repair", "--at", url(us)).strip().endswith("no differences found; 0 B received"), "another repair finds nothing")
     run.figures["rotten"] = {"repair": status(eu)["repair"]}
     scene.end()
@@ -95,11 +96,11 @@ def refusals(scene: Scene, eu: Any) -> None:
         scene.hold(part in said, f"--from {region}: {said.splitlines()[0]}")
     ap = scene.cluster.named(AP)
     scene.links.cut(eu, ap)
-    scene.wait(lambda: not all(peer["up"] for peer in status(eu)["peers"]), f"{EU} has lost {AP}", 30, tell=False)
+    scene.wait(lambda: not all(peer["up"] for peer in status(eu)["peers"]), f"{EU} has lost {AP}", tell=False)
     said = command(scene, 1, "repair", "--at", url(eu), "--from", AP)
     scene.hold(f"{AP} is unreachable" in said, f"--from {AP}, which is cut off: {said.splitlines()[0]}")
     scene.links.cut(eu, ap, cut=False)
-    scene.wait(lambda: all(peer["up"] for peer in status(eu)["peers"]), f"{EU} has {AP} again", 30, tell=False)
+    scene.wait(lambda: all(peer["up"] for peer in status(eu)["peers"]), f"{EU} has {AP} again", tell=False)
 
 
 def command(scene: Scene, code: int, *words: str) -> str:

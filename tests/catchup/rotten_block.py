@@ -44,7 +44,7 @@ def rotten_block(run: Any) -> None:
     for other in (us, ap):
         scene.links.cut(eu, other, cut=False)
     began = time.monotonic()
-    scene.wait(lambda: status(eu)["disk"]["mending"] is None, f"{EU} has everything again", 60)
+    scene.wait(lambda: status(eu)["disk"]["mending"] is None, f"{EU} has everything again")
     took = time.monotonic() - began
     scene.ends_equal("mended", quietly=False)
     told = status(eu)
@@ -69,8 +69,8 @@ def rotten_block(run: Any) -> None:
 def alone(scene: Scene, eu: Any) -> None:
     """What it does while nobody can help."""
     there = client(eu)
-    scene.wait(lambda: examined(there)["refused"] > 0, f"{EU} refuses some keys", 10)
-    scene.wait(lambda: status(eu)["disk"]["rebuilds"] == 1, f"{EU} has rebuilt its store", 30)
+    scene.wait(lambda: examined(there)["refused"] > 0, f"{EU} refuses some keys")
+    scene.wait(lambda: status(eu)["disk"]["rebuilds"] == 1, f"{EU} has rebuilt its store")
     found = examined(there)
     scene.hold(found["wrong"] == 0, f"of {sum(found.values())} keys {found['right']} are right, {found['refused']} are refused with CORRUPT, none is wrong")
     mending = status(eu)["disk"]["mending"]

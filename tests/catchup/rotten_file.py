@@ -21,7 +21,7 @@ def rotten_file(run: Any) -> None:
     disk = status(eu)["disk"]
     scene.hold(disk["files_put_aside"] == 1 and disk["bytes_put_aside"] > 100_000, f"status tells of the file that was put aside: {disk['bytes_put_aside']} bytes")
     scene.hold(any("was set aside" in line for line in eu.complaints()), "the log has told of it")
-    scene.wait(lambda: not aside(eu).exists() and status(eu)["disk"]["put_aside"] == [], "it is removed, as nothing is missing", 20)
+    scene.wait(lambda: not aside(eu).exists() and status(eu)["disk"]["put_aside"] == [], "it is removed, as nothing is missing")
     meet(scene, eu, us, ap)
     scene.ends_equal("after the table's end", quietly=False)
     eu.stop()
@@ -37,11 +37,11 @@ def rotten_file(run: Any) -> None:
             book.go_on()
     began = time.monotonic()
     meet(scene, eu, us, ap)
-    scene.wait(lambda: status(eu)["disk"]["mending"] is None, f"{EU} has everything again", 60)
+    scene.wait(lambda: status(eu)["disk"]["mending"] is None, f"{EU} has everything again")
     took = time.monotonic() - began
     scene.ends_equal("after the list of tables", quietly=False)
     counted(scene, eu, {"right": len(NUMBERS), "refused": 0, "wrong": 0}, "has all of it again")
-    scene.wait(lambda: not aside(eu).exists(), "what was put aside is removed", 20)
+    scene.wait(lambda: not aside(eu).exists(), "what was put aside is removed")
     told = status(eu)
     scene.hold(told["trouble"] == "" and told["takes_writes"], f"nothing troubles {EU} {told['trouble']}")
     run.figures["rotten_file"] = {"seconds": round(took, 1), "bytes": told["disk"]["mended_bytes"]}

@@ -17,7 +17,7 @@ def rotten_journal(run: Any) -> None:
     for book in books:
         if book.node is not ap:
             book.write(1000)
-    scene.wait(lambda: status(us)["digest"] == status(eu)["digest"], "the other two are equal", 30)
+    scene.wait(lambda: status(us)["digest"] == status(eu)["digest"], "the other two are equal")
     us.stop()
     eu.stop()
     files = spoil(eu)
@@ -27,9 +27,9 @@ def rotten_journal(run: Any) -> None:
     scene.hold(errors >= files, f"{EU} starts with a journal that has rotted in {errors} places")
     scene.hold("cannot read a part of its journal" in told["trouble"], f"{EU} says: {told['trouble']}")
     scene.hold(scrape(eu)["lightcone_journal_read_errors_total"] == errors, "metrics say so")
-    scene.wait(lambda: any("a part of the journal" in line for line in eu.complaints()), "the log tells of it", 10)
+    scene.wait(lambda: any("a part of the journal" in line for line in eu.complaints()), "the log tells of it")
     scene.start(ap)
-    scene.wait(lambda: status(ap)["digest"] == status(eu)["digest"], f"{AP} gets all from it", 60)
+    scene.wait(lambda: status(ap)["digest"] == status(eu)["digest"], f"{AP} gets all from it")
     for book in books:
         if book.node is not us:
             book.write(200)

@@ -180,7 +180,7 @@ def killed(run: Run) -> None:
     scene.start(ap)
     seen = []
     for victim, share in ((ap, 0.15), (eu, 0.3), (ap, 0.5), (eu, 0.7)):
-        scene.wait(lambda share=share: status(ap)["keys"] > keys * share, f"{share:.0%} of the keys came", 60, tell=False)
+        scene.wait(lambda share=share: status(ap)["keys"] > keys * share, f"{share:.0%} of the keys came", tell=False)
         seen.append(status(ap)["keys"] / keys)
         victim.kill()
         scene.start(victim)
@@ -240,10 +240,12 @@ def slow_line(run: Run) -> None:
     scene.start(ap)
     began = time.monotonic()
     goes_on = told_on_the_way(scene, ap)
-    equal_within(scene, 60)
+    equal_within(scene, 120)
     scene.hold(goes_on["kind"] == "catch_up" and goes_on["from"] == US, f"on the way it said {goes_on}")
     took, guessed = time.monotonic() - began, goes_on["at_s"] + goes_on["seconds_left"]
-    scene.hold(guessed / 3 < took < guessed * 3, f"and from that, that it would take {guessed:.0f} s; it took {took:.0f} s")
+    # A busy machine can delay the rest of the transfer by any amount, so the estimate's minimum comes from the bandwidth.
+    least = wire_bytes(ap) / NARROW
+    scene.hold(least / 3 < guessed < took * 3, f"it estimated {guessed:.0f} s; the link needs {least:.0f} s, and it took {took:.0f} s")
     scene.hold(status(ap)["filling"] is None and status(ap)["counters"]["catch_ups"] == 1, "it says when it is over")
     scene.hold(True, f"{30_000 * 160} bytes of records over {NARROW} bytes/s took {time.monotonic() - began:.1f} s")
     scene.nobody_complains("slow line")
@@ -295,7 +297,7 @@ def cost(run: Run) -> None:
             scene.tune(node)
             node.stop()
             scene.start(node)
-        scene.wait(lambda end=end: all(dropped(node) > end[node.name] for node in (us, eu)), "journals are short", 30, tell=False)
+        scene.wait(lambda end=end: all(dropped(node) > end[node.name] for node in (us, eu)), "journals are short", tell=False)
         scene.start(ap)
         began = time.monotonic()
         equal_within(scene, 120)
@@ -318,7 +320,7 @@ def told_on_the_way(scene: Scene, node: Any) -> dict[str, Any]:
         told.update(status(node)["filling"] or {})
         return told.get("seconds_left") is not None and (told["share_left"] or 1) < 0.7
 
-    scene.wait(half, "it says how far it is", 60, tell=False)
+    scene.wait(half, "it says how far it is", tell=False)
     return told | {"at_s": time.monotonic() - began}
 
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from patience import PATIENCE_S
 from spare import Program, is_free
 from world import Region
 
@@ -106,7 +107,7 @@ class Node:
         """Stops in order, and waits until it has."""
         self.ask_to_stop()
         try:
-            self.process.wait(timeout=20)
+            self.process.wait(timeout=PATIENCE_S)
         except subprocess.TimeoutExpired:
             self.process.kill()
         self.gone()
@@ -140,7 +141,7 @@ class Node:
         body = json.dumps({"links": self.usual["emulation"]}).encode()
         url = f"http://127.0.0.1:{self.region.http_port}/emulation"
         request = urllib.request.Request(url, data=body, headers={"content-type": "application/json"}, method="POST")
-        with urllib.request.urlopen(request, timeout=10):
+        with urllib.request.urlopen(request, timeout=PATIENCE_S):
             pass
 
 
@@ -184,7 +185,7 @@ def template(binary: str, home: Path, tables: list[list[str]]) -> None:
     command = [binary, "dev", "--data", str(home), *bases, "--rtt-scale", str(RTT_SCALE)]
     log = home.with_suffix(".log")
     with Program(log, *command) as dev:
-        if not dev.says("ready", 60):
+        if not dev.says("ready", PATIENCE_S):
             raise RuntimeError(f"the world does not start: {log.read_text()}")
         for table in tables:
             declare(binary, ports[4], table)
@@ -194,7 +195,7 @@ def template(binary: str, home: Path, tables: list[list[str]]) -> None:
 def declare(binary: str, http_port: int, table: list[str]) -> None:
     """A cluster that has just begun has nobody yet who can decide it, so it is tried for a while."""
     command = [binary, "table", "create", *table, "--at", f"http://127.0.0.1:{http_port}"]
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + PATIENCE_S
     while True:
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         if done.returncode == 0:
@@ -208,7 +209,7 @@ def wait_for_tables(http_ports: list[int], names: list[str]) -> None:
     """Until every region knows them."""
     for port in http_ports:
         for name in names:
-            deadline = time.monotonic() + 20
+            deadline = time.monotonic() + PATIENCE_S
             while not answers(f"http://127.0.0.1:{port}/v1/tables/{name}"):
                 if time.monotonic() > deadline:
                     raise RuntimeError(f"the table {name} does not reach every region")
@@ -217,7 +218,7 @@ def wait_for_tables(http_ports: list[int], names: list[str]) -> None:
 
 def answers(url: str) -> bool:
     try:
-        with urllib.request.urlopen(url, timeout=10):
+        with urllib.request.urlopen(url, timeout=PATIENCE_S):
             return True
     except OSError:
         return False
@@ -266,6 +267,6 @@ def line(name: str, value: Any) -> str:
 
 # Far enough that a region dies with writes that nobody else has, near enough that a round is short.
 RTT_SCALE = 0.1
-# The first of each twenty ports. Below what `cargo xtask` takes for worlds.
-BASES = list(range(14_000, 17_000, 20))
+# The first port of each block. A suite that runs beside `crash` replaces the list with its own range.
+BASES = list(range(14_000, 15_000, 20))
 TAKEN: set[int] = set()

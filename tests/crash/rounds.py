@@ -12,6 +12,7 @@ from typing import Any
 from cluster import Cluster, Node, Sizes
 from examination import Examiner, Finding
 from load import SHORT_MS, Load
+from patience import PATIENCE_S, comes
 from wire import Wire
 
 # What is done in each ten rounds, in an order that the seed decides.
@@ -84,6 +85,8 @@ class Play:
         if kind == "flush":
             self.load.flood(victims[0].name, FLOOD_BYTES)
         try:
+            if spoil:
+                self.await_replicated_writes()
             self.pause(0.1, 1.0)
             self.strike(kind, victims, spoil)
             self.pause(0, 0.4)
@@ -98,6 +101,17 @@ class Play:
         self.figures.rounds_by_kind[kind] += 1
         self.figures.findings += self.findings
         return self.findings
+
+    def await_replicated_writes(self) -> None:
+        """Damage to a node's data can be noticed only if the round has written something there."""
+
+        def counts() -> list[int]:
+            counters = [node.region.status()["counters"] for node in self.cluster.nodes]
+            return [each[name] for each in counters for name in ("entries_decided", "entries_applied")]
+
+        before = counts()
+        if not comes(lambda: all(now >= was + 100 for now, was in zip(counts(), before, strict=True))):
+            raise RuntimeError(f"the load does not reach every node: {before}, then {counts()}")
 
     def strike(self, kind: str, victims: list[Node], spoil: Callable[[Node], None] | None) -> None:
         if kind == "flush":
@@ -341,5 +355,4 @@ EQUAL = ("applied", "digest", "keys")
 FLOOD_BYTES = 16 << 10
 # Of 1 MiB, the least that a node can be told.
 FLUSH_NEAR_BYTES = 900 << 10
-START_S_MAX = 20
-SETTLE_S_MAX = 20
+START_S_MAX = SETTLE_S_MAX = PATIENCE_S

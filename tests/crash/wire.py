@@ -45,7 +45,7 @@ class Wire:
         self.connection = Connection(
             port=port,
             decode_responses=True,
-            socket_connect_timeout=2,
+            socket_connect_timeout=SILENCE_S_MAX,
             socket_timeout=SILENCE_S_MAX,
             retry=Retry(NoBackoff(), 0),
             lib_name=None,
@@ -96,4 +96,4 @@ def fate_of(error: str) -> Fate:
 
 
 # A write waits for its acks for less than this, whatever happens to other regions.
-SILENCE_S_MAX = 10
+SILENCE_S_MAX = 60

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::failure::{Failure, While};
-use crate::process;
+use crate::{cargo, process};
 
 /// How near to the world a crate is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,12 +94,25 @@ const ROOMS: &[Room] = &[
         ring: Ring::World,
         below: &["lc-core", "lc-policy", "lc-db", "lc-env", "lc-journal", "lc-net", "lc-resp"],
     },
+    Room { name: "lc-resp-server", ring: Ring::World, below: &["lc-db", "lc-net", "lc-node", "lc-resp"] },
     Room { name: "lc-docs", ring: Ring::World, below: &["lc-edge", "lc-env", "lc-net"] },
+    Room { name: "lc-migration", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env", "lc-net", "lc-rdb"] },
     Room { name: "lightcone-client", ring: Ring::World, below: &[] },
     Room {
         name: "lc-http",
         ring: Ring::World,
-        below: &["lc-acl", "lc-api", "lc-core", "lc-policy", "lc-catalogue", "lc-db", "lc-env", "lc-node", "lc-route"],
+        below: &[
+            "lc-acl",
+            "lc-api",
+            "lc-core",
+            "lc-policy",
+            "lc-catalogue",
+            "lc-db",
+            "lc-env",
+            "lc-net",
+            "lc-node",
+            "lc-route",
+        ],
     },
     Room {
         name: "lc-sim",
@@ -137,8 +150,9 @@ const ROOMS: &[Room] = &[
             "lc-raft",
             "lc-net",
             "lc-node",
-            "lc-rdb",
+            "lc-migration",
             "lc-resp",
+            "lc-resp-server",
             "lc-watch",
             "lc-keys",
             "lc-docs",
@@ -234,7 +248,7 @@ pub fn check() -> Result<usize, Vec<String>> {
 }
 
 fn imports() -> Result<Imports, Failure> {
-    let text = process::output(process::cargo().args(["metadata", "--no-deps", "--offline", "--format-version", "1"]))?;
+    let text = process::output(cargo::command().args(["metadata", "--no-deps", "--offline", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_str(&text).during("read cargo metadata")?;
     let packages = metadata["packages"].as_array().ok_or_else(|| Failure::new("cargo metadata lists no packages"))?;
     Ok(packages.iter().map(|package| (word(&package["name"]), imports_of(package))).collect())

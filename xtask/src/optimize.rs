@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::failure::{Failure, While};
 use crate::setup::{debian, python};
-use crate::{process, workspace};
+use crate::{cargo, process, workspace};
 
 /// Builds the program, and prints its path.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
@@ -42,10 +42,12 @@ pub fn build() -> Result<PathBuf, Failure> {
 /// Builds with one more flag of rustc, and copies the program.
 fn compile(flag: &str, copy: &Path) -> Result<PathBuf, Failure> {
     let host = rustc_prints("host-tuple")?;
-    let mut cargo = process::cargo();
-    // With `--target`, the flag does not apply to build scripts and macros. Packages have no debug information.
+    let mut cargo = cargo::command();
+    // With `--target`, the flag does not apply to build scripts and macros.
     cargo.args(["build", "--release", "--target", &host, "--bins", "--package", "lightcone", "--features", "bucket"]);
-    process::run(cargo.env("CARGO_ENCODED_RUSTFLAGS", flag).env("CARGO_PROFILE_RELEASE_DEBUG", "false"))?;
+    // Nobody waits for this build, so it overrides the low levels that Cargo.toml gives to some crates.
+    let flags = [flag, "-Copt-level=3", "-Ccodegen-units=1"].join("\x1f");
+    process::run(cargo.env("CARGO_ENCODED_RUSTFLAGS", flags).env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "3"))?;
     std::fs::copy(workspace::target().join(host).join("release/lightcone"), copy).during("copy the program")?;
     Ok(copy.to_owned())
 }

@@ -18,7 +18,11 @@ use mimalloc::MiMalloc;
 /// mimalloc. A write makes many small allocations that cross threads, for which the system's allocator is slower.
 ///
 /// [`MiMalloc`] sends every request to the functions for aligned blocks, which take twice the instructions of the plain ones.
-pub struct Allocator;
+struct Allocator;
+
+// Declared here, because the entry points of allocation are compiled, and optimised, with the crate that declares it.
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
 
 // SAFETY: every block comes from mimalloc, which frees and resizes the blocks of all its functions alike, and aligns each of
 // them to at least `PLAIN_ALIGNMENT`.
@@ -74,9 +78,6 @@ const RELEASE_INTERVAL: Duration = Duration::from_millis(750);
 
 #[cfg(test)]
 mod tests {
-    #[global_allocator]
-    static ALLOCATOR: super::Allocator = super::Allocator;
-
     #[test]
     fn blocks_have_the_alignment_of_their_type() {
         #[derive(Clone, Default)]

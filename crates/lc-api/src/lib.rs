@@ -27,6 +27,7 @@ pub mod merge_functions;
 pub mod reports;
 pub mod residency;
 pub mod routing;
+pub mod schemas;
 pub mod sessions;
 pub mod shards;
 pub mod splits;

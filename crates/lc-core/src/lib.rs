@@ -7,6 +7,7 @@
 //! Start: [`Dot`] in dot.rs, then [`VersionVector`] in version_vector.rs.
 
 mod dot;
+mod duration;
 mod fault;
 mod hlc;
 mod id;
@@ -18,6 +19,7 @@ mod version_vector;
 pub mod wire;
 
 pub use dot::Dot;
+pub use duration::duration_ms;
 pub use fault::Fault;
 pub use hlc::{Hlc, HlcClock, TooFarAhead};
 pub use id::{NodeId, NodeSet, Numbering, ReplicaId};

@@ -90,7 +90,7 @@ impl Listener {
                 Some(_) = connections.join_next() => {}
                 accepted = self.socket.accept() => match accepted {
                     Ok(_) if connections.len() >= CONNECTIONS_MAX => {}
-                    Ok((tcp, _)) => drop(connections.spawn(connection(self.server.clone(), tcp))),
+                    Ok((tcp, _)) => self.spawn_connection(&mut connections, tcp),
                     Err(error) => {
                         tracing::warn!(%error, "cannot accept a connection");
                         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -98,6 +98,11 @@ impl Listener {
                 },
             }
         }
+    }
+
+    /// Not async, so that the task is compiled, and optimised, with this crate instead of its caller.
+    fn spawn_connection(&self, connections: &mut JoinSet<Option<()>>, tcp: TcpStream) {
+        connections.spawn(connection(self.server.clone(), tcp));
     }
 }
 

@@ -87,7 +87,7 @@ impl Listener {
                     }
                     Ok((stream, _)) => {
                         last_id += 1;
-                        tasks.spawn(serve_client(self.edge.clone(), stream, last_id));
+                        self.spawn_client(&mut tasks, stream, last_id);
                     }
                     Err(error) => {
                         tracing::warn!(%error, "cannot accept a connection");
@@ -96,6 +96,11 @@ impl Listener {
                 },
             }
         }
+    }
+
+    /// Not async, so that the task is compiled, and optimised, with this crate instead of its caller.
+    fn spawn_client(&self, tasks: &mut JoinSet<io::Result<()>>, tcp: TcpStream, id: u64) {
+        tasks.spawn(serve_client(self.edge.clone(), tcp, id));
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::fmt::Write;
 
+use lc_api::schemas;
 use serde_json::Value;
 
 use crate::parameter::{ParameterKind, places};
 use crate::route::{Body, Group, Route, Takes};
-use crate::{openapi, routes, schemas};
+use crate::{openapi, routes};
 
 /// Renders `docs/reference/http-api.md`.
 pub fn api_page() -> String {

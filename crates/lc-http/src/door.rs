@@ -13,6 +13,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use lc_db::Credential;
+use lc_net::DoorTls;
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -63,6 +64,7 @@ pub struct Door {
     settings: Settings,
     tokens: Tokens,
     database: Option<Arc<dyn Database>>,
+    tls: Option<DoorTls>,
 }
 
 impl Door {
@@ -71,7 +73,7 @@ impl Door {
         let listener = TcpListener::bind(address).await.map_err(|source| Error::Listen { address, source })?;
         let tokens = [&settings.token, &settings.read_token, &settings.metrics_token];
         let [full, read, metrics] = tokens.map(|token| token.clone().map(Credential::new));
-        Ok(Door { listener, settings, tokens: Tokens { full, read, metrics }, database: None })
+        Ok(Door { listener, settings, tokens: Tokens { full, read, metrics }, database: None, tls: None })
     }
 
     /// The address on which the door listens.
@@ -99,27 +101,21 @@ impl Door {
         Door { database: Some(database), ..self }
     }
 
+    /// Requires TLS on every connection, unless `tls` is `None`.
+    pub fn with_tls(self, tls: Option<DoorTls>) -> Door {
+        Door { tls, ..self }
+    }
+
     /// Serves until `stop` resolves, then ends every connection. Dropping the future does the same.
-    ///
-    /// `secure` performs the handshake of each connection: TLS, or nothing on loopback.
-    pub async fn serve<F, S>(
-        self,
-        inside: Arc<dyn Inside>,
-        secure: impl Fn(TcpStream) -> F,
-        stop: impl Future<Output = ()>,
-    ) where
-        F: Future<Output = io::Result<S>> + Send + 'static,
-        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    {
+    pub async fn serve(self, inside: Arc<dyn Inside>, stop: impl Future<Output = ()>) {
         let settings = self.settings;
         let told = inside.clone();
         let room = Room::new(settings.bodies_bytes_max);
         let behind = Behind { inside, database: self.database, room, description };
         let router = router(behind, &self.tokens);
         let patience = Patience { limit: settings.stall_timeout, told: Some(told) };
-        let served =
-            Served { listener: self.listener, connections_max: settings.connections_max.max(1), router, patience };
-        served.until(secure, stop).await;
+        let connections_max = settings.connections_max.max(1);
+        Served { listener: self.listener, tls: self.tls, connections_max, router, patience }.until(stop).await;
     }
 }
 
@@ -147,23 +143,21 @@ impl Doorway {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let crowded = Arc::new(AtomicBool::new(false));
-        serve_connection(std::future::ready(Ok(stream)), None, self.router.clone(), Patience::usual(), crowded).await;
+        serve_connection(Box::new(stream), None, self.router.clone(), Patience::usual(), crowded).await;
     }
 }
 
 /// Serves any router to a few programs at a time, with this door's time limit for a request's head.
-pub async fn serve_router<F, S>(
-    listener: TcpListener,
-    router: Router,
-    secure: impl Fn(TcpStream) -> F,
-    stop: impl Future<Output = ()>,
-) where
-    F: Future<Output = io::Result<S>> + Send + 'static,
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let served = Served { listener, connections_max: OPERATORS_MAX, router, patience: Patience::usual() };
-    served.until(secure, stop).await;
+pub async fn serve_router(listener: TcpListener, router: Router, stop: impl Future<Output = ()>) {
+    Served { listener, tls: None, connections_max: OPERATORS_MAX, router, patience: Patience::usual() }
+        .until(stop)
+        .await;
 }
+
+/// A connection over TCP, over TLS or in memory. One boxed type means that hyper's server is compiled once.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 /// Time limit for clients that do not read their responses, and the node to be told when one reaches it.
 #[derive(Clone)]
@@ -181,17 +175,14 @@ impl Patience {
 /// A listener and the router behind it.
 struct Served {
     listener: TcpListener,
+    tls: Option<DoorTls>,
     connections_max: usize,
     router: Router,
     patience: Patience,
 }
 
 impl Served {
-    async fn until<F, S>(self, secure: impl Fn(TcpStream) -> F, stop: impl Future<Output = ()>)
-    where
-        F: Future<Output = io::Result<S>> + Send + 'static,
-        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    {
+    async fn until(self, stop: impl Future<Output = ()>) {
         let mut tasks = JoinSet::new();
         let crowded = Arc::new(AtomicBool::new(false));
         tokio::pin!(stop);
@@ -203,11 +194,7 @@ impl Served {
                 () = &mut stop => break,
                 // Connections beyond the bound wait in the backlog until another ends. While they do, idle connections are closed soon.
                 accepted = self.listener.accept(), if room => match accepted {
-                    Ok((stream, address)) => {
-                        let (router, patience) = (self.router.clone(), self.patience.clone());
-                        let caller = Some(Caller(address));
-                        tasks.spawn(serve_connection(secure(stream), caller, router, patience, crowded.clone()));
-                    }
+                    Ok((stream, address)) => self.spawn(&mut tasks, stream, Caller(address), crowded.clone()),
                     Err(error) if is_of_one_connection(&error) => {}
                     Err(error) => {
                         tracing::warn!(%error, "cannot accept an HTTP connection");
@@ -223,6 +210,21 @@ impl Served {
         }
         tasks.shutdown().await;
     }
+
+    /// Neither async nor generic, so that the task is compiled, and optimised, with this crate instead of its caller.
+    fn spawn(&self, tasks: &mut JoinSet<()>, tcp: TcpStream, caller: Caller, crowded: Arc<AtomicBool>) {
+        let (tls, router, patience) = (self.tls.clone(), self.router.clone(), self.patience.clone());
+        tasks.spawn(async move {
+            let stream: Box<dyn Stream> = match tls {
+                None => Box::new(tcp),
+                Some(tls) => match tokio::time::timeout(HEAD_MAX, tls.accept(tcp)).await {
+                    Ok(Ok(stream)) => Box::new(stream),
+                    _ => return,
+                },
+            };
+            serve_connection(stream, Some(caller), router, patience, crowded).await;
+        });
+    }
 }
 
 /// Whether the error concerns only the connection that was to be accepted, so that the next one can be accepted at once.
@@ -233,16 +235,13 @@ fn is_of_one_connection(error: &io::Error) -> bool {
     )
 }
 
-async fn serve_connection<S>(
-    secured: impl Future<Output = io::Result<S>>,
+async fn serve_connection(
+    stream: Box<dyn Stream>,
     caller: Option<Caller>,
     router: Router,
     patience: Patience,
     crowded: Arc<AtomicBool>,
-) where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let Ok(Ok(stream)) = tokio::time::timeout(HEAD_MAX, secured).await else { return };
+) {
     let turns = Turns::default();
     let stream = KeepAlive::new(Patient::new(stream, patience.limit), turns.clone(), crowded);
     let router = TowerToHyperService::new(router);

@@ -32,7 +32,6 @@ mod rights;
 mod room;
 mod route;
 mod routes;
-mod schemas;
 mod shard_scope;
 mod siblings;
 mod watching;

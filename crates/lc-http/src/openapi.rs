@@ -1,6 +1,7 @@
 //! The door's description in OpenAPI 3.1, generated from the same list of routes as the router.
 
 use axum::http::StatusCode;
+use lc_api::schemas::{self, reference};
 use serde_json::{Map, Value, json};
 
 use crate::asked::OCTETS;
@@ -8,7 +9,6 @@ use crate::errors::Kind;
 use crate::exchange::{RECEIPT, SESSION};
 use crate::parameter::{Parameter, ParameterKind, places};
 use crate::route::{Body, Group, Guard, Route, Takes};
-use crate::schemas::{self, reference};
 
 /// The whole description of these routes.
 pub(crate) fn description(routes: impl Iterator<Item = &'static Route>) -> Value {

@@ -76,7 +76,7 @@ pub(crate) enum Group {
     Watching,
 }
 
-/// The body that a route expects. The names refer to schemas in schemas.rs.
+/// The body that a route expects. The names refer to schemas in `lc_api::schemas`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Takes {
     Nothing,

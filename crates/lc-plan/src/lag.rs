@@ -97,7 +97,7 @@ pub(crate) fn lags(plan: &Plan, distances: &Distances) -> Vec<Lag> {
     each.collect()
 }
 
-/// Beyond one way a write showed 1.9 ms (p50) to 3.7 ms (p99) later, see docs/reference/benchmarks.md.
+/// The median replication lag beyond the one-way delay, rounded; see docs/reference/benchmarks.md.
 const WORK_MS: f64 = 2.0;
 const HOUR_MS: f64 = 3_600_000.0;
 const WARNING_MS: f64 = 30_000.0;

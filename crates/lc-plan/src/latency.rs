@@ -172,7 +172,7 @@ pub(crate) fn budget(request_ms: f64, steps: f64) -> Budget {
     Budget { request_ms, other_ms, steps, step_ms, arithmetic }
 }
 
-/// A durable write on one node takes 0.5 ms (p50) to 1.8 ms (p99), see docs/reference/benchmarks.md.
+/// An estimate of a durable write on one node.
 pub(crate) const DISK_MS: f64 = 1.0;
 
 #[cfg(test)]

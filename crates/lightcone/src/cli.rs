@@ -192,9 +192,9 @@ pub enum Command {
     /// Copy keys in from Redis, Valkey or an RDB file.
     ///
     /// From a running server, it also follows the writes until the cut-over, and verifies the keys.
-    Import(Box<crate::commands::migration::options::ImportOptions>),
+    Import(Box<lc_migration::ImportOptions>),
     /// Copy all keys out to Redis, Valkey or an RDB file.
-    Export(Box<crate::commands::migration::options::ExportOptions>),
+    Export(Box<lc_migration::ExportOptions>),
     /// Check node.toml, or print an example of it.
     Config(ConfigOptions),
     /// Print a shell's completion script.

@@ -79,7 +79,6 @@ async fn live(
     let orders = lc_http::serve_router(
         control,
         lc_http::control_router(Arc::new(control::Supervisor(world.clone()))),
-        |stream| async { Ok(stream) },
         std::future::pending(),
     );
     tokio::join!(orders, watch(world), remotes.run());

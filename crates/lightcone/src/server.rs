@@ -19,10 +19,10 @@ use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
 
-use lc_db::{ClientKind, Credential};
+use lc_db::Credential;
 use lc_net::DoorTls;
 use lc_node::Node;
-use lc_resp::Plain;
+use lc_resp_server::Listeners as RespListeners;
 use tokio::sync::watch;
 
 use crate::Error;
@@ -31,7 +31,7 @@ use crate::client::http::Target;
 use alarms::Watcher;
 use archiver::Archiver;
 use config::{Config, HttpConfig, RespConfig, TlsFiles};
-use listeners::{Clients, Operated, OverTls};
+use listeners::Operated;
 use reload::{DoorCertificate, LinkCertificate, Reloads, Secret, Source};
 use startup::Prepared;
 use traces::Exporter;
@@ -56,13 +56,12 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     ];
     let password = secret("resp password", resp.password_file.as_deref(), node.password.clone());
     // The doors' ports are bound first, so that a port in use is reported before the journal is replayed.
-    let resp_door = RespDoor::open(&resp, resp_tls).await?;
+    let resp_door = open_resp(&resp, resp_tls).await?;
     let http_door = open_http(&http, http_tls).await?;
     let dns_listener = dns.as_ref().map(dns::Dns::bind).transpose()?;
-    let token = secret("http token", http.token_file.as_deref(), http_door.door.token());
-    let read_token = secret("http read token", http.read_token_file.as_deref(), http_door.door.read_token());
-    let metrics_token =
-        secret("http metrics token", http.metrics_token_file.as_deref(), http_door.door.metrics_token());
+    let token = secret("http token", http.token_file.as_deref(), http_door.token());
+    let read_token = secret("http read token", http.read_token_file.as_deref(), http_door.read_token());
+    let metrics_token = secret("http metrics token", http.metrics_token_file.as_deref(), http_door.metrics_token());
     let node = Node::start(node).await?;
     node.set_listeners(resp.listen, http.listen);
     node.set_cluster_listener(resp.cluster_listen.unwrap_or(resp.listen));
@@ -107,7 +106,12 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     Ok(())
 }
 
-async fn serve(node: &Arc<Node>, resp: RespDoor, (http, inside): (HttpDoor, Operated), stop: impl Future<Output = ()>) {
+async fn serve(
+    node: &Arc<Node>,
+    resp: RespListeners,
+    (http, inside): (lc_http::Door, Operated),
+    stop: impl Future<Output = ()>,
+) {
     let (told, stopped) = watch::channel(false);
     let stopped = || {
         let mut stopped = stopped.clone();
@@ -116,8 +120,8 @@ async fn serve(node: &Arc<Node>, resp: RespDoor, (http, inside): (HttpDoor, Oper
             let _ = stopped.wait_for(|stopped| *stopped).await;
         }
     };
-    let resp = resp.serve(node.clone(), stopped());
-    let http = http.serve(inside, stopped());
+    let resp = resp.serve(node.clone(), Box::pin(stopped()));
+    let http = http.with_database(Arc::new(node.clone())).serve(Arc::new(inside), stopped());
     let stop = async {
         stop.await;
         told.send_replace(true);
@@ -125,72 +129,26 @@ async fn serve(node: &Arc<Node>, resp: RespDoor, (http, inside): (HttpDoor, Oper
     tokio::join!(resp, http, stop);
 }
 
-enum RespDoor {
-    Plain(RespListeners<Plain>),
-    Tls(RespListeners<OverTls>),
+async fn open_resp(config: &RespConfig, tls: Option<DoorTls>) -> Result<RespListeners, Error> {
+    let limits = lc_resp::Limits {
+        request_bytes_max: config.request_bytes_max,
+        words_max: config.request_words_max,
+        ..lc_resp::Limits::CLIENT
+    };
+    let settings = lc_resp::Settings {
+        clients_max: config.clients_max,
+        idle_timeout: config.idle_timeout,
+        stall_timeout: config.stall_timeout,
+        keepalive: config.keepalive,
+        buffers_bytes_max: config.buffers_bytes_max,
+        limits,
+        pipeline_commands_max: config.pipeline_commands_max,
+        pipeline_bytes_max: config.pipeline_bytes_max,
+    };
+    Ok(RespListeners::open(config.listen, config.cluster_listen, tls, settings).await?)
 }
 
-/// The main listener, and the one for cluster clients.
-struct RespListeners<S>(lc_resp::Door<S>, Option<lc_resp::Door<S>>);
-
-impl<S: lc_resp::Secure> RespListeners<S> {
-    async fn open(config: &RespConfig, secure: impl Fn() -> S, settings: lc_resp::Settings) -> Result<Self, Error> {
-        let main = lc_resp::Door::open(config.listen, secure(), settings.clone()).await?;
-        let Some(address) = config.cluster_listen else { return Ok(RespListeners(main, None)) };
-        let mut cluster = lc_resp::Door::open(address, secure(), settings).await?;
-        cluster.share_buffers_of(&main);
-        Ok(RespListeners(main, Some(cluster)))
-    }
-
-    async fn serve(self, node: Arc<Node>, stop: impl Future<Output = ()> + Send) {
-        let main = self.0.serve(Clients(node.clone(), ClientKind::Configured), stop);
-        let Some(cluster) = self.1 else { return main.await };
-        // Dropping the second listener ends its connections.
-        tokio::select! {
-            biased;
-            () = main => {}
-            () = cluster.serve(Clients(node, ClientKind::Cluster), std::future::pending()) => {}
-        }
-    }
-}
-
-impl RespDoor {
-    async fn open(config: &RespConfig, tls: Option<DoorTls>) -> Result<RespDoor, Error> {
-        let limits = lc_resp::Limits {
-            request_bytes_max: config.request_bytes_max,
-            words_max: config.request_words_max,
-            ..lc_resp::Limits::CLIENT
-        };
-        let settings = lc_resp::Settings {
-            clients_max: config.clients_max,
-            idle_timeout: config.idle_timeout,
-            stall_timeout: config.stall_timeout,
-            keepalive: config.keepalive,
-            buffers_bytes_max: config.buffers_bytes_max,
-            limits,
-            pipeline_commands_max: config.pipeline_commands_max,
-            pipeline_bytes_max: config.pipeline_bytes_max,
-        };
-        Ok(match tls {
-            None => RespDoor::Plain(RespListeners::open(config, || Plain, settings).await?),
-            Some(tls) => RespDoor::Tls(RespListeners::open(config, || OverTls(tls.clone()), settings).await?),
-        })
-    }
-
-    async fn serve(self, node: Arc<Node>, stop: impl Future<Output = ()> + Send) {
-        match self {
-            RespDoor::Plain(door) => door.serve(node, stop).await,
-            RespDoor::Tls(door) => door.serve(node, stop).await,
-        }
-    }
-}
-
-struct HttpDoor {
-    door: lc_http::Door,
-    tls: Option<DoorTls>,
-}
-
-async fn open_http(config: &HttpConfig, tls: Option<DoorTls>) -> Result<HttpDoor, Error> {
+async fn open_http(config: &HttpConfig, tls: Option<DoorTls>) -> Result<lc_http::Door, Error> {
     let settings = lc_http::Settings {
         token: config.token.clone(),
         read_token: config.read_token.clone(),
@@ -199,25 +157,7 @@ async fn open_http(config: &HttpConfig, tls: Option<DoorTls>) -> Result<HttpDoor
         bodies_bytes_max: config.bodies_bytes_max,
         stall_timeout: config.stall_timeout,
     };
-    let door = lc_http::Door::open(config.listen, settings).await?;
-    Ok(HttpDoor { door, tls })
-}
-
-impl HttpDoor {
-    async fn serve(self, inside: Operated, stop: impl Future<Output = ()>) {
-        let door = self.door.with_database(Arc::new(inside.node.clone()));
-        let inside = Arc::new(inside);
-        match self.tls {
-            None => door.serve(inside, |stream| async { Ok(stream) }, stop).await,
-            Some(tls) => {
-                let secure = |stream| {
-                    let tls = tls.clone();
-                    async move { tls.accept(stream).await }
-                };
-                door.serve(inside, secure, stop).await;
-            }
-        }
-    }
+    Ok(lc_http::Door::open(config.listen, settings).await?.with_tls(tls))
 }
 
 fn certificate(name: &'static str, files: Option<&TlsFiles>, tls: Option<&DoorTls>) -> Option<Box<dyn Source>> {

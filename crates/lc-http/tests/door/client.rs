@@ -56,7 +56,7 @@ impl Client {
         let door = Door::open("127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
         let door = door.with_database(node.clone());
         let address = door.address().expect("it listens");
-        tokio::spawn(door.serve(node.clone(), |stream| async { Ok(stream) }, std::future::pending()));
+        tokio::spawn(door.serve(node.clone(), std::future::pending()));
         let description = send(address, "GET", "/v1/openapi.json", &[("authorization", &bearer)], b"").await.json();
         assert_eq!(description["openapi"], "3.1.0");
         Client { address, node, description }

@@ -16,7 +16,7 @@ async fn open(node: Node, token: Option<&str>) -> (SocketAddr, Arc<Node>) {
     let door = Door::open("127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
     let address = door.address().expect("it listens");
     let inside = node.clone();
-    tokio::spawn(door.serve(inside, |stream| async { Ok(stream) }, std::future::pending()));
+    tokio::spawn(door.serve(inside, std::future::pending()));
     (address, node)
 }
 

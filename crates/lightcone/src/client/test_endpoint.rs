@@ -37,7 +37,7 @@ impl TestDoor {
                 respond(said)
             }
         });
-        tokio::spawn(lc_http::serve_router(listener, router, |stream| async { Ok(stream) }, std::future::pending()));
+        tokio::spawn(lc_http::serve_router(listener, router, std::future::pending()));
         TestDoor { address, asked }
     }
 

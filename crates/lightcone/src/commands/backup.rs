@@ -193,16 +193,16 @@ async fn take(
 }
 
 async fn rows(door: &NodeDoor, begun: &Begun, writer: &mut Writer, progress: &mut Progress) -> Result<u64, Error> {
-    let (mut rows, mut after) = (0, String::new());
+    let (mut rows, mut after) = (0, Bytes::new());
     loop {
-        let path = format!("/v1/backups/{}/rows?after={after}", begun.id);
+        let path = format!("/v1/backups/{}/rows?after={}", begun.id, hex(&after));
         let bytes = Bytes::from(door.fetch(&path, NEXT_STEPS).await?);
         if bytes.is_empty() {
             return Ok(rows);
         }
         for item in items(&bytes, 0) {
             match item.map_err(|error| broken(&error.to_string()))? {
-                Item::Row(key, _) => after = hex(&key),
+                Item::Row(key, _) => after = key,
                 Item::Entry(..) => return Err(broken("unexpected entry among the rows")),
             }
             rows += 1;

@@ -1,83 +1,34 @@
-//! `lightcone import` and `lightcone export`. Both are ordinary Redis clients of a node, so users, placements, limits
-//! and shards apply to them as to any application. `docs/internals/import.md` explains the design.
+//! `lightcone import` and `lightcone export`: runs `lc-migration` with this program's terminal and signals.
 
-mod checkpoint;
-mod connection;
-pub(crate) mod export;
-mod follower;
-pub(crate) mod import;
-pub(crate) mod options;
-mod replay;
-mod replication;
-mod report;
-mod resp;
-mod snapshot;
-mod source;
-mod spool;
-mod target;
-mod verification;
+use lc_migration::{Error as Failure, ExportOptions, ImportOptions, Process};
 
-use std::fmt;
-use std::io;
+use crate::Error;
+use crate::output::terminal;
+use crate::server::stop_signal;
 
-use lc_rdb::Value;
-
-/// A key of a Redis database.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Key {
-    database: u64,
-    name: Vec<u8>,
+pub async fn import(options: ImportOptions) -> Result<(), Error> {
+    lc_migration::import(options, PROCESS).await.map_err(from_failure)
 }
 
-/// The contents of a key.
-#[derive(Clone, PartialEq, Debug)]
-struct Content {
-    value: Value,
-    expires_ms: Option<u64>,
+pub async fn export(options: ExportOptions) -> Result<(), Error> {
+    lc_migration::export(options, PROCESS).await.map_err(from_failure)
 }
 
-/// The result of reading a key: its contents, that it does not exist, or why it cannot be read.
-type Lookup = Result<Option<Content>, String>;
+const PROCESS: Process = Process {
+    print: |text| terminal::print(text).map_err(to_failure),
+    stop_signal: || {
+        let stop = stop_signal::of_node(false).map_err(to_failure)?;
+        Ok(Box::pin(async { _ = stop.await }))
+    },
+};
 
-impl fmt::Display for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (shown, rest) = self.name.split_at(self.name.len().min(SHOWN_BYTES_MAX));
-        let more = if rest.is_empty() { "" } else { "..." };
-        write!(f, "key \"{}{more}\" of database {}", shown.escape_ascii(), self.database)
+fn to_failure(error: Error) -> Failure {
+    Failure::Failed(error.to_string())
+}
+
+fn from_failure(failure: Failure) -> Error {
+    match failure {
+        Failure::Usage(text) => Error::Usage(text),
+        Failure::Failed(text) => Error::Asked(text),
     }
 }
-
-impl Key {
-    /// Whether this is a name under which Lightcone's database 0 shows something else.
-    fn is_alias(&self) -> bool {
-        let mut prefixes = (1..).map_while(lc_db::database_prefix);
-        self.database == 0 && (self.name == b"lightcone:functions" || prefixes.any(|it| self.name.starts_with(it)))
-    }
-
-    /// Why Lightcone cannot have this key.
-    fn problem(&self) -> Option<&'static str> {
-        if self.database >= DATABASES {
-            return Some("Lightcone has only the databases 0 to 15");
-        }
-        self.is_alias()
-            .then_some("Lightcone reserves this name for another database's key, or for functions; rename it")
-    }
-}
-
-/// An error that a retry will not resolve.
-fn fatal(why: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidInput, why.into())
-}
-
-fn is_fatal(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::InvalidInput
-}
-
-const SHOWN_BYTES_MAX: usize = 100;
-const DATABASES: u64 = 16;
-/// Keys or commands in one pipeline.
-const BATCH_LENGTH: usize = 1000;
-/// A pipeline is sent once it has this many bytes.
-const BATCH_BYTES: usize = 4 << 20;
-/// The memory that one key may take.
-const VALUE_BYTES_MAX: usize = (u32::MAX / 2) as usize;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use lc_core::duration_ms;
 
 use super::availability::Target;
-use super::stamps::options::duration_ms;
 use crate::cli::DoorOptions;
 
 /// `lightcone alarms`.

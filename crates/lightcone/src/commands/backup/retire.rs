@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use lc_core::duration_ms;
 use lc_env::{Clock, RealClock};
 use serde_json::json;
 
 use super::chain_keys::{self, Chain};
 use crate::Error;
-use crate::commands::stamps::options::duration_ms;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 use crate::output::utc::utc;

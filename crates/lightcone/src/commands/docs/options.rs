@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-
-use crate::commands::stamps::options::duration_ms;
+use lc_core::duration_ms;
 
 /// `lightcone documents`. Without a subcommand, it serves documents.
 #[derive(Args, Debug)]

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use lc_core::duration_ms;
 
 use crate::cli::DoorOptions;
-use crate::commands::stamps::options::duration_ms;
 
 /// `lightcone drill`.
 #[derive(Args, Debug)]

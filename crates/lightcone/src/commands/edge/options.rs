@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, value_parser};
-
-use crate::commands::stamps::options::duration_ms;
+use lc_core::duration_ms;
 
 /// `lightcone edge`.
 #[derive(Args, Debug)]

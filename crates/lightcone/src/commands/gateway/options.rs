@@ -4,9 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use lc_core::duration_ms;
 use lc_gateway::{Address, KeyTemplate, Redirect};
-
-use crate::commands::stamps::options::duration_ms;
 
 /// `lightcone gateway`.
 #[derive(Args, Debug)]

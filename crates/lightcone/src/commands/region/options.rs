@@ -1,9 +1,9 @@
 //! `lightcone region`.
 
 use clap::{Args, Subcommand};
+use lc_core::duration_ms;
 
 use crate::cli::DoorOptions;
-use crate::commands::stamps::options::duration_ms;
 
 /// `lightcone region`.
 #[derive(Args, Debug)]

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{Args, Subcommand};
+use lc_core::duration_ms;
 use lc_route::{Policy, Source};
 
 use crate::cli::DoorOptions;
-use crate::commands::stamps::options::duration_ms;
 
 /// `lightcone route`.
 #[derive(Args, Debug)]

@@ -710,7 +710,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(10, 600_000),
         absent: Absent::Default("5000"),
         example: "5000",
-        text: "CPU time after which a Lua script or function is stopped and rolled back. The node serves no other client while a script runs. A forwarded script has the limit of the node that executes it.",
+        text: "CPU time after which a Lua script or function is stopped and rolled back. A forwarded script has the limit of the node that executes it.",
     },
     Setting {
         section: "clock",

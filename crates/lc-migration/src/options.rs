@@ -8,8 +8,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-
-use crate::commands::stamps::options::duration_ms;
+use lc_core::duration_ms;
 
 /// `lightcone import`.
 #[derive(Args, Debug)]

@@ -11,8 +11,7 @@ use serde_json::json;
 
 use super::connection::Connection;
 use super::{Key, fatal};
-use crate::Error;
-use crate::output::terminal;
+use crate::{Error, Process};
 
 /// The work that a source is at. The earliest phase of all sources is shown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize)]
@@ -120,19 +119,23 @@ impl Report {
     }
 
     /// Runs the work with a line of progress each second, and prints the result.
-    pub(super) async fn during(&self, work: impl Future<Output = io::Result<()>>) -> Result<(), Error> {
+    pub(super) async fn during(
+        &self,
+        work: impl Future<Output = io::Result<()>>,
+        process: Process,
+    ) -> Result<(), Error> {
         let mut work = std::pin::pin!(work);
         let outcome = loop {
             match tokio::time::timeout(Duration::from_secs(1), &mut work).await {
                 Ok(outcome) => break outcome,
-                Err(_) => self.print_progress()?,
+                Err(_) => self.print_progress(process)?,
             }
         };
         self.counts().problems.extend(outcome.err().map(|error| error.to_string()));
-        self.print_result()
+        self.print_result(process)
     }
 
-    fn print_progress(&self) -> Result<(), Error> {
+    fn print_progress(&self, process: Process) -> Result<(), Error> {
         let (counts, now) = (self.counts(), self.elapsed());
         let sources = || counts.sources.iter();
         let (phase, failed) = (sources().map(|it| it.phase).min().unwrap_or_default(), counts.failed_keys.len());
@@ -142,7 +145,7 @@ impl Report {
         if self.is_json {
             let line = json!({ "phase": phase, "counts": &*counts, "failed": failed, "lag_bytes": lag_bytes,
                 "lag_ms": lag_ms, "snapshot_bytes": all, "snapshot_bytes_copied": done });
-            return terminal::print(&format!("{line}\n"));
+            return (process.print)(&format!("{line}\n"));
         }
         let work = match phase {
             Phase::Reading => format!("reading the snapshot: {:.1} MB", all as f64 / 1e6),
@@ -157,7 +160,7 @@ impl Report {
         Ok(())
     }
 
-    fn print_result(&self) -> Result<(), Error> {
+    fn print_result(&self, process: Process) -> Result<(), Error> {
         let (counts, seconds) = (self.counts(), self.elapsed().as_secs_f64());
         let mut problems = counts.problems.clone();
         if let Some((key, cause)) = counts.failed_keys.first_key_value() {
@@ -172,8 +175,8 @@ impl Report {
         } else {
             counts.summary(seconds)
         };
-        terminal::print(&format!("{text}\n"))?;
-        if problems.is_empty() { Ok(()) } else { Err(Error::Asked(problems.join("; "))) }
+        (process.print)(&format!("{text}\n"))?;
+        if problems.is_empty() { Ok(()) } else { Err(Error::Failed(problems.join("; "))) }
     }
 }
 

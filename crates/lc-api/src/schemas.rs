@@ -1,4 +1,4 @@
-//! The bodies of requests and answers, as JSON Schema. Bodies that only the node makes and reads are described as far as the door knows them.
+//! The bodies of all HTTP routes as JSON Schema, for the OpenAPI description. Bodies that only nodes read are described in part.
 
 mod bundles;
 mod erasures;
@@ -14,7 +14,7 @@ mod users;
 use serde_json::{Map, Value, json};
 
 /// All schemas, by the names that routes use.
-pub(crate) fn all() -> Map<String, Value> {
+pub fn all() -> Map<String, Value> {
     [
         values(),
         records(),
@@ -56,7 +56,7 @@ fn entries(schemas: Value) -> Map<String, Value> {
 }
 
 /// A reference to a schema.
-pub(crate) fn reference(name: &str) -> Value {
+pub fn reference(name: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 
@@ -64,7 +64,7 @@ fn object(required: &[&str], properties: Value) -> Value {
     json!({ "type": "object", "required": required, "properties": properties })
 }
 
-/// A schema for a body that the door itself parses, refusing unknown members.
+/// A schema for a body that the HTTP API itself parses, refusing unknown members.
 fn exact(required: &[&str], properties: Value) -> Value {
     json!({ "type": "object", "required": required, "properties": properties, "additionalProperties": false })
 }

@@ -45,7 +45,9 @@ impl Server {
         let shape = || usage("expected redis://[USER@]HOST:PORT or rediss://[USER@]HOST:PORT".to_owned());
         let (tls, rest) = match (url.split_once("://"), authority) {
             (Some(("redis", rest)), None) => (None, rest),
-            (Some(("rediss", rest)), Some(authority)) => (Some(VisitorTls::load(authority)?), rest),
+            (Some(("rediss", rest)), Some(authority)) => {
+                (Some(VisitorTls::load(authority).map_err(|error| Error::Failed(error.to_string()))?), rest)
+            }
             (Some(("redis" | "rediss", _)), _) => {
                 return Err(usage(format!("rediss:// and {option}-authority need each other")));
             }
@@ -56,7 +58,8 @@ impl Server {
             return Err(usage(format!("give the password with {option}-password-file")));
         }
         let (host, port) = address.trim_end_matches('/').rsplit_once(':').ok_or_else(shape)?;
-        let read = |path| lc_env::read_first_line(path).map_err(Error::system(format!("read {option}-password-file")));
+        let unreadable = |error| Error::Failed(format!("read {option}-password-file: {error}"));
+        let read = |path| lc_env::read_first_line(path).map_err(unreadable);
         Ok(Server {
             host: Some(host.trim_matches(['[', ']'])).filter(|host| !host.is_empty()).ok_or_else(shape)?.to_owned(),
             port: port.parse().map_err(|_| shape())?,

@@ -17,8 +17,7 @@ use super::snapshot::{self, Snapshot};
 use super::source::Redis;
 use super::target::Lightcone;
 use super::{fatal, is_fatal};
-use crate::Error;
-use crate::server::stop_signal;
+use crate::{Error, Process};
 
 /// The state that all parts of an import share.
 pub(super) struct Import {
@@ -40,8 +39,7 @@ impl TransferOptions {
     }
 }
 
-/// If the future is dropped, the import can be repeated or resumed.
-pub async fn run(options: ImportOptions) -> Result<(), Error> {
+pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), Error> {
     let transfer = &options.transfer;
     let source = options.from.contains("://").then(|| transfer.origin(&options.from)).transpose()?;
     if source.is_none() && (options.follow || options.delete_extra || options.state.is_some()) {
@@ -51,7 +49,7 @@ pub async fn run(options: ImportOptions) -> Result<(), Error> {
     let scope = format!("to {target} with --match {:?} and --exclude {:?}", transfer.patterns, transfer.exclude);
     let checkpoints = Checkpoints::open(options.state.as_deref(), scope).map_err(|it| Error::Usage(it.to_string()))?;
     let import = Import { options, target, report, checkpoints, is_cutting_over: AtomicBool::new(false) };
-    let stop = stop_signal::of_node(false)?;
+    let stop = (process.stop_signal)()?;
     let work = async {
         let mut node = Lightcone::at(&import.target);
         node.check().await?;
@@ -66,7 +64,7 @@ pub async fn run(options: ImportOptions) -> Result<(), Error> {
         let is_ready = import.report.counts().sources.iter().all(|source| source.phase == Phase::Following);
         if is_ready {
             import.is_cutting_over.store(true, Ordering::Relaxed);
-            stop_signal::of_node(false).map_err(|error| fatal(error.to_string()))?.await;
+            (process.stop_signal)().map_err(|error| fatal(error.to_string()))?.await;
         }
         Err(fatal("interrupted before the import was complete; run the same command again"))
     };
@@ -76,7 +74,7 @@ pub async fn run(options: ImportOptions) -> Result<(), Error> {
             outcome = interruption => outcome,
         }
     };
-    import.report.during(work).await
+    import.report.during(work, process).await
 }
 
 /// What the sessions with one master have achieved.

@@ -15,8 +15,7 @@ use super::source::Redis;
 use super::target::Lightcone;
 use super::verification::difference;
 use super::{Content, DATABASES, Key, fatal, snapshot};
-use crate::Error;
-use crate::server::stop_signal;
+use crate::{Error, Process};
 
 struct Export<'a> {
     options: &'a ExportOptions,
@@ -25,8 +24,7 @@ struct Export<'a> {
     scan: Scan,
 }
 
-/// If the future is dropped, no file is left.
-pub async fn run(options: ExportOptions) -> Result<(), Error> {
+pub(super) async fn run(options: ExportOptions, process: Process) -> Result<(), Error> {
     let (node, report) = (Lightcone::at(&options.transfer.origin(&options.from)?), Report::new(options.transfer.json));
     let destination = options.to.contains("://").then(|| options.transfer.destination(&options.to)).transpose()?;
     if destination.is_none() && Path::new(&options.to).exists() {
@@ -34,14 +32,14 @@ pub async fn run(options: ExportOptions) -> Result<(), Error> {
     }
     report.counts().sources[0].phase = Phase::Copying;
     let mut export = Export { options: &options, report: &report, node, scan: Scan::of(0..DATABASES) };
-    let stop = stop_signal::of_node(false)?;
+    let stop = (process.stop_signal)()?;
     let work = async {
         tokio::select! {
             outcome = export.run(destination.as_ref()) => outcome,
             _ = stop => Err(fatal("interrupted before the export was complete")),
         }
     };
-    report.during(work).await
+    report.during(work, process).await
 }
 
 impl Export<'_> {

@@ -1,0 +1,139 @@
+//! The binary: configuration, command line, wiring. It decides nothing.
+//!
+//! The release build does not optimise this crate. Code that runs for each request or each key belongs in another one.
+//!
+//! In:    arguments, node.toml, signals.
+//! Out:   a running node; a dev world on one machine, and faults in it; requests to nodes for operators; a node that joins.
+//! Never: the meaning of a command, the content of a record, the frames on a link.
+//! Proof: config/tests.rs, unit tests beside each file; the black-box tests start this binary.
+//! Start: `main` below, then server.rs for a node and dev.rs for a world.
+
+mod archive;
+mod cli;
+mod client;
+mod commands;
+mod dev;
+mod error;
+mod output;
+#[cfg(test)]
+mod reference;
+mod server;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use lc_env::{Clock, RealClock};
+use tokio::runtime::Builder;
+
+use crate::cli::{Cli, Command, ConfigAction};
+use crate::error::Error;
+use commands::{
+    alarms, availability, backup, certificate, cluster, conflicts, cost, dashboards, drill, home, join, plan, region,
+    repair, restore, rpo, session, shell_help, stamps, status, stranded, table, top,
+};
+use dev::fault;
+use server::config;
+
+/// Runs the command that the process' arguments name.
+pub fn main() -> ExitCode {
+    let command = Cli::read().command;
+    match run(command) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("lightcone: {error}");
+            ExitCode::from(error.exit_code())
+        }
+    }
+}
+
+fn run(command: Command) -> Result<(), Error> {
+    match command {
+        Command::Cluster(options) => cluster::run(&options),
+        // One thread for each core that the process may use.
+        Command::Server(options) => on(Builder::new_multi_thread(), server::run(&options)),
+        Command::Gateway(options) => on(Builder::new_multi_thread(), commands::gateway::run(*options)),
+        Command::Dev(options) => on(Builder::new_current_thread(), dev::run(options)),
+        Command::Edge(options) => on(Builder::new_multi_thread(), commands::edge::run(options)),
+        Command::Documents(options) => on(Builder::new_multi_thread(), commands::docs::run(*options)),
+        Command::Plan(options) => on(Builder::new_current_thread(), plan::run(options)),
+        Command::Fault(options) => on(Builder::new_current_thread(), fault::run(options)),
+        Command::Status(options) => on(Builder::new_current_thread(), status::run(options)),
+        Command::Top(options) => on(Builder::new_current_thread(), top::run(options)),
+        Command::Alarms(options) => on(Builder::new_current_thread(), alarms::run(options)),
+        Command::Availability(options) => on(Builder::new_current_thread(), availability::run(options)),
+        Command::Cost(options) => on(Builder::new_current_thread(), cost::run(options)),
+        Command::Dashboards(options) => dashboards::run(&options),
+        Command::Table(options) => on(Builder::new_current_thread(), table::run(options)),
+        Command::Home(options) => on(Builder::new_current_thread(), home::run(options)),
+        Command::Drill(options) => on(Builder::new_current_thread(), drill::run(options)),
+        Command::Rpo(options) => on(Builder::new_current_thread(), rpo::run(options)),
+        Command::Conflicts(options) => on(Builder::new_current_thread(), conflicts::run(options)),
+        Command::Timestamps(options) => on(Builder::new_current_thread(), stamps::run(options)),
+        Command::Repair(options) => on(Builder::new_current_thread(), repair::run(options)),
+        Command::Record(options) => on(Builder::new_current_thread(), commands::record::run(options)),
+        Command::Region(options) => on(Builder::new_current_thread(), region::run(options)),
+        Command::Bundle(options) => on(Builder::new_current_thread(), commands::bundle::run(options)),
+        Command::Shard(options) => on(Builder::new_current_thread(), commands::shard::run(options)),
+        Command::Route(options) => on(Builder::new_current_thread(), commands::route::run(options)),
+        Command::Canary(options) => on(Builder::new_current_thread(), commands::canary::run(options)),
+        Command::Stranded(options) => on(Builder::new_current_thread(), stranded::run(options)),
+        Command::Erase(options) => on(Builder::new_current_thread(), commands::erase::run(options)),
+        Command::Report(options) => on(Builder::new_current_thread(), commands::report::run(options)),
+        Command::Changes(options) => on(Builder::new_current_thread(), commands::changes::run(options)),
+        Command::User(options) => on(Builder::new_current_thread(), commands::user::run(options)),
+        Command::Role(options) => on(Builder::new_current_thread(), commands::user::run_role(options)),
+        Command::Audit(options) => on(Builder::new_current_thread(), commands::audit::run(options)),
+        Command::Session(options) => on(Builder::new_current_thread(), session::run(options)),
+        Command::Certificate(options) => on(Builder::new_current_thread(), certificate::run(options)),
+        Command::Encryption(options) => on(Builder::new_current_thread(), commands::keys::run(options)),
+        Command::Backup(options) => on(Builder::new_current_thread(), backup::run(options)),
+        Command::RestorePoints(options) => on(Builder::new_current_thread(), commands::archive::run(options)),
+        Command::Restore(options) => on(Builder::new_multi_thread(), restore::run(options)),
+        Command::RestoreTables(options) => on(Builder::new_current_thread(), restore::tables::declare_tables(options)),
+        Command::Import(options) => on(Builder::new_multi_thread(), commands::migration::import(*options)),
+        Command::Export(options) => on(Builder::new_current_thread(), commands::migration::export(*options)),
+        Command::Join(options) => on(Builder::new_current_thread(), join::run(options)),
+        Command::Config(options) => config_action(&options.action),
+        Command::Completions(options) => shell_help::completions(&options),
+        Command::Man(options) => shell_help::man(&options),
+    }
+}
+
+fn on(mut builder: Builder, work: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+    let runtime = builder.enable_all().build().map_err(Error::system("start the runtime"))?;
+    let outcome = runtime.block_on(work);
+    // Remaining tasks have no more output, and a blocked thread must not keep the process alive.
+    runtime.shutdown_timeout(SHUTDOWN_MAX);
+    outcome
+}
+
+fn config_action(action: &ConfigAction) -> Result<(), Error> {
+    match action {
+        ConfigAction::Example => print!("{}", config::page::example()),
+        ConfigAction::Reference => print!("{}", config::page::document()),
+        ConfigAction::Check { file } => {
+            let mut config = config::load(file)?;
+            for trouble in config::troubles(&config, RealClock::default().wall_ms()) {
+                eprintln!("warning: {trouble}");
+            }
+            server::startup::prepare(&mut config)?;
+            server::startup::check_machine(&config)?;
+            println!("{}", memory_line(&config));
+            println!("{} is valid: node {} in {}", file.display(), config.node.node_id, config.node.region);
+        }
+    }
+    Ok(())
+}
+
+/// The memory bounds, and whether they follow from this machine's memory or from the configuration.
+fn memory_line(config: &config::Config) -> String {
+    let node = &config.node;
+    let there_is = node.memory_there_is_bytes.map_or("unknown".to_owned(), |bytes| format!("{} MiB", bytes >> 20));
+    format!(
+        "memory available: {there_is}; cache_bytes = {}, dirty_bytes_max = {}, resp.buffers_bytes_max = {}, \
+         http.bodies_bytes_max = {}",
+        node.cache_bytes, node.dirty_bytes_max, config.resp.buffers_bytes_max, config.http.bodies_bytes_max
+    )
+}
+
+const SHUTDOWN_MAX: Duration = Duration::from_secs(2);

@@ -14,15 +14,15 @@ use crate::failure::{Failure, While};
 use crate::setup::debian;
 use crate::tally::Tally;
 use crate::world::{DEFAULT_REGIONS, World};
-use crate::{process, workspace};
-use plan::Plan;
+use crate::{cargo, process, workspace};
+use plan::{Part, Plan};
 use redis_trio::RedisTrio;
 use table::{Row, Spread};
 
 /// Measures, prints the table, and with `--write` puts it into docs/reference/benchmarks.md.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let plan = Plan::parse(arguments)?;
-    process::build(if plan.binary.is_some() { &["lc-bench"] } else { &["lightcone", "lc-bench"] })?;
+    cargo::build(if plan.binary.is_some() { &["lc-bench"] } else { &["lightcone", "lc-bench"] })?;
     plan.binary.clone().into_iter().for_each(workspace::use_server);
     let rows = measure(&plan)?;
     let markdown = table::markdown(&rows, &plan);
@@ -40,6 +40,9 @@ pub fn check() -> Result<Tally, Failure> {
 
 fn measure(plan: &Plan) -> Result<Vec<Row>, Failure> {
     debian::redis()?;
+    if plan.only == Some(Part::Instructions) {
+        return instructions::instructions(plan);
+    }
     let dir = workspace::target().join("worlds/bench-redis");
     let redis = RedisTrio::start(&dir)?;
     let world = World::start("bench", DEFAULT_REGIONS, &[])?;
@@ -51,6 +54,9 @@ fn measure(plan: &Plan) -> Result<Vec<Row>, Failure> {
     let (rate, cpu) = side_by_side(&world, &redis, plan, &plan.set_pipelined())?;
     rows.extend([rate, cpu.row("processor time per pipelined SET, all three regions")]);
     rows.push(side_by_side(&world, &redis, plan, &plan.get_pipelined())?.0);
+    if plan.only == Some(Part::Throughput) {
+        return Ok(rows);
+    }
     rows.push(watched::watched(&world, plan, &plan.set_pipelined())?);
     rows.extend(lag_and_wan_bytes(&world, plan)?);
     rows.push(cores(&world, plan)?);

@@ -7,7 +7,7 @@ use crate::form::Form;
 use crate::setup::{debian, node, python};
 use crate::tally::{Tally, counted};
 use crate::world::{Region, World};
-use crate::{process, workspace};
+use crate::{cargo, process, workspace};
 
 /// A client, and the command that tries it on a region.
 type Client = (&'static str, fn(&Region) -> Result<Command, Failure>);
@@ -23,7 +23,7 @@ const CLIENTS: &[Client] = &[
 
 /// All clients, or those that are named; what follows `--` goes to the client's test program.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
-    process::build_server()?;
+    cargo::build_server()?;
     let (named, passed_on) = split(arguments);
     let tally = try_all(named, passed_on)?;
     if tally.failed == 0 { Ok(()) } else { Err(Failure::new(format!("{} failed", tally.failed))) }

@@ -5,10 +5,9 @@ use std::process::Command;
 
 use crate::failure::Failure;
 use crate::setup::node;
-use crate::stories::twice;
 use crate::tally::{Tally, counted};
 use crate::world::{DEFAULT_REGIONS, World};
-use crate::{process, workspace};
+use crate::{cargo, process, workspace};
 
 /// Builds the files that the server contains anew. With `--pictures` also the server, and the pictures of the documentation.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
@@ -22,7 +21,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     if !pictures {
         return Ok(());
     }
-    process::build_server()?;
+    cargo::build_server()?;
     let tally = in_browser(&dir, &["--pictures".into(), workspace::root().join("docs/images")])?;
     if tally.failed == 0 { Ok(()) } else { Err(Failure::new(format!("{} failed", tally.failed))) }
 }
@@ -32,9 +31,7 @@ pub fn check() -> Result<Tally, Failure> {
     let dir = node::console()?;
     process::run(program("npm", &dir).args(["run", "--silent", "check"]))?;
     process::run(program("node", &dir).args(["build.mjs", "--compare"]).arg(committed()))?;
-    process::build_server()?;
-    let pages = twice("console", || in_browser(&dir, &[]))?;
-    Ok(Tally::passed(2).and(&pages))
+    Ok(Tally::passed(2).and(&in_browser(&dir, &[])?))
 }
 
 /// Plays the test program on a world of its own.

@@ -1,14 +1,39 @@
 //! `cargo xtask dev`: build, then become `lightcone dev`.
 
+use std::io::IsTerminal;
 use std::os::unix::process::CommandExt;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
 use crate::failure::Failure;
-use crate::{process, workspace};
+use crate::{cargo, process, workspace};
 
 /// Builds the binary and turns this process into it, so that Ctrl-C and the exit status are its own.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
-    process::build_server()?;
     let binary = workspace::program("lightcone");
+    if !binary.exists() {
+        eprintln!(
+            "Building Lightcone. The first build takes about 14 minutes on two slow cores; later starts take seconds."
+        );
+    }
+    with_elapsed_time(cargo::build_server)?;
     let error = process::command(&binary).arg("dev").args(arguments).exec();
     Err(Failure::new(format!("start {}: {error}", workspace::shown(&binary))))
+}
+
+/// Prints a line each minute, because cargo's progress bar stands still during a large crate, and logs lack the bar.
+fn with_elapsed_time<T>(build: impl FnOnce() -> T) -> T {
+    let (building, ended) = mpsc::channel::<()>();
+    let start = Instant::now();
+    let erase_bar = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            while ended.recv_timeout(Duration::from_secs(60)) == Err(RecvTimeoutError::Timeout) {
+                eprintln!("{erase_bar}{:>12} {} min", "Elapsed", start.elapsed().as_secs() / 60);
+            }
+        });
+        let built = build();
+        drop(building);
+        built
+    })
 }

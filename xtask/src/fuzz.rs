@@ -9,7 +9,7 @@ use std::process::Command;
 
 use crate::failure::{Failure, While};
 use crate::tally::Tally;
-use crate::{process, workspace};
+use crate::{cargo, process, workspace};
 
 /// The result of one target.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -135,11 +135,11 @@ fn fuzzer(target: &str, seconds: u64) -> Result<Command, Failure> {
 }
 
 fn write_seeds() -> Result<(), Failure> {
-    process::run(process::cargo().args(["test", "--package", "lc-replay"]).env("UPDATE", "1"))
+    process::run(cargo::command().args(["test", "--package", "lc-replay"]).env("UPDATE", "1"))
 }
 
 fn cargo(verb: &str) -> Result<Command, Failure> {
-    let mut command = process::cargo();
+    let mut command = cargo::command();
     command.current_dir(workspace::root().join("fuzz"));
     command.env("RUSTFLAGS", FLAGS.join(" ")).env("CARGO_TARGET_DIR", home());
     // With a target, even if it is this machine, the flags leave build scripts and macros alone.

@@ -139,7 +139,8 @@ fn hashed(content: impl Hash) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-fn home() -> Option<PathBuf> {
+/// The folder of the cache; `None` if this machine keeps nothing.
+pub fn home() -> Option<PathBuf> {
     if let Some(chosen) = std::env::var_os(VARIABLE) {
         return (!chosen.is_empty()).then(|| PathBuf::from(chosen));
     }

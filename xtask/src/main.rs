@@ -10,6 +10,7 @@
 #![allow(clippy::disallowed_methods)]
 
 mod bench;
+mod cargo;
 mod check;
 mod clients;
 mod console;
@@ -43,8 +44,8 @@ const COMMANDS: &[Chore] = &[
     ("dev", "build and start a three-region dev cluster on this machine (arguments go to `lightcone dev`)", dev::run),
     (
         "check",
-        "run the checks that every change must pass; --long runs all checks, `check STEP…` selected steps, \
-         --list lists them",
+        "run the checks that every change must pass; `check STEP…` runs selected steps, --list lists them; \
+         --long runs all checks, in parts with --minutes N and --resume",
         check::run,
     ),
     ("sim", "run the simulator (arguments go to lc-sim, e.g. --seeds 100)", sim::run),
@@ -74,7 +75,7 @@ const COMMANDS: &[Chore] = &[
     ("docs", "run the marked command blocks of README.md and docs/", runnable_docs::run),
     (
         "bench",
-        "benchmark against Redis; --short for a quick run, --binary FILE measures a built program, \
+        "benchmark against Redis; --short for a quick run, --only throughput or instructions, --binary FILE measures a built program, \
          --write updates docs/reference/benchmarks.md",
         bench::run,
     ),

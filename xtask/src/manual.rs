@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::failure::{Failure, While};
 use crate::house::retired;
-use crate::setup::{debian, mdbook};
+use crate::setup::{conda, debian};
 use crate::{process, workspace};
 use page::Page;
 
@@ -20,7 +20,7 @@ pub fn run(_arguments: &[String]) -> Result<(), Failure> {
 
 fn build() -> Result<PathBuf, Failure> {
     let book = workspace::target().join("manual");
-    let mut command = process::command(mdbook::binary()?);
+    let mut command = process::command(conda::mdbook()?);
     process::output(command.arg("build").arg(workspace::root().join("docs")).arg("--dest-dir").arg(&book))?;
     Ok(book)
 }

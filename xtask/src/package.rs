@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use self::tree::Tree;
 use crate::failure::{Failure, While};
-use crate::setup::{debian, kubernetes, python};
+use crate::setup::{conda, debian, python};
 use crate::tally::{Tally, counted};
 use crate::{optimize, process, workspace};
 
@@ -60,15 +60,15 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 pub fn check() -> Result<Tally, Failure> {
     let out = workspace::target().join("worlds/packages-check");
     let _ = std::fs::remove_dir_all(&out);
-    build(&process::build_server_with_buckets()?, &out, KINDS)?;
+    build(&workspace::program("lightcone"), &out, KINDS)?;
     debian::redis()?;
     debian::package_test_tools()?;
     let mut command = process::command("unshare");
     // The tests mount file systems and use fixed ports. Their processes and mounts end with these namespaces.
     command.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]).arg(python::environment()?);
     command.args(["-u", "-m", "pytest", "-q", "--tb=short", "--color=no", "-rfEs", "tests/packages"]);
-    if let Some(tools) = kubernetes::tools()? {
-        command.env("LIGHTCONE_KUBERNETES_TOOLS", tools);
+    if conda::is_available() {
+        command.env("LIGHTCONE_KUBERNETES_TOOLS", conda::kubernetes_tools()?);
     }
     counted(command.env("LIGHTCONE_PACKAGES", &out))
 }

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use crate::failure::{Failure, While};
 use crate::setup::debian;
 use crate::tally::Tally;
-use crate::{process, workspace, world};
+use crate::{cargo, process, workspace, world};
 
 /// How long a line has to print what it promises.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ struct Line {
 
 /// Runs all documents, or those that are named.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
-    process::build_server()?;
+    cargo::build_server()?;
     let tally = run_documents(&documents(arguments)?)?;
     println!("total: {} passed, {} failed", tally.passed, tally.failed);
     if tally.failed == 0 {

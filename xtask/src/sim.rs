@@ -4,11 +4,11 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use crate::failure::Failure;
-use crate::{process, workspace};
+use crate::{cargo, process, workspace};
 
 /// Builds, then turns this process into `lc-sim`.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
-    process::build_programs()?;
+    cargo::build(&["lc-sim"])?;
     let error = simulator().args(arguments).exec();
     Err(Failure::new(format!("start the simulator: {error}")))
 }

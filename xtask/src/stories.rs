@@ -8,10 +8,10 @@ use std::process::Command;
 
 use crate::failure::{Failure, While};
 use crate::form::Form;
-use crate::setup::{debian, node, python, redis_versions, seaweedfs};
+use crate::setup::{conda, debian, node, python};
 use crate::tally::{Tally, counted};
 use crate::world::{DEFAULT_REGIONS, World};
-use crate::{process, workspace};
+use crate::{cargo, process, workspace};
 
 /// A folder of `tests/` with a `run.py`, or with pytest files.
 pub struct Story {
@@ -25,12 +25,11 @@ pub struct Story {
     short: &'static [&'static str],
     /// The arguments of the long form.
     long: &'static [&'static str],
-    /// Whether `check` plays it again after a failure, and takes the second result: its claims are about seconds, which whatever else a machine does can
-    /// spoil. Both runs are shown, and the first failure is named at the end. Stories in which writes may be lost have one try.
-    second_try: bool,
     /// True if the folder is run by pytest instead of its own `run.py`. Its fixtures start the servers.
     is_pytest: bool,
-    /// Builds what it needs beside the server, and tells it; it sees the arguments.
+    /// Builds its programs, when it does not run as a step of the check.
+    build: fn() -> Result<(), Failure>,
+    /// Installs its tools, and names them in its command; it sees the arguments.
     prepare: fn(&[String], &mut Command) -> Result<(), Failure>,
 }
 
@@ -47,14 +46,12 @@ pub const STORIES: &[Story] = &[
         name: "presets",
         usage: "test every preset on one cluster, with a partition and a crash; --json FILE saves the measurements",
         regions: DEFAULT_REGIONS,
-        second_try: true,
         ..PLAIN
     },
     Story {
         name: "watching",
         usage: "test the overview, alarms, metrics, costs and dashboards while a region is partitioned",
         regions: DEFAULT_REGIONS,
-        second_try: true,
         prepare: |_, command| {
             command.arg("--promtool").arg(debian::promtool()?);
             Ok(())
@@ -71,7 +68,6 @@ pub const STORIES: &[Story] = &[
     Story {
         name: "zones",
         usage: "repeatedly kill one of a region's two nodes under load; --kills N, --seed S",
-        short: &["--kills", "4"],
         long: &["--kills", "50"],
         ..PLAIN
     },
@@ -85,14 +81,12 @@ pub const STORIES: &[Story] = &[
         name: "homes",
         usage: "test home tables through partitions, moves under load, failovers and region failure; --increments N, \
             --kills N, --seed S",
-        short: &["--increments", "2000", "--kills", "3"],
         is_pytest: true,
         ..PLAIN
     },
     Story {
         name: "orders",
         usage: "a shop takes orders in three regions while its home region fails, fails over and returns; --days N",
-        short: &["--days", "1"],
         ..PLAIN
     },
     Story {
@@ -104,8 +98,6 @@ pub const STORIES: &[Story] = &[
         name: "applications",
         usage: "run Redis applications (queues, locks, rate limits, pub/sub) in three regions, through two partitions \
             and a crash; --operations N, --only NAME…",
-        short: &["--operations", "80"],
-        second_try: true,
         prepare: |_, command| {
             command.arg("--node").arg(node::applications()?);
             Ok(())
@@ -126,9 +118,9 @@ pub const STORIES: &[Story] = &[
         name: "bucket",
         usage: "test records in object storage on SeaweedFS: refusals, outages, clones and crashes; -k NAME selects tests",
         is_pytest: true,
+        build: cargo::build_test_programs,
         prepare: |_, command| {
-            command.env("LIGHTCONE_WITH_BUCKETS", process::build_server_with_buckets()?);
-            command.env("WEED", seaweedfs::binary()?);
+            command.env("WEED", conda::seaweedfs()?);
             Ok(())
         },
         ..PLAIN
@@ -143,7 +135,7 @@ pub const STORIES: &[Story] = &[
         name: "redis",
         usage: "test import and export, cache tables, data types and monitoring with Redis' tools; -k NAME selects tests",
         is_pytest: true,
-        prepare: |_, command| debian::redis_tools().and_then(|()| redis_versions::provide(command)),
+        prepare: |_, command| debian::redis_tools().and_then(|()| conda::provide_redis_versions(command)),
         ..PLAIN
     },
     Story { name: "remote", usage: "test remote regions and bundles; -k NAME selects tests", is_pytest: true, ..PLAIN },
@@ -179,21 +171,21 @@ pub const STORIES: &[Story] = &[
         name: "catchup",
         usage: "test state transfer to regions that are far behind, new or emptied; --short, --long, --json FILE, \
             SCENARIO…",
+        build: cargo::build_test_programs,
         short: &["--short"],
-        prepare: |_, _| process::build_example("rot_row"),
         ..PLAIN
     },
     Story {
         name: "disk",
         usage: "fill the small disk of a real server, in its own mount namespace; --long",
+        short: &["--short"],
         long: &["--long"],
-        second_try: true,
         ..PLAIN
     },
     Story {
         name: "memory",
         usage: "test a real server's memory limits with clients that never read, stall, request too much or stay idle",
-        second_try: true,
+        short: &["--short"],
         ..PLAIN
     },
     Story {
@@ -219,7 +211,7 @@ pub const STORIES: &[Story] = &[
         usage: "follow the manual from the tarball to a cluster with continuous backup to S3, destroy it, and restore it",
         prepare: |_, command| {
             debian::redis()?;
-            command.arg("--tarball").arg(crate::package::tarball_for_tests()?).arg("--weed").arg(seaweedfs::binary()?);
+            command.arg("--tarball").arg(crate::package::tarball_for_tests()?).arg("--weed").arg(conda::seaweedfs()?);
             Ok(())
         },
         ..PLAIN
@@ -229,7 +221,13 @@ pub const STORIES: &[Story] = &[
         usage: "build each earlier release and upgrade it to this release under load; --previous FILE uses a built \
             release, --golden needs none; --json",
         short: &["--golden"],
-        prepare: previous::tell,
+        build: cargo::build_test_programs,
+        prepare: |arguments, command| {
+            if conda::has_seaweedfs() {
+                command.env("WEED", conda::seaweedfs()?);
+            }
+            previous::tell(arguments, command)
+        },
         ..PLAIN
     },
 ];
@@ -240,8 +238,8 @@ const PLAIN: Story = Story {
     regions: &[],
     short: &[],
     long: &[],
-    second_try: false,
     is_pytest: false,
+    build: cargo::build_server,
     prepare: |_, _| Ok(()),
 };
 
@@ -257,29 +255,17 @@ pub fn check(name: &str, form: Form) -> Result<Tally, Failure> {
         Form::Short => story.short,
         Form::Long => story.long,
     };
-    let arguments: Vec<String> = arguments.iter().map(|&argument| argument.to_owned()).collect();
+    let marked: &[&str] = if story.is_pytest && form == Form::Short { &["-m", "short"] } else { &[] };
+    let arguments: Vec<String> = marked.iter().chain(arguments).map(|&argument| argument.to_owned()).collect();
     // A folder of its own: `cargo xtask NAME` may run at the same time.
     let world = format!("{name}-check");
-    let play = || story.with_program(&world, &arguments, counted);
-    if story.second_try { twice(name, play) } else { play() }
-}
-
-/// Plays again after a failure, and takes the second result; the first failures are named with it.
-pub fn twice(name: &str, play: impl Fn() -> Result<Tally, Failure>) -> Result<Tally, Failure> {
-    let first = play()?;
-    if first.failed == 0 {
-        return Ok(first);
-    }
-    println!("{name}: retrying once, because its assertions depend on timing");
-    let mut second = play()?;
-    second.failures.extend(first.failures.iter().map(|line| format!("first try: {line}")));
-    Ok(second)
+    story.with_program(&world, &arguments, counted)
 }
 
 impl Story {
     /// The whole story, as a chore; arguments go to its program.
     pub fn play(&self, arguments: &[String]) -> Result<(), Failure> {
-        process::build_server()?;
+        (self.build)()?;
         self.with_program(self.name, arguments, process::run)
     }
 

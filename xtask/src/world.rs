@@ -3,8 +3,10 @@
 use std::fmt::Write as _;
 use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::failure::{Failure, While};
@@ -12,6 +14,10 @@ use crate::{process, workspace};
 
 /// Regions that `lightcone dev` starts when nobody chooses.
 pub const DEFAULT_REGIONS: &[&str] = &["us-east", "eu-west", "ap-northeast"];
+
+/// The ports of clusters that xtask starts; `tests/README.md` lists the other ranges.
+const PORTS: Range<u16> = 17_100..18_000;
+const PORT_BLOCK: u16 = 20;
 
 /// One region as its clients see it.
 pub struct Region {
@@ -143,9 +149,11 @@ pub fn end(child: &mut Child) {
 /// The first of `count` neighbouring ports that were free a moment ago, for TCP and UDP.
 pub fn spare_ports(count: u16) -> Result<u16, Failure> {
     let free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok() && UdpSocket::bind(("127.0.0.1", port)).is_ok();
-    // Below the range from which Linux takes ports for outgoing connections (32768).
-    let bases = (17_100..30_000).step_by(20);
-    bases.into_iter().find(|base| (0..count).all(|k| free(base + k))).ok_or_else(|| Failure::new("no spare ports"))
+    // Each call continues after the last one, because the ports of a parallel step's stopped node look free.
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    let blocks = PORTS.len() as u16 / PORT_BLOCK;
+    let mut bases = (0..blocks).map(|_| PORTS.start + NEXT.fetch_add(1, Ordering::Relaxed) % blocks * PORT_BLOCK);
+    bases.find(|base| (0..count).all(|k| free(base + k))).ok_or_else(|| Failure::new("no spare ports"))
 }
 
 fn last_lines(text: &str, count: usize) -> String {

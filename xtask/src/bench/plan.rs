@@ -22,21 +22,35 @@ pub struct Plan {
     pub write: bool,
     /// A built program to measure, instead of a release build.
     pub binary: Option<PathBuf>,
+    /// `None` measures everything.
+    pub only: Option<Part>,
     /// The command that made it, for the page.
     pub command: String,
     durable_requests: u64,
     pipelined_requests: u64,
 }
 
+/// Rows that can be measured alone, to compare two builds in a few minutes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    Throughput,
+    Instructions,
+}
+
 impl Plan {
-    /// Understands `--short`, `--write`, `--binary FILE` and `--repetitions N`.
+    /// Understands `--short`, `--write`, `--only PART`, `--binary FILE` and `--repetitions N`.
     pub fn parse(arguments: &[String]) -> Result<Self, Failure> {
         let mut plan = Self::full();
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             match word.as_str() {
-                "--short" => plan = Self { write: plan.write, binary: plan.binary, ..Self::short() },
+                "--short" => plan = Self { write: plan.write, binary: plan.binary, only: plan.only, ..Self::short() },
                 "--write" => plan.write = true,
+                "--only" => match words.next().map(String::as_str) {
+                    Some("throughput") => plan.only = Some(Part::Throughput),
+                    Some("instructions") => plan.only = Some(Part::Instructions),
+                    _ => return Err(Failure::new("--only needs `throughput` or `instructions`")),
+                },
                 "--binary" => {
                     let file = words.next().and_then(|file| std::fs::canonicalize(file).ok());
                     plan.binary = Some(file.ok_or_else(|| Failure::new("--binary needs an existing file"))?);
@@ -47,10 +61,13 @@ impl Plan {
                 }
                 _ => {
                     return Err(Failure::new(format!(
-                        "unknown option {word}; the options are --short, --write, --binary FILE and --repetitions N"
+                        "unknown option {word}; the options are --short, --write, --only PART, --binary FILE and --repetitions N"
                     )));
                 }
             }
+        }
+        if plan.write && plan.only.is_some() {
+            return Err(Failure::new("--write replaces the whole table, so it cannot be combined with --only"));
         }
         plan.command = std::iter::once("cargo xtask bench")
             .chain(arguments.iter().map(String::as_str))
@@ -68,6 +85,7 @@ impl Plan {
             idle: Duration::from_secs(10),
             write: false,
             binary: None,
+            only: None,
             command: String::new(),
             durable_requests: 100_000,
             pipelined_requests: 1_000_000,

@@ -58,9 +58,8 @@ const LONG: &[&[&str]] = &[
     &["--model=split", "break", "all"],
 ];
 
-/// Builds the model and runs it; each search counts.
+/// Runs the model; each search counts.
 pub(super) fn check(form: Form) -> Result<Tally, Failure> {
-    process::build_programs()?;
     let runs = if form == Form::Short { SHORT } else { LONG };
     runs.iter().try_fold(Tally::default(), |sum, arguments| {
         let tally = counted(process::command(workspace::program("lc-model")).args(*arguments))?;

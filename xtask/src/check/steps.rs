@@ -1,4 +1,4 @@
-//! The steps in the order in which they run: what is quick and most often wrong comes first.
+//! The steps in the order in which they start: the quick lints first, and the longest of the parallel steps before the others.
 
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -6,9 +6,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use super::{cluster, model};
 use crate::failure::{Failure, While};
 use crate::form::Form;
-use crate::setup::{cargo_deny, python};
+use crate::setup::{conda, python};
 use crate::tally::{Tally, counted};
-use crate::{bench, clients, console, fuzz, graph, house, manual, process, runnable_docs, sim, stories, workspace};
+use crate::{
+    bench, cargo, clients, console, fuzz, graph, house, manual, package, process, runnable_docs, sim, stories,
+    workspace,
+};
+use Long::{More, Only, Same};
 
 /// One thing that CI runs; `cargo xtask check NAME` runs it alone.
 pub struct Step {
@@ -16,8 +20,14 @@ pub struct Step {
     pub purpose: &'static str,
     /// The step in the long form.
     pub long: Long,
-    pub run: fn(Form) -> Result<Tally, Failure>,
+    pub schedule: Schedule,
+    /// Whether the step runs the programs of the step `build`.
+    pub needs_programs: bool,
+    /// `None` runs the suite of the same name.
+    task: Option<Task>,
 }
+
+type Task = fn(Form) -> Result<Tally, Failure>;
 
 /// How a step of the long form differs from that of the short one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,284 +40,212 @@ pub enum Long {
     Only,
 }
 
+/// How a step shares the machine with its neighbours in the list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Schedule {
+    Alone,
+    /// The step mostly waits, and has ports and folders of its own: `tests/README.md` lists the ports.
+    Parallel,
+    /// The step only computes. It gets the processor time that the parallel steps leave.
+    Background,
+}
+
+/// The step that builds the programs.
+pub const BUILD: &str = "build";
+
 pub const STEPS: &[Step] = &[
-    Step { name: "format", purpose: "check formatting with rustfmt", long: Long::Same, run: |_| format() },
-    Step {
-        name: "graph",
-        purpose: "check the dependencies between crates",
-        long: Long::Same,
-        run: |_| ruled(graph::check()),
-    },
-    Step {
-        name: "house",
-        purpose: "lint function length, names, crate docs and retired words in messages",
-        long: Long::Same,
-        run: |_| ruled(house::check()),
-    },
-    Step {
-        name: "manual",
-        purpose: "build the manual; check its links, search results and retired words",
-        long: Long::Same,
-        run: |_| ruled(manual::check()?),
-    },
-    Step { name: "python", purpose: "ruff's default rules on tests/", long: Long::Same, run: |_| python() },
-    Step {
-        name: "deny",
-        purpose: "licences, banned crates and sources (deny.toml)",
-        long: Long::Same,
-        run: |_| deny(),
-    },
-    Step { name: "clippy", purpose: "clippy on all targets, warnings are errors", long: Long::Same, run: |_| clippy() },
-    Step { name: "docs", purpose: "rustdoc, warnings are errors", long: Long::Only, run: |_| docs() },
-    Step {
-        name: "tests",
-        purpose: "unit tests, command scripts, property tests, and the seed inputs of every fuzz target",
-        long: Long::More("also the tests in long_form modules"),
-        run: tests,
-    },
-    Step { name: "doctests", purpose: "examples in the documentation", long: Long::Only, run: |_| doctests() },
-    Step {
-        name: "fuzz",
-        purpose: "run every fuzz target for 30 s; failing inputs become tests",
-        long: Long::Only,
-        run: |_| fuzz::check(),
-    },
-    Step { name: "build", purpose: "build the programs that later steps run", long: Long::Same, run: |_| build() },
-    Step {
-        name: "sim",
-        purpose: "125 simulator runs",
-        long: Long::More("630 runs, plus 130 with new seeds each day"),
-        run: simulate,
-    },
-    Step {
-        name: "model",
-        purpose: "model-check the rules for failover, locks and read leases, and verify that omitted rules are detected",
-        long: Long::More("larger clusters, and every rule omitted in turn"),
-        run: model::check,
-    },
-    Step {
-        name: "commands",
-        purpose: "run the marked commands in README.md and docs/, and check their output",
-        long: Long::Only,
-        run: |_| runnable_docs::check(),
-    },
-    Step {
-        name: "console",
-        purpose: "check that the console's built files match its sources, and test each page in a browser",
-        long: Long::Same,
-        run: |_| console::check(),
-    },
-    Step {
-        name: "flights",
-        purpose: "replicate a sample of flight data across three regions, with a partition and a crash",
-        long: Long::Only,
-        run: |form| stories::check("flights", form),
-    },
-    Step {
-        name: "presets",
-        purpose: "check every preset's guarantees through a partition and a crash, and compare `table show` with \
-            measured times",
-        long: Long::Only,
-        run: |form| stories::check("presets", form),
-    },
-    Step {
-        name: "watching",
-        purpose: "check that a partition raises alarms, and validate the dashboards and alert rules",
-        long: Long::Only,
-        run: |form| stories::check("watching", form),
-    },
-    Step {
-        name: "crash",
-        purpose: "five rounds of SIGKILL under load lose no writes, and the harness detects an injected loss",
-        long: Long::More("thirty rounds"),
-        run: |form| stories::check("crash", form),
-    },
-    Step {
-        name: "zones",
-        purpose: "kill one of a region's two nodes fifty times under load; writes in both zones survive, and clients \
-            continue on the other node",
-        long: Long::Only,
-        run: |form| stories::check("zones", form),
-    },
-    Step {
-        name: "homes",
-        purpose: "home tables execute each write once or report an error, through partitions, moves, failovers and \
-            region failure",
-        long: Long::Only,
-        run: |form| stories::check("homes", form),
-    },
-    Step {
-        name: "orders",
-        purpose: "a shop takes orders in three regions while its home region fails and returns; all regions end with \
-            the same accounts",
-        long: Long::Only,
-        run: |form| stories::check("orders", form),
-    },
-    Step {
-        name: "applications",
-        purpose: "Redis applications (queues, locks, rate limits, pub/sub) keep working in two regions through two \
-            partitions and a home failure",
-        long: Long::Only,
-        run: |form| stories::check("applications", form),
-    },
-    Step {
-        name: "routing",
-        purpose: "DNS, gateways, clients and edges follow drains, partitions and region failures",
-        long: Long::Only,
-        run: |form| stories::check("routing", form),
-    },
-    Step {
-        name: "residency",
-        purpose: "restricted data stays in its jurisdiction; users, encryption, erasure, the audit log and reports work",
-        long: Long::Only,
-        run: |form| stories::check("residency", form),
-    },
-    Step {
-        name: "redis",
-        purpose: "data moves between Redis and Lightcone, and Redis' tools and libraries work",
-        long: Long::Only,
-        run: |form| stories::check("redis", form),
-    },
-    Step {
-        name: "changes",
-        purpose: "a consumer of a change feed that changes region misses nothing",
-        long: Long::Only,
-        run: |form| stories::check("changes", form),
-    },
-    Step {
-        name: "documents",
-        purpose: "Yjs editors converge under partitions and kills, and merge functions give one value everywhere",
-        long: Long::Only,
-        run: |form| stories::check("documents", form),
-    },
-    Step {
-        name: "quotas",
-        purpose: "a bounded counter is never oversold, and a rate limit holds across regions",
-        long: Long::Only,
-        run: |form| stories::check("quotas", form),
-    },
-    Step {
-        name: "remote",
-        purpose: "a Moon does not stop a failover, and nodes that exchange only files converge",
-        long: Long::Only,
-        run: |form| stories::check("remote", form),
-    },
-    Step {
-        name: "shards",
-        purpose: "a cluster with shards looks like one to clients and operators, and a split loses no write",
-        long: Long::Only,
-        run: |form| stories::check("shards", form),
-    },
-    Step {
-        name: "bucket",
-        purpose: "with the feature `bucket`: records on SeaweedFS survive outages, killed servers and crashes",
-        long: Long::Only,
-        run: bucket,
-    },
-    Step {
-        name: "disk",
-        purpose: "a node with a full disk rejects writes, loses nothing and recovers automatically; the journal stays \
-            small",
-        long: Long::Only,
-        run: |form| stories::check("disk", form),
-    },
-    Step {
-        name: "backup",
-        purpose: "restore a backup and its increments, taken under load, into other regions with the same digests",
-        long: Long::Same,
-        run: |form| stories::check("backup", form),
-    },
-    Step {
-        name: "memory",
-        purpose: "memory stays bounded with stalled clients, oversized requests and a slow peer",
-        long: Long::Only,
-        run: |form| stories::check("memory", form),
-    },
-    Step {
-        name: "cluster",
-        purpose: "the pytest suites in tests/cluster: failover, forwarding, placement and more, on real processes",
-        long: Long::More("also the tests marked long"),
-        run: cluster::check,
-    },
-    Step {
-        name: "catchup",
-        purpose: "regions converge by state transfer after a long outage, a join or a long partition",
-        long: Long::More("also emptied regions, slow links and disk corruption"),
-        run: |form| stories::check("catchup", form),
-    },
-    Step {
-        name: "queues",
-        purpose: "blocked clients are served in order and lose no job on disconnect; streams miss nothing; bad scripts \
-            and subscribers are contained",
-        long: Long::Same,
-        run: |form| stories::check("queues", form),
-    },
-    Step {
-        name: "neighbours",
-        purpose: "a region's second node joins, becomes a voter when the first is killed, and restores the first node's \
-            records",
-        long: Long::More("also lose a majority of the voters at once"),
-        run: |form| stories::check("neighbours", form),
-    },
-    Step {
-        name: "machines",
-        purpose: "follow the first-cluster guide on three machines, then rotate the CA without downtime",
-        long: Long::Only,
-        run: |form| stories::check("machines", form),
-    },
-    Step {
-        name: "recovery",
-        purpose: "destroy a cluster that was installed from the tarball, and restore it from S3 by the manual",
-        long: Long::Only,
-        run: |form| stories::check("recovery", form),
-    },
-    Step {
-        name: "packages",
-        purpose: "build the packages, install each outside the checkout, and run a cluster from it",
-        long: Long::Only,
-        run: |_| crate::package::check(),
-    },
-    Step {
-        name: "upgrade",
-        purpose: "open data directories written by earlier releases, and verify their contents",
-        long: Long::More("build each earlier release, upgrade it to this release under load, and roll back"),
-        run: |form| stories::check("upgrade", form),
-    },
-    Step {
-        name: "compare",
-        purpose: "compare the replies to random commands with Redis, except for documented differences",
-        long: Long::More("200,000 commands"),
-        run: |form| stories::check("compare", form),
-    },
-    Step {
-        name: "clients",
-        purpose: "redis-py's own tests, Node clients, redis-cli",
-        long: Long::More("redis-benchmark, and redis-py's tests under RESP2 too"),
-        run: clients::check,
-    },
-    Step {
-        name: "bench",
-        purpose: "run the benchmark end to end, without judging its results",
-        long: Long::Only,
-        run: |_| bench::check(),
-    },
+    lint("format", "check formatting with rustfmt", Same, |_| format()),
+    lint("graph", "check the dependencies between crates", Same, |_| ruled(graph::check())),
+    lint("house", "lint function length, names, crate docs and retired words in messages", Same, |_| {
+        ruled(house::check())
+    }),
+    lint("manual", "build the manual; check its links, search results and retired words", Same, |_| {
+        ruled(manual::check()?)
+    }),
+    lint("python", "ruff's default rules on tests/", Same, |_| python()),
+    lint("deny", "licences, banned crates and sources (deny.toml)", Same, |_| deny()),
+    lint(BUILD, "build the programs that later steps run", Same, |_| {
+        cargo::build_test_programs().map(|()| Tally::passed(1))
+    }),
+    lint("clippy", "clippy on all targets, warnings are errors", More("also without the feature `bucket`"), clippy)
+        .in_background(),
+    lint("test-build", "compile the Rust tests", Same, |_| build_tests()).in_background(),
+    task("sim", "125 simulator runs", More("731 runs, plus 130 with new seeds each day"), simulate).in_background(),
+    task(
+        "model",
+        "model-check the rules for failover, locks and read leases, and verify that omitted rules are detected",
+        More("larger clusters, and every rule omitted in turn"),
+        model::check,
+    )
+    .in_background(),
+    lint("docs", "rustdoc, warnings are errors", Only, |_| docs()).in_background(),
+    lint("doctests", "examples in the documentation", Only, |_| doctests()).in_background(),
+    task(
+        "cluster",
+        "the pytest files in tests/cluster: failover, forwarding, placement and more",
+        More("also the tests marked long"),
+        cluster::check,
+    )
+    .in_parallel(),
+    task(
+        "clients",
+        "redis-py's own tests, Node clients, redis-cli",
+        More("redis-benchmark, and redis-py's tests under RESP2 too"),
+        clients::check,
+    )
+    .in_parallel(),
+    task(
+        "console",
+        "check that the console's built files match its sources, and test each page in a browser",
+        Same,
+        |_| console::check(),
+    )
+    .in_parallel(),
+    suite(
+        "catchup",
+        "regions converge by state transfer after a long outage, a join or a long partition",
+        More("also emptied regions, slow links and disk corruption"),
+    ),
+    suite(
+        "crash",
+        "five rounds of SIGKILL under load lose no writes, and the harness detects an injected loss",
+        More("thirty rounds"),
+    ),
+    suite(
+        "residency",
+        "restricted data stays in its jurisdiction; users, encryption, erasure, the audit log and reports work",
+        ALL_TESTS,
+    ),
+    suite("routing", "DNS, gateways, clients and edges follow drains, partitions and region failures", ALL_TESTS),
+    suite(
+        "upgrade",
+        "open the data of earlier releases, and verify its contents",
+        More("build each earlier release, upgrade it to this release under load, and roll back"),
+    ),
+    suite(
+        "queues",
+        "blocked clients are served in order and lose no job; streams miss nothing; bad scripts are contained",
+        Same,
+    ),
+    suite(
+        "neighbours",
+        "a region's second node joins, replaces the first as a voter, and restores its records",
+        More("also lose a majority of the voters at once"),
+    ),
+    suite(
+        "backup",
+        "restore a backup and its increments, taken under load, into other regions with the same digests",
+        Same,
+    ),
+    suite(
+        "compare",
+        "compare the replies to random commands with Redis, except for documented differences",
+        More("200,000 commands"),
+    ),
+    suite(
+        "shards",
+        "a cluster with shards looks like one to clients and operators, and a split loses no write",
+        ALL_TESTS,
+    ),
+    suite(
+        "homes",
+        "home tables execute each write once or report an error, through partitions, moves and failovers",
+        ALL_TESTS,
+    ),
+    task("bucket", "records on SeaweedFS survive outages, killed servers and crashes", ALL_TESTS, bucket).in_parallel(),
+    suite("redis", "data moves between Redis and Lightcone, and Redis' tools and libraries work", ALL_TESTS),
+    suite("changes", "a consumer of a change feed that changes region misses nothing", ALL_TESTS),
+    suite(
+        "documents",
+        "Yjs editors converge under partitions and kills, and merge functions give one value everywhere",
+        ALL_TESTS,
+    ),
+    suite("quotas", "a bounded counter is never oversold, and a rate limit holds across regions", ALL_TESTS),
+    suite("remote", "a Moon does not stop a failover, and nodes that exchange only files converge", ALL_TESTS),
+    suite("disk", "a node with a full disk rejects writes, loses nothing and recovers automatically", ALL_TESTS),
+    suite("memory", "memory stays bounded with stalled clients, oversized requests and a slow peer", ALL_TESTS),
+    suite("watching", "a partition raises alarms; the dashboards and alert rules are valid", Only),
+    suite(
+        "zones",
+        "kill one of a region's two nodes fifty times under load; no write is lost, and clients continue",
+        Only,
+    ),
+    suite("flights", "replicate a sample of flight data across three regions, with a partition and a crash", Only),
+    suite("presets", "every preset keeps its guarantees through a partition and a crash", Only),
+    suite("orders", "a shop takes orders in three regions while its home region fails and returns", Only).alone(),
+    suite(
+        "applications",
+        "Redis applications (queues, locks, rate limits, pub/sub) work through partitions and a home failure",
+        Only,
+    )
+    .alone(),
+    lint(
+        "tests",
+        "unit tests, command scripts, property tests, and the seed inputs of every fuzz target",
+        More("also the tests in long_form modules"),
+        tests,
+    ),
+    suite("machines", "follow the first-cluster guide on three machines, then rotate the CA without downtime", Only)
+        .alone(),
+    suite(
+        "recovery",
+        "destroy a cluster that was installed from the tarball, and restore it from S3 by the manual",
+        Only,
+    )
+    .alone(),
+    task("commands", "run the marked commands in README.md and docs/, and check their output", Only, |_| {
+        runnable_docs::check()
+    }),
+    task("packages", "build the packages, install each outside the checkout, and run a cluster from it", Only, |_| {
+        package::check()
+    }),
+    lint("fuzz", "run every fuzz target for 30 s; failing inputs become tests", Only, |_| fuzz::check()),
+    task("bench", "run the benchmark end to end, without judging its results", Only, |_| bench::check()),
 ];
 
+/// The short form of these suites has the quickest fault test of each feature.
+const ALL_TESTS: Long = More("all its tests");
+
+/// The step of this name.
+pub fn named(name: &str) -> Option<&'static Step> {
+    STEPS.iter().find(|step| step.name == name)
+}
+
+/// A step that needs only the sources.
+const fn lint(name: &'static str, purpose: &'static str, long: Long, task: Task) -> Step {
+    Step { name, purpose, long, schedule: Schedule::Alone, needs_programs: false, task: Some(task) }
+}
+
+/// A step that runs the programs.
+const fn task(name: &'static str, purpose: &'static str, long: Long, task: Task) -> Step {
+    Step { needs_programs: true, ..lint(name, purpose, long, task) }
+}
+
+/// A step that runs the folder `tests/NAME`.
+const fn suite(name: &'static str, purpose: &'static str, long: Long) -> Step {
+    Step { name, purpose, long, schedule: Schedule::Parallel, needs_programs: true, task: None }
+}
+
 impl Step {
-    /// Whether this step may run in parallel with its neighbours in the list. Such steps mostly wait, do not measure
-    /// times, and have ports and folders of their own: `tests/README.md` lists the ports.
-    pub fn is_parallel(&self, form: Form) -> bool {
-        match self.name {
-            "cluster" | "catchup" | "queues" | "neighbours" | "machines" => true,
-            // The long form compiles earlier releases, which takes all cores.
-            "upgrade" => form == Form::Short,
-            _ => false,
-        }
+    pub fn run(&self, form: Form) -> Result<Tally, Failure> {
+        self.task.map_or_else(|| stories::check(self.name, form), |task| task(form))
+    }
+
+    const fn alone(self) -> Step {
+        Step { schedule: Schedule::Alone, ..self }
+    }
+
+    const fn in_parallel(self) -> Step {
+        Step { schedule: Schedule::Parallel, ..self }
+    }
+
+    const fn in_background(self) -> Step {
+        Step { schedule: Schedule::Background, ..self }
     }
 }
 
 fn format() -> Result<Tally, Failure> {
-    verdict(process::cargo().args(["fmt", "--all", "--check", "--", "-l"]))
+    verdict(cargo::command().args(["fmt", "--all", "--check", "--", "-l"]))
 }
 
 fn python() -> Result<Tally, Failure> {
@@ -315,53 +253,51 @@ fn python() -> Result<Tally, Failure> {
 }
 
 fn deny() -> Result<Tally, Failure> {
-    let binary = cargo_deny::binary()?;
-    verdict(process::command(binary).args(["--all-features", "check", "licenses", "bans", "sources"]))
+    verdict(process::command(conda::cargo_deny()?).args(["--all-features", "check", "licenses", "bans", "sources"]))
 }
 
-fn clippy() -> Result<Tally, Failure> {
-    verdict(process::cargo_to("clippy").args(["--workspace", "--all-targets", "--", "--deny", "warnings"]))
+fn clippy(form: Form) -> Result<Tally, Failure> {
+    let strict = ["--all-targets", "--", "--deny", "warnings"];
+    let with_bucket = verdict(cargo::in_workspace("clippy").args(strict))?;
+    if form == Form::Short {
+        return Ok(with_bucket);
+    }
+    let without = ["clippy", "--profile", workspace::profile(), "--package", "lightcone", "--package", "lc-bucket"];
+    Ok(with_bucket.and(&verdict(cargo::command().args(without).args(strict))?))
 }
 
 fn docs() -> Result<Tally, Failure> {
-    let mut command = process::cargo_to("doc");
-    command.env("RUSTDOCFLAGS", "--deny warnings");
-    verdict(command.args(["--workspace", "--no-deps", "--document-private-items"]))
+    let mut command = cargo::in_workspace("doc");
+    verdict(command.env("RUSTDOCFLAGS", "--deny warnings").args(["--no-deps", "--document-private-items"]))
 }
 
-/// Tests of the long form are told by the module they are in, which both runners see in their names: `.config/nextest.toml` has the rule.
+fn build_tests() -> Result<Tally, Failure> {
+    verdict(cargo::in_workspace("build").arg("--tests"))
+}
+
+/// Tests of the long form are in modules called `long_form`; `.config/nextest.toml` has the rule.
 fn tests(form: Form) -> Result<Tally, Failure> {
-    let mut command = process::cargo();
-    if process::on_path("cargo-nextest") {
-        let profile = if form == Form::Long { "long" } else { "default" };
-        command.args(["nextest", "run", "--profile", profile, "--cargo-profile", workspace::profile()]);
-        // Also those that take longer than the short form has time for.
-        command.args(["--workspace", "--no-fail-fast", "--status-level", "slow"]).args(process::profile_overrides());
-    } else {
-        command.args(["test", "--profile", workspace::profile(), "--all-targets", "--workspace", "--no-fail-fast"]);
-        command.args(process::profile_overrides());
-        if form == Form::Short {
-            command.args(["--", "--skip", "long_form::"]);
-        }
+    if !process::on_path("cargo-nextest") {
+        let skip: &[&str] = if form == Form::Short { &["--skip", "long_form::"] } else { &[] };
+        return counted(cargo::in_workspace("test").args(["--tests", "--no-fail-fast", "--"]).args(skip));
     }
-    counted(&mut command)
+    let profile = if form == Form::Long { "long" } else { "default" };
+    let mut command = cargo::command();
+    command.args(["nextest", "run", "--profile", profile, "--cargo-profile", workspace::profile(), "--tests"]);
+    // `slow` also shows the tests that take longer than the short form has time for.
+    counted(command.args(cargo::workspace_options()).args(["--no-fail-fast", "--status-level", "slow"]))
 }
 
-/// No other step lints or tests the code behind the feature.
 fn bucket(form: Form) -> Result<Tally, Failure> {
-    let packages = ["--package", "lightcone", "--package", "lc-bucket", "--features", "lightcone/bucket"];
-    let linted =
-        verdict(process::cargo_to("clippy").args(packages).args(["--all-targets", "--", "--deny", "warnings"]))?;
-    let tested = counted(process::cargo_to("test").args(packages).args(["--lib", "engine::"]))?;
-    Ok(linted.and(&tested).and(&stories::check("bucket", form)?))
+    if form == Form::Short && !conda::has_seaweedfs() {
+        println!("skipped: the tests need SeaweedFS; put `weed` or `micromamba` on the path");
+        return Ok(Tally { skipped: 1, ..Tally::default() });
+    }
+    stories::check("bucket", form)
 }
 
 fn doctests() -> Result<Tally, Failure> {
-    counted(process::cargo_to("test").args(["--workspace", "--doc", "--no-fail-fast"]))
-}
-
-fn build() -> Result<Tally, Failure> {
-    process::build_programs().map(|()| Tally::passed(1))
+    counted(cargo::in_workspace("test").args(["--doc", "--no-fail-fast"]))
 }
 
 /// Always the same worlds, so that a run that fails does so again. The long form adds some that nobody has seen yet; one that fails prints its seed.

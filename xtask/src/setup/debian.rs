@@ -1,9 +1,13 @@
 //! Debian packages, only those whose program is missing.
 
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use crate::failure::{Failure, While};
 use crate::{process, workspace};
+
+/// Steps run in parallel, and apt refuses to.
+static APT: Mutex<()> = Mutex::new(());
 
 /// The C++ compiler, without which Luau cannot be built. `CXX` names another one.
 pub fn cxx() -> Result<(), Failure> {
@@ -14,22 +18,14 @@ pub fn cxx() -> Result<(), Failure> {
         .map_err(|why| Failure::new(format!("scripts need a C++ compiler: install g++, or set CXX. {why}")))
 }
 
-/// `redis-server`, `redis-cli` and `redis-benchmark`. Debian would start a server on 6379 at once: it is not left running.
+/// `redis-server`, `redis-cli` and `redis-benchmark`.
 pub fn redis() -> Result<(), Failure> {
-    if ["redis-server", "redis-cli", "redis-benchmark"].into_iter().all(process::on_path) {
-        return Ok(());
-    }
-    let _no_services = NoServices::declared()?;
-    install(&["redis-server", "redis-tools"])
+    provide(&[("redis-server", "redis-server"), ("redis-benchmark", "redis-tools")])
 }
 
-/// `prometheus-alertmanager`, without its service. It has to be installed, because its templates have a fixed path.
+/// `prometheus-alertmanager`. It has to be installed, because its templates have a fixed path.
 pub fn alertmanager() -> Result<(), Failure> {
-    if process::on_path("prometheus-alertmanager") {
-        return Ok(());
-    }
-    let _no_services = NoServices::declared()?;
-    install(&["prometheus-alertmanager"])
+    provide(&[("prometheus-alertmanager", "prometheus-alertmanager")])
 }
 
 /// `promtool`, out of Debian's package, which is not installed: that would start a server.
@@ -46,6 +42,7 @@ pub fn unpacked(name: &str) -> Result<PathBuf, Failure> {
     if directory.join("usr").exists() {
         return Ok(directory);
     }
+    let _installing = APT.lock();
     println!("setup: unpack Debian's package {name}");
     std::fs::create_dir_all(&directory).during(format!("create a directory for {name}"))?;
     let download =
@@ -64,54 +61,49 @@ pub fn unpacked(name: &str) -> Result<PathBuf, Failure> {
 
 /// `dpkg-shlibdeps`, which finds the dependencies of the Debian package.
 pub fn dpkg_dev() -> Result<(), Failure> {
-    if process::on_path("dpkg-shlibdeps") { Ok(()) } else { install(&["dpkg-dev"]) }
+    provide(&[("dpkg-shlibdeps", "dpkg-dev")])
 }
 
-/// The programs that `tests/packages` needs from Debian. etcd is not started.
+/// The programs that `tests/packages` needs from Debian.
 pub fn package_test_tools() -> Result<(), Failure> {
-    if ["skopeo", "etcd", "man", "systemd-analyze", "curl"].into_iter().all(process::on_path) {
-        return Ok(());
-    }
-    let _no_services = NoServices::declared()?;
-    install(&["skopeo", "etcd-server", "man-db", "systemd", "curl"])
+    provide(&[
+        ("skopeo", "skopeo"),
+        ("etcd", "etcd-server"),
+        ("man", "man-db"),
+        ("systemd-analyze", "systemd"),
+        ("curl", "curl"),
+    ])
 }
 
-/// The programs that `tests/routing` needs. No service is started.
+/// The programs that `tests/routing` needs.
 pub fn routing_tools() -> Result<(), Failure> {
     redis()?;
-    let programs = [("dig", "bind9-dnsutils"), ("haproxy", "haproxy"), ("openssl", "openssl"), ("unbound", "unbound")];
-    let missing: Vec<&str> =
-        programs.into_iter().filter(|(program, _)| !process::on_path(program)).map(|(_, package)| package).collect();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let _no_services = NoServices::declared()?;
-    install(&missing)
+    provide(&[("dig", "bind9-dnsutils"), ("haproxy", "haproxy"), ("openssl", "openssl"), ("unbound", "unbound")])
 }
 
-/// The programs that `tests/redis` needs. No service is started.
+/// The programs that `tests/redis` needs.
 pub fn redis_tools() -> Result<(), Failure> {
     redis()?;
-    if ["prometheus-redis-exporter", "sidekiq", "openssl"].into_iter().all(process::on_path) {
-        return Ok(());
-    }
-    let _no_services = NoServices::declared()?;
-    install(&["prometheus-redis-exporter", "ruby-sidekiq", "openssl"])
+    provide(&[
+        ("prometheus-redis-exporter", "prometheus-redis-exporter"),
+        ("sidekiq", "ruby-sidekiq"),
+        ("openssl", "openssl"),
+    ])
 }
 
 /// `valgrind` and `callgrind_control`.
 pub fn valgrind() -> Result<(), Failure> {
-    if process::on_path("callgrind_control") { Ok(()) } else { install(&["valgrind"]) }
+    provide(&[("callgrind_control", "valgrind")])
 }
 
 /// Node.js with npm.
 pub fn node() -> Result<(), Failure> {
-    if ["node", "npm"].into_iter().all(process::on_path) { Ok(()) } else { install(&["nodejs", "npm"]) }
+    provide(&[("node", "nodejs"), ("npm", "npm")])
 }
 
 /// The browser that tries the web console.
 pub fn chromium() -> Result<(), Failure> {
-    if process::on_path("chromium") { Ok(()) } else { install(&["chromium"]) }
+    provide(&[("chromium", "chromium")])
 }
 
 /// The module that makes Python environments, which Debian packs by itself.
@@ -119,7 +111,17 @@ pub fn python_venv() -> Result<(), Failure> {
     install(&["python3-venv", "python3-pip"])
 }
 
+/// Takes pairs of a program and its package, and installs the packages whose program is missing.
+pub fn provide(programs: &[(&str, &str)]) -> Result<(), Failure> {
+    let missing = programs.iter().filter(|(program, _)| !process::on_path(program));
+    let packages: Vec<&str> = missing.map(|(_, package)| *package).collect();
+    if packages.is_empty() { Ok(()) } else { install(&packages) }
+}
+
+/// Starts no service.
 fn install(packages: &[&str]) -> Result<(), Failure> {
+    let _installing = APT.lock();
+    let _no_services = NoServices::declared()?;
     println!("setup: apt-get install {}", packages.join(" "));
     let apt = || {
         let mut command = process::command("apt-get");

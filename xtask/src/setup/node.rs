@@ -1,6 +1,7 @@
 //! The Node packages that `tests/clients/node/package-lock.json` and `console/package-lock.json` pin, installed under the target directory.
 
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use crate::failure::{Failure, While};
 use crate::setup::debian;
@@ -46,6 +47,8 @@ pub fn editor() -> Result<PathBuf, Failure> {
 
 /// Installs what the lock file in `source` pins, unless `target/NAME` has it already.
 fn installed(name: &str, source: &Path) -> Result<PathBuf, Failure> {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _installing = ONE_AT_A_TIME.lock();
     debian::node()?;
     let dir = workspace::target().join(name);
     let lock = std::fs::read_to_string(source.join("package-lock.json")).during("read package-lock.json")?;
@@ -77,10 +80,15 @@ pub fn applications() -> Result<PathBuf, Failure> {
     Ok(dir)
 }
 
+/// Leaves equal files alone, because another step may be reading them.
 fn copy(from: &Path, to: &Path, files: &[&str]) -> Result<(), Failure> {
-    files
-        .iter()
-        .try_for_each(|file| std::fs::copy(from.join(file), to.join(file)).map(drop).during(format!("copy {file}")))
+    for file in files {
+        let content = std::fs::read(from.join(file)).during(format!("read {file}"))?;
+        if !std::fs::read(to.join(file)).is_ok_and(|old| old == content) {
+            std::fs::write(to.join(file), content).during(format!("copy {file}"))?;
+        }
+    }
+    Ok(())
 }
 
 fn copy_tree(from: &Path, to: &Path) -> Result<(), Failure> {

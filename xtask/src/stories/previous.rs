@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::failure::{Failure, While};
-use crate::{kept, process, workspace};
+use crate::{cargo, kept, process, workspace};
 
 /// A folder with programs that are built already, each named `lightcone-` and the first seven digits of its commit.
 const PREBUILT_VARIABLE: &str = "LIGHTCONE_RELEASES";
@@ -88,7 +88,7 @@ impl Previous {
 /// Builds with the release's own lock file, and without optimisation: that takes a tenth of the time, and the tests
 /// measure no speed. Assertions stay off, as in a release build.
 fn build(source: &Path, target: &Path) -> Result<PathBuf, Failure> {
-    let mut cargo = process::cargo();
+    let mut cargo = cargo::command();
     cargo.current_dir(source).env("CARGO_TARGET_DIR", target).env("CARGO_INCREMENTAL", "0");
     cargo.args(["build", "--locked", "--package", "lightcone", "--bin", "lightcone"]);
     for setting in ["debug=false", "debug-assertions=false", "overflow-checks=false", r#"package."*".opt-level=0"#] {

@@ -1,0 +1,109 @@
+//! The outcomes of the long check on one commit, saved after each step so that the check can run in parts.
+//!
+//! The file has one line of JSON for each run of a step. It is in the machine's cache, where other clones find it.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::options::Options;
+use super::steps;
+use super::summary::Outcome;
+use crate::failure::{Failure, While};
+use crate::form::Form;
+use crate::tally::Tally;
+use crate::{kept, process, workspace};
+
+pub(super) struct Progress {
+    commit: String,
+    file: PathBuf,
+}
+
+impl Progress {
+    /// `None` if the outcomes say nothing about the long check of a commit.
+    pub fn open(options: &Options) -> Result<Option<Progress>, Failure> {
+        if options.form == Form::Short {
+            return Ok(None);
+        }
+        let Some(commit) = unmodified_commit() else {
+            if options.resume || options.start_within.is_some() {
+                return Err(Failure::new("--resume and --minutes need a git checkout without uncommitted changes"));
+            }
+            return Ok(None);
+        };
+        let folder = kept::home().unwrap_or_else(workspace::target);
+        std::fs::create_dir_all(&folder).during(format!("create {}", folder.display()))?;
+        let file = folder.join(format!("long-check-{commit}.jsonl"));
+        Ok(Some(Progress { commit, file }))
+    }
+
+    pub fn commit(&self) -> &str {
+        &self.commit
+    }
+
+    /// Every saved outcome, oldest first. A line that a crash has cut off is left out, so its step runs again.
+    pub fn outcomes(&self) -> Vec<Outcome> {
+        std::fs::read_to_string(&self.file).unwrap_or_default().lines().filter_map(decode).collect()
+    }
+
+    /// Saves the outcome, unless the sources have changed since the run began.
+    pub fn record(&self, outcome: &Outcome) {
+        if unmodified_commit().as_ref() != Some(&self.commit) {
+            println!("warning: the checkout has changed, so the outcome of {} is not saved", outcome.step);
+        } else if let Err(error) = self.append(outcome) {
+            println!("warning: cannot save the outcome of {} in {}: {error}", outcome.step, self.file.display());
+        }
+    }
+
+    /// One write, because parallel steps append too. The newline comes first, to end a line that was cut off.
+    fn append(&self, outcome: &Outcome) -> std::io::Result<()> {
+        let Outcome { step, took, tally: Tally { passed, failed, skipped, failures } } = outcome;
+        let line = json!({
+            "step": step, "seconds": took.as_secs(),
+            "passed": passed, "failed": failed, "skipped": skipped, "failures": failures,
+        });
+        let mut file = std::fs::OpenOptions::new().create(true).append(true).open(&self.file)?;
+        file.write_all(format!("\n{line}").as_bytes())
+    }
+}
+
+fn decode(line: &str) -> Option<Outcome> {
+    let saved: Value = serde_json::from_str(line).ok()?;
+    let count = |name: &str| saved[name].as_u64();
+    let failures = saved["failures"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned).collect();
+    Some(Outcome {
+        step: steps::named(saved["step"].as_str()?)?.name,
+        took: Duration::from_secs(count("seconds")?),
+        tally: Tally { passed: count("passed")?, failed: count("failed")?, skipped: count("skipped")?, failures },
+    })
+}
+
+/// The commit of the checkout, if no file differs from it.
+fn unmodified_commit() -> Option<String> {
+    let git = |words: &[&str]| process::output(process::command("git").args(words)).ok();
+    git(&["status", "--porcelain"]).filter(String::is_empty)?;
+    Some(git(&["rev-parse", "HEAD"])?.trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, Outcome, Progress, Tally};
+
+    #[test]
+    fn outcomes_are_read_back_around_a_line_that_was_cut_off() {
+        let file = std::env::temp_dir().join(format!("lightcone-progress-{}", std::process::id()));
+        let progress = Progress { commit: String::new(), file };
+        let tally = Tally { passed: 3, failed: 1, skipped: 2, failures: vec!["FAILED two\nlines".to_owned()] };
+        let outcome = |step| Outcome { step, took: Duration::from_secs(7), tally: tally.clone() };
+        progress.append(&outcome("sim")).expect("append");
+        progress.append(&outcome("model")).expect("append");
+        let saved = std::fs::read(&progress.file).expect("read");
+        std::fs::write(&progress.file, &saved[..saved.len() - 5]).expect("cut off");
+        progress.append(&outcome("crash")).expect("append");
+        let found = progress.outcomes();
+        std::fs::remove_file(&progress.file).expect("remove");
+        assert_eq!(found, [outcome("sim"), outcome("crash")]);
+    }
+}

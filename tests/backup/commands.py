@@ -2,13 +2,14 @@
 
 import json
 import subprocess
-import time
 import urllib.error
 import urllib.request
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from cluster import spare_ports
+from patience import comes
 from spare import Program
 
 
@@ -27,10 +28,10 @@ class Lightcone:
         code, out, error = self.text(*words)
         return code, json.loads(out) if code == 0 else None, error
 
-    def killed_after(self, seconds: float, *words: str) -> None:
+    def killed_when(self, condition: Callable[[], bool], *words: str) -> None:
         """SIGKILL for the process that we start here."""
         process = subprocess.Popen([self.binary, *words], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        time.sleep(seconds)
+        comes(condition)
         process.kill()
         process.wait()
 
@@ -40,7 +41,7 @@ class Lightcone:
         bases = ["--control-port", str(ports[0]), "--resp-base", str(ports[1]), "--http-base", str(ports[4])]
         command = [self.binary, "dev", "--data", str(home), *bases, "--regions", ",".join(regions), "--rtt-scale", "0.1"]
         with Program(home.with_suffix(".log"), *command) as dev:
-            if not dev.says("ready", 60):
+            if not dev.says("ready"):
                 raise RuntimeError(f"the world does not start: {home.with_suffix('.log').read_text()}")
 
     def session_holds(self, http_port: int) -> bool:

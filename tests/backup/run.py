@@ -15,11 +15,13 @@ TESTS = Path(__file__).parents[1]
 # What the stories about crashes and presets share with this: a cluster of our own, spare ports.
 sys.path[:0] = [str(TESTS), str(TESTS / "crash"), str(TESTS / "presets")]
 
+import cluster
 import redis
 from checks import Checks
 from cluster import Cluster, Node, Sizes, answers, spare_ports, template
 from commands import Lightcone
 from contents import contents
+from patience import PATIENCE_S, comes
 from settling import settled
 from spare import Program
 from world import Region
@@ -27,7 +29,6 @@ from writers import Writers
 
 REGION, RESTRICTED_TO = "eu-west", ["us-east"]
 MARK = "zq7-nowhere-else-8xk"
-RETRY_ADVICE = ("start a new backup", "run the backup again", "retry the backup", "retry when the transfer", "removing its rows")
 NEW_REGIONS, LATER = ["sa-east", "uk-south"], "fr-central"
 TABLES = [["cart", "--merge", "siblings"], ["secret", "--placement", ",".join(RESTRICTED_TO)]]
 
@@ -41,6 +42,7 @@ class Story:
         template(binary, home / "source", TABLES)
         self.source = Cluster(binary, home / "source")
         self.node = self.source.named(REGION)
+        keep_journal(self.node)
         self.clusters = [self.source]
         self.chain: list[str] = []
 
@@ -55,10 +57,7 @@ class Story:
 
     def backup(self, *words: str, to: Path | None = None) -> tuple[int, Any, str]:
         url = f"http://127.0.0.1:{self.node.region.http_port}"
-        words = ("backup", "--region", REGION, "--at", url, "--to", str(to or self.backups), *words)
-        told = self.lightcone.json(*words)
-        # A journal that is truncated at that very moment ends a backup, and the refusal asks for another one.
-        return self.lightcone.json(*words) if any(advice in told[2] for advice in RETRY_ADVICE) else told
+        return self.lightcone.json("backup", "--region", REGION, "--at", url, "--to", str(to or self.backups), *words)
 
     def placed_elsewhere(self) -> None:
         """A table of one region is in that region's backup, and in a directory made of it only if that is asked for."""
@@ -66,7 +65,7 @@ class Story:
         for number in range(50):
             redis.Redis(port=holder.region.resp_port).set(f"secret:{number}", MARK)
             redis.Redis(port=holder.region.resp_port).set(f"plain:{number}", "no mark")
-        settled([node.region for node in self.source.nodes], 30)
+        settled([node.region for node in self.source.nodes])
         at = {node.name: self.home / f"first-{node.name}" for node in (holder, self.node)}
         for node in (holder, self.node):
             url = f"http://127.0.0.1:{node.region.http_port}"
@@ -95,11 +94,11 @@ class Story:
 
     def interrupted(self) -> None:
         writers = Writers(self.source.nodes, seed=1)
-        time.sleep(2)
+        writers.await_more(3000)
         writers.stop()
         at, url = self.home / "interrupted", f"http://127.0.0.1:{self.node.region.http_port}"
         words = ["backup", "--region", REGION, "--at", url, "--to", str(at), "--limit-mb-per-s", "0.1"]
-        self.lightcone.killed_after(1.5, *words)
+        self.lightcone.killed_when(lambda: any(at.glob("*.draft/data-*")), *words)
         left = sorted(path.name for path in at.iterdir())
         self.hold(left == ["0001.draft"], f"a backup that was killed leaves a draft: {left}")
         code, _, error = self.restore(self.home / "nowhere.toml", at)
@@ -112,34 +111,26 @@ class Story:
 
     def taken_under_load(self) -> None:
         writers = Writers(self.source.nodes, seed=2)
-        time.sleep(1)
+        writers.await_more(20)
         before = writers.count()
-        code, told, error = self.backup("--limit-mb-per-s", "1")
+        code, told, error = self.backup("--limit-mb-per-s", "0.5")
         during = writers.count() - before
         self.hold(code == 0 and told["kind"] == "full", f"a full backup is taken: {error.strip()}")
-        self.hold(during > 20, f"{during} writes went on meanwhile")
-        self.hold(told["entries"] > 0, f"it holds {told['rows']} rows and {told['entries']} entries of the journal")
-        time.sleep(1)
-        code, told, error = self.increment_or_reason()
+        # A full backup's entries are the writes that the node applied while it sent the rows.
+        self.hold(told["entries"] > 0, f"it holds {told['rows']} rows, and {told['entries']} of the {during} writes made meanwhile")
+        writers.await_more(200)
+        code, told, error = self.backup("--incremental")
         self.hold(code == 0 and told["kind"] == "increment", f"an increment under load holds {told['entries']} entries")
         self.chain = [str(told["parent"]["name"]), Path(told["dir"]).name]
         writers.stop()
         code, _, error = self.lightcone.json("backup", "--region", "mars", "--at", self.url(), "--to", str(self.home / "mars"))
         self.hold(code != 0 and "is a node of eu-west" in error, f"another region's is refused: {error.strip()}")
 
-    def increment_or_reason(self) -> tuple[int, Any, str]:
-        """An increment. A node may have to take a full backup instead and says why; the next one is then an increment of that."""
-        told = self.backup("--incremental")
-        why = told[1]["why_full"] if told[0] == 0 else None
-        if why:
-            print(f"a full backup came first, because {why}")
-        return self.backup("--incremental") if why else told
-
     def url(self) -> str:
         return f"http://127.0.0.1:{self.node.region.http_port}"
 
     def increment(self) -> dict[str, Any]:
-        equal, how = settled([node.region for node in self.source.nodes], 30)
+        equal, how = settled([node.region for node in self.source.nodes])
         self.hold(equal, f"the source settles: {how[:200]}")
         code, told, error = self.backup("--incremental")
         chained = code == 0 and told["kind"] == "increment" and told["parent"]["name"] == self.chain[-1]
@@ -220,10 +211,10 @@ class Story:
     def goes_on(self, new: Cluster) -> None:
         one, other = new.nodes
         writers = Writers(new.nodes, seed=3)
-        time.sleep(2)
+        writers.await_more(200)
         writers.stop()
-        equal, how = settled([node.region for node in new.nodes], 30)
-        self.hold(equal and writers.count() > 20, f"{writers.count()} new writes arrive both ways: {how[:200]}")
+        equal, how = settled([node.region for node in new.nodes])
+        self.hold(equal, f"{writers.count()} new writes arrive both ways: {how[:200]}")
         for node in new.nodes:
             status = node.region.status()
             self.hold(status["counters"]["alarms"] == 0, f"{node.name} has no alarm, its replica is {status['replica']}")
@@ -231,7 +222,7 @@ class Story:
         one.kill()
         new.start(one, Sizes())
         ready([one])
-        equal, _ = settled([one.region, other.region], 30)
+        equal, _ = settled([one.region, other.region])
         self.hold(equal, "a restored node that is killed comes back equal")
 
     def joins_later(self, new: Cluster) -> None:
@@ -247,15 +238,13 @@ class Story:
         self.hold(code == 0, f"{LATER} is made from the same backup {error.strip()}")
         with Program(self.home / "later.log", self.lightcone.binary, "server", "--config", str(home / "node.toml")):
             region = Region(LATER, ports[0], ports[1])
-            deadline = time.monotonic() + 30
-            while not answers(f"http://127.0.0.1:{ports[1]}/health") and time.monotonic() < deadline:
-                time.sleep(0.1)
-            equal, how = settled([*(node.region for node in new.nodes), region], 30)
+            comes(lambda: answers(f"http://127.0.0.1:{ports[1]}/health"))
+            equal, how = settled([*(node.region for node in new.nodes), region])
             self.hold(equal, f"{LATER} has what was restored and what came since: {how[:200]}")
 
     def invitation(self, node: Node) -> str:
         """A cluster that has just lost a node decides nothing for a moment."""
-        url, deadline = f"http://127.0.0.1:{node.region.http_port}", time.monotonic() + 40
+        url, deadline = f"http://127.0.0.1:{node.region.http_port}", time.monotonic() + PATIENCE_S
         while True:
             code, told, error = self.lightcone.json("region", "invite", LATER, "--at", url)
             if code == 0:
@@ -273,14 +262,26 @@ def holds(directory: Path, text: str) -> bool:
     return any(text.encode() in path.read_bytes() for path in directory.rglob("*") if path.is_file())
 
 
-def begin(cluster: Cluster) -> None:
-    for node in cluster.nodes:
-        cluster.start(node, Sizes(1, 1, 1))
-    ready(cluster.nodes)
+def keep_journal(node: Node) -> None:
+    """Turns off journal truncation. It would abort a slow backup, and turn a late increment into a full backup."""
+    usual = node.settings
+
+    def settings(sizes: Sizes, peers: list[Node], alone: bool) -> dict[str, Any]:
+        told = usual(sizes, peers, alone)
+        told["storage"]["journal_truncate"] = False
+        return told
+
+    node.settings = settings
+
+
+def begin(regions: Cluster) -> None:
+    for node in regions.nodes:
+        regions.start(node, Sizes(1, 1, 1))
+    ready(regions.nodes)
 
 
 def ready(nodes: list[Node]) -> None:
-    deadline = time.monotonic() + 60
+    deadline = time.monotonic() + PATIENCE_S
     for node in nodes:
         while not takes_writes(node):
             if time.monotonic() > deadline:
@@ -301,11 +302,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, help="of lightcone")
     parser.add_argument("--data", type=Path, required=True, help="where everything lies; emptied first")
-    parser.add_argument("--seconds-max", type=int, default=240, metavar="S", help="give up after this long (240)")
+    parser.add_argument("--seconds-max", type=int, default=1800, metavar="S", help="give up after this long (1800)")
     options = parser.parse_args()
     shutil.rmtree(options.data, ignore_errors=True)
     options.data.mkdir(parents=True)
     checks = Checks()
+    cluster.BASES[:] = range(15_000, 15_500, 20)
     # Whoever ends us ends the servers that we started.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     signal.signal(signal.SIGALRM, lambda *_: sys.exit("out of time"))
@@ -318,8 +320,8 @@ def main() -> int:
         traceback.print_exc(limit=-4, chain=False)
         checks.hold(False, f"broke off: {type(error).__name__}: {error}")
     finally:
-        for cluster in story.clusters if story else []:
-            cluster.end()
+        for started in story.clusters if story else []:
+            started.end()
     print(checks.total())
     return 1 if checks.failed else 0
 

@@ -5,6 +5,7 @@ import threading
 
 import redis
 from cluster import Node
+from patience import PATIENCE_S, comes
 
 
 class Writers:
@@ -23,13 +24,20 @@ class Writers:
         """Writes that were acknowledged."""
         return sum(self.counts)
 
+    def await_more(self, writes: int) -> None:
+        """Waits for so many more acknowledged writes, an equal share from each region."""
+        wanted = [count + writes // len(self.counts) for count in self.counts]
+        if not comes(lambda: all(count >= least for count, least in zip(self.counts, wanted, strict=True))):
+            self.stop()
+            raise RuntimeError(f"the writers are stuck at {self.counts} writes")
+
     def stop(self) -> None:
         self.stopping.set()
         for thread in self.threads:
             thread.join()
 
     def write(self, number: int, node: Node, choice: random.Random) -> None:
-        client = redis.Redis(port=node.region.resp_port, socket_timeout=20)
+        client = redis.Redis(port=node.region.resp_port, socket_timeout=PATIENCE_S)
         while not self.stopping.is_set():
             try:
                 one(client, choice)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 import redis
 from clients import Doors
+from patience import PATIENCE_S, comes
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
@@ -50,7 +51,7 @@ class Pair:
 def client(port: int) -> redis.Redis:
     """Repeats nothing by itself."""
     retry = Retry(NoBackoff(), 0)
-    return redis.Redis(port=port, decode_responses=True, socket_timeout=SILENCE_S_MAX, retry=retry, retry_on_error=[])
+    return redis.Redis(port=port, decode_responses=True, socket_timeout=PATIENCE_S, retry=retry, retry_on_error=[])
 
 
 class Writer(threading.Thread):
@@ -65,6 +66,7 @@ class Writer(threading.Thread):
         self.counted = self.maybe_counted = 0
         # Answers by their first word.
         self.answers: Counter[str] = Counter()
+        self.replies = 0
 
     def run(self) -> None:
         step = 0
@@ -94,6 +96,7 @@ class Writer(threading.Thread):
         except redis.RedisError as error:
             answer = type(error).__name__
         self.answers[answer] += 1
+        self.replies += 1
         return answer in ("OK", "NOACK")
 
 
@@ -124,17 +127,27 @@ class Load:
     home: list[Doors]
     away: Doors
     table: str
+    bystander_table: str
     writers: list[Writer] = field(init=False)
     bystander: Bystander = field(init=False)
 
     def __post_init__(self) -> None:
         self.writers = [Writer(self.home, self.table, number) for number in range(WRITERS)]
-        self.bystander = Bystander(self.away, self.table)
+        self.bystander = Bystander(self.away, self.bystander_table)
         for thread in self.threads():
             thread.start()
 
     def threads(self) -> list[Writer | Bystander]:
         return [*self.writers, self.bystander]
+
+    def await_writes(self, more: int) -> bool:
+        """Waits until every client has so many more replies."""
+
+        def counts() -> list[int]:
+            return [len(self.bystander.took_ms), *(writer.replies for writer in self.writers)]
+
+        before = counts()
+        return comes(lambda: all(now >= was + more for now, was in zip(counts(), before, strict=True)))
 
     def end(self) -> None:
         for thread in self.threads():
@@ -161,5 +174,3 @@ COUNTER = "total"
 WRITERS = 4
 # Between two requests of a client: servers and clients share the machine's processors.
 PAUSE_S = 0.004
-# Far longer than a write may wait for the other zone.
-SILENCE_S_MAX = 10

@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from clients import Doors
-from patience import comes
+from patience import PATIENCE_S, comes
 from settling import settled
 from spare import Program, is_free
 from world import Region, World
@@ -52,11 +52,11 @@ class ZonedWorld:
         """Returns once the node takes requests."""
         self.described.fault("start", node.name)
 
-    def hear_each_other(self, patience_s: float = 20) -> bool:
+    def hear_each_other(self, patience_s: float = PATIENCE_S) -> bool:
         """Waits until every node has a link to every other."""
         return comes(lambda: all(peer["up"] for node in self.nodes for peer in node.region.status()["peers"]), patience_s)
 
-    def settled(self, patience_s: float) -> tuple[bool, str]:
+    def settled(self, patience_s: float = PATIENCE_S) -> tuple[bool, str]:
         """Whether all nodes have applied the same and hold the same."""
         return settled(self.described.regions, patience_s)
 

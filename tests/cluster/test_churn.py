@@ -33,7 +33,9 @@ GREATEST = """lua(return function(key, versions)
   for _, version in ipairs(versions) do greatest = math.max(greatest, tonumber(version.value)) end
   return tostring(greatest)
 end)"""
-BATCH = 500
+REGIONS = ["us-east", "eu-west"]
+STEPS, BATCH = 10_000, 500
+LEDGER_BYTES = 64 << 10
 
 
 def cpu_seconds(cluster: Cluster, node: str) -> float:
@@ -65,43 +67,62 @@ def disk_bytes(directory: Path) -> int:
     return sum(path.stat().st_size for path in directory.rglob("*") if path.is_file())
 
 
-def assert_steady(cluster: Cluster, workloads: Workloads, writers: Sequence[str], rounds: int, slack_mib: int) -> None:
-    """`slack_mib` is the room that a running compaction may take on the disk."""
-    steps = 10_000
-    costs, memory, disk = [], [], []
+def assert_steady(
+    start: Callable[[], Cluster], workloads: Workloads, writers: Sequence[str], rounds: int, slack_mib: int
+) -> Cluster:
+    """`slack_mib` is the most by which the peak of memory may rise from the first half of the run to the second."""
+
+    def run(cluster: Cluster, number: int) -> list[float]:
+        return run_round(cluster, workloads, writers, range(number * STEPS, (number + 1) * STEPS))
+
+    old, memory, disk = start(), [], []
     for number in range(rounds):
-        costs.append(run_round(cluster, workloads, writers, range(number * steps, (number + 1) * steps)))
-        memory.append(max(cluster.metric("lightcone_resident_bytes", node) for node in cluster.nodes))
-        disk.append(max(disk_bytes(cluster.directory(node) / "data" / "records") for node in cluster.nodes))
+        run(old, number)
+        memory.append(max(old.metric("lightcone_resident_bytes", node) for node in old.nodes))
+        disk.append(max(disk_bytes(old.directory(node) / "data" / "records") for node in old.nodes))
         print(f"memory {memory[-1] / 2**20:.0f} MiB, records {disk[-1] / 2**20:.0f} MiB")
-    for index, node in enumerate(cluster.nodes):
-        early, late = (statistics.median(cost[index] for cost in part) for part in (costs[:3], costs[-3:]))
-        assert late < 1.5 * early, f"{node}: {[round(cost[index], 2) for cost in costs]}"
     # Buffers with a limit fill up during the first half.
     half = rounds // 2
-    assert max(memory[half:]) < max(memory[:half]) + (32 << 20), memory
-    assert 0 < max(disk[half:]) < max(disk[:half]) + (slack_mib << 20), disk
+    assert max(memory[half:]) < max(memory[:half]) + (slack_mib << 20), memory
+    assert 0 < max(disk[half:]) < max(disk[:half]) + (4 << 20), disk
+
+    # Other programs can double the nodes' cost, so the old cluster takes turns with a new one.
+    new = start()
+    turns = [(run(old, rounds + number), run(new, number)) for number in range(3)]
+    for index, node in enumerate(old.nodes):
+        assert statistics.median(late[index] / early[index] for late, early in turns) < 1.5, f"{node}: {turns}"
+    return old
 
 
 @pytest.mark.long
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(3600)
 def test_mixed_churn_keeps_its_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
-    assert_steady(start_cluster(regions=["us-east", "eu-west"]), COLLECTIONS, ["us-east"], rounds=24, slack_mib=4)
+    assert_steady(lambda: start_cluster(regions=REGIONS), COLLECTIONS, REGIONS[:1], rounds=24, slack_mib=32)
 
 
 @pytest.mark.long
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(3600)
 def test_quotas_conflicts_and_a_feed_keep_their_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
-    # With small limits, the caches fill up and the store is compacted within the first half of the run.
-    cluster = start_cluster(regions=["us-east", "eu-west"], options=["--memory-percent", "0.2"])
-    cluster.create_table("merged", "--merge", GREATEST)
-    cluster.redis("us-east").execute_command("QUOTA.CREATE", "stock", 1_000_000)
-    cluster.wait_converged()
-    follow = [cluster.program, "changes", "merged", "--follow", "--at", cluster.url("eu-west")]
-    with subprocess.Popen(follow, stdout=subprocess.DEVNULL) as consumer:
-        try:
-            assert_steady(cluster, COORDINATION_FREE, cluster.regions, rounds=40, slack_mib=16)
-            assert consumer.poll() is None, "the feed has ended"
-        finally:
+    consumers: list[subprocess.Popen[bytes]] = []
+
+    def start() -> Cluster:
+        cluster = start_cluster(regions=REGIONS, options=["--memory-percent", "0.2"])
+        # The conflict ledger grows until it is full. Under its default limit, that growth would hide a leak.
+        cluster.create_table("merged", "--merge", GREATEST, "--ledger-bytes-max", str(LEDGER_BYTES))
+        cluster.redis("us-east").execute_command("QUOTA.CREATE", "stock", 1_000_000)
+        cluster.wait_converged()
+        follow = [cluster.program, "changes", "merged", "--follow", "--at", cluster.url("eu-west")]
+        consumers.append(subprocess.Popen(follow, stdout=subprocess.DEVNULL))
+        return cluster
+
+    try:
+        cluster = assert_steady(start, COORDINATION_FREE, REGIONS, rounds=32, slack_mib=8)
+        assert all(consumer.poll() is None for consumer in consumers), "a feed has ended"
+    finally:
+        for consumer in consumers:
             consumer.kill()
+            consumer.wait()
+    for node in cluster.nodes:
+        assert cluster.metric("lightcone_conflicts_evicted_total", node) > 0
+        assert cluster.metric("lightcone_conflict_bytes", node) <= LEDGER_BYTES
     assert "conflicts:merged" not in cluster.run("alarms").stdout

@@ -106,8 +106,7 @@ def test_a_hung_disk_causes_a_failover_and_the_node_recovers(cluster: Cluster, f
 @pytest.mark.long
 @pytest.mark.parametrize("fault", ["fail", "hang"])
 def test_transfers_continue_when_the_disk_of_a_primary_stops(cluster: Cluster, faults: Path, fault: str) -> None:
-    # A hung disk causes a failover only after 4 s, and a lock wait would time out by then.
-    keys = open_accounts(cluster, each=4, options=("--ack-timeout-ms", "10000"))
+    keys = open_accounts(cluster, each=4)
     with transfers(cluster, ["us-east", "ap-northeast"], keys) as wait_for_more:
         wait_for_more()
         (faults / f"eu-west.{fault}").touch()

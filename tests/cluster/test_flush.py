@@ -61,5 +61,5 @@ def test_a_flush_that_cannot_reach_every_table_reports_it(cluster: Cluster) -> N
     cluster.fault("kill", "ap-northeast")
     with pytest.raises(redis.ResponseError, match="^NOACK"):
         near.flushall()
-    cluster.cli("table", "alter", "safe", "--ack", "majority")
+    cluster.cli("table", "alter", "safe", "--ack", "majority", "--ack-timeout-ms", "20000")
     assert near.flushall() and near.keys() == []

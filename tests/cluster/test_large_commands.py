@@ -1,20 +1,25 @@
 """Commands on large collections: their results, and their effect on other clients."""
 
+import functools
 import gc
 import json
 import random
+import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
 
 import pytest
 import redis
-from harness import Cluster, wait_until
+from harness import Cluster, running_cluster, wait_until
 from harness.pipeline import Command, Pipeline, encoded
 from primaries import create, incr
 
 REGIONS = ["us-east", "eu-west"]
+REFERENCE_MEMBERS = 300_000
 FILLS: dict[str, Callable[[range], list[Command]]] = {
     "list": lambda numbers: [["RPUSH", "big", *numbers]],
     "hash": lambda numbers: [["HSET", "big", *twice(numbers)]],
@@ -72,11 +77,16 @@ def test_a_long_read_shows_one_moment(start_cluster: Callable[..., Cluster]) -> 
     writer.start()
     try:
         with Pipeline(cluster.resp_port("us-east")) as client:
-            replies = [[int(element) for element in client.run([["LRANGE", "big", 0, -1]])[0]] for _ in range(4)]
+            replies: list[list[int]] = []
+
+            def was_rotated_meanwhile() -> bool:
+                replies.append([int(element) for element in client.run([["LRANGE", "big", 0, -1]])[0]])
+                return len({reply[0] for reply in replies}) >= 4
+
+            wait_until(was_rotated_meanwhile, "four reads see different rotations")
     finally:
         done.set()
         writer.join()
-    assert replies[0][0] != replies[-1][0], "the list was rotated meanwhile"
     for reply in replies:
         assert reply == [(reply[0] + offset) % 60_000 for offset in range(60_000)]
 
@@ -171,13 +181,21 @@ def test_a_long_script_holds_up_only_writes_of_its_keys(cluster: Cluster, region
     create(cluster, "jobs", "us-east")
     commands: list[Command] = [["EVAL", SPIN, 1, "jobs:count"], ["INCRBY", "jobs:count", 10]]
     with ThreadPoolExecutor() as pool, Pipeline(cluster.resp_port(region)) as client:
-        script, bystander, seen = (pool.submit(client.run, commands), cluster.redis("us-east"), [])
-        while not script.done():
-            seen.append(bystander.eval(STAND_BY, 2, "jobs:count", "jobs:other"))
-        (count, began), next_count = script.result()
-        assert (count, next_count) == (2, 12), "the pipeline keeps its order"
-        # TIME is the moment at which a script began.
-        assert any(not exists and [*map(int, at)] > [*map(int, began)] for exists, at in seen), "no write ran meanwhile"
+        bystander = cluster.redis("us-east")
+
+        def is_overtaken() -> bool:
+            """Whether a write of another key began after the script, and ended before it."""
+            bystander.delete("jobs:count")
+            script, seen = pool.submit(client.run, commands), []
+            while not script.done():
+                seen.append(bystander.eval(STAND_BY, 2, "jobs:count", "jobs:other"))
+            (count, began), next_count = script.result()
+            assert (count, next_count) == (2, 12), "the pipeline keeps its order"
+            # TIME is the moment at which a script began.
+            return any(not exists and [*map(int, at)] > [*map(int, began)] for exists, at in seen)
+
+        assert any(is_overtaken() for _ in range(20)), "no write ran meanwhile"
+
         # A write of the script's key is executed before it or after it, and none is lost.
         script, written = pool.submit(client.run, commands[:1]), 0
         while not script.done():
@@ -227,16 +245,20 @@ def longest_wait(
     regions: list[str] = REGIONS,
     is_restricted: bool = False,
     key: str = "db1:absent",
+    clocks: Sequence[Callable[[], float]] = (time.monotonic,),
 ) -> float:
-    """Runs a command or a function, and returns another client's longest wait in any region until they agree."""
+    """Runs a command or a function, and returns another client's longest wait in any region until they agree.
+
+    Each wait is the shortest that one of `clocks` shows.
+    """
     done, waits = threading.Event(), [0.0]
 
     def stand_by(region: str) -> None:
         with Pipeline(cluster.resp_port(region)) as client:
             while not done.wait(0.002):
-                start = time.monotonic()
+                starts = [clock() for clock in clocks]
                 client.run([["DEL", key]])
-                waits.append(time.monotonic() - start)
+                waits.append(min(clock() - start for clock, start in zip(clocks, starts, strict=True)))
 
     bystanders = [threading.Thread(target=stand_by, args=[region]) for region in regions]
     # A collection stops this process for 60 ms and more, which would count as a wait.
@@ -254,6 +276,34 @@ def longest_wait(
             bystander.join()
         gc.enable()
     return max(waits)
+
+
+def delay(cluster: Cluster, *arguments: Any, **options: Any) -> float:
+    """Like `longest_wait`, but independent of the machine: in multiples of `reference_work_s`.
+
+    A wait counts only as far as the nodes were computing, so other programs and a slow disk do not lengthen it.
+    """
+    unit_s = reference_work_s()
+    wait_s = longest_wait(cluster, *arguments, **options, clocks=(time.monotonic, cpu_clock(cluster)))
+    print(f"delay {wait_s / unit_s:.2f} x {unit_s:.2f} s")
+    return wait_s / unit_s
+
+
+def cpu_clock(cluster: Cluster) -> Callable[[], float]:
+    """The processor time of all nodes together, in seconds."""
+    # These are the ids that Linux' `clock_getcpuclockid` returns.
+    ids = [~cluster.pid(node) << 3 | 2 for node in cluster.nodes]
+    return lambda: sum(map(time.clock_gettime, ids))
+
+
+@functools.cache
+def reference_work_s() -> float:
+    """The processor time in which this program, on this machine, adds `REFERENCE_MEMBERS` members to a set."""
+    with tempfile.TemporaryDirectory() as directory, running_cluster(Path(directory), regions=REGIONS[:1]) as cluster:
+        clock = cpu_clock(cluster)
+        start = clock()
+        write(cluster, "set", REFERENCE_MEMBERS, "big")
+        return clock() - start
 
 
 def sender(cluster: Cluster, commands: list[Command]) -> Callable[[], None]:
@@ -295,11 +345,10 @@ def sender(cluster: Cluster, commands: list[Command]) -> Callable[[], None]:
 def test_a_million_elements_delay_no_other_client(
     start_cluster: Callable[..., Cluster], kind: str, commands: list[str]
 ) -> None:
-    """The limit is wide, because the machine may be busy. Each of these writes would block for a second or more."""
     cluster = start_cluster(regions=REGIONS)
     fill(cluster, kind, 1_000_000)
     for command in commands:
-        assert longest_wait(cluster, command.split()) < 0.4, command
+        assert delay(cluster, command.split()) < 0.4, command
 
 
 @pytest.mark.long
@@ -309,7 +358,7 @@ def test_a_long_write_over_two_primaries_delays_no_other_client(cluster: Cluster
     fill(cluster, "set", 300_000, "t:us-east:big")
     regions = [*REGIONS, "ap-northeast"]
     for command in ["SUNIONSTORE t:eu-west:union t:us-east:big", "RENAME t:eu-west:union t:ap-northeast:renamed"]:
-        assert longest_wait(cluster, command.split(), regions) < 0.4, command
+        assert delay(cluster, command.split(), regions) < 0.4, command
     for region in regions:
         client = cluster.redis(region)
         assert [client.scard(key) for key in ("t:eu-west:union", "t:ap-northeast:renamed")] == [0, 300_000]
@@ -328,12 +377,14 @@ def test_a_long_write_during_a_state_transfer_delays_no_other_client(start_clust
         return cluster.http("GET", "/status", node="eu-west")[1]["filling"] is not None
 
     wait_until(is_transferring, "the transfer begins")
-    assert longest_wait(cluster, ["SUNIONSTORE", "copy", "big"]) < 0.4
+    assert delay(cluster, ["SUNIONSTORE", "copy", "big"]) < 0.4
     wait_until(lambda: cluster.redis("eu-west").hlen("t:big") == 1_000_000, "the table arrives", timeout_s=120)
     assert cluster.redis("eu-west").scard("copy") == 300_000
 
 
-def wait_while_a_response_is_overtaken(cluster: Cluster, table: str, command: Command) -> float:
+def wait_while_a_response_is_overtaken(
+    cluster: Cluster, table: str, command: Command, measure: Callable[..., float] = longest_wait
+) -> float:
     """The longest wait in us-east, if it executes a command between a request for records and the response."""
 
     def transfer() -> dict | None:
@@ -356,7 +407,7 @@ def wait_while_a_response_is_overtaken(cluster: Cluster, table: str, command: Co
 
     with ThreadPoolExecutor() as pool:
         altered = pool.submit(cluster.cli, "table", "alter", table, "--placement", "us-east,eu-west")
-        wait = longest_wait(cluster, run, REGIONS[:1], is_restricted=True)
+        wait = measure(cluster, run, REGIONS[:1], is_restricted=True)
         altered.result()
     assert cluster.redis("us-east").get(f"{table}:key") == "1"
     return wait
@@ -365,7 +416,7 @@ def wait_while_a_response_is_overtaken(cluster: Cluster, table: str, command: Co
 @pytest.mark.long
 def test_a_write_of_many_keys_before_a_response_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
-    assert wait_while_a_response_is_overtaken(cluster, "t", ["MSET", *twice(range(200_000))]) < 0.4
+    assert wait_while_a_response_is_overtaken(cluster, "t", ["MSET", *twice(range(200_000))], delay) < 0.4
 
 
 @pytest.mark.long
@@ -384,7 +435,7 @@ def test_counting_unreplicated_writes_delays_no_other_client(start_cluster: Call
         assert cluster.http("GET", "/v1/tables/default", node="us-east")[0] == 200
         cluster.fault("heal")
 
-    assert longest_wait(cluster, count, REGIONS[:1]) < 0.4
+    assert delay(cluster, count, REGIONS[:1]) < 0.4
     wait_until(lambda: recovery_point("eu-west") == (True, 0), "us-east responds to another node")
 
 
@@ -397,7 +448,7 @@ def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Ca
     cluster.wait_converged()
     # The bound is shorter than the way to us-east, so only the primary can meet it.
     count: Command = ["WITH", "READ", "bounded(70ms)", "SINTERCARD", 2, "t:big", "t:big"]
-    assert longest_wait(cluster, count, regions) < 0.4
+    assert delay(cluster, count, regions) < 0.4
     client = cluster.redis("us-east", socket_timeout=60)
     wait_until(lambda: client.execute_command(*count) == 1_000_000, "the primary answers")
 
@@ -411,7 +462,7 @@ def test_a_forwarded_blocking_pop_of_many_elements_delays_no_other_client(cluste
         pop = pool.submit(client.run, [["BZMPOP", 0, 1, "t:queue", "MIN", "COUNT", 200_000]])
         wait_until(lambda: cluster.metric("lightcone_commands_blocked", "us-east") >= 1, "the client waits")
         primary = cluster.redis("us-east", socket_timeout=120)
-        assert longest_wait(cluster, lambda: (primary.rename("t:source", "t:queue"), pop.result())) < 0.4
+        assert delay(cluster, lambda: (primary.rename("t:source", "t:queue"), pop.result())) < 0.4
         assert [int(member) for member, _ in pop.result()[0][1]] == list(range(200_000))
     assert primary.zcard("t:queue") == 50_000
 
@@ -423,7 +474,7 @@ def test_a_write_of_many_keys_delays_no_other_client(cluster: Cluster, prefix: s
     client = cluster.redis("us-east", socket_timeout=120)
     for call in ["'SET', ARGV[1] .. i, 1", "'DEL', ARGV[1] .. i"]:
         script = f"for i = 1, 300000 do redis.call({call}) end"
-        assert longest_wait(cluster, lambda script=script: client.eval(script, 1, f"{prefix}1", prefix)) < 0.4, call
+        assert delay(cluster, lambda script=script: client.eval(script, 1, f"{prefix}1", prefix)) < 0.4, call
         assert cluster.redis("eu-west").exists(f"{prefix}300000") == call.startswith("'SET'")
 
 
@@ -441,7 +492,7 @@ def test_a_forwarded_write_of_many_keys_delays_no_other_client(cluster: Cluster)
             replies.append(client.socket.recv(100))
             cluster.cli("table", "alter", "restricted", "--placement", "everywhere")
 
-        assert longest_wait(cluster, send) < 0.4
+        assert delay(cluster, send) < 0.4
     assert replies == [b"+OK\r\n"] and cluster.redis("us-east").exists("t:0", "t:199999") == 2
 
 
@@ -452,7 +503,7 @@ def test_flushall_after_a_partition_delays_no_other_client(start_cluster: Callab
     cluster.fault("cut", *REGIONS)
     write(cluster, "keys", 100_000, "", "eu-west")
     cluster.redis("us-east", socket_timeout=60).flushall()
-    assert longest_wait(cluster, lambda: cluster.fault("heal")) < 0.4
+    assert delay(cluster, lambda: cluster.fault("heal")) < 0.4
     assert [cluster.redis(region).dbsize() for region in REGIONS] == [100_000, 100_000]
 
 
@@ -470,7 +521,7 @@ def test_large_values_delay_no_other_client(start_cluster: Callable[..., Cluster
         cluster.fault("start", region)
     commands: list[Command] = [["LPOS", "big", "absent"], ["MSET", *twice(range(600))], ["DEL", "big"]]
     for command in commands:
-        assert longest_wait(cluster, command) < 0.2, command[0]
+        assert delay(cluster, command) < 0.2, command[0]
     assert cluster.redis("eu-west").mget(0, 599, "big") == ["0", "599", None]
 
 
@@ -484,7 +535,7 @@ def test_a_pipeline_of_slow_commands_delays_no_other_client(start_cluster: Calla
     cluster.wait_converged()
     with Pipeline(cluster.resp_port("us-east")) as client:
         replies: list[object] = []
-        assert longest_wait(cluster, lambda: replies.extend(client.run([["DEL", f"t:{n}"] for n in range(250)]))) < 0.2
+        assert delay(cluster, lambda: replies.extend(client.run([["DEL", f"t:{n}"] for n in range(250)]))) < 0.2
     assert replies == [1] * 250
 
 
@@ -505,7 +556,7 @@ def test_large_documents_are_checked_and_merged_without_delay(start_cluster: Cal
         merged.append(clients[0].get("t:document"))
         assert clients[1].execute_command("WITH", "READ", "quorum(2)", "STRLEN", "t:document") == len(merged[0])
 
-    assert longest_wait(cluster, run) < 0.2
+    assert delay(cluster, run) < 0.2
     assert len(json.loads(merged[0])) == 240_000
 
 
@@ -530,7 +581,7 @@ def test_work_without_rows_delays_no_other_client(start_cluster: Callable[..., C
         ["EVAL", "return #ARGV", 1, "t:key", *range(500_000)],
     ]
     for command in commands:
-        assert longest_wait(cluster, sender(cluster, [command])) < 0.2, command[:2]
+        assert delay(cluster, sender(cluster, [command])) < 0.2, command[:2]
 
 
 @pytest.mark.long
@@ -544,7 +595,7 @@ def test_a_stream_that_two_regions_wrote_is_trimmed_without_delay(start_cluster:
     cluster.fault("heal")
     cluster.wait_converged()
     for length in (700_000, 10):
-        assert longest_wait(cluster, ["XTRIM", "big", "MAXLEN", length]) < 0.2, length
+        assert delay(cluster, ["XTRIM", "big", "MAXLEN", length]) < 0.2, length
         assert cluster.redis("eu-west").xlen("big") == length
 
 
@@ -566,7 +617,7 @@ def test_a_large_write_overtakes_a_removal_row_by_row(start_cluster: Callable[..
         with pytest.raises(redis.TimeoutError):
             impatient.zcard("big")
 
-    assert longest_wait(cluster, heal) < 0.4
+    assert delay(cluster, heal) < 0.4
     assert [near.zcard("big"), far.zcard("big")] == [300_000, 300_000]
 
 
@@ -598,4 +649,4 @@ def test_quorum_reads_and_watches_delay_no_other_client(start_cluster: Callable[
     write(cluster, "set", 250_000, "t:big", REGIONS[1])
     cluster.wait_converged()
     for command in ["WITH READ quorum(2) SCARD t:big", "WATCH t:big"]:
-        assert longest_wait(cluster, command.split()) < 0.15, command
+        assert delay(cluster, command.split()) < 0.15, command

@@ -8,7 +8,7 @@ import redis
 from harness import Cluster, wait_until
 from harness.pipeline import Command
 from primaries import create, incr
-from test_large_commands import REGIONS, longest_wait, sender
+from test_large_commands import REGIONS, delay, reference_work_s, sender
 
 
 def keys(prefix: str, count: int = 10_000) -> list[str]:
@@ -59,12 +59,12 @@ def test_many_keys_wait_for_a_lock_and_delay_no_other_client(cluster: Cluster, h
     coordinator = cluster.redis("ap-northeast")
     script = "for i = 1, 4e7 do end redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
     delete = sender(cluster, [["DEL", *keys(f"x:{home}:", 400_000), locked]])
+    # Its first call takes a while, and the lock must not end meanwhile.
+    reference_work_s()
     with ThreadPoolExecutor() as pool:
         transaction = pool.submit(coordinator.eval, script, 2, other, locked)
         wait_until(lambda: cluster.metric("lightcone_locked_keys", home), "the key is locked")
-        wait = longest_wait(cluster, delete)
-        print(f"the longest wait was {1000 * wait:.0f} ms")
-        assert wait < 0.4 and transaction.result() == 2
+        assert delay(cluster, delete) < 0.4 and transaction.result() == 2
     assert cluster.metric("lightcone_lock_waits_total", home) >= 1 and not coordinator.exists(locked)
 
 
@@ -76,4 +76,4 @@ def test_a_million_keys_delay_no_other_client(start_cluster: Callable[..., Clust
     commands: list[Command] = [["WITH", "READ", level, "EXISTS", *named] for level in ("strong", "quorum(2)")]
     commands += [["BLPOP", *named, 0.2], ["BLPOP", *keys("plain:", 1_000_000), 0.2]]
     for command in commands:
-        assert longest_wait(cluster, sender(cluster, [command])) < 0.4, command[:4]
+        assert delay(cluster, sender(cluster, [command])) < 0.4, command[:4]

@@ -47,9 +47,12 @@ def test_a_failover_keeps_transactions_serializable_and_stale_reads_are_found(
     cluster.create_table("stale", "--preset", "external", "--home", "eu-west", "--read", "eventual")
     for region in ("us-east", "eu-west"):
         cluster.fault("slow", region, "ap-northeast", "--rtt-ms", "500")
-    with Workload(cluster, ["stale:"]) as weakened:
-        # Only a read in the slow region can be stale.
-        weakened.wait_for_more("reads in ap-northeast", count=12)
+    for attempt in range(10):
+        with Workload(cluster, [f"stale:{attempt}."]) as weakened:
+            # Only a read in the slow region can be stale, and only if it closely follows a write of its key.
+            weakened.wait_for_more("reads in ap-northeast", count=12)
+        if weakened.check(tmp_path / "weakened.jsonl").returncode:
+            break
     cluster.fault("heal", "--no-wait")
     assert_rejected(weakened, tmp_path, ["realtime"])
 

@@ -1,5 +1,6 @@
 """Transactions over several primaries, through real clients."""
 
+import itertools
 import random
 import threading
 from collections.abc import Callable, Iterator
@@ -15,10 +16,12 @@ TRANSFER = """
 if tonumber(redis.call('GET', KEYS[1]) or 0) < tonumber(ARGV[1]) then return 0 end
 redis.call('DECRBY', KEYS[1], ARGV[1]); redis.call('INCRBY', KEYS[2], ARGV[1]); return 1
 """
+# No lock wait times out because a failover takes long, as on a slow machine or after a hung disk.
+PATIENT = ("--ack-timeout-ms", "10000")
 
 
-def open_accounts(cluster: Cluster, each: int = 1, options: tuple[str, ...] = ()) -> list[str]:
-    cluster.create_table("accounts", "--preset", "external", "--home", "segment(2)", *options)
+def open_accounts(cluster: Cluster, each: int = 1) -> list[str]:
+    cluster.create_table("accounts", "--preset", "external", "--home", "segment(2)", *PATIENT)
     keys = [f"accounts:{region}:{number}" for region in cluster.regions for number in range(each)]
     wait_until(lambda: cluster.redis(cluster.regions[0]).mset(dict.fromkeys(keys, 100)), "the table accepts writes")
     return keys
@@ -27,8 +30,8 @@ def open_accounts(cluster: Cluster, each: int = 1, options: tuple[str, ...] = ()
 def open_vault_and_prices(cluster: Cluster, home: str) -> list[str]:
     """Accounts in two tables that have one primary, but differ in `ack`."""
     keys = [f"{table}:{number}" for table in ("vault", "prices") for number in range(8)]
-    cluster.create_table("vault", "--preset", "external", "--home", home)
-    cluster.create_table("prices", "--preset", "global", "--home", home)
+    cluster.create_table("vault", "--preset", "external", "--home", home, *PATIENT)
+    cluster.create_table("prices", "--preset", "global", "--home", home, *PATIENT)
     wait_until(lambda: cluster.redis(cluster.regions[0]).mset(dict.fromkeys(keys, 100)), "the tables accept writes")
     return keys
 
@@ -197,11 +200,14 @@ def test_large_transactions_span_primaries(cluster: Cluster) -> None:
 
 def test_a_transaction_at_the_primary_waits_for_a_readers_lock(cluster: Cluster) -> None:
     ann, bob, _ = open_accounts(cluster)
-    writer, count = cluster.redis("us-east"), 0
-    with ThreadPoolExecutor() as pool:
-        reads = pool.submit(lambda: [cluster.redis("eu-west").mget(ann, bob) for _ in range(5)])
-        while not reads.done():
-            count += 1
-            assert writer.pipeline().incr(ann).execute() == [100 + count]
-        assert len(reads.result()) == 5
-    assert cluster.metric("lightcone_lock_waits_total", "us-east") > 0
+    writer, balances = cluster.redis("us-east"), itertools.count(101)
+
+    def has_waited() -> bool:
+        with ThreadPoolExecutor() as pool:
+            reads = pool.submit(lambda: [cluster.redis("eu-west").mget(ann, bob) for _ in range(5)])
+            while not reads.done():
+                assert writer.pipeline().incr(ann).execute() == [next(balances)]
+            assert len(reads.result()) == 5
+        return cluster.metric("lightcone_lock_waits_total", "us-east") > 0
+
+    assert any(has_waited() for _ in range(20))

@@ -7,6 +7,7 @@ from typing import Any
 
 import redis
 from cluster import Node
+from patience import PATIENCE_S
 
 FEW = 320
 VALUE = "v" * 4000
@@ -32,7 +33,7 @@ def more_clients_than_files(scene: Any) -> None:
     node.binary = usual
     writer = client(node)
     writer.set("before", "all of them")
-    idle = [socket.create_connection(("127.0.0.1", node.region.resp_port), timeout=5) for _ in range(FEW)]
+    idle = [socket.create_connection(("127.0.0.1", node.region.resp_port), timeout=PATIENCE_S) for _ in range(FEW)]
     told = [answer(one) for one in idle]
     refused = [text for text in told if "max number of clients" in text]
     served = told.count("+PONG\r\n")
@@ -47,7 +48,7 @@ def more_clients_than_files(scene: Any) -> None:
     scene.hold(node.region.status()["takes_writes"], "and operators come in")
     for one in idle:
         one.close()
-    scene.wait(lambda: client(node).ping(), "with room again, others are served", 10)
+    scene.wait(lambda: client(node).ping(), "with room again, others are served")
 
 
 def a_system_without_descriptors(scene: Any) -> None:
@@ -59,22 +60,22 @@ def a_system_without_descriptors(scene: Any) -> None:
     usual = resource.prlimit(pid, resource.RLIMIT_NOFILE)
     # What is open stays open.
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (5, usual[1]))
-    told, deadline = [], time.monotonic() + 20
+    told, deadline = [], time.monotonic() + PATIENCE_S
     while not told and time.monotonic() < deadline:
         if error := write(writer, "no descriptor"):
             told.append(error)
     time.sleep(3)
     resource.prlimit(pid, resource.RLIMIT_NOFILE, usual)
     scene.hold(bool(told) and told[0].startswith("UNAVAILABLE"), f"a write that needs another file is told why: {told[:1]}")
-    scene.wait(lambda: not write(client(node), "after all"), "writes go on by themselves", 15)
+    scene.wait(lambda: not write(client(node), "after all"), "writes go on by themselves")
     # The record store tries again on its own, a moment after the journal.
-    scene.wait(lambda: node.region.status()["trouble"] == "", "and nothing troubles the node", 10)
+    scene.wait(lambda: node.region.status()["trouble"] == "", "and nothing troubles the node")
     others = [node.region.status()["digest"] for node in scene.cluster.nodes]
-    scene.wait(lambda: len({node.region.status()["digest"] for node in scene.cluster.nodes}) == 1, f"both regions are equal {others}", 30)
+    scene.wait(lambda: len({node.region.status()["digest"] for node in scene.cluster.nodes}) == 1, f"both regions are equal {others}")
 
 
 def client(node: Node) -> redis.Redis:
-    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=20, retry=None)
+    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=PATIENCE_S, retry=None)
 
 
 def write(writer: redis.Redis, key: str) -> str:

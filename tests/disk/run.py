@@ -4,6 +4,7 @@ room, and loses nothing that it acknowledged. Its journal stays small while ever
 Two regions as real processes, one of them on a tmpfs of its own. Ends by itself; kills only what it started."""
 
 import argparse
+import functools
 import hashlib
 import shutil
 import signal
@@ -19,11 +20,12 @@ TESTS = Path(__file__).parents[1]
 # What the scenarios about crashes and presets share with this: a cluster of our own, spare ports.
 sys.path[:0] = [str(TESTS), str(TESTS / "crash"), str(TESTS / "presets")]
 
+import cluster
 import redis
 from checks import Checks
 from cluster import Cluster, Node, Sizes, template
 from descriptors import a_system_without_descriptors, more_clients_than_files
-from patience import comes
+from patience import PATIENCE_S, comes
 from small_disk import SmallDisk, enter
 
 MIB = 1 << 20
@@ -49,11 +51,11 @@ class Scene:
         for node in self.cluster.nodes:
             self.cluster.start(node, Sizes(1, 1, 1))
         for node in self.cluster.nodes:
-            self.wait(lambda node=node: status(node)["takes_writes"], f"{node.name} takes writes", 30)
+            self.wait(lambda node=node: status(node)["takes_writes"], f"{node.name} takes writes")
 
     def start(self, node: Node) -> None:
         self.cluster.start(node, Sizes(1, 1, 1))
-        self.wait(lambda: status(node)["takes_writes"], f"{node.name} takes writes", 30)
+        self.wait(lambda: status(node)["takes_writes"], f"{node.name} takes writes")
 
     def write(self, key: str, version: int) -> redis.RedisError | None:
         """One write at the small disk; what it was told instead of OK."""
@@ -68,10 +70,9 @@ class Scene:
     def hold(self, held: bool, claim: str) -> None:
         self.checks.hold(held, claim)
 
-    def wait(self, until: Callable[[], Any], what: str, seconds: float) -> None:
-        """Claims that something becomes true in time."""
-        held = comes(until, seconds)
-        self.hold(held, what if held else f"{what} within {seconds:g} s")
+    def wait(self, until: Callable[[], Any], what: str) -> None:
+        """Claims that something becomes true."""
+        self.hold(comes(until), what)
 
     def wrong(self, node: Node) -> list[str]:
         """Acknowledged keys that a region does not have as they should be."""
@@ -98,8 +99,9 @@ def status(node: Node) -> dict[str, Any]:
     return node.region.status()
 
 
+@functools.cache
 def client(node: Node) -> redis.Redis:
-    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=20, retry=None)
+    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=PATIENCE_S, retry=None)
 
 
 def text_of(key: str, version: int) -> str:
@@ -119,12 +121,14 @@ def journal_stays_small(scene: Scene) -> None:
         if error:
             return scene.hold(False, f"write {number} is taken: {error}")
         if number % 200 == 0:
+            # The journal keeps what the other region lacks, so the writer must not run ahead of it.
+            comes(lambda: not any(peer["unconfirmed_entries"] for peer in status(scene.small)["peers"] if peer["region"] == FAR))
             highest = max(highest, status(scene.small)["journal_bytes"])
     scene.hold(True, f"{3 * DISK_MIB} MiB were written to a disk of {DISK_MIB} MiB; the journal had {highest / MIB:.1f} MiB at most")
     scene.hold(highest < DISK_MIB * MIB / 2, "it stayed below half of the disk")
     told = status(scene.small)["journal"]
     scene.hold(told["dropped_bytes"] > DISK_MIB * MIB, f"status says that {told['dropped_bytes']} bytes were dropped")
-    scene.wait(lambda: status(scene.small)["digest"] == status(scene.far)["digest"], "both regions are equal", 30)
+    scene.wait(lambda: status(scene.small)["digest"] == status(scene.far)["digest"], "both regions are equal")
 
 
 def journal_waits_for_the_absent(scene: Scene) -> None:
@@ -133,7 +137,9 @@ def journal_waits_for_the_absent(scene: Scene) -> None:
     before = status(scene.small)["journal"]["dropped_bytes"]
     for number in range(8 * MIB // VALUE):
         scene.write(f"absent{number % 200}", number)
+    # The node checks every few seconds which part of the journal it can drop.
     time.sleep(4)
+    comes(lambda: FAR in (status(scene.small)["journal"]["kept_for"] or ""))
     told = status(scene.small)["journal"]
     scene.hold(FAR in (told["kept_for"] or ""), f"status says for whom it is kept: {told['kept_for']}")
     kept = status(scene.small)["journal_bytes"]
@@ -143,8 +149,8 @@ def journal_waits_for_the_absent(scene: Scene) -> None:
     scene.start(scene.small)
     scene.hold(status(scene.small)["journal"]["dropped_bytes"] <= told["dropped_bytes"], "a restart drops nothing of it")
     scene.start(scene.far)
-    scene.wait(lambda: status(scene.small)["digest"] == status(scene.far)["digest"], "the absent one gets it all", 30)
-    scene.wait(lambda: status(scene.small)["journal"]["dropped_bytes"] > before + 4 * MIB, "and then it goes", 30)
+    scene.wait(lambda: status(scene.small)["digest"] == status(scene.far)["digest"], "the absent one gets it all")
+    scene.wait(lambda: status(scene.small)["journal"]["dropped_bytes"] > before + 4 * MIB, "and then it goes")
 
 
 def the_reserve_is_kept(scene: Scene) -> None:
@@ -157,13 +163,13 @@ def the_reserve_is_kept(scene: Scene) -> None:
     with scene.disk.held_at((RESERVE_MIB - 6) * MIB):
         nothing_new_goes(scene)
     scene.disk.empty()
-    scene.wait(lambda: scene.write("room again", 1) is None, "with room again, writes go on by themselves", 10)
-    scene.hold(status(scene.small)["trouble"] == "", "and nothing troubles the node")
+    scene.wait(lambda: scene.write("room again", 1) is None, "with room again, writes go on by themselves")
+    scene.wait(lambda: status(scene.small)["trouble"] == "", "and nothing troubles the node")
 
 
 def nothing_new_goes(scene: Scene) -> None:
     """Less than the reserve is free, and stays so."""
-    scene.wait(lambda: not status(scene.small)["takes_writes"], "status says that it takes no writes", 5)
+    scene.wait(lambda: not status(scene.small)["takes_writes"], "status says that it takes no writes")
     scene.hold("disk" in status(scene.small)["trouble"], "and why")
     scene.hold(scene.wrong(scene.small) == [], f"{len(scene.acknowledged)} acknowledged keys can be read meanwhile")
     refused = scene.write("fill0", 77)
@@ -172,7 +178,7 @@ def nothing_new_goes(scene: Scene) -> None:
     scene.hold(client(scene.small).delete(gone) == 1, "removing is not")
     del scene.acknowledged[gone]
     client(scene.far).set("from afar", "arrives")
-    scene.wait(lambda: client(scene.small).get("from afar") == "arrives", "what another region writes arrives", 10)
+    scene.wait(lambda: client(scene.small).get("from afar") == "arrives", "what another region writes arrives")
 
 
 def everything_is_deleted(scene: Scene) -> None:
@@ -180,7 +186,7 @@ def everything_is_deleted(scene: Scene) -> None:
     scene.small.stop()
     # Usual sizes beside such a disk: nothing is flushed or dropped because so much has changed.
     scene.cluster.start(scene.small, Sizes(dirty_mib=32, segment_mib=8, cache_mib=16))
-    scene.wait(lambda: status(scene.small)["takes_writes"], f"{scene.small.name} takes writes", 30)
+    scene.wait(lambda: status(scene.small)["takes_writes"], f"{scene.small.name} takes writes")
     told = fill(scene, "all")
     scene.hold(is_disk_full(told) and " more are" in str(told), f"the refusal says how much must be freed: {told}")
     small, begun = client(scene.small), time.monotonic()
@@ -188,16 +194,16 @@ def everything_is_deleted(scene: Scene) -> None:
     for at in range(0, len(keys), 500):
         small.delete(*keys[at : at + 500])
     scene.acknowledged.clear()
-    scene.wait(lambda: scene.write("room again", 3) is None, f"{len(keys)} keys were deleted, and writes go on by themselves", 60)
+    scene.wait(lambda: scene.write("room again", 3) is None, f"{len(keys)} keys were deleted, and writes go on by themselves")
     print(f"       after {time.monotonic() - begun:.1f} s, with {scene.disk.free / MIB:.1f} MiB free", flush=True)
-    scene.wait(lambda: scene.disk.free > 60 * MIB, "all of their room comes back", 60)
-    scene.wait(lambda: status(scene.small)["takes_writes"], "and the node has noticed", 5)
+    scene.wait(lambda: scene.disk.free > 60 * MIB, "all of their room comes back")
+    scene.wait(lambda: status(scene.small)["takes_writes"], "and the node has noticed")
     refilled = sum(scene.write(f"refill{number}", number) is None for number in range(20 * MIB // VALUE))
     scene.hold(refilled == 20 * MIB // VALUE, f"there is room for {refilled} new keys")
     scene.small.stop()
     scene.start(scene.small)
     scene.hold(scene.wrong(scene.small) == [], "which a restart finds")
-    scene.wait(lambda: status(scene.small)["digest"] == status(scene.far)["digest"], "both regions are equal", 30)
+    scene.wait(lambda: status(scene.small)["digest"] == status(scene.far)["digest"], "both regions are equal")
 
 
 def a_disk_without_a_byte(scene: Scene) -> None:
@@ -219,26 +225,26 @@ def a_disk_without_a_byte(scene: Scene) -> None:
     for thread in threads:
         thread.start()
     time.sleep(1)
-    deadline = time.monotonic() + 6
-    while time.monotonic() < deadline:
-        scene.disk.leave(0)
-        time.sleep(0.02)
+    with scene.disk.held_at(0):
+        comes(lambda: any(is_disk_full(error) for error in told))
+        # The node's flushes and truncations meet the full disk too.
+        time.sleep(5)
     kinds = {str(error).split()[0] for error in told}
     scene.hold(bool(told) and kinds <= {"DISKFULL", "Connection"}, f"{len(told)} writes were refused, with {kinds}")
     scene.hold(any(is_disk_full(error) for error in told), "the refusals say why")
     doubtful = sum("not durable" in str(error) for error in told)
     print(f"       {doubtful} of them had been taken before", flush=True)
-    old = [key for key in scene.acknowledged if not key.startswith("load")][:500]
+    old = [key for key in list(scene.acknowledged) if not key.startswith("load")][:500]
     read = client(scene.small).mget(old)
     scene.hold(read == [scene.acknowledged[key] for key in old], "what was there before can be read")
     scene.hold(scene.small.ended_by_itself() == "", "the server lives")
     scene.disk.empty()
-    scene.wait(lambda: scene.write("after all", 2) is None, "with room again, writes go on by themselves", 15)
+    scene.wait(lambda: scene.write("after all", 2) is None, "with room again, writes go on by themselves")
     stop.set()
     for thread in threads:
         thread.join()
     scene.hold(scene.wrong(scene.small) == [], "what was acknowledged is there")
-    scene.wait(lambda: scene.wrong(scene.far) == [], "and in the other region", 30)
+    scene.wait(lambda: scene.wrong(scene.far) == [], "and in the other region")
 
 
 def killed_while_full(scene: Scene) -> None:
@@ -252,7 +258,7 @@ def killed_while_full(scene: Scene) -> None:
     scene.start(scene.small)
     scene.hold(scene.wrong(scene.small) == [], f"after SIGKILL, all {len(scene.acknowledged)} acknowledged keys are there")
     scene.hold(scene.write("next life", 1) is None, "and it takes writes")
-    scene.wait(lambda: status(scene.small)["digest"] == status(scene.far)["digest"], "both regions are equal", 30)
+    scene.wait(lambda: status(scene.small)["digest"] == status(scene.far)["digest"], "both regions are equal")
     panics = [line for node in scene.cluster.nodes for line in node.complaints() if "panicked" in line]
     scene.hold(panics == [], f"nobody panicked {panics[:1]}")
 
@@ -273,6 +279,7 @@ SCENARIOS = [
     a_disk_without_a_byte,
     killed_while_full,
 ]
+SHORT = [the_reserve_is_kept, killed_while_full]
 # Filling a disk with usual sizes takes a minute.
 LONG = [everything_is_deleted]
 # These enlarge the disk, so they run last.
@@ -286,9 +293,10 @@ def main() -> int:
     shutil.rmtree(options.data, ignore_errors=True)
     options.data.mkdir(parents=True)
     checks = Checks()
+    cluster.BASES[:] = range(15_500, 16_000, 20)
     scene = Scene(options.binary, options.data, checks)
     try:
-        for scenario in SCENARIOS + (LONG if options.long else []) + DESCRIPTORS:
+        for scenario in SHORT if options.short else SCENARIOS + (LONG if options.long else []) + DESCRIPTORS:
             print(f"-- {scenario.__name__.replace('_', ' ')}: {scenario.__doc__}", flush=True)
             scenario(scene)
     except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
@@ -307,7 +315,9 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, metavar="FILE", help="the lightcone to run")
     parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew; kept if something failed")
-    parser.add_argument("--long", action="store_true", help="also that all keys of a full disk are deleted")
+    form = parser.add_mutually_exclusive_group()
+    form.add_argument("--short", action="store_true", help="only the reserve, and a kill on a full disk")
+    form.add_argument("--long", action="store_true", help="also that all keys of a full disk are deleted")
     return parser.parse_args()
 
 

@@ -11,6 +11,8 @@ import time
 from types import TracebackType
 from typing import Self
 
+SILENCE_S_MAX = 90
+
 
 class Bystander:
     """Asks until the `with` block ends; what it noticed is known afterwards."""
@@ -21,13 +23,6 @@ class Bystander:
         self.process: subprocess.Popen[bytes] | None = None
         self.failed, self.asked, self.median_s = "(it has not ended)", 0, float("inf")
 
-    @staticmethod
-    def usual(port: int, writes: bool) -> float:
-        """The median on a server with nothing else to do."""
-        with Bystander(port, writes) as bystander:
-            time.sleep(1)
-        return bystander.median_s
-
     def __enter__(self) -> Self:
         self.process = subprocess.Popen(self.words, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         # It has begun.
@@ -35,7 +30,7 @@ class Bystander:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        told, _ = self.process.communicate(timeout=60)
+        told, _ = self.process.communicate(timeout=2 * SILENCE_S_MAX)
         noticed = json.loads(told or b"{}")
         self.failed = noticed.get("failed", f"(it ended with {self.process.returncode})")
         self.asked = noticed.get("asked", 0)
@@ -54,10 +49,10 @@ class Asking:
         """Gives what went wrong; empty: nothing."""
         threading.Thread(target=self.wait_for_the_end, daemon=True).start()
         try:
-            with socket.create_connection(("127.0.0.1", self.port), timeout=30) as connection:
+            with socket.create_connection(("127.0.0.1", self.port), timeout=SILENCE_S_MAX) as connection:
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 print("begun", flush=True)
-                while not self.ended.is_set():
+                while not (self.took_s and self.ended.is_set()):
                     began = time.perf_counter()
                     self.ask(connection)
                     self.took_s.append(time.perf_counter() - began)

@@ -3,6 +3,8 @@
 import socket
 import threading
 
+from patience import PATIENCE_S
+
 
 class Rude:
     """One connection; small buffers of its own, so that what it does not take is the server's to keep."""
@@ -10,22 +12,20 @@ class Rude:
     def __init__(self, port: int) -> None:
         self.socket = socket.socket()
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
-        self.socket.settimeout(30)
+        self.socket.settimeout(PATIENCE_S)
         self.socket.connect(("127.0.0.1", port))
 
-    def send(self, sent: bytes, patience_s: float = 5) -> None:
-        """Sends as much as the server takes within this time without a pause."""
-        self.socket.settimeout(patience_s)
+    def send(self, sent: bytes) -> None:
+        """Sends as much as the server takes."""
         try:
             self.socket.sendall(sent)
         except OSError:
             # It does not read on, or has closed the connection.
             pass
-        self.socket.settimeout(30)
 
     def start(self, sent: bytes) -> None:
         """Sends all of it, beside what else goes on."""
-        threading.Thread(target=self.send, args=(sent, 30)).start()
+        threading.Thread(target=self.send, args=(sent,)).start()
 
     def line(self) -> bytes:
         """Up to the end of a line, or of the connection."""

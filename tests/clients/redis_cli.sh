@@ -31,8 +31,8 @@ says 3 sadd colours red green blue
 says 1 sismember colours red
 says 2 zadd scores 1 one 2 two
 says "one 1 two 2" zrange scores 0 -1 withscores
-says 1 expire greeting 100
-says 100 ttl greeting
+says 1 expire greeting 1999
+says "19??" ttl greeting
 says string type greeting
 says 5 dbsize
 says 1 del greeting

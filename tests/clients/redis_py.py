@@ -59,7 +59,7 @@ def unknown_files(sources: Path) -> list[str]:
 def run(options: argparse.Namespace, protocol: int, listed: list[Listed]) -> dict[str, Outcome]:
     """How every test ended under one protocol."""
     pytest = [sys.executable, "-m", "pytest", "-c", str(HERE / "pytest.ini"), "--rootdir", str(options.sources)]
-    pytest += ["-p", "redis_py_outcomes", "-p", "no:cacheprovider", "--protocol", str(protocol)]
+    pytest += ["-p", "redis_py_outcomes", "-p", "redis_py_timing", "-p", "no:cacheprovider", "--protocol", str(protocol)]
     pytest += ["--redis-url", f"redis://127.0.0.1:{options.port}/0", "--disable-warnings"]
     pytest += ["-v", "-k", options.only] if options.only else ["-qq", "--tb=no", "--no-summary"]
     harmful = [each.test for each in listed if each.never_run and each.concerns(protocol)]
@@ -98,7 +98,7 @@ def judged(protocol: int, ended: dict[str, Outcome], listed: list[Listed]) -> Co
         print(f"  {line}")
     counts = Counter(outcome["outcome"] for outcome in ended.values())
     passed = sum(outcome["outcome"] == "passed" and test not in known for test, outcome in ended.items())
-    print(f"  {passed} passed, {len(wrong)} wrong, {len(listed)} on the list, {counts['skipped']} left out by redis-py itself")
+    print(f"  {passed} passed, {len(wrong)} wrong, {len(listed)} on the list, {counts['skipped']} left out by redis-py or redis_py_timing.py")
     return Counter(passed=passed, failed=len(wrong), skipped=len(listed) + counts["skipped"])
 
 

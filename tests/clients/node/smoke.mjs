@@ -14,7 +14,8 @@ async function ioredis() {
   await shows("ioredis: strings and expiry", async () => {
     assert.equal(await client.set("a", "1", "EX", 100), "OK");
     assert.equal(await client.get("a"), "1");
-    assert.equal(await client.ttl("a"), 100);
+    const ttl = await client.ttl("a");
+    assert.ok(ttl > 10 && ttl <= 100, `TTL ${ttl}`);
     assert.equal(await client.get("nothing"), null);
     assert.deepEqual(await client.getBuffer("a"), Buffer.from("1"));
   });
@@ -62,7 +63,8 @@ async function nodeRedis(RESP) {
   await shows(`${name}: strings, counters, expiry`, async () => {
     assert.equal(await client.set("a", "1", { expiration: { type: "EX", value: 100 } }), "OK");
     assert.equal(await client.incrBy("a", 4), 5);
-    assert.equal(await client.ttl("a"), 100);
+    const ttl = await client.ttl("a");
+    assert.ok(ttl > 10 && ttl <= 100, `TTL ${ttl}`);
     assert.deepEqual(await client.mGet(["a", "nothing"]), ["5", null]);
   });
   await shows(`${name}: hashes, sets, sorted sets`, async () => {

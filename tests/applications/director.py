@@ -8,9 +8,9 @@ import time
 from collections.abc import Callable
 
 from actor import Actor
-from book import REGIONS
+from book import REGIONS, Book
 from faults import FAULT_S, FAULTS, RETURN, Fault, Outage
-from patience import comes
+from patience import PATIENCE_S
 from three_regions import ThreeRegions
 
 # A fault gets this share of the operations, or the minimum below. The calms divide the rest.
@@ -21,8 +21,6 @@ OPERATIONS_MIN = FAULT_OPERATIONS_MIN * (2 * len(FAULTS) + 1)
 CALM_PER_S = 3
 # Operations follow each other so closely just before a fault: several fit into one round trip to the home.
 AHEAD_EACH_S = 0.05
-RELINKED_S_MAX = 10
-PATIENCE_S = 90
 LOOK_S = 0.2
 
 
@@ -31,12 +29,12 @@ class Director:
         self.world, self.actors, self.count = world, actors, count
         self.per_fault = max(FAULT_OPERATIONS_MIN, in_pairs(count * FAULT_SHARE))
         self.per_calm = in_pairs((count - self.per_fault * len(FAULTS)) / (len(FAULTS) + 1))
-        self.allowed = 0
+        self.allowed = self.calm_from = 0
         self.outages: list[Outage] = []
 
     def calm(self) -> None:
         """Lets all applications work undisturbed, until each one has finished new work in both regions."""
-        start = time.time()
+        start, self.calm_from = time.time(), self.allowed
         share = self.per_calm if len(self.outages) < len(FAULTS) else self.count - self.allowed
         self.spread(share, share / CALM_PER_S)
         self.wait(
@@ -46,24 +44,19 @@ class Director:
 
     def strike(self, fault: Fault) -> None:
         """Some operations begin just before the fault, so that it meets requests on their way there and replies on their way back."""
-        ahead = in_pairs(self.per_fault / 2)
+        self.wait(lambda actor: is_delivered(actor.book, self.calm_from, self.allowed), f"did not deliver its messages before {fault}")
+        ahead, first = in_pairs(self.per_fault / 2), self.allowed
         self.spread(ahead, ahead * AHEAD_EACH_S)
         ordered = time.time()
         self.world.fault(*fault.words)
         # A region is returning while the command runs; the other faults hold once the command has ended.
         start = ordered if fault == RETURN else time.time()
         self.spread(self.per_fault - ahead, FAULT_S)
+        self.wait(lambda actor: all(actor.book.under_way(start, time.time())), f"had no work under way during {fault}")
         end = time.time()
         if fault.is_cut:
-            self.heal()
-        self.outages.append(Outage(fault, ordered, start, end, time.time()))
-
-    def heal(self) -> None:
-        """The command does not wait for the link that was cut, because writes have gone around it. Messages need that link."""
-        self.world.fault("heal")
-        regions = self.world.described.regions
-        if not comes(lambda: all(peer["up"] for region in regions for peer in region.status()["peers"]), RELINKED_S_MAX):
-            raise RuntimeError(f"a link is still down {RELINKED_S_MAX} s after the cut has ended")
+            self.world.heal()
+        self.outages.append(Outage(fault, ordered, start, end, range(first, self.allowed)))
 
     def finish(self) -> None:
         """Waits for the work that is left, and then for the claims that programs make themselves."""
@@ -100,6 +93,12 @@ class Director:
         self.allowed += more
         for actor in self.actors:
             actor.cue(self.allowed)
+
+
+def is_delivered(book: Book, first: int, end: int) -> bool:
+    """True if both regions have heard these messages, or if the application sends no messages."""
+    heard = {(note.number, note.details["region"]) for note in book["heard"]}
+    return not heard or all((number, region) in heard for number in range(first, end) for region in REGIONS)
 
 
 def in_pairs(operations: float) -> int:

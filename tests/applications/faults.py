@@ -32,8 +32,8 @@ class Outage:
     ordered: float
     start: float
     end: float
-    # For a cut, this is when all links were up again.
-    over: float
+    # The numbers of the operations that were allowed to begin just before the fault and during it.
+    operations: range
 
 
 CUT_FROM_HOME = Fault(("cut", WEST, HOME))

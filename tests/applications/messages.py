@@ -3,10 +3,9 @@
 import time
 
 from checks import Checks
+from patience import PATIENCE_S
 from redis.client import PubSub
 from three_regions import EAST, WEST, ThreeRegions
-
-WAITS_S = 10
 
 
 def messages_come_in_order(checks: Checks, world: ThreeRegions, count: int) -> None:
@@ -15,7 +14,7 @@ def messages_come_in_order(checks: Checks, world: ThreeRegions, count: int) -> N
         heard, missing = [], 0
         with reader.redis.pubsub(ignore_subscribe_messages=True) as subscription:
             subscription.psubscribe("do*")
-            subscription.get_message(timeout=WAITS_S)
+            subscription.get_message(timeout=PATIENCE_S)
             for number in range(count):
                 writer.ask("SET", f"result:{number}", number)
                 writer.ask("PUBLISH", "done", number)
@@ -28,7 +27,7 @@ def messages_come_in_order(checks: Checks, world: ThreeRegions, count: int) -> N
 
 def next_message(subscription: PubSub) -> str | None:
     """The next message's text. Confirmations count as nothing, but take their time."""
-    until = time.monotonic() + WAITS_S
+    until = time.monotonic() + PATIENCE_S
     while (left := until - time.monotonic()) > 0:
         if message := subscription.get_message(timeout=left):
             return message["data"]

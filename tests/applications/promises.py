@@ -12,8 +12,6 @@ from faults import CUT_BETWEEN_CLIENTS, Outage
 ROUNDED_S = 1
 # A job counts as late when it is done so long after it was due.
 LATE_S = 5
-# A message sent so shortly before a cut may still be on its way.
-ON_ITS_WAY_S = 1
 
 
 @dataclass(frozen=True)
@@ -100,8 +98,7 @@ def stored_messages(book: Book, _outages: list[Outage]) -> Claim:
 
 def messages(book: Book, excuses: list[Outage]) -> Claim:
     """The listener of each region hears each speaker's messages at most once and in order."""
-    began = book.first("began")
-    excused = {number for number, at in began.items() for cut in excuses if cut.ordered - ON_ITS_WAY_S <= at <= cut.over}
+    excused = {number for cut in excuses for number in cut.operations}
     lost = unexcused = twice = disordered = 0
     for listener in REGIONS:
         heard = [note.number for note in book["heard"] if note.details["region"] == listener]

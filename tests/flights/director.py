@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable
 
 from checks import Checks
+from patience import comes
 from world import Region, World
 from writer import Progress, connect, marks_key
 
@@ -36,6 +37,7 @@ class Director:
         self.world.fault("cut", cut_off)
         before = self.done()
         self.wait_until(0.45, writing, f"{cut_off} is cut off", seconds_min=2)
+        self.await_batches(before)
         gone_on = {name: done - before[name] for name, done in self.done().items()}
         here, there = (self.marks(region, cut_off) for region in (cut_off, other))
         self.world.fault("heal")
@@ -48,6 +50,7 @@ class Director:
         self.world.fault("kill", victim)
         acknowledged = self.progress[victim].batches.value
         self.wait_until(0.75, writing, f"{victim} is dead", seconds_max=3, seconds_min=2)
+        self.await_batches({name: done for name, done in before.items() if name != victim})
         gone_on = {name: done - before[name] for name, done in self.done().items() if name != victim}
         self.world.fault("start", victim)
         kept = self.marks(victim, victim)
@@ -65,6 +68,10 @@ class Director:
                 break
             self.show(act)
             time.sleep(0.02)
+
+    def await_batches(self, before: dict[str, int]) -> None:
+        """Waits until each of these writers has finished another batch."""
+        comes(lambda: all(self.done()[name] > done for name, done in before.items()))
 
     def done(self) -> dict[str, int]:
         """Batches per writer."""

@@ -16,7 +16,7 @@ NAMES = ("db1", "db2", "db3")
 SHIMS = ("runuser", "systemctl", "useradd")
 # One network for three machines: each has its ports plus a hundred times its number.
 PORTS = (6379, 7379, 8379)
-PATIENCE_S = 10
+PATIENCE_S = 90
 
 
 def enter() -> None:

@@ -53,10 +53,10 @@ def renewed(machines: dict[str, Machine], checks: Checks) -> None:
         checks.hold(said.held and everywhere(), f"{step}, and every node is renewed: {said.text.strip()}")
         # Nodes look at their files every two seconds, and take a change that they see twice.
         first.told("sleep 5")
-        linked = comes(lambda: first.told("lightcone status --json").text.count('"up":true') == len(others), 15)
+        linked = comes(lambda: first.told("lightcone status --json").text.count('"up":true') == len(others))
         checks.hold(linked, "all links are up")
     again = [machine.told("systemctl restart lightcone").held for machine in machines.values()]
-    linked = comes(lambda: first.told("lightcone status --json").text.count('"up":true') == len(others), 30)
+    linked = comes(lambda: first.told("lightcone status --json").text.count('"up":true') == len(others))
     checks.hold(all(again) and linked, "and come up again after all nodes were started anew")
 
 

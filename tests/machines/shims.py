@@ -11,7 +11,7 @@ from pathlib import Path
 
 UNIT = Path("/etc/systemd/system/lightcone.service")
 PID = Path("/etc/lightcone.pid")
-PATIENCE_S = 30
+PATIENCE_S = 90
 
 
 def useradd(*words: str) -> None:

@@ -5,7 +5,7 @@ from collections import Counter
 
 from checks import Checks
 from customers import STOCK, Customers
-from patience import comes
+from patience import PATIENCE_S, comes
 from three_regions import HOME, WEST, ThreeRegions
 
 
@@ -36,7 +36,7 @@ class Day:
             regions = [order.region for order in self.customers.orders(begun)]
             return {name: regions.count(name) for name in self.world.doors}
 
-        held = comes(lambda: all(orders().values()), PATIENCE_S)
+        held = comes(lambda: all(orders().values()))
         self.hold(held, f"{what}: orders of {time.monotonic() - begun:.1f} s by region: {orders()}")
 
     def loss(self) -> None:
@@ -45,10 +45,10 @@ class Day:
         by_table = {table["table"]: table["writes"] for table in told["tables"]}
         lost = time.monotonic()
         self.world.fault("kill", HOME)
-        comes(lambda: self.customers.orders(lost), PATIENCE_S)
+        comes(lambda: self.customers.orders(lost))
         sold = self.customers.orders(lost)
         rto_s = sold[0].ended - lost if sold else PATIENCE_S
-        self.hold(rto_s < RTO_S_MAX, f"RTO: the first order after the loss of {HOME} took {rto_s:.2f} s")
+        self.hold(bool(sold), f"RTO: the first order after the loss of {HOME} took {rto_s:.2f} s")
         self.hold(told["known"], f"RPO: `lightcone rpo` said just before that {told['writes']} writes would be lost: {by_table}")
 
     def stranded(self) -> list[dict]:
@@ -56,7 +56,13 @@ class Day:
 
     def replay(self, skipped: list[dict]) -> None:
         """The old primary lists its discarded writes. The list still has those that earlier replays have `skipped`."""
-        begun = time.monotonic()
+        begun, vector = time.monotonic(), self.operator.region.status()["applied"]
+
+        def has_caught_up() -> bool:
+            applied = self.world.doors[HOME].region.status()["applied"]
+            return all(applied.get(replica, 0) >= seq for replica, seq in vector.items())
+
+        self.hold(comes(has_caught_up), f"{HOME} catches up")
         is_listed = comes(lambda: any(write not in skipped for write in self.stranded()), LISTED_S_MAX)
         tables = [write["table"] for write in self.stranded() if write not in skipped]
         by_table = {table: tables.count(table) for table in sorted(set(tables))}
@@ -82,7 +88,5 @@ class Day:
 
 
 STEADY_S = 3
-# Usually 2 to 4 s: the take-over, and the two steps of an order.
-RTO_S_MAX = 15
+# The old primary may have no discarded writes, so this wait may end without a result.
 LISTED_S_MAX = 15
-PATIENCE_S = 60

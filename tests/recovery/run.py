@@ -107,7 +107,7 @@ def wait_archived(site: Site, name: str, seconds: float) -> None:
         timelines = json.loads(site.machines[name].run(f"{ARCHIVE} --json")[1])["timelines"]
         return any((timeline["complete_ms"] or 0) >= seconds * 1000 for timeline in timelines)
 
-    site.checks.hold(comes(is_archived, 60), f"the archive of {name} has every write")
+    site.checks.hold(comes(is_archived), f"the archive of {name} has every write")
 
 
 def check_restored(site: Site) -> None:
@@ -144,7 +144,7 @@ def check_pruning(site: Site) -> None:
         timelines = json.loads(site.machines["db3"].run(f"{ARCHIVE} --json")[1])["timelines"]
         return max(timeline["from_ms"] for timeline in timelines) > started_ms
 
-    site.checks.hold(comes(is_pruned, 60), "old snapshots are deleted from the bucket")
+    site.checks.hold(comes(is_pruned), "old snapshots are deleted from the bucket")
 
 
 def lose_the_ca_key(site: Site) -> None:

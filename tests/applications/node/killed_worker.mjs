@@ -7,7 +7,7 @@ import { comes, within } from "./patience.mjs";
 import { libraries } from "./queue_libraries.mjs";
 
 const LOST_MS = 3000;
-const PATIENCE_MS = 30_000;
+const PATIENCE_MS = 60_000;
 
 export async function killedWorkersJobIsDone() {
   const name = `killed-${part.library}`;

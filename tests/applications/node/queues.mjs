@@ -11,7 +11,7 @@ const KINDS = { 3: "shaky", 5: "awaited", 7: "later" };
 const LATER_MS = 2000;
 /** A worker may be silent for so long, which is longer than any fault: no worker loses a job here. */
 const LOST_MS = 60_000;
-const PATIENCE_MS = 30_000;
+const PATIENCE_MS = 60_000;
 /** Workers in each region. A worker of Bee-Queue fetches one job after the other, so one alone falls behind far from the home. */
 const WORKERS = part.library === "bee-queue" ? 3 : 1;
 

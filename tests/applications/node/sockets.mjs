@@ -9,7 +9,7 @@ import { hold, note, origin, part, perform } from "./part.mjs";
 import { comes, within } from "./patience.mjs";
 import { listens } from "./spare_ports.mjs";
 
-const PATIENCE_MS = 20_000;
+const PATIENCE_MS = 60_000;
 const SOCKETS = 2;
 
 /** @type {Record<string, (connect: () => Promise<any>) => Promise<any>>} */

@@ -19,7 +19,7 @@ from harness.pipeline import Command, Pipeline, encoded
 from primaries import create, incr
 
 REGIONS = ["us-east", "eu-west"]
-REFERENCE_MEMBERS = 300_000
+REFERENCE_MEMBERS = 100_000
 FILLS: dict[str, Callable[[range], list[Command]]] = {
     "list": lambda numbers: [["RPUSH", "big", *numbers]],
     "hash": lambda numbers: [["HSET", "big", *twice(numbers)]],

@@ -52,9 +52,9 @@ pub fn build(programs: &[&str]) -> Result<(), Failure> {
 }
 
 /// Builds every program that tests run: the server with the feature `bucket`, the simulator, the model, the load
-/// generator, and the example that corrupts a row.
+/// generator, the example that corrupts a row, and the Rust client's shell.
 pub fn build_test_programs() -> Result<(), Failure> {
     debian::cxx()?;
     let programs = ["lightcone", "lc-sim", "lc-model", "lc-bench"].map(|name| format!("--bin={name}"));
-    process::run(in_workspace("build").args(programs).arg("--example=rot_row"))
+    process::run(in_workspace("build").args(programs).args(["--example=rot_row", "--example=shell"]))
 }

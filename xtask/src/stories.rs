@@ -52,8 +52,11 @@ pub const STORIES: &[Story] = &[
         name: "watching",
         usage: "test the overview, alarms, metrics, costs and dashboards while a region is partitioned",
         regions: DEFAULT_REGIONS,
-        prepare: |_, command| {
-            command.arg("--promtool").arg(debian::promtool()?);
+        short: &["--short"],
+        prepare: |arguments, command| {
+            if !is_short(arguments) {
+                command.arg("--promtool").arg(debian::promtool()?);
+            }
             Ok(())
         },
         ..PLAIN
@@ -108,9 +111,11 @@ pub const STORIES: &[Story] = &[
         name: "routing",
         usage: "test health checks, DNS, gateways, client failover, edges, drains and canaries; -k NAME selects tests",
         is_pytest: true,
-        prepare: |_, command| {
+        build: cargo::build_test_programs,
+        prepare: |arguments, command| {
             command.env("LIGHTCONE_NODE_MODULES", node::modules()?);
-            debian::routing_tools()
+            command.env("LIGHTCONE_CLIENT_SHELL", workspace::program("examples/shell"));
+            if is_short(arguments) { debian::dig() } else { debian::routing_tools() }
         },
         ..PLAIN
     },
@@ -135,7 +140,10 @@ pub const STORIES: &[Story] = &[
         name: "redis",
         usage: "test import and export, cache tables, data types and monitoring with Redis' tools; -k NAME selects tests",
         is_pytest: true,
-        prepare: |_, command| debian::redis_tools().and_then(|()| conda::provide_redis_versions(command)),
+        prepare: |arguments, command| match is_short(arguments) {
+            true => debian::redis(),
+            false => debian::redis_tools().and_then(|()| conda::provide_redis_versions(command)),
+        },
         ..PLAIN
     },
     Story { name: "remote", usage: "test remote regions and bundles; -k NAME selects tests", is_pytest: true, ..PLAIN },
@@ -242,6 +250,11 @@ const PLAIN: Story = Story {
     build: cargo::build_server,
     prepare: |_, _| Ok(()),
 };
+
+/// Whether the arguments select the short form, which needs fewer tools.
+fn is_short(arguments: &[String]) -> bool {
+    arguments == ["--short"] || arguments == ["-m", "short"]
+}
 
 /// The story of this name.
 pub fn named(name: &str) -> Option<&'static Story> {

@@ -164,7 +164,7 @@ pub const STEPS: &[Step] = &[
     suite("remote", "a Moon does not stop a failover, and nodes that exchange only files converge", ALL_TESTS),
     suite("disk", "a node with a full disk rejects writes, loses nothing and recovers automatically", ALL_TESTS),
     suite("memory", "memory stays bounded with stalled clients, oversized requests and a slow peer", ALL_TESTS),
-    suite("watching", "a partition raises alarms; the dashboards and alert rules are valid", Only),
+    suite("watching", "a partition raises alarms", More("also validate the dashboards and alert rules")),
     suite(
         "zones",
         "kill one of a region's two nodes fifty times under load; no write is lost, and clients continue",

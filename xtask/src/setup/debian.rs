@@ -75,10 +75,16 @@ pub fn package_test_tools() -> Result<(), Failure> {
     ])
 }
 
+/// `dig`.
+pub fn dig() -> Result<(), Failure> {
+    provide(&[("dig", "bind9-dnsutils")])
+}
+
 /// The programs that `tests/routing` needs.
 pub fn routing_tools() -> Result<(), Failure> {
+    dig()?;
     redis()?;
-    provide(&[("dig", "bind9-dnsutils"), ("haproxy", "haproxy"), ("openssl", "openssl"), ("unbound", "unbound")])
+    provide(&[("haproxy", "haproxy"), ("openssl", "openssl"), ("unbound", "unbound")])
 }
 
 /// The programs that `tests/redis` needs.
@@ -112,7 +118,7 @@ pub fn python_venv() -> Result<(), Failure> {
 }
 
 /// Takes pairs of a program and its package, and installs the packages whose program is missing.
-pub fn provide(programs: &[(&str, &str)]) -> Result<(), Failure> {
+fn provide(programs: &[(&str, &str)]) -> Result<(), Failure> {
     let missing = programs.iter().filter(|(program, _)| !process::on_path(program));
     let packages: Vec<&str> = missing.map(|(_, package)| *package).collect();
     if packages.is_empty() { Ok(()) } else { install(&packages) }

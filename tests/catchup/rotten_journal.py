@@ -41,7 +41,7 @@ def rotten_journal(run: Any) -> None:
     words = [eu.binary, "server", "--config", str(eu.home / "node.toml")]
     refused = subprocess.run(words, capture_output=True, text=True, timeout=30, check=False)
     told = refused.stderr.strip().splitlines()[-1]
-    scene.hold(refused.returncode != 0 and "renew-node" in told, f"of the control plane's log there is no copy: {told}")
+    scene.hold(refused.returncode != 0 and "reinitialize-node" in told, f"of the control plane's log there is no copy: {told}")
     scene.end()
 
 

@@ -257,7 +257,7 @@ fn deny() -> Result<Tally, Failure> {
 }
 
 fn clippy(form: Form) -> Result<Tally, Failure> {
-    let strict = ["--all-targets", "--", "--deny", "warnings"];
+    let strict = ["--all-targets", "--keep-going", "--", "--deny", "warnings"];
     let with_bucket = verdict(cargo::in_workspace("clippy").args(strict))?;
     if form == Form::Short {
         return Ok(with_bucket);

@@ -79,9 +79,8 @@ mod tests {
     fn the_check_passes_only_if_the_last_run_of_every_step_has_passed() {
         let steps = ["sim", "model"].map(|name| named(name).expect("a step"));
         let passes = |runs: &[(&'static str, Tally)]| {
-            let outcome =
-                |(step, tally): &(_, Tally)| Outcome { step: *step, took: Duration::ZERO, tally: tally.clone() };
-            print(&steps, &runs.iter().map(outcome).collect::<Vec<_>>(), Duration::ZERO, None).is_ok()
+            let outcome = |(step, tally)| Outcome { step, took: Duration::ZERO, tally };
+            print(&steps, &runs.iter().cloned().map(outcome).collect::<Vec<_>>(), Duration::ZERO, None).is_ok()
         };
         assert!(passes(&[("sim", Tally::passed(1)), ("model", Tally::passed(1))]));
         assert!(!passes(&[("sim", Tally::passed(1))]));

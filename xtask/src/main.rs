@@ -4,7 +4,7 @@
 //! Out:   a running world, a verdict with a table, or a page of numbers.
 //! Never: edits a source file (`bench --write` edits one marked block of docs/reference/benchmarks.md, `console` writes built files, and both say so).
 //! Proof: CI runs `cargo xtask check`; the rules that judge code have tests beside them.
-//! Start: `COMMANDS` below and `stories::STORIES`, then `check::steps::STEPS`.
+//! Start: `COMMANDS` below and `suites::SUITES`, then `check::steps::STEPS`.
 
 // Chores measure and wait in real time; the seams of lc-env are for the database.
 #![allow(clippy::disallowed_methods)]
@@ -28,7 +28,7 @@ mod process;
 mod runnable_docs;
 mod setup;
 mod sim;
-mod stories;
+mod suites;
 mod tally;
 mod workspace;
 mod world;
@@ -89,7 +89,7 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     };
     let chore = COMMANDS.iter().find(|(known, _, _)| known == name).map(|(_, _, chore)| chore(rest));
-    let Some(done) = chore.or_else(|| stories::named(name).map(|story| story.play(rest))) else {
+    let Some(done) = chore.or_else(|| suites::named(name).map(|suite| suite.run(rest))) else {
         print_usage();
         return if name == "help" || name == "--help" { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     };
@@ -104,8 +104,8 @@ fn main() -> ExitCode {
 
 fn print_usage() {
     eprintln!("cargo xtask COMMAND\n");
-    let stories = stories::STORIES.iter().map(|story| (story.name, story.usage));
-    for (name, purpose) in COMMANDS.iter().map(|(name, purpose, _)| (*name, *purpose)).chain(stories) {
+    let suites = suites::SUITES.iter().map(|suite| (suite.name, suite.usage));
+    for (name, purpose) in COMMANDS.iter().map(|(name, purpose, _)| (*name, *purpose)).chain(suites) {
         eprintln!("  {name:<9}{purpose}");
     }
 }

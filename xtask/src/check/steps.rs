@@ -9,8 +9,7 @@ use crate::form::Form;
 use crate::setup::{conda, python};
 use crate::tally::{Tally, counted};
 use crate::{
-    bench, cargo, clients, console, fuzz, graph, house, manual, package, process, runnable_docs, sim, stories,
-    workspace,
+    bench, cargo, clients, console, fuzz, graph, house, manual, package, process, runnable_docs, sim, suites, workspace,
 };
 use Long::{More, Only, Same};
 
@@ -228,7 +227,7 @@ const fn suite(name: &'static str, purpose: &'static str, long: Long) -> Step {
 
 impl Step {
     pub fn run(&self, form: Form) -> Result<Tally, Failure> {
-        self.task.map_or_else(|| stories::check(self.name, form), |task| task(form))
+        self.task.map_or_else(|| suites::check(self.name, form), |task| task(form))
     }
 
     const fn alone(self) -> Step {
@@ -293,7 +292,7 @@ fn bucket(form: Form) -> Result<Tally, Failure> {
         println!("skipped: the tests need SeaweedFS; put `weed` or `micromamba` on the path");
         return Ok(Tally { skipped: 1, ..Tally::default() });
     }
-    stories::check("bucket", form)
+    suites::check("bucket", form)
 }
 
 fn doctests() -> Result<Tally, Failure> {

@@ -10,13 +10,13 @@ use crate::{cargo, kept, process, workspace};
 const PREBUILT_VARIABLE: &str = "LIGHTCONE_RELEASES";
 
 /// Adds the programs of the earlier releases to the arguments, unless they name programs already or want none.
-pub(super) fn tell(arguments: &[String], story: &mut Command) -> Result<(), Failure> {
+pub(super) fn tell(arguments: &[String], suite: &mut Command) -> Result<(), Failure> {
     if arguments.iter().any(|argument| argument == "--previous" || argument == "--golden") {
         return Ok(());
     }
     for previous in Previous::all()? {
         let program = previous.prebuilt().map_or_else(|| previous.built(), Ok)?;
-        story.arg("--previous").arg(program).args(["--called", &previous.name]);
+        suite.arg("--previous").arg(program).args(["--called", &previous.name]);
     }
     // The releases have shared their compiled dependencies.
     let _ = std::fs::remove_dir_all(workspace::target().join("upgrade/target"));

@@ -1,4 +1,4 @@
-//! The stories of `tests/`: programs that start real servers, break them, and judge what is left. One entry makes a folder there a chore,
+//! The suites of `tests/`: programs that start real servers, break them, and judge what is left. One entry makes a folder there a task,
 //! `cargo xtask NAME`, and gives `check` its step of that name.
 
 mod previous;
@@ -14,14 +14,14 @@ use crate::world::{DEFAULT_REGIONS, World};
 use crate::{cargo, process, workspace};
 
 /// A folder of `tests/` with a `run.py`, or with pytest files.
-pub struct Story {
-    /// Its folder, its chore, and its step.
+pub struct Suite {
+    /// Its folder, its task, and its step.
     pub name: &'static str,
-    /// For whoever asks what there is.
+    /// Its line in the list of tasks.
     pub usage: &'static str,
-    /// The dev world that it finds running; without regions it starts its servers itself.
+    /// The regions of the dev cluster that it finds running; without regions it starts its servers itself.
     regions: &'static [&'static str],
-    /// The arguments by which the short form of the check plays less of it, or a quicker part.
+    /// The arguments of the short form of the check. A pytest folder also gets `-m short`.
     short: &'static [&'static str],
     /// The arguments of the long form.
     long: &'static [&'static str],
@@ -33,8 +33,8 @@ pub struct Story {
     prepare: fn(&[String], &mut Command) -> Result<(), Failure>,
 }
 
-pub const STORIES: &[Story] = &[
-    Story {
+pub const SUITES: &[Suite] = &[
+    Suite {
         name: "flights",
         usage: "replicate a year of flight data across three regions, with a partition and a crash: --all, or --sample N",
         // Three regions of one country, because these flights are: each is the nearest one to some of the airports.
@@ -42,13 +42,13 @@ pub const STORIES: &[Story] = &[
         long: &["--sample", "20000"],
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "presets",
         usage: "test every preset on one cluster, with a partition and a crash; --json FILE saves the measurements",
         regions: DEFAULT_REGIONS,
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "watching",
         usage: "test the overview, alarms, metrics, costs and dashboards while a region is partitioned",
         regions: DEFAULT_REGIONS,
@@ -61,43 +61,43 @@ pub const STORIES: &[Story] = &[
         },
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "crash",
         usage: "SIGKILL real servers at random times under load; --rounds N, --seed S, --json, --notices",
         short: &["--rounds", "5", "--notices"],
         long: &["--rounds", "30", "--notices"],
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "zones",
         usage: "repeatedly kill one of a region's two nodes under load; --kills N, --seed S",
         long: &["--kills", "50"],
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "neighbours",
         usage: "a region's second node joins, replaces the first as a voter, and survives its failure; --short",
         short: &["--short"],
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "homes",
         usage: "test home tables through partitions, moves under load, failovers and region failure; --increments N, \
             --kills N, --seed S",
         is_pytest: true,
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "orders",
         usage: "a shop takes orders in three regions while its home region fails, fails over and returns; --days N",
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "queues",
         usage: "test lists, streams, scripts and pub/sub in three regions: blocking, disconnects, counters and bad input",
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "applications",
         usage: "run Redis applications (queues, locks, rate limits, pub/sub) in three regions, through two partitions \
             and a crash; --operations N, --only NAME…",
@@ -107,7 +107,7 @@ pub const STORIES: &[Story] = &[
         },
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "routing",
         usage: "test health checks, DNS, gateways, client failover, edges, drains and canaries; -k NAME selects tests",
         is_pytest: true,
@@ -119,7 +119,7 @@ pub const STORIES: &[Story] = &[
         },
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "bucket",
         usage: "test records in object storage on SeaweedFS: refusals, outages, clones and crashes; -k NAME selects tests",
         is_pytest: true,
@@ -130,13 +130,13 @@ pub const STORIES: &[Story] = &[
         },
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "residency",
         usage: "test jurisdictions, global fields, users, encryption, erasure, audit and reports; -k NAME selects tests",
         is_pytest: true,
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "redis",
         usage: "test import and export, cache tables, data types and monitoring with Redis' tools; -k NAME selects tests",
         is_pytest: true,
@@ -146,14 +146,14 @@ pub const STORIES: &[Story] = &[
         },
         ..PLAIN
     },
-    Story { name: "remote", usage: "test remote regions and bundles; -k NAME selects tests", is_pytest: true, ..PLAIN },
-    Story {
+    Suite { name: "remote", usage: "test remote regions and bundles; -k NAME selects tests", is_pytest: true, ..PLAIN },
+    Suite {
         name: "changes",
         usage: "test change feeds through partitions, kills, failovers and erasures; -k NAME selects tests",
         is_pytest: true,
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "documents",
         usage: "test collaborative documents with Yjs clients and Chromium, and merge functions; -k NAME selects tests",
         is_pytest: true,
@@ -163,19 +163,19 @@ pub const STORIES: &[Story] = &[
         },
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "quotas",
         usage: "test bounded counters and rate limits under partitions and kills; -k NAME selects tests",
         is_pytest: true,
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "shards",
         usage: "test forwarding, cluster clients, operations and splits of shards; -k NAME selects tests",
         is_pytest: true,
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "catchup",
         usage: "test state transfer to regions that are far behind, new or emptied; --short, --long, --json FILE, \
             SCENARIO…",
@@ -183,25 +183,25 @@ pub const STORIES: &[Story] = &[
         short: &["--short"],
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "disk",
         usage: "fill the small disk of a real server, in its own mount namespace; --long",
         short: &["--short"],
         long: &["--long"],
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "memory",
         usage: "test a real server's memory limits with clients that never read, stall, request too much or stay idle",
         short: &["--short"],
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "backup",
         usage: "back up a region under load, and restore it as a cluster of other regions",
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "compare",
         usage: "send random commands to Redis and to one region, and compare the replies; --seed N, --commands N",
         short: &["--commands", "6000"],
@@ -209,12 +209,12 @@ pub const STORIES: &[Story] = &[
         prepare: |_, _| debian::redis(),
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "machines",
         usage: "follow docs/start/first-cluster.md verbatim, with a separate shell for each of three machines",
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "recovery",
         usage: "follow the manual from the tarball to a cluster with continuous backup to S3, destroy it, and restore it",
         prepare: |_, command| {
@@ -224,7 +224,7 @@ pub const STORIES: &[Story] = &[
         },
         ..PLAIN
     },
-    Story {
+    Suite {
         name: "upgrade",
         usage: "build each earlier release and upgrade it to this release under load; --previous FILE uses a built \
             release, --golden needs none; --json",
@@ -240,7 +240,7 @@ pub const STORIES: &[Story] = &[
     },
 ];
 
-const PLAIN: Story = Story {
+const PLAIN: Suite = Suite {
     name: "",
     usage: "",
     regions: &[],
@@ -256,33 +256,33 @@ fn is_short(arguments: &[String]) -> bool {
     arguments == ["--short"] || arguments == ["-m", "short"]
 }
 
-/// The story of this name.
-pub fn named(name: &str) -> Option<&'static Story> {
-    STORIES.iter().find(|story| story.name == name)
+/// The suite of this name.
+pub fn named(name: &str) -> Option<&'static Suite> {
+    SUITES.iter().find(|suite| suite.name == name)
 }
 
-/// The part of a story that `check` plays, counted as the checks that its program makes.
+/// The part of a suite that `check` runs, counted as the checks that its program makes.
 pub fn check(name: &str, form: Form) -> Result<Tally, Failure> {
-    let story = named(name).ok_or_else(|| Failure::new(format!("there is no integration test {name}")))?;
+    let suite = named(name).ok_or_else(|| Failure::new(format!("there is no integration test {name}")))?;
     let arguments = match form {
-        Form::Short => story.short,
-        Form::Long => story.long,
+        Form::Short => suite.short,
+        Form::Long => suite.long,
     };
-    let marked: &[&str] = if story.is_pytest && form == Form::Short { &["-m", "short"] } else { &[] };
+    let marked: &[&str] = if suite.is_pytest && form == Form::Short { &["-m", "short"] } else { &[] };
     let arguments: Vec<String> = marked.iter().chain(arguments).map(|&argument| argument.to_owned()).collect();
     // A folder of its own: `cargo xtask NAME` may run at the same time.
     let world = format!("{name}-check");
-    story.with_program(&world, &arguments, counted)
+    suite.with_program(&world, &arguments, counted)
 }
 
-impl Story {
-    /// The whole story, as a chore; arguments go to its program.
-    pub fn play(&self, arguments: &[String]) -> Result<(), Failure> {
+impl Suite {
+    /// The whole suite, as a task; arguments go to its program.
+    pub fn run(&self, arguments: &[String]) -> Result<(), Failure> {
         (self.build)()?;
         self.with_program(self.name, arguments, process::run)
     }
 
-    /// Gives the ready command to `run`, and ends the world afterwards if the story has one.
+    /// Gives the ready command to `run`, and ends the world afterwards if the suite has one.
     fn with_program<T>(
         &self,
         world: &str,
@@ -317,16 +317,16 @@ impl Story {
 
 #[cfg(test)]
 mod tests {
-    use super::STORIES;
+    use super::SUITES;
 
     #[test]
-    fn every_folder_of_tests_with_a_program_is_a_story() {
+    fn every_folder_of_tests_with_a_program_is_a_suite() {
         let folders = std::fs::read_dir(crate::workspace::root().join("tests")).expect("the folder is there").flatten();
         let with_program = folders.filter(|folder| folder.path().join("run.py").exists());
         let mut found: Vec<String> =
             with_program.map(|folder| folder.file_name().to_string_lossy().into_owned()).collect();
         found.sort();
-        let mut known: Vec<&str> = STORIES.iter().filter(|story| !story.is_pytest).map(|story| story.name).collect();
+        let mut known: Vec<&str> = SUITES.iter().filter(|suite| !suite.is_pytest).map(|suite| suite.name).collect();
         known.sort_unstable();
         assert_eq!(found, known);
     }

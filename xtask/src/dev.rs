@@ -23,7 +23,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 
 /// Prints a line each minute, because cargo's progress bar stands still during a large crate, and logs lack the bar.
 fn with_elapsed_time<T>(build: impl FnOnce() -> T) -> T {
-    let (building, ended) = mpsc::channel::<()>();
+    let (building, ended) = mpsc::sync_channel::<()>(0);
     let start = Instant::now();
     let erase_bar = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
     std::thread::scope(|scope| {

@@ -29,7 +29,7 @@ pub fn in_workspace(verb: &str) -> Command {
 /// so compile most crates again.
 pub fn workspace_options() -> Vec<String> {
     let mut options = ["--workspace", "--features", "lightcone/bucket"].map(str::to_owned).to_vec();
-    // As one codegen unit, a large crate takes about 30 % less processor time, but a change recompiles all of it.
+    // One codegen unit allows inlining throughout a large crate, but a change then recompiles all of it.
     if workspace::profile() == CHECK_PROFILE && std::env::var_os("CARGO_INCREMENTAL").is_some_and(|it| it == "0") {
         options.extend(LARGE_CRATES.iter().map(|name| format!("--config=profile.ci.package.{name}.codegen-units=1")));
     }

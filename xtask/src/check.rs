@@ -2,6 +2,7 @@
 
 mod cluster;
 mod disk_space;
+mod inputs;
 mod model;
 mod options;
 mod pool;
@@ -116,7 +117,7 @@ impl Run<'_> {
         let outcome = Outcome { step: step.name, took: start.elapsed(), tally };
         // A run that is stopped half-way never gets to the table.
         println!("{} {} in {:.0} s", step.name, outcome.verdict(), outcome.took.as_secs_f64());
-        self.progress.iter().for_each(|progress| progress.record(&outcome));
+        self.progress.iter().for_each(|progress| progress.record(step, &outcome));
         Some(outcome)
     }
 }

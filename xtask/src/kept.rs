@@ -133,7 +133,8 @@ pub fn or_made(
     Ok(())
 }
 
-fn hashed(content: impl Hash) -> String {
+/// A short name for this content.
+pub fn hashed(content: impl Hash) -> String {
     let mut hasher = DefaultHasher::new();
     (content, std::env::consts::ARCH).hash(&mut hasher);
     format!("{:016x}", hasher.finish())

@@ -12,7 +12,7 @@ const USAGE: &str = "usage: check [--long [--resume] [--minutes N]] [--list] [ST
 pub(super) struct Options {
     pub form: Form,
     pub list: bool,
-    /// Counts the steps that have run on this commit, and does not run them again unless they are named.
+    /// Counts the steps that have run with the inputs of this commit, and does not run them again unless they are named.
     pub resume: bool,
     /// No step starts later than this.
     pub start_within: Option<Duration>,

@@ -1,6 +1,7 @@
-//! The outcomes of the long check on one commit, saved after each step so that the check can run in parts.
+//! The outcomes of the long check, saved after each step so that the check can run in parts.
 //!
-//! The file has one line of JSON for each run of a step. It is in the machine's cache, where other clones find it.
+//! The file has one line of JSON for each run of a step. It is in the machine's cache, where other clones find it. An
+//! outcome counts for every commit that has the same inputs for its step.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -8,8 +9,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::inputs;
 use super::options::Options;
-use super::steps;
+use super::steps::{self, Step};
 use super::summary::Outcome;
 use crate::failure::{Failure, While};
 use crate::form::Form;
@@ -18,6 +20,8 @@ use crate::{kept, process, workspace};
 
 pub(super) struct Progress {
     commit: String,
+    /// The files of the commit, as `git ls-tree` lists them.
+    tree: String,
     file: PathBuf,
 }
 
@@ -35,49 +39,57 @@ impl Progress {
         };
         let folder = kept::home().unwrap_or_else(workspace::target);
         std::fs::create_dir_all(&folder).during(format!("create {}", folder.display()))?;
-        let file = folder.join(format!("long-check-{commit}.jsonl"));
-        Ok(Some(Progress { commit, file }))
+        let tree = tree_of(&commit)?;
+        Ok(Some(Progress { commit, tree, file: folder.join("long-check.jsonl") }))
     }
 
     pub fn commit(&self) -> &str {
         &self.commit
     }
 
-    /// Every saved outcome, oldest first. A line that a crash has cut off is left out, so its step runs again.
+    /// The outcomes for this commit, oldest first. A line that a crash has cut off is left out, so its step runs again.
     pub fn outcomes(&self) -> Vec<Outcome> {
-        std::fs::read_to_string(&self.file).unwrap_or_default().lines().filter_map(decode).collect()
+        std::fs::read_to_string(&self.file).unwrap_or_default().lines().filter_map(|line| self.decode(line)).collect()
     }
 
-    /// Saves the outcome, unless the sources have changed since the run began.
-    pub fn record(&self, outcome: &Outcome) {
-        if unmodified_commit().as_ref() != Some(&self.commit) {
+    /// Saves the outcome, unless the step's inputs may have changed since the run began.
+    pub fn record(&self, step: &Step, outcome: &Outcome) {
+        let inputs_now = unmodified_commit().and_then(|commit| tree_of(&commit).ok());
+        if inputs_now.map(|tree| inputs::fingerprint(step, &tree)) != Some(inputs::fingerprint(step, &self.tree)) {
             println!("warning: the checkout has changed, so the outcome of {} is not saved", outcome.step);
-        } else if let Err(error) = self.append(outcome) {
+        } else if let Err(error) = self.append(step, outcome) {
             println!("warning: cannot save the outcome of {} in {}: {error}", outcome.step, self.file.display());
         }
     }
 
     /// One write, because parallel steps append too. The newline comes first, to end a line that was cut off.
-    fn append(&self, outcome: &Outcome) -> std::io::Result<()> {
-        let Outcome { step, took, tally: Tally { passed, failed, skipped, failures } } = outcome;
+    fn append(&self, step: &Step, outcome: &Outcome) -> std::io::Result<()> {
+        let Outcome { took, tally: Tally { passed, failed, skipped, failures }, .. } = outcome;
         let line = json!({
-            "step": step, "seconds": took.as_secs(),
+            "step": step.name, "commit": self.commit, "inputs": inputs::fingerprint(step, &self.tree),
+            "seconds": took.as_secs(),
             "passed": passed, "failed": failed, "skipped": skipped, "failures": failures,
         });
         let mut file = std::fs::OpenOptions::new().create(true).append(true).open(&self.file)?;
         file.write_all(format!("\n{line}").as_bytes())
     }
+
+    fn decode(&self, line: &str) -> Option<Outcome> {
+        let saved: Value = serde_json::from_str(line).ok()?;
+        let step = steps::named(saved["step"].as_str()?)
+            .filter(|step| saved["inputs"] == inputs::fingerprint(step, &self.tree))?;
+        let count = |name: &str| saved[name].as_u64();
+        let failures = saved["failures"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned).collect();
+        Some(Outcome {
+            step: step.name,
+            took: Duration::from_secs(count("seconds")?),
+            tally: Tally { passed: count("passed")?, failed: count("failed")?, skipped: count("skipped")?, failures },
+        })
+    }
 }
 
-fn decode(line: &str) -> Option<Outcome> {
-    let saved: Value = serde_json::from_str(line).ok()?;
-    let count = |name: &str| saved[name].as_u64();
-    let failures = saved["failures"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned).collect();
-    Some(Outcome {
-        step: steps::named(saved["step"].as_str()?)?.name,
-        took: Duration::from_secs(count("seconds")?),
-        tally: Tally { passed: count("passed")?, failed: count("failed")?, skipped: count("skipped")?, failures },
-    })
+fn tree_of(commit: &str) -> Result<String, Failure> {
+    process::output(process::command("git").args(["ls-tree", "-r", commit]))
 }
 
 /// The commit of the checkout, if no file differs from it.
@@ -89,21 +101,24 @@ fn unmodified_commit() -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, Outcome, Progress, Tally};
+    use super::{Duration, Outcome, Progress, Tally, steps};
 
     #[test]
-    fn outcomes_are_read_back_around_a_line_that_was_cut_off() {
+    fn outcomes_are_read_back_around_a_cut_off_line_while_their_inputs_are_the_same() {
         let file = std::env::temp_dir().join(format!("lightcone-progress-{}", std::process::id()));
-        let progress = Progress { commit: String::new(), file };
+        let at = |tree: &str| Progress { commit: String::new(), tree: tree.to_owned(), file: file.clone() };
+        let progress = at("1\ttests/crash/run.py");
         let tally = Tally { passed: 3, failed: 1, skipped: 2, failures: vec!["FAILED two\nlines".to_owned()] };
         let outcome = |step| Outcome { step, took: Duration::from_secs(7), tally: tally.clone() };
-        progress.append(&outcome("sim")).expect("append");
-        progress.append(&outcome("model")).expect("append");
+        let append = |step| progress.append(steps::named(step).expect("a step"), &outcome(step)).expect("append");
+        append("sim");
+        append("model");
         let saved = std::fs::read(&progress.file).expect("read");
         std::fs::write(&progress.file, &saved[..saved.len() - 5]).expect("cut off");
-        progress.append(&outcome("crash")).expect("append");
-        let found = progress.outcomes();
+        append("crash");
+        let (found, after_a_change) = (progress.outcomes(), at("2\ttests/crash/run.py").outcomes());
         std::fs::remove_file(&progress.file).expect("remove");
         assert_eq!(found, [outcome("sim"), outcome("crash")]);
+        assert_eq!(after_a_change, [outcome("sim")]);
     }
 }

@@ -50,7 +50,7 @@ pub(super) fn print(
         // What the step printed may be thousands of lines further up.
         notes.extend(tally.failures.iter().map(|failure| format!("{}: {failure}", step.name)));
         if earlier.iter().any(|outcome| !outcome.passed()) {
-            notes.push(format!("{}: an earlier run on this commit failed", step.name));
+            notes.push(format!("{}: an earlier run with the same inputs failed", step.name));
         }
     }
     println!("* runs beside other steps; ** at the lowest priority\n");

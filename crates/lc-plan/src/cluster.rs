@@ -4,7 +4,7 @@ mod written;
 
 use std::collections::BTreeMap;
 
-use lc_core::ReplicaId;
+use lc_core::{NodeId, Numbering, ReplicaId};
 use lc_policy::Policy;
 use serde::Deserialize;
 
@@ -153,8 +153,12 @@ fn writes(before: &Status, after: &Status, between_s: f64) -> BTreeMap<String, f
     let reached = after.peers.iter().filter(|peer| peer.up).map(|peer| (peer.node_id, peer.region.as_str()));
     let nodes: BTreeMap<u16, &str> = reached.chain([(after.node_id, after.region.as_str())]).collect();
     let mut writes: BTreeMap<String, f64> = nodes.values().map(|region| ((*region).to_owned(), 0.0)).collect();
+    // This process has not opened the cluster's data. Without high node ids, only the legacy numbering uses high replica ids.
+    let has_high_ids = after.peers.iter().map(|peer| peer.node_id).fold(after.node_id, u16::max) > NodeId::SHORT_MAX;
+    let numbering = if has_high_ids { Numbering::Standard } else { Numbering::Legacy };
     for (replica, sequence) in &after.applied {
-        let node = replica.strip_prefix('r').and_then(|number| number.parse().ok()).map(|id| ReplicaId(id).node().0);
+        let id = replica.strip_prefix('r').and_then(|number| number.parse().ok());
+        let node = id.map(|id| numbering.decode(ReplicaId(id)).0.0);
         if let Some(sum) = node.and_then(|node| nodes.get(&node)).and_then(|region| writes.get_mut(*region)) {
             let count = sequence.saturating_sub(before.applied.get(replica).copied().unwrap_or(0));
             *sum += count as f64 / between_s;

@@ -7,7 +7,7 @@ use crate::{Plan, forecast};
 fn cluster(place: &serde_json::Value) -> Cluster {
     let status = |us_east: u64, eu_west: u64| {
         json!({
-            "region": "us-east", "node_id": 1, "applied": { "r1": us_east, "r66": eu_west },
+            "region": "us-east", "node_id": 1, "applied": { "r1": us_east, "r32770": eu_west },
             "counters": { "entries_decided": 1000, "entry_bytes_decided": 300_000, "syncs": 5 },
             "peers": [
                 { "node_id": 2, "region": "eu-west", "up": true, "rtt_ms": 90.5, "staleness_ms": 130, "sent_raw_bytes": 1000, "sent_compressed_bytes": 400 },
@@ -37,7 +37,7 @@ fn cluster(place: &serde_json::Value) -> Cluster {
 #[test]
 fn two_looks_at_a_node_tell_what_every_region_writes() {
     let cluster = cluster(&json!(null));
-    // us-east: (300 - 100) / 2 s; eu-west: replica r66 is node 2, (60 - 50) / 2 s.
+    // us-east: (300 - 100) / 2 s; eu-west: replica r32770 is incarnation 512 of node 2, (60 - 50) / 2 s.
     assert_eq!((cluster.writes_per_s["us-east"], cluster.writes_per_s["eu-west"]), (100.0, 5.0));
     assert_eq!((cluster.rtt_ms("eu-west", "us-east"), cluster.rtt_ms("eu-west", "oslo")), (Some(90.5), None));
     // 300,000 / 1,000 bytes; 1 - 400 / 1,000 saved.

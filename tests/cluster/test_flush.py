@@ -61,5 +61,7 @@ def test_a_flush_that_cannot_reach_every_table_reports_it(cluster: Cluster) -> N
     cluster.fault("kill", "ap-northeast")
     with pytest.raises(redis.ResponseError, match="^NOACK"):
         near.flushall()
-    cluster.cli("table", "alter", "safe", "--ack", "majority", "--ack-timeout-ms", "20000")
+    # The killed node may have been the catalogue's leader.
+    alter = ("table", "alter", "safe", "--ack", "majority", "--ack-timeout-ms", "20000")
+    wait_until(lambda: cluster.run(*alter).returncode == 0, "the catalogue has a leader")
     assert near.flushall() and near.keys() == []

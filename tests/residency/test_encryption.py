@@ -220,7 +220,8 @@ def test_an_edge_encrypts_its_queue(node: Node, key: KeyFile, tmp_path: Path) ->
 def test_churn_with_crashes_and_failovers_loses_nothing(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     """Backups force flushes, so the stores have many runs and are merging them when their nodes are killed."""
     cluster = start_cluster(nodes_per_region=2, options=("--rtt-scale", "0.1", "--encrypt"))
-    create(cluster, "orders", "eu-west")
+    # With `ack=local`, a failover may discard acknowledged writes.
+    create(cluster, "orders", "eu-west", "--ack", "majority")
     expected: dict[str, str] = {}
     with Counting(cluster, "us-east/1", "orders:count") as counting:
         for step, victim in enumerate(["eu-west/1", "ap-northeast/2", "eu-west/2", "us-east/2"] * 3):

@@ -13,7 +13,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let binary = workspace::program("lightcone");
     if !binary.exists() {
         eprintln!(
-            "Building Lightcone. The first build takes about 20 minutes on two 2 GHz cores; later starts take seconds."
+            "Building Lightcone. The first build takes about 18 minutes on two 2 GHz cores; later starts take seconds."
         );
     }
     with_elapsed_time(cargo::build_server)?;

@@ -7,10 +7,10 @@ writes its profile when it exits normally.
 import subprocess
 from collections.abc import Callable
 
+from filling import FILLS, fill
 from harness import Cluster
 from harness.pipeline import Pipeline
 from primaries import create
-from test_large_commands import FILLS, fill
 
 KEY = "__rand_int__"
 SCRIPT = "if not redis.call('GET', KEYS[1]) then redis.call('SET', KEYS[1], 0) end return redis.call('INCR', KEYS[1])"

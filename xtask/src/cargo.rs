@@ -1,5 +1,6 @@
 //! Running cargo, so that tasks share what they compile.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::failure::Failure;
@@ -39,6 +40,13 @@ pub fn workspace_options() -> Vec<String> {
 /// Builds `lightcone`, so that [`workspace::program`] is up to date.
 pub fn build_server() -> Result<(), Failure> {
     build(&["lightcone"])
+}
+
+/// Builds `lightcone` as the README does, whatever the profile of this run, and returns its path.
+pub fn build_release_server() -> Result<PathBuf, Failure> {
+    debian::cxx()?;
+    process::run(command().args(["build", "--release", "--bins", "--package", "lightcone"]))?;
+    Ok(workspace::target().join("release/lightcone"))
 }
 
 /// Builds these programs. With the check's profile they have the feature `bucket`; otherwise they are built as users do.

@@ -27,6 +27,8 @@ pub struct Suite {
     long: &'static [&'static str],
     /// True if the folder is run by pytest instead of its own `run.py`. Its fixtures start the servers.
     is_pytest: bool,
+    /// True if the suite keeps the servers so busy that it needs the release build, which has no debug assertions.
+    needs_release_build: bool,
     /// Builds its programs, when it does not run as a step of the check.
     build: fn() -> Result<(), Failure>,
     /// Installs its tools, and names them in its command; it sees the arguments.
@@ -101,6 +103,7 @@ pub const SUITES: &[Suite] = &[
         name: "applications",
         usage: "run Redis applications (queues, locks, rate limits, pub/sub) in three regions, through two partitions \
             and a crash; --operations N, --only NAME…",
+        needs_release_build: true,
         prepare: |_, command| {
             command.arg("--node").arg(node::applications()?);
             Ok(())
@@ -176,6 +179,14 @@ pub const SUITES: &[Suite] = &[
         ..PLAIN
     },
     Suite {
+        name: "volume",
+        usage: "test commands on a million elements, and workloads that run for long; -k NAME selects tests",
+        is_pytest: true,
+        needs_release_build: true,
+        prepare: |_, _| debian::redis(),
+        ..PLAIN
+    },
+    Suite {
         name: "catchup",
         usage: "test state transfer to regions that are far behind, new or emptied; --short, --long, --json FILE, \
             SCENARIO…",
@@ -247,6 +258,7 @@ const PLAIN: Suite = Suite {
     short: &[],
     long: &[],
     is_pytest: false,
+    needs_release_build: false,
     build: cargo::build_server,
     prepare: |_, _| Ok(()),
 };
@@ -291,10 +303,12 @@ impl Suite {
     ) -> Result<T, Failure> {
         let mut command = process::command(python::environment()?);
         let data = workspace::target().join("worlds").join(world);
+        let server =
+            if self.needs_release_build { cargo::build_release_server()? } else { workspace::program("lightcone") };
         if self.is_pytest {
             std::fs::create_dir_all(&data).during(format!("create {}", workspace::shown(&data)))?;
             (self.prepare)(arguments, &mut command)?;
-            command.env("LIGHTCONE", workspace::program("lightcone"));
+            command.env("LIGHTCONE", server);
             // `P` shows the output of passed tests, which has their measurements.
             command.args(["-u", "-m", "pytest", "-q", "--tb=short", "--color=no", "-rPfE", "--basetemp"]);
             return run(command.arg(data).arg(self.folder()).args(arguments));
@@ -302,7 +316,7 @@ impl Suite {
         command.arg("-u").arg(self.folder().join("run.py"));
         (self.prepare)(arguments, &mut command)?;
         if self.regions.is_empty() {
-            command.arg("--binary").arg(workspace::program("lightcone"));
+            command.arg("--binary").arg(server);
             command.arg("--data").arg(data);
             return run(command.args(arguments));
         }

@@ -8,7 +8,7 @@ use crate::kept;
 /// The suites whose support modules other suites import.
 const IMPORTED_SUITES: &[&str] = &["backup", "bucket", "cluster", "compare", "crash", "machines", "presets", "shards"];
 /// The steps that run Rust code only.
-const RUST_STEPS: &[&str] = &["clippy", "test-build", "sim", "model", "docs", "doctests", "tests", "fuzz"];
+const RUST_STEPS: &[&str] = &["release", "clippy", "test-build", "sim", "model", "docs", "doctests", "tests", "fuzz"];
 
 /// A hash of the step's inputs. `tree` is the output of `git ls-tree -r`: a hash, a tab and a path on each line.
 pub(super) fn fingerprint(step: &Step, tree: &str) -> String {

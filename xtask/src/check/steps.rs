@@ -66,6 +66,9 @@ pub const STEPS: &[Step] = &[
     lint(BUILD, "build the programs that later steps run", Same, |_| {
         cargo::build_test_programs().map(|()| Tally::passed(1))
     }),
+    lint("release", "build the server as users do, for the steps volume and applications", Only, |_| {
+        cargo::build_release_server().map(|_| Tally::passed(1))
+    }),
     lint("clippy", "clippy on all targets, warnings are errors", More("also without the feature `bucket`"), clippy)
         .in_background(),
     lint("test-build", "compile the Rust tests", Same, |_| build_tests()).in_background(),
@@ -79,6 +82,7 @@ pub const STEPS: &[Step] = &[
     .in_background(),
     lint("docs", "rustdoc, warnings are errors", Only, |_| docs()).in_background(),
     lint("doctests", "examples in the documentation", Only, |_| doctests()).in_background(),
+    suite("volume", "commands on a million elements delay no other client, and steady workloads keep their cost", Only),
     task(
         "cluster",
         "the pytest files in tests/cluster: failover, forwarding, placement and more",

@@ -1,17 +1,18 @@
 """Requests at the limits of their size, and work that touches few rows. No check runs this file; name it on a quiet
 machine:
 
-    LIGHTCONE=target/release/lightcone pytest -s tests/cluster/measure_large_requests.py
+    LIGHTCONE=target/release/lightcone pytest -s tests/volume/measure_large_requests.py
 """
 
 import json
 import random
 from collections.abc import Callable
 
+from delays import longest_wait, sender
+from filling import REGIONS
 from harness import Cluster
 from harness.pipeline import Command
 from primaries import create
-from test_large_commands import REGIONS, longest_wait, sender
 
 VALUE = random.Random(1).randbytes((8 << 20) - 1000)
 DOCUMENT = json.dumps({f"field{number}": [number] for number in range(150_000)})

@@ -1,6 +1,6 @@
 """Whether a node slows down with its age or its size. No check runs this file; name it on a quiet machine with 8 GiB of memory:
 
-    LIGHTCONE=target/release/lightcone pytest -s tests/cluster/measure_growth.py
+    LIGHTCONE=target/release/lightcone pytest -s tests/volume/measure_growth.py
 
 The keys are written by `target/release/lc-bench`.
 """

@@ -94,13 +94,11 @@ def assert_steady(
     return old
 
 
-@pytest.mark.long
 @pytest.mark.timeout(3600)
 def test_mixed_churn_keeps_its_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
     assert_steady(lambda: start_cluster(regions=REGIONS), COLLECTIONS, REGIONS[:1], rounds=24, slack_mib=32)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(3600)
 def test_quotas_conflicts_and_a_feed_keep_their_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
     consumers: list[subprocess.Popen[bytes]] = []

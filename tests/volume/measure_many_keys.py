@@ -1,6 +1,6 @@
 """How long one write of many different keys delays other clients. No check runs this file; name it on a quiet machine:
 
-    LIGHTCONE=target/release/lightcone pytest -s tests/cluster/measure_many_keys.py
+    LIGHTCONE=target/release/lightcone pytest -s tests/volume/measure_many_keys.py
 
 `KEYS` sets the number of keys, and `ROUNDS` how often each command is measured.
 """
@@ -11,15 +11,11 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from delays import longest_wait, wait_while_a_response_is_overtaken
+from filling import twice, write
 from harness import Cluster, wait_until
 from harness.pipeline import Command, Pipeline, encoded
 from primaries import create
-from test_large_commands import (
-    longest_wait,
-    twice,
-    wait_while_a_response_is_overtaken,
-    write,
-)
 
 KEYS, ROUNDS = int(os.environ.get("KEYS", "300000")), int(os.environ.get("ROUNDS", "3"))
 ROUND_TRIP_MS = 84

@@ -1,16 +1,17 @@
 """Removals that cannot use the log of recent writes, and commands on large values. No check runs this file; name it on a
 quiet machine:
 
-    LIGHTCONE=target/release/lightcone pytest -s tests/cluster/measure_removals.py
+    LIGHTCONE=target/release/lightcone pytest -s tests/volume/measure_removals.py
 """
 
 import random
 import time
 from collections.abc import Callable
 
+from delays import longest_wait
+from filling import REGIONS, fill, twice, write
 from harness import Cluster, wait_until
 from harness.pipeline import Command
-from test_large_commands import REGIONS, fill, longest_wait, twice, write
 
 
 def report(name: str, cluster: Cluster, run: Callable[[], object], is_restricted: bool = False) -> None:

@@ -1,0 +1,133 @@
+"""Measures how long a command makes the other clients wait."""
+
+import functools
+import gc
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from filling import REGIONS, write
+from harness import Cluster, running_cluster, wait_until
+from harness.pipeline import Command, Pipeline, encoded
+
+REFERENCE_MEMBERS = 100_000
+
+
+def longest_wait(
+    cluster: Cluster,
+    command: Command | Callable[[], object],
+    regions: list[str] = REGIONS,
+    is_restricted: bool = False,
+    key: str = "db1:absent",
+    clocks: Sequence[Callable[[], float]] = (time.monotonic,),
+) -> float:
+    """Runs a command or a function, and returns another client's longest wait in any region until they agree.
+
+    Each wait is the shortest that one of `clocks` shows.
+    """
+    done, waits = threading.Event(), [0.0]
+
+    def stand_by(region: str) -> None:
+        with Pipeline(cluster.resp_port(region)) as client:
+            while not done.wait(0.002):
+                starts = [clock() for clock in clocks]
+                client.run([["DEL", key]])
+                waits.append(min(clock() - start for clock, start in zip(clocks, starts, strict=True)))
+
+    bystanders = [threading.Thread(target=stand_by, args=[region]) for region in regions]
+    # A collection stops this process for 60 ms and more, which would count as a wait.
+    gc.disable()
+    for bystander in bystanders:
+        bystander.start()
+    try:
+        command() if callable(command) else cluster.redis_cli(REGIONS[0], *command)
+        # An expired key is deleted a moment later.
+        time.sleep(1)
+        cluster.wait_converged(has_restricted_data=is_restricted)
+    finally:
+        done.set()
+        for bystander in bystanders:
+            bystander.join()
+        gc.enable()
+    return max(waits)
+
+
+def delay(cluster: Cluster, *arguments: Any, **options: Any) -> float:
+    """Like `longest_wait`, but independent of the machine: in multiples of `reference_work_s`.
+
+    A wait counts only as far as the nodes were computing, so other programs and a slow disk do not lengthen it.
+    """
+    unit_s = reference_work_s()
+    wait_s = longest_wait(cluster, *arguments, **options, clocks=(time.monotonic, cpu_clock(cluster)))
+    print(f"delay {wait_s / unit_s:.2f} x {unit_s:.2f} s")
+    return wait_s / unit_s
+
+
+def cpu_clock(cluster: Cluster) -> Callable[[], float]:
+    """The processor time of all nodes together, in seconds."""
+    # These are the ids that Linux' `clock_getcpuclockid` returns.
+    ids = [~cluster.pid(node) << 3 | 2 for node in cluster.nodes]
+    return lambda: sum(map(time.clock_gettime, ids))
+
+
+@functools.cache
+def reference_work_s() -> float:
+    """The processor time in which this program, on this machine, adds `REFERENCE_MEMBERS` members to a set."""
+    with tempfile.TemporaryDirectory() as directory, running_cluster(Path(directory), regions=REGIONS[:1]) as cluster:
+        clock = cpu_clock(cluster)
+        start = clock()
+        write(cluster, "set", REFERENCE_MEMBERS, "big")
+        return clock() - start
+
+
+def sender(cluster: Cluster, commands: list[Command]) -> Callable[[], None]:
+    """A function that runs these commands. It neither encodes nor parses, which would hold up the bystanders' threads."""
+    request = b"".join(map(encoded, [*commands, ["ECHO", "end"]]))
+
+    def send() -> None:
+        with Pipeline(cluster.resp_port(REGIONS[0])) as client:
+            client.socket.settimeout(60)
+            client.socket.sendall(request)
+            received = client.socket.recv(1 << 16)
+            assert not received.startswith(b"-"), received
+            while not received.endswith(b"end\r\n"):
+                more = client.socket.recv(1 << 16)
+                assert more, "the connection was closed"
+                received = received[-4:] + more
+
+    return send
+
+
+def wait_while_a_response_is_overtaken(
+    cluster: Cluster, table: str, command: Command, measure: Callable[..., float] = longest_wait
+) -> float:
+    """The longest wait in us-east, if it executes a command between a request for records and the response."""
+
+    def transfer() -> dict | None:
+        return cluster.http("GET", "/status", node="us-east")[1]["filling"]
+
+    cluster.create_table(table, "--placement", "eu-west")
+    assert cluster.redis("eu-west").set(f"{table}:key", 1) and cluster.redis("us-east").set("other", 1)
+    cluster.fault("slow", *REGIONS, "--rtt-ms", "300")
+    request = encoded(command)
+
+    def run() -> None:
+        with Pipeline(cluster.resp_port("us-east")) as client:
+            wait_until(transfer, "the transfer begins")
+            cluster.fault("slow", *REGIONS, "--rtt-ms", "2000")
+            wait_until(lambda: transfer()["share_left"] is not None, "records are requested")
+            client.socket.sendall(request)
+            client.read()
+        cluster.fault("slow", *REGIONS, "--rtt-ms", "80")
+        wait_until(lambda: transfer() is None, "the transfer ends", 120)
+
+    with ThreadPoolExecutor() as pool:
+        altered = pool.submit(cluster.cli, "table", "alter", table, "--placement", "us-east,eu-west")
+        wait = measure(cluster, run, REGIONS[:1], is_restricted=True)
+        altered.result()
+    assert cluster.redis("us-east").get(f"{table}:key") == "1"
+    return wait

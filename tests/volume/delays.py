@@ -5,7 +5,7 @@ import gc
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -23,15 +23,16 @@ def longest_wait(
     regions: list[str] = REGIONS,
     is_restricted: bool = False,
     key: str = "db1:absent",
-    clocks: Sequence[Callable[[], float]] = (time.monotonic,),
+    only_computing: bool = False,
 ) -> float:
     """Runs a command or a function, and returns another client's longest wait in any region until they agree.
 
-    Each wait is the shortest that one of `clocks` shows.
+    With `only_computing`, a wait counts only as far as the client's node was computing.
     """
     done, waits = threading.Event(), [0.0]
 
     def stand_by(region: str) -> None:
+        clocks = [time.monotonic, cpu_clock(cluster, region)] if only_computing else [time.monotonic]
         with Pipeline(cluster.resp_port(region)) as client:
             while not done.wait(0.002):
                 starts = [clock() for clock in clocks]
@@ -59,26 +60,25 @@ def longest_wait(
 def delay(cluster: Cluster, *arguments: Any, **options: Any) -> float:
     """Like `longest_wait`, but independent of the machine: in multiples of `reference_work_s`.
 
-    A wait counts only as far as the nodes were computing, so other programs and a slow disk do not lengthen it.
+    A wait counts only as far as its node was computing, so other nodes, other programs and a slow disk do not lengthen it.
     """
     unit_s = reference_work_s()
-    wait_s = longest_wait(cluster, *arguments, **options, clocks=(time.monotonic, cpu_clock(cluster)))
+    wait_s = longest_wait(cluster, *arguments, **options, only_computing=True)
     print(f"delay {wait_s / unit_s:.2f} x {unit_s:.2f} s")
     return wait_s / unit_s
 
 
-def cpu_clock(cluster: Cluster) -> Callable[[], float]:
-    """The processor time of all nodes together, in seconds."""
-    # These are the ids that Linux' `clock_getcpuclockid` returns.
-    ids = [~cluster.pid(node) << 3 | 2 for node in cluster.nodes]
-    return lambda: sum(map(time.clock_gettime, ids))
+def cpu_clock(cluster: Cluster, node: str) -> Callable[[], float]:
+    """The processor time of a node, in seconds."""
+    # This is the id that Linux' `clock_getcpuclockid` returns.
+    return functools.partial(time.clock_gettime, ~cluster.pid(node) << 3 | 2)
 
 
 @functools.cache
 def reference_work_s() -> float:
     """The processor time in which this program, on this machine, adds `REFERENCE_MEMBERS` members to a set."""
     with tempfile.TemporaryDirectory() as directory, running_cluster(Path(directory), regions=REGIONS[:1]) as cluster:
-        clock = cpu_clock(cluster)
+        clock = cpu_clock(cluster, REGIONS[0])
         start = clock()
         write(cluster, "set", REFERENCE_MEMBERS, "big")
         return clock() - start

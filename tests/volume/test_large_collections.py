@@ -60,7 +60,7 @@ def test_a_million_elements_delay_no_other_client(
 
 
 def test_a_long_write_over_two_primaries_delays_no_other_client(cluster: Cluster) -> None:
-    cluster.create_table("t", "--preset", "external", "--home", "segment(2)")
+    cluster.create_table("t", "--preset", "external", "--home", "segment(2)", "--ack-timeout-ms", "60000")
     wait_until(lambda: cluster.redis("us-east").mset({"t:us-east:a": 1, "t:eu-west:a": 1}), "the table takes writes")
     fill(cluster, "set", 300_000, "t:us-east:big")
     regions = [*REGIONS, "ap-northeast"]

@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -134,7 +135,7 @@ class Node:
             new = log.read()
         self.log_read += len(new)
         lines = new.decode(errors="replace").splitlines()
-        return [text for text in lines if (" ERROR " in text or "panicked at" in text) and not text.endswith(STOPPED)]
+        return [text for text in lines if (" ERROR " in text or "panicked at" in text) and not STOPPED.search(text)]
 
     def hear_others(self) -> None:
         """The links are as far as usual from now on."""
@@ -145,8 +146,8 @@ class Node:
             pass
 
 
-# openraft logs these as errors when a stopping node receives another request.
-STOPPED = ("RaftInner<_>::recv_msg: error: raft stopped", "failed to receive from RaftCore: None")
+# Earlier releases log these as errors when an orderly stop interrupts a request or a heartbeat.
+STOPPED = re.compile(r"recv_msg: error: raft stopped$|failed to receive from RaftCore: None$|HeartbeatWorker.* to RaftCore; when:")
 
 
 @dataclass

@@ -55,6 +55,8 @@ def reinitialize(nodes: Cluster, previous: Program | None) -> None:
     for _ in range(INCARNATION):
         code, error = decided(previous, nodes.named("us-east"), ["region", "renew-node", str(node.number)])
         assert code == 0, error
+    # Only an empty or copied directory takes the new incarnation.
+    shutil.rmtree(node.data)
 
 
 def write(nodes: Cluster, value: int) -> None:

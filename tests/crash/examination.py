@@ -155,14 +155,16 @@ class Examiner:
             yield Finding("doubled", f"the write {dot} is both {known} and {owner}")
 
     def held(self, wire: Wire, claims: Claims, keys: list[str]) -> dict[str, Held]:
-        """By `RECORD`: the value, the writes it comes from, and the time that is left."""
+        """By `RECORD`: the value and the writes it comes from; by `PEXPIRETIME`, its end."""
         found: dict[str, Held] = {}
         for batch in batches(keys, 200):
             answers = wire.ask_all([("RECORD", key) for key in batch])
-            # Reading all keys of all regions takes seconds on a busy machine.
-            now_ms = time.time() * 1000
+            # The time that is left does not give the end: a batch takes seconds on a busy machine.
+            expiring = [key for key, answer in zip(batch, answers, strict=True) if answer.held and answer.reply[2] >= 0]
+            ends = wire.ask_all([("PEXPIRETIME", key) for key in expiring]) if expiring else []
+            ends_ms = {key: end.reply for key, end in zip(expiring, ends, strict=True) if end.held}
             for key, answer in zip(batch, answers, strict=True):
-                found[key] = held(key, claims, answer.reply, now_ms) if answer.held else Held(UNREADABLE, str(answer.reply))
+                found[key] = held(key, claims, answer.reply, ends_ms.get(key, 0)) if answer.held else Held(UNREADABLE, str(answer.reply))
         self.read += len(keys)
         return found
 
@@ -274,15 +276,14 @@ class Examiner:
                     yield Finding("doubled", f"the write {record.dot} is another one in the journal of {name}")
 
 
-def held(key: str, claims: Claims, reply: Any, now_ms: float) -> Held:
-    value, (_, siblings), left_ms = reply
+def held(key: str, claims: Claims, reply: Any, ends_ms: int) -> Held:
+    value, (_, siblings), _ = reply
     if value is None:
         return Held(ABSENT)
     number = value[len(key) + 1 :].split(";", 1)[0] if value.startswith(f"{key}#") else ""
     versions = [*claims.possible.get(key, ()), claims.kept.get(key, ABSENT)]
     known = next((each for each in versions if each and str(each.number) == number and each.text(key) == value), UNREADABLE)
     dots = ",".join(sorted(dot for _, dot, _ in siblings))
-    ends_ms = now_ms + left_ms if left_ms >= 0 else 0
     return Held(known, dots if known is not UNREADABLE else f"{value[:80]!r}", ends_ms)
 
 

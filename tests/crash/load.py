@@ -176,7 +176,7 @@ class Singles(Writer):
             self.claims.doomed(key, self.ask("PEXPIRE", key, self.choice.randrange(*SHORT_MS)).fate)
 
     def long_lived(self) -> None:
-        """`PXAT`, so that what PTTL answers can be held against it."""
+        """`PXAT`, so that the reply of PEXPIRETIME can be compared with it."""
         key = self.new_key("e")
         ends_ms = int(time.time() * 1000) + self.choice.randrange(*LONG_MS)
         version = self.claims.next_version(key, self.length(), ends_ms)

@@ -117,7 +117,7 @@ impl Run<'_> {
         let outcome = Outcome { step: step.name, took: start.elapsed(), tally };
         // A run that is stopped half-way never gets to the table.
         println!("{} {} in {:.0} s", step.name, outcome.verdict(), outcome.took.as_secs_f64());
-        self.progress.iter().for_each(|progress| progress.record(step, &outcome));
+        self.progress.iter().for_each(|progress| progress.record(&outcome));
         Some(outcome)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Every file is an input of every step, except the Python files of suites that the step does not run or import.
 
-use super::steps::{self, Step};
+use super::steps;
 use crate::kept;
 
 /// The suites whose support modules other suites import.
@@ -11,8 +11,8 @@ const IMPORTED_SUITES: &[&str] = &["backup", "bucket", "cluster", "compare", "cr
 const RUST_STEPS: &[&str] = &["release", "clippy", "test-build", "sim", "model", "docs", "doctests", "tests", "fuzz"];
 
 /// A hash of the step's inputs. `tree` is the output of `git ls-tree -r`: a hash, a tab and a path on each line.
-pub(super) fn fingerprint(step: &Step, tree: &str) -> String {
-    let is_input = |line: &&str| line.split_once('\t').is_none_or(|(_, path)| reads(step.name, path));
+pub(super) fn fingerprint(step: &str, tree: &str) -> String {
+    let is_input = |line: &&str| line.split_once('\t').is_none_or(|(_, path)| reads(step, path));
     kept::hashed(tree.lines().filter(is_input).collect::<Vec<_>>())
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::inputs;
 use super::options::Options;
-use super::steps::{self, Step};
+use super::steps;
 use super::summary::Outcome;
 use crate::failure::{Failure, While};
 use crate::form::Form;
@@ -53,20 +53,21 @@ impl Progress {
     }
 
     /// Saves the outcome, unless the step's inputs may have changed since the run began.
-    pub fn record(&self, step: &Step, outcome: &Outcome) {
+    pub fn record(&self, outcome: &Outcome) {
+        let step = outcome.step;
         let inputs_now = unmodified_commit().and_then(|commit| tree_of(&commit).ok());
         if inputs_now.map(|tree| inputs::fingerprint(step, &tree)) != Some(inputs::fingerprint(step, &self.tree)) {
             println!("warning: the checkout has changed, so the outcome of {} is not saved", outcome.step);
-        } else if let Err(error) = self.append(step, outcome) {
+        } else if let Err(error) = self.append(outcome) {
             println!("warning: cannot save the outcome of {} in {}: {error}", outcome.step, self.file.display());
         }
     }
 
     /// One write, because parallel steps append too. The newline comes first, to end a line that was cut off.
-    fn append(&self, step: &Step, outcome: &Outcome) -> std::io::Result<()> {
-        let Outcome { took, tally: Tally { passed, failed, skipped, failures }, .. } = outcome;
+    fn append(&self, outcome: &Outcome) -> std::io::Result<()> {
+        let Outcome { step, took, tally: Tally { passed, failed, skipped, failures } } = outcome;
         let line = json!({
-            "step": step.name, "commit": self.commit, "inputs": inputs::fingerprint(step, &self.tree),
+            "step": step, "commit": self.commit, "inputs": inputs::fingerprint(step, &self.tree),
             "seconds": took.as_secs(),
             "passed": passed, "failed": failed, "skipped": skipped, "failures": failures,
         });
@@ -77,7 +78,7 @@ impl Progress {
     fn decode(&self, line: &str) -> Option<Outcome> {
         let saved: Value = serde_json::from_str(line).ok()?;
         let step = steps::named(saved["step"].as_str()?)
-            .filter(|step| saved["inputs"] == inputs::fingerprint(step, &self.tree))?;
+            .filter(|step| saved["inputs"] == inputs::fingerprint(step.name, &self.tree))?;
         let count = |name: &str| saved[name].as_u64();
         let failures = saved["failures"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned).collect();
         Some(Outcome {
@@ -101,7 +102,7 @@ fn unmodified_commit() -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, Outcome, Progress, Tally, steps};
+    use super::{Duration, Outcome, Progress, Tally};
 
     #[test]
     fn outcomes_are_read_back_around_a_cut_off_line_while_their_inputs_are_the_same() {
@@ -110,7 +111,7 @@ mod tests {
         let progress = at("1\ttests/crash/run.py");
         let tally = Tally { passed: 3, failed: 1, skipped: 2, failures: vec!["FAILED two\nlines".to_owned()] };
         let outcome = |step| Outcome { step, took: Duration::from_secs(7), tally: tally.clone() };
-        let append = |step| progress.append(steps::named(step).expect("a step"), &outcome(step)).expect("append");
+        let append = |step| progress.append(&outcome(step)).expect("append");
         append("sim");
         append("model");
         let saved = std::fs::read(&progress.file).expect("read");

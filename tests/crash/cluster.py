@@ -147,7 +147,9 @@ class Node:
 
 
 # Earlier releases log these as errors when an orderly stop interrupts a request or a heartbeat.
-STOPPED = re.compile(r"recv_msg: error: raft stopped$|failed to receive from RaftCore: None$|HeartbeatWorker.* to RaftCore; when:")
+STOPPED = re.compile(
+    r"RaftInner<_>::recv_msg: error: raft stopped$|failed to receive from RaftCore: None$|HeartbeatWorker.* to RaftCore; when:"
+)
 
 
 @dataclass

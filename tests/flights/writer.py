@@ -23,10 +23,12 @@ class Progress:
     breaks: Synchronized
     found_done: Synchronized
     repeated: Synchronized
+    # 1 while its region is unreachable, and after it has ended.
+    is_stopped: Synchronized
 
     @staticmethod
     def nothing() -> "Progress":
-        return Progress(*(multiprocessing.Value("q", 0) for _ in range(4)))
+        return Progress(*(multiprocessing.Value("q", 0) for _ in range(5)))
 
 
 @dataclass
@@ -41,9 +43,12 @@ class Pace:
     def await_turn(self, start: float, part: float) -> None:
         """Returns when a writer may go on that has done this part of its batches."""
         time.sleep(max(0.0, start + self.seconds * part - time.monotonic()))
-        # Not for long: when the busiest region is dead, the others go on without it, slowly.
+        # The others go on, slowly, only while the busiest region is dead. If they overtook a region that is merely
+        # slow, they would have no batches left when it is killed.
         gives_up = time.monotonic() + STEP_PATIENCE_S
-        while part > self.busiest.batches.value / self.busiest_total + AHEAD_MAX and time.monotonic() < gives_up:
+        while part > self.busiest.batches.value / self.busiest_total + AHEAD_MAX:
+            if self.busiest.is_stopped.value and time.monotonic() > gives_up:
+                return
             time.sleep(0.01)
 
 
@@ -63,10 +68,14 @@ def write_all(region: Region, batches: list[list[Command]], pace: Pace, progress
     """Writes all batches in order."""
     client = connect(region)
     start = time.monotonic()
-    for number, commands in enumerate(batches):
-        pace.await_turn(start, number / len(batches))
-        write_once(client, region, number, commands, progress)
-        progress.batches.value += 1
+    try:
+        for number, commands in enumerate(batches):
+            pace.await_turn(start, number / len(batches))
+            write_once(client, region, number, commands, progress)
+            progress.batches.value += 1
+            progress.is_stopped.value = 0
+    finally:
+        progress.is_stopped.value = 1
 
 
 def write_once(client: redis.Redis, region: Region, number: int, commands: list[Command], progress: Progress) -> None:
@@ -90,6 +99,7 @@ def write_once(client: redis.Redis, region: Region, number: int, commands: list[
             if not in_doubt:
                 progress.breaks.value += 1
             in_doubt = True
+            progress.is_stopped.value = 1
             if time.monotonic() > gives_up:
                 raise
             time.sleep(0.05)

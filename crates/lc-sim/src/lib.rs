@@ -18,6 +18,7 @@ mod history;
 mod layout;
 mod mistaken_disk;
 mod numbered;
+mod plain_rows;
 mod region;
 mod report;
 mod rng;

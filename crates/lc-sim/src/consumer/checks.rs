@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
 use lc_crdt::{Entry, Kind, Op, Visible};
-use lc_db::{Error, Reply, View};
+use lc_db::{Error, View};
 use lc_member::Member;
 use lc_member::changes::Value;
 use lc_policy::{Ack, FUNCTIONS_KEY, Tables, is_mark};
 
 use super::{Consumer, Copied};
 use crate::cluster::Machine;
+use crate::plain_rows::PlainRows;
 
 type Finding = (&'static str, String);
 
@@ -98,24 +99,26 @@ fn invalid(consumer: &Consumer, tables: &Tables, applied: &VersionVector) -> Opt
 
 /// The copy has what commands would read.
 fn wrong_copy(consumer: &Consumer, member: &Member, tables: &Tables) -> Option<Finding> {
-    let mut stored = BTreeMap::new();
-    // At time 0 no key has expired.
-    let (outcome, _) = member.read(0, 0, &[], &mut |view| {
-        let mut keys = Vec::new();
-        view.each_key(0, &mut |_, key, _| {
-            keys.extend(is_of_table(consumer, tables, key).then(|| Bytes::copy_from_slice(key)));
-            true
-        })?;
-        for key in keys {
-            stored.insert(key.clone(), read_key(view, &key)?);
-        }
-        Ok(Reply::OK)
-    });
-    if let Err(error) = outcome {
+    let mut rows = PlainRows::default();
+    if let Err(error) = member.each_row(&mut |row, value| drop(rows.0.insert(row.to_vec(), value.clone()))) {
         return Some(("feed copy", error.to_string()));
     }
+    // Records include expired keys, and at time 0 no key has expired. `Member::read` cannot go back to that time.
+    let stored = match read_table(&View::new(&rows, 0, 0).under(tables), consumer, tables) {
+        Ok(stored) => stored,
+        Err(error) => return Some(("feed copy", error.to_string())),
+    };
     let key = stored.keys().chain(consumer.copy.keys()).find(|key| stored.get(*key) != consumer.copy.get(*key))?;
     Some(("feed copy", format!("{key:?} is {:?}, and its copy {:?}", stored.get(key), consumer.copy.get(key))))
+}
+
+fn read_table(view: &View<'_>, consumer: &Consumer, tables: &Tables) -> Result<BTreeMap<Bytes, Copied>, Error> {
+    let mut keys = Vec::new();
+    view.each_key(0, &mut |_, key, _| {
+        keys.extend(is_of_table(consumer, tables, key).then(|| Bytes::copy_from_slice(key)));
+        true
+    })?;
+    keys.into_iter().map(|key| read_key(view, &key).map(|copied| (key, copied))).collect()
 }
 
 fn read_key(view: &View<'_>, key: &[u8]) -> Result<Copied, Error> {

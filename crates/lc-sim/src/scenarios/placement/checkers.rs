@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use lc_core::Dot;
-use lc_crdt::{Entry, Op, RowError, Rows, apply};
+use lc_crdt::{Entry, Op, apply};
 use lc_policy::Tables;
 
 use super::PlacementScenario;
 use super::loss::Remains;
 use super::place::{Place, holds};
 use super::plan::{RESTRICTED, tells};
+use crate::plain_rows::PlainRows;
 
 impl PlacementScenario {
     /// Checks every region, at rest.
@@ -156,27 +157,4 @@ fn encoded(entry: &Entry) -> Vec<u8> {
 pub(super) fn decided_astray(entry: &Entry, tables: &Tables, region: &str) -> Option<&'static str> {
     let bytes = encoded(entry);
     RESTRICTED.into_iter().find(|table| !holds(tables, region, table) && tells(&bytes, table))
-}
-
-#[derive(Default)]
-struct PlainRows(BTreeMap<Vec<u8>, Bytes>);
-
-impl Rows for PlainRows {
-    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, RowError> {
-        Ok(self.0.get(row).cloned())
-    }
-
-    fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
-        self.0.range(from.to_vec()..to.to_vec()).all(|(row, value)| visit(row, value));
-        Ok(())
-    }
-
-    fn replace(&mut self, row: Vec<u8>, _old: Option<&Bytes>, new: Option<Bytes>) {
-        match new {
-            Some(value) => drop(self.0.insert(row, value)),
-            None => drop(self.0.remove(&row)),
-        }
-    }
-
-    fn touched(&mut self, _key: Option<&[u8]>) {}
 }

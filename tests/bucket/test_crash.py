@@ -18,9 +18,8 @@ sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ("crash", 
 import load as writers
 import rounds
 import wire
-from claims import Claims
 from cluster import Node, copy_of, template
-from examination import Examiner, Finding
+from examination import Examiner
 from load import MAJORITY_TABLE, Load
 from rounds import DECK, Figures, Play
 
@@ -64,13 +63,6 @@ class BucketPlay(Play):
             self.s3.wait_ready()
 
 
-class BucketExaminer(Examiner):
-    """Reads keys in the order of the store. The data exceeds the caches, so any other order fetches a block for each key."""
-
-    def still_there(self, wires: dict[str, wire.Wire], claims: Claims, keys: list[str]) -> Iterator[Finding]:
-        return super().still_there(wires, claims, sorted(keys))
-
-
 @pytest.fixture(autouse=True)
 def reserved_ports(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     with port_block() as first:
@@ -86,7 +78,7 @@ def test_no_acknowledged_write_is_lost(program: Path, s3: SeaweedFs, prefix: str
     cluster = copy_of(tmp_path / "template", tmp_path / "cluster", str(program))
     cluster.nodes[0].bucket = {**s3.settings(prefix), "disk_cache_bytes": 8 << 20}
     load, figures = Load([node.region for node in cluster.nodes], seed), Figures()
-    examiner = BucketExaminer(cluster, load)
+    examiner = Examiner(cluster, load)
     play = BucketPlay(cluster, load, examiner, seed, figures)
     play.s3, play.kills = s3, Counter()
     try:

@@ -238,14 +238,14 @@ class Examiner:
         """Some of what was written in earlier rounds, in every region."""
         for writer in self.load.writers:
             keys = [key for key in writer.older if key not in writer.claims.possible][:SAMPLE]
-            yield from self.still_there(wires, writer.claims, keys)
+            yield from self.still_there(wires, writer.claims.kept, keys)
 
-    def still_there(self, wires: dict[str, Wire], claims: Claims, keys: list[str]) -> Iterator[Finding]:
+    def still_there(self, wires: dict[str, Wire], kept: dict[str, Version], keys: list[str]) -> Iterator[Finding]:
         for batch in batches(keys, 100):
             gets: list[Words] = [("GET", key) for key in batch]
             for name, wire in wires.items():
                 for key, answer in zip(batch, wire.ask_all(gets), strict=True):
-                    yield from self.as_kept(key, claims.kept[key], answer.reply, name)
+                    yield from self.as_kept(key, kept[key], answer.reply, name)
         self.read += len(keys) * len(wires)
 
     def as_kept(self, key: str, version: Version, reply: Any, region: str) -> Iterator[Finding]:
@@ -260,9 +260,12 @@ class Examiner:
     def everything(self) -> list[Finding]:
         """All that was ever written, in every region."""
         wires = {node.name: Wire(node.region.resp_port) for node in self.cluster.nodes}
-        findings: list[Finding] = []
-        for claims in [*(writer.claims for writer in self.load.writers), self.probes]:
-            findings += self.still_there(wires, claims, list(claims.kept))
+        all_claims = [*(writer.claims for writer in self.load.writers), self.probes]
+        kept = {key: version for claims in all_claims for key, version in claims.kept.items()}
+        assert len(kept) == self.kept(), "two writers share a key"
+        # In the store's order, a bucket node fetches each block once, not once for each key.
+        positions = {key: position for position, key in enumerate(scan(wires[self.cluster.nodes[-1].name]))}
+        findings = list(self.still_there(wires, kept, sorted(kept, key=lambda key: positions.get(key, -1))))
         for wire in wires.values():
             wire.close()
         return findings
@@ -323,6 +326,16 @@ def is_sum_of_some(total: int, amounts: list[int]) -> bool:
     for amount in amounts:
         reachable |= {each + amount for each in reachable}
     return total in reachable
+
+
+def scan(wire: Wire) -> Iterator[str]:
+    """A node's keys, in the order of its store."""
+    cursor = None
+    while cursor != "0":
+        answer = wire.ask("SCAN", cursor or "0", "COUNT", 1000)
+        assert isinstance(answer.reply, list), answer
+        cursor, keys = answer.reply
+        yield from keys
 
 
 def batches(keys: list[str], size: int) -> Iterator[list[str]]:

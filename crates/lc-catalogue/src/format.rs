@@ -67,6 +67,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Result<Answer, Refused>, Refused> {
 pub(crate) fn encode_snapshot(catalogue: &Catalogue) -> Vec<u8> {
     // The oldest format that can express the catalogue, so that members of earlier releases can read it.
     let version = match () {
+        () if catalogue.level() >= Level::LIFECYCLE => 14,
         () if catalogue.level() >= Level::CONSENSUS => 13,
         () if catalogue.level() >= Level::HANDOVER => 12,
         () if catalogue.level() >= Level::FAILOVER => 8,
@@ -107,8 +108,8 @@ fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8], known: u8, bytes_max: u
 const RECENT_COMMAND_BYTES_MAX: usize = 320 * 1024;
 /// 2: revoked invitations. 3: arriving regions. 4: preparations, and lost regions. 5: format levels. 6: zones, and the
 /// node of an arrival. 7: homes. 8: failover. 12: handovers, reports of primaries, and the `failback` dial.
-/// 13: consensus tables.
-const COMMAND_VERSION: u8 = 13;
+/// 13: consensus tables. 14: the changes of [`Level::LIFECYCLE`].
+const COMMAND_VERSION: u8 = 14;
 /// 2: results for revoked invitations and arrivals, and addresses in use. 3: results of preparations. 4: the format
 /// level. 5: zones. 6: failover. 7: steps of primaries.
 const ANSWER_VERSION: u8 = 7;
@@ -116,7 +117,8 @@ const ANSWER_VERSION: u8 = 7;
 /// never: no table excluded a region then. 3: tables have target placements. 4: a preparation is running. 5: the cluster has another level than
 /// the first. 6: nodes have zones, and some of a region's nodes have a table that arrives there. 7: tables have homes. 8: nodes that
 /// decide can be replaced. 12: handovers, temporary primaries and witnesses. 13: consensus tables.
-const SNAPSHOT_VERSION: u8 = 13;
+/// 14: the cluster has reached [`Level::LIFECYCLE`].
+const SNAPSHOT_VERSION: u8 = 14;
 
 #[cfg(test)]
 mod tests {

@@ -30,6 +30,8 @@ impl Level {
     pub const HANDOVER: Level = Level(12);
     /// Tables can have `writers=consensus` and read leases, and a transaction can lock keys at several primaries.
     pub const CONSENSUS: Level = Level(13);
+    /// The formats that were added after commit 7458f05. docs/formats/versions.md lists them.
+    pub const LIFECYCLE: Level = Level(14);
     /// The highest level that this release reads, and the newest link version that it speaks.
-    pub const NEWEST: Level = Level::CONSENSUS;
+    pub const NEWEST: Level = Level::LIFECYCLE;
 }

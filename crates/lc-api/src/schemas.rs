@@ -383,6 +383,7 @@ fn control() -> Value {
             "cluster": cluster(),
             "node_id": { "type": "integer" },
             "region": text("The region that the node belonged to."),
+            "still_voting": list_of(json!({ "type": "integer" })),
         })),
         "Renewed": object(&["node_id", "region", "incarnation"], json!({
             "cluster": cluster(),

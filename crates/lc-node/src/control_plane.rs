@@ -16,8 +16,10 @@ mod newcomer;
 mod quorum_recovery;
 mod readiness;
 mod rehoming;
+mod relay;
 mod remote;
 mod removal;
+mod removed_voters;
 mod restored_tables;
 mod split;
 mod stuck_leader;
@@ -34,7 +36,7 @@ use lc_catalogue::{Answer, Catalogue, Change, Command, decode_answer, encode_com
 use lc_core::NodeId;
 use lc_db::SessionKey;
 use lc_env::Disk;
-use lc_member::{Member, Outgoing};
+use lc_member::Member;
 use lc_policy::Tables;
 use lc_raft::{Group, Machine};
 use parking_lot::{Mutex, RwLock};
@@ -43,7 +45,9 @@ use tokio::sync::watch;
 pub(crate) use level::{link_version_min, of_records, wait_if_alone};
 pub use newcomer::BEGINS_CLUSTER;
 pub(crate) use quorum_recovery::{Kinship, LINK_VERSION};
+pub(crate) use relay::is_reachable;
 pub(crate) use removal::on_farewell;
+pub(crate) use removed_voters::is_ignored;
 pub(crate) use restored_tables::RESTORED_TABLES;
 pub(crate) use split::ATTEMPT_MAX as SPLIT_ATTEMPT_MAX;
 
@@ -71,6 +75,8 @@ pub(crate) struct Known {
     pub is_remote: bool,
     /// Nodes that were removed from the cluster.
     pub left: Vec<NodeId>,
+    /// The removed nodes that still vote. Their links carry only Raft frames.
+    pub removed_voters: Vec<Peer>,
     /// How many regions there are.
     pub regions: usize,
     /// Whether this node's region has other nodes.
@@ -110,7 +116,9 @@ impl Known {
                 remotes.map(|(node, remote)| (peer(node), remote.delay_ms.map(Duration::from_millis))).collect()
             }
         };
+        let voters = control_plane.status().voters;
         Known {
+            removed_voters: removed_voters::among(catalogue, &voters, config.node_id).map(peer).collect(),
             distant,
             is_remote: config.remote.is_some(),
             has_neighbours,
@@ -142,7 +150,7 @@ impl Known {
     /// The addresses of the nodes that have links with this one.
     pub(crate) fn link_addresses(&self) -> Vec<lc_net::PeerAddress> {
         let distant = self.distant.iter().filter(|(_, delay)| delay.is_some()).map(|(peer, _)| peer);
-        self.peers.iter().chain(distant).map(Peer::link_address).collect()
+        self.peers.iter().chain(distant).chain(&self.removed_voters).map(Peer::link_address).collect()
     }
 
     /// Starts the links to these nodes, each with its delay, and ends all others.
@@ -366,6 +374,7 @@ pub(crate) fn follow(node: &Arc<Node>) {
     tokio::spawn(failover::follow(node.clone()));
     tokio::spawn(handovers::follow(node.clone()));
     tokio::spawn(rehoming::follow(node.clone()));
+    tokio::spawn(removed_voters::watch(node.clone()));
     tokio::spawn(stuck_leader::watch(node.clone()));
     tokio::spawn(level::raise(node.clone()));
 }
@@ -375,23 +384,33 @@ pub(crate) fn farewell(node: &Arc<Node>) -> Arc<dyn lc_net::Farewell> {
     Arc::new(removal::Words(Arc::downgrade(node)))
 }
 
-/// Whether this node is linked with a majority of the group, and the group can decide something.
+/// Whether this node reaches a majority of the group, and the group can decide something.
 async fn has_majority(node: &Node) -> bool {
     let group = node.control_plane.group();
     let voters = group.status().voters;
-    let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
-    let linked = |voter: &&u16| links.iter().any(|peer| peer.up && peer.node_id == **voter);
-    let reached = voters.iter().filter(|voter| **voter == node.config.node_id || linked(voter)).count();
+    let reached = voters.iter().filter(|voter| is_reachable(node, **voter)).count();
     reached > voters.len() / 2 && group.read_barrier().await.is_ok()
 }
 
 /// Whether a frame belongs to the control plane.
 pub(crate) fn is_control_frame(frame: &[u8]) -> bool {
-    frames::is_control_frame(frame) || quorum_recovery::is_frame(frame) || split::is_frame(frame)
+    frames::is_control_frame(frame)
+        || quorum_recovery::is_frame(frame)
+        || split::is_frame(frame)
+        || relay::is_frame(frame)
 }
 
 /// Takes a frame of the control plane from a peer.
 pub(crate) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
+    if !relay::is_frame(frame) {
+        on_delivered(node, from, frame);
+    } else if let Some((origin, frame)) = relay::on_frame(node, from, frame) {
+        on_delivered(node, origin, &frame);
+    }
+}
+
+/// Takes a frame that the node `from` has sent to this one.
+fn on_delivered(node: &Node, from: u16, frame: &Bytes) {
     if split::is_frame(frame) {
         split::on_frame(node, from, frame);
     } else if node.control_plane.catalogue().split_away(NodeId(from)).is_some() {
@@ -406,7 +425,7 @@ pub(crate) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
         node.control_plane.unfounded.lock().insert(from);
     } else if let Some(refusal) = node.control_plane.frame(node, from, frame) {
         tracing::warn!(peer = from, "a node claims an id that the catalogue has registered to another data directory");
-        node.send(vec![Outgoing::metadata(NodeId(from), refusal)]);
+        relay::send(node, from, refusal);
     }
 }
 
@@ -428,7 +447,9 @@ fn apply(node: &Node, catalogue: &Catalogue) {
     catalogue.numbering().adopt();
     let known = Arc::new(Known::of(catalogue, &node.config, &node.control_plane));
     let plain = known.tables.all_plain();
-    let peers_changed = node.known().peers != known.peers || node.known().distant != known.distant;
+    let before = node.known();
+    let peers_changed = (&before.peers, &before.distant, &before.removed_voters)
+        != (&known.peers, &known.distant, &known.removed_voters);
     {
         let mut member = node.member.write();
         let tables = level::noted(&mut member, &known.tables);
@@ -506,6 +527,7 @@ impl Node {
             catalogue_version: self.control_plane.catalogue().version(),
             level: self.control_plane.catalogue().level().0,
             trouble: status.stopped.unwrap_or_default(),
+            warning: self.removed_voter_warning(),
         }
     }
 }

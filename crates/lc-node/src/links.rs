@@ -127,6 +127,7 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
                 control_plane::on_farewell(&node, peer, words);
                 continue;
             }
+            other if control_plane::is_ignored(&node, &other) => continue,
             other => other,
         };
         if let LinkEvent::Frame { peer, frame, .. } = &event {

@@ -106,6 +106,11 @@ impl Node {
         Some(observer.own().why.clone()).filter(|why| !why.is_empty())
     }
 
+    /// The nodes through which this node reaches a peer that it does not hear.
+    pub(crate) fn path_to(&self, peer: u16) -> Option<Vec<u16>> {
+        self.routing.observer.lock().own().paths.get(&peer).cloned()
+    }
+
     /// Brings the route map up to date.
     pub(crate) fn refresh_routes(&self) {
         let observer = self.routing.observer.lock();
@@ -166,15 +171,18 @@ impl Node {
 
     /// Sends this node's report if it has changed or `is_due`, with the reports that each peer cannot get directly.
     fn send_health_reports(&self, last: &mut Report, is_due: bool) {
+        let has_paths = self.control_plane.catalogue().level() >= Level::LIFECYCLE;
         let observer = self.routing.observer.lock();
-        let own = Report { lag_ms: None, ..observer.own().clone() };
+        let mut sent = observer.own().clone();
+        sent.paths.retain(|_, _| has_paths);
+        let own = Report { lag_ms: None, ..sent.clone() };
         if !is_due && own == *last {
             return;
         }
         let mut frames = Vec::new();
         // A peer that this node does not hear may still hear this node.
         for peer in self.known().peers.iter().map(|peer| peer.node_id).filter(|id| self.reads_health_reports(*id)) {
-            let reports = [observer.own()].into_iter().chain(observer.relayed_to(peer));
+            let reports = [&sent].into_iter().chain(observer.relayed_to(peer));
             frames.extend(reports.map(|report| Outgoing::metadata(NodeId(peer), encode(report))));
         }
         drop(observer);

@@ -219,6 +219,9 @@ pub struct ControlPlaneStatus {
     pub level: u32,
     /// Why the group stopped on this node; empty if it runs.
     pub trouble: String,
+    /// Set while a removed node still votes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// Counters since start.

@@ -25,6 +25,9 @@ pub struct Report {
     pub node: u16,
     /// The peers that the node hears directly.
     pub hears: BTreeSet<u16>,
+    /// For each peer that it reaches only through other nodes, those nodes in order. No path is empty.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub paths: BTreeMap<u16, Vec<u16>>,
     /// The node's health, without regard to its lag or to a drain.
     pub health: Health,
     /// Why the node is not healthy.
@@ -92,6 +95,8 @@ impl Observer {
         region.clone_into(&mut self.region);
         (self.own, self.peers) = (Report { hears, ..own }, peers);
         self.reports.retain(|id, _| self.peers.contains_key(id));
+        let unheard = self.peers.keys().filter(|id| !self.own.hears.contains(id));
+        self.own.paths = unheard.filter_map(|id| Some((*id, self.shortest_path(*id)?))).collect();
         self.is_isolated = !self.are_half(self.own.hears.iter().chain([&self.own.node]));
         if self.is_isolated && self.was_connected {
             self.recovers_until = now + RECOVERY;
@@ -107,6 +112,7 @@ impl Observer {
         for (_, report) in self.reports.iter_mut().filter(|(id, _)| lost.contains(id)) {
             (report.health, report.why, report.lag_ms) = (Health::Down, STARTING.to_owned(), None);
             report.hears.clear();
+            report.paths.clear();
         }
     }
 
@@ -185,6 +191,18 @@ impl Observer {
         }
         self.absent_at = absent_at;
         lag_ms
+    }
+
+    /// The nodes between this one and a peer that it does not hear, from the reports of the peers that it hears.
+    fn shortest_path(&self, target: u16) -> Option<Vec<u16>> {
+        let through = |first: &u16| {
+            let report = self.reports.get(first)?;
+            let rest = if report.hears.contains(&target) { &[][..] } else { &report.paths.get(&target)?[..] };
+            // A shortest path has only one node that this node hears. So outdated paths to a failed node do not spread.
+            let is_detour = rest.iter().any(|id| *id == self.own.node || self.own.hears.contains(id));
+            (!is_detour).then(|| [&[*first], rest].concat())
+        };
+        self.own.hears.iter().filter_map(through).min_by_key(Vec::len)
     }
 
     fn report_of(&self, id: u16) -> Option<&Report> {

@@ -57,6 +57,8 @@ pub struct Reading {
     pub merge_failures: Vec<(String, &'static str, u64)>,
     /// Whether a leader of the control plane is known.
     pub has_leader: bool,
+    /// The warning about a removed node that still votes.
+    pub removed_voter: Option<String>,
     /// The data directory.
     pub data_dir: String,
     /// The error or stall because of which the disk takes no writes.

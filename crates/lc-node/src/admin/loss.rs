@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
-use crate::control_plane::{Kinship, LINK_VERSION};
+use crate::control_plane::{Kinship, LINK_VERSION, is_reachable};
 use crate::status::PeerStatus;
 
 /// The part of the cluster that is lost.
@@ -45,6 +45,9 @@ impl Node {
     /// the answer says which writes may be lost.
     pub async fn lose_region(&self, region: &str, wish: &Value) -> Result<Value, Refusal> {
         let Wish { cluster, anew_in, node } = Wish::of(wish)?;
+        // A removed region is in the catalogue no more, but its nodes may still vote.
+        let is_removed = self.control_plane.catalogue().region(region).is_none();
+        let node = node.or(self.removed_voters_in(region).first().copied().filter(|_| is_removed));
         let lost = Lost { region, node, anew_in };
         let peers = self.status().peers;
         self.check_lost(&lost, &peers)?;
@@ -76,6 +79,11 @@ impl Node {
         Ok(answer)
     }
 
+    fn removed_voters_in(&self, region: &str) -> Vec<u16> {
+        let known = self.known();
+        known.removed_voters.iter().filter(|voter| voter.region == region).map(|voter| voter.node_id).collect()
+    }
+
     /// Refuses if the region or node is not lost, or if it can be removed in the ordinary way.
     fn check_lost(&self, lost: &Lost<'_>, peers: &[PeerStatus]) -> Result<(), Refusal> {
         let region = lost.region;
@@ -87,11 +95,12 @@ impl Node {
         if catalogue.cluster().is_none() {
             return Err(Refusal::of_catalogue(Refused::NotFounded));
         }
-        if catalogue.region(region).is_none() {
+        let removed_voter = lost.node.filter(|node| self.removed_voters_in(region).contains(node));
+        if catalogue.region(region).is_none() && removed_voter.is_none() {
             let known = catalogue.regions().map(|region| region.name.clone()).collect();
             return Err(Refusal::of_catalogue(Refused::NoSuchRegion { region: region.to_owned(), known }));
         }
-        if let Some(id) = lost.node
+        if let Some(id) = lost.node.filter(|_| removed_voter.is_none())
             && !catalogue.active_nodes().any(|node| node.id.0 == id && node.region == region)
         {
             return Err(Refusal::of_catalogue(Refused::NoSuchNode { node: id }));
@@ -107,9 +116,8 @@ impl Node {
             }
             _ => {}
         }
-        let is_up = |node: u16| node == self.config.node_id || peers.iter().any(|peer| peer.up && peer.node_id == node);
         let voters = self.control_plane.status().voters;
-        let reached = voters.iter().filter(|voter| is_up(**voter)).count();
+        let reached = voters.iter().filter(|voter| is_reachable(self, **voter)).count();
         if reached > voters.len() / 2 {
             return conflict(format!(
                 "{reached} of the {} voting nodes are reachable, which is a majority; remove the {} without \
@@ -118,14 +126,12 @@ impl Node {
                 if lost.node.is_some() { "node" } else { "region" }
             ));
         }
-        match peers.iter().find(|peer| peer.up && lost.has(peer)) {
-            Some(peer) if lost.node.is_some() => {
-                conflict(format!("node {} is still reachable; stop it first", peer.node_id))
+        let mut nodes = peers.iter().filter(|peer| lost.has(peer)).map(|peer| peer.node_id).chain(removed_voter);
+        match nodes.find(|node| is_reachable(self, *node)) {
+            Some(node) if lost.node.is_some() => conflict(format!("node {node} is still reachable; stop it first")),
+            Some(node) => {
+                conflict(format!("region {region} has not failed: its node {node} is still reachable; stop it first"))
             }
-            Some(peer) => conflict(format!(
-                "region {region} has not failed: its node {} is still reachable; stop it first",
-                peer.node_id
-            )),
             None => Ok(()),
         }
     }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lc_catalogue::{Catalogue, Change, Coordinates, Invitation, Outcome, Refused, Secret, TokenHash};
-use lc_core::NodeId;
+use lc_core::{Level, NodeId};
 use lc_env::{Random, RealRandom};
 use lc_net::Address;
 use serde_json::{Value, json};
@@ -83,7 +83,9 @@ impl Node {
     pub fn regions(&self) -> Value {
         let catalogue = self.control_plane.catalogue();
         let regions = catalogue.regions().map(|region| {
-            let nodes = catalogue.nodes().filter(|node| node.region == region.name).map(|node| {
+            // A node that a split has put into another shard is listed there.
+            let nodes = catalogue.nodes().filter(|node| catalogue.split_away(node.id).is_none());
+            let nodes = nodes.filter(|node| node.region == region.name).map(|node| {
                 json!({
                     "node_id": node.id.0,
                     "address": node.address,
@@ -184,12 +186,33 @@ impl Node {
         let catalogue = self.control_plane.catalogue();
         let nodes = catalogue.storing_nodes().filter(|node| node.region == region).map(|node| node.id.0);
         let nodes: Vec<u16> = nodes.collect();
-        self.remove(change, &nodes).await?;
-        Ok(json!({ "region": region, "nodes": nodes }))
+        let still_voting = self.remove(change, &nodes).await?;
+        Ok(with_still_voting(json!({ "region": region, "nodes": nodes }), &still_voting))
+    }
+
+    /// Removes these nodes, and waits until they can be stopped. Returns those whose vote is still needed.
+    async fn remove(&self, change: Change, nodes: &[u16]) -> Result<Vec<u16>, Refusal> {
+        self.check_votes_can_end(nodes)?;
+        self.propose_removal(change, nodes).await?;
+        Ok(self.wait_for_end_of_votes(nodes).await)
+    }
+
+    /// Earlier releases drop the links of a removed node at once, and so lose its vote before the voters have changed.
+    fn check_votes_can_end(&self, nodes: &[u16]) -> Result<(), Refusal> {
+        let voters = self.control_plane.status().voters;
+        let has_majority = voters.iter().filter(|voter| !nodes.contains(voter)).count() > voters.len() / 2;
+        let remaining = self.status().peers.into_iter().filter(|peer| !has_majority && !nodes.contains(&peer.node_id));
+        remaining.filter(|peer| (1..Level::LIFECYCLE.0).contains(&peer.link_version)).try_for_each(|peer| {
+            Err(Refusal::unavailable(format!(
+                "node {} in {} runs an earlier release, which cannot remove half of the voting nodes at once; nothing \
+                 was removed, upgrade that node first",
+                peer.node_id, peer.region
+            )))
+        })
     }
 
     /// Proposes that these nodes leave. The control plane's leader may be one of them, and gone before it has answered: the catalogue tells, too.
-    async fn remove(&self, change: Change, nodes: &[u16]) -> Result<(), Refusal> {
+    async fn propose_removal(&self, change: Change, nodes: &[u16]) -> Result<(), Refusal> {
         let is_there = |catalogue: &Catalogue, node: &u16| {
             catalogue.node(NodeId(*node)).is_some_and(lc_catalogue::Node::is_active)
         };
@@ -210,10 +233,10 @@ impl Node {
 
     /// Removes one node for good. A region is removed with its last node.
     pub async fn remove_node(&self, node_id: u16) -> Result<Value, Refusal> {
-        self.remove(Change::RemoveNode { node: NodeId(node_id) }, &[node_id]).await?;
+        let still_voting = self.remove(Change::RemoveNode { node: NodeId(node_id) }, &[node_id]).await?;
         let catalogue = self.control_plane.catalogue();
         let region = catalogue.node(NodeId(node_id)).map(|node| node.region.as_str());
-        Ok(json!({ "node_id": node_id, "region": region.unwrap_or_default() }))
+        Ok(with_still_voting(json!({ "node_id": node_id, "region": region.unwrap_or_default() }), &still_voting))
     }
 
     /// Lets a node's data begin anew, as another incarnation.
@@ -248,6 +271,13 @@ impl Node {
 
 /// An election, and the news that the next leader spreads.
 const LATE_NEWS: Duration = Duration::from_secs(4);
+
+fn with_still_voting(mut answer: Value, nodes: &[u16]) -> Value {
+    if !nodes.is_empty() {
+        answer["still_voting"] = json!(nodes);
+    }
+    answer
+}
 
 fn known_invitation(invitation: &Invitation, now_ms: u64) -> Value {
     let used_ms = invitation.used.as_ref().map(|used| used.at_ms);

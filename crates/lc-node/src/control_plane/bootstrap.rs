@@ -11,12 +11,11 @@ use lc_catalogue::{
 };
 use lc_core::{Level, NodeId};
 use lc_env::{Random, RealRandom};
-use lc_member::Outgoing;
 
 use super::AMENDS;
 use super::frames::{REGISTER_FRAME, STAMP_BYTES, UNFOUNDED_FRAME, refusal_frame};
 use super::voters::Electorate;
-use super::{level, newcomer, restored_tables, whereabouts};
+use super::{level, newcomer, relay, restored_tables, whereabouts};
 use crate::{Node, Peer};
 
 /// Ensures that the group exists and that the catalogue has this node's current details. The leader also matches the group's members with the
@@ -45,6 +44,7 @@ pub(super) async fn take_part(node: Arc<Node>) {
         if known.is_none() || registered.as_ref() != Some(&claim) {
             registered = register(&node, &mut is_founder).await.then_some(claim);
         }
+        let nodes = control_plane.catalogue().active_nodes().count();
         if registered.is_some() {
             if control_plane.has_place(&control_plane.catalogue())
                 && let Err(error) = control_plane.settle_in().await
@@ -54,7 +54,8 @@ pub(super) async fn take_part(node: Arc<Node>) {
             electorate.match_members(&node).await;
         }
         pause = if registered.is_some() { PAUSE_MAX } else { (pause * 2).min(PAUSE_MAX) };
-        tokio::time::sleep(pause).await;
+        // The operator who has removed a node waits for the change of voters.
+        control_plane.wait_until(pause, |catalogue| catalogue.active_nodes().count() < nodes).await;
     }
 }
 
@@ -137,8 +138,7 @@ fn ask_to_register(node: &Node) {
     let mut frame = vec![REGISTER_FRAME];
     frame.extend_from_slice(&encode_command(&Command { at_ms: node.wall_ms(), actor: node.actor(), change }));
     let frame = Bytes::from(frame);
-    let peers = node.known().peers.clone();
-    node.send(peers.iter().map(|peer| Outgoing::metadata(NodeId(peer.node_id), frame.clone())).collect());
+    node.known().peers.iter().for_each(|peer| relay::send(node, peer.node_id, frame.clone()));
 }
 
 /// A node asks for its registration. Only a node whose data begins anew needs help with that, and it may only register itself. It must be out of the
@@ -148,7 +148,7 @@ pub(super) fn on_register(node: &Node, from: u16, frame: &Bytes) {
     if claim.node != NodeId(from) {
         return;
     }
-    let answer = |frame| node.send(vec![Outgoing::metadata(NodeId(from), frame)]);
+    let answer = |frame| relay::send(node, from, frame);
     let catalogue = node.control_plane.catalogue();
     if catalogue.cluster().is_none() {
         return answer(Bytes::from_static(&[UNFOUNDED_FRAME]));

@@ -37,8 +37,11 @@ pub(super) async fn follow(node: Arc<Node>) {
 
 fn is_leader_lost(node: &Node) -> bool {
     let status = node.control_plane.group().status();
-    let silence = |leader: u16| node.member.read().silent_for(node.now(), NodeId(leader));
-    status.leader.filter(|leader| *leader != status.me).and_then(silence).is_some_and(|silence| silence >= LEADER_LOST)
+    let Some(leader) = status.leader.filter(|leader| *leader != status.me) else { return false };
+    let is_relayed = super::relay::is_used_for(node, leader);
+    let (member, now, leader) = (node.member.read(), node.now(), NodeId(leader));
+    // The path to a leader that has failed lasts until the relay's next health report.
+    member.silent_for(now, leader) >= Some(LEADER_LOST) && (!is_relayed || member.is_suspected(now, leader))
 }
 
 async fn propose(node: &Node, step: FailoverStep) {

@@ -4,8 +4,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{OnceLock, Weak};
 
 use bytes::Bytes;
-use lc_core::NodeId;
-use lc_member::Outgoing;
 use lc_raft::Carrier;
 use parking_lot::Mutex;
 
@@ -34,7 +32,7 @@ impl Carrier for LinkCarrier {
             stamped.push(STAMPED_FRAME);
             stamped.extend_from_slice(&self.instance.load(Ordering::Relaxed).to_le_bytes());
             stamped.extend_from_slice(&frame);
-            node.send(vec![Outgoing::metadata(NodeId(to), stamped.into())]);
+            super::relay::send(&node, to, stamped.into());
         }
     }
 }

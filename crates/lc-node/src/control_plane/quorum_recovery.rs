@@ -10,15 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_catalogue::Catalogue;
-use lc_core::NodeId;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_env::{Random, RealRandom};
-use lc_member::Outgoing;
 use lc_raft::{Group, Machine};
 use parking_lot::Mutex;
 
 use super::frames::STAMP_BYTES;
-use super::{CatalogueMachine, ControlPlane, bootstrap, has_majority, removal};
+use super::{CatalogueMachine, ControlPlane, bootstrap, has_majority, relay, removal};
 use crate::Node;
 
 /// The control-plane groups of this node's peers, as far as they are known.
@@ -155,8 +153,8 @@ fn on_word(node: &Node, from: u16, word: Word) {
 /// Sends the frame only to releases that know it.
 fn send(node: &Node, to: u16, frame: Bytes) {
     let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
-    if links.iter().any(|peer| peer.node_id == to && peer.version >= LINK_VERSION) {
-        node.send(vec![Outgoing::metadata(NodeId(to), frame)]);
+    if links.iter().any(|peer| peer.node_id == to && peer.version >= LINK_VERSION) || relay::is_used_for(node, to) {
+        relay::send(node, to, frame);
     }
 }
 

@@ -71,6 +71,11 @@ impl Removal {
         words.filter_map(|word| Some(Witness { region: word.region.clone(), has: word.has.clone()? })).collect()
     }
 
+    /// Whether another node has refused a link because this node was removed.
+    pub(super) fn was_reported(&self) -> bool {
+        self.notice.lock().as_ref().is_some_and(|notice| !notice.from.is_empty())
+    }
+
     fn is_known(&self) -> bool {
         self.notice.lock().is_some()
     }
@@ -142,8 +147,9 @@ impl Farewell for Words {
 
 /// Nodes that were removed lately and may not know it: this node keeps dialling them.
 pub(super) fn lost(node: &Node, catalogue: &Catalogue) -> Vec<PeerAddress> {
-    let now_ms = node.wall_ms();
+    let (now_ms, known) = (node.wall_ms(), node.known());
     let recently = |left: &&lc_catalogue::Node| match left.state {
+        NodeState::Left(_) if known.removed_voters.iter().any(|voter| voter.node_id == left.id.0) => false,
         NodeState::Left(_) if left.remote.is_some() || node.config.remote.is_some() => false,
         NodeState::Left(_) if node.control_plane.split_news.is_informed(left.id.0) => false,
         NodeState::Left(at_ms) => now_ms.saturating_sub(at_ms) < LOOKED_FOR_MS,

@@ -11,10 +11,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_catalogue::{Catalogue, Change, Split, SplitChange};
 use lc_core::NodeId;
-use lc_member::Outgoing;
 use lc_raft::Group;
 use parking_lot::Mutex;
 
+use super::relay;
 use crate::Node;
 
 /// What this node has heard about splits from other nodes.
@@ -155,7 +155,7 @@ fn frame(kind: u8, version: u64) -> Bytes {
 }
 
 fn broadcast(node: &Node, frame: &Bytes) {
-    node.send(node.known().peers.iter().map(|peer| Outgoing::metadata(NodeId(peer.node_id), frame.clone())).collect());
+    node.known().peers.iter().for_each(|peer| relay::send(node, peer.node_id, frame.clone()));
 }
 
 pub(super) fn is_frame(frame: &[u8]) -> bool {
@@ -169,7 +169,7 @@ pub(super) fn on_frame(node: &Node, from: u16, bytes: &[u8]) {
     if *kind == COMMITTED {
         note_committed(node, version);
     } else if node.control_plane.catalogue().has_split(version) {
-        node.send(vec![Outgoing::metadata(NodeId(from), frame(COMMITTED, version))]);
+        relay::send(node, from, frame(COMMITTED, version));
     }
 }
 

@@ -20,7 +20,9 @@ pub(super) async fn watch(node: Arc<Node>) {
         let has_bad_disk = readiness.is_disk_down() || readiness == Readiness::DiskLow;
         let waits = has_bad_disk && status.leader == Some(status.me) && status.applied < status.last_index;
         let waiting_at = waits.then_some(status.applied);
-        let has_resigned = status.leader == Some(status.me) && node.member.read().has_given_up_lease();
+        // A removed leader has no lease either, but the change of voters may need its vote.
+        let may_resign = status.leader == Some(status.me) && node.control_plane.removal.why().is_none();
+        let has_resigned = may_resign && node.member.read().has_given_up_lease();
         let is_stuck = has_resigned || waits && waiting_at == was_waiting_at;
         was_waiting_at = waiting_at;
         if !node.control_plane.links.is_muted.swap(is_stuck, Ordering::Relaxed) && is_stuck {

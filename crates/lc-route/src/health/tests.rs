@@ -95,3 +95,16 @@ fn a_region_is_as_healthy_as_its_best_node() {
     cluster.observers[0].judge("c", &mut route, &BTreeMap::new());
     assert_eq!((route.health, route.nodes[0].up, route.nodes[1].up), (Healthy, false, true));
 }
+
+#[test]
+fn every_node_of_a_chain_finds_its_path_and_paths_to_a_failed_node_end() {
+    let mut cluster = Cluster::new(&["a", "b", "c", "d", "e"]);
+    let has_no_paths = |cluster: &Cluster| cluster.observers.iter().all(|observer| observer.own().paths.is_empty());
+    assert!(has_no_paths(&cluster));
+    cluster.run(6, |a, b| a.abs_diff(b) == 1, |_, _| 100);
+    assert_eq!(cluster.observers[0].own().paths, BTreeMap::from([(2, vec![1]), (3, vec![1, 2]), (4, vec![1, 2, 3])]));
+    assert_eq!(cluster.observers[4].own().paths[&0], [3, 2, 1]);
+    cluster.run(2, |_, _| true, |_, _| 100);
+    cluster.run(2, without(4), |_, _| 100);
+    assert!(has_no_paths(&cluster));
+}

@@ -66,7 +66,8 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         RegionAction::RemoveNode { node, .. } => {
             let body = door.ask("DELETE", &format!("/v1/nodes/{node}"), None, NEXT_STEPS).await?;
             let region = shown(&body.json()?["region"]);
-            (body, format!("node {node} in {region} is no longer part of the cluster; stop it\n"))
+            let next = after_removal(&body.json()?, "stop it");
+            (body, format!("node {node} in {region} is no longer part of the cluster; {next}\n"))
         }
         RegionAction::ReinitializeNode { node } => {
             let body = door.ask("POST", &format!("/v1/nodes/{node}/renewals"), None, NEXT_STEPS).await?;
@@ -86,10 +87,23 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
             let anew_in = anew_in.as_deref().map_or(String::new(), |anew_in| format!("?anew_in={}", segment(anew_in)));
             let path = format!("/v1/regions/{}{anew_in}", segment(region));
             let body = door.ask("DELETE", &path, None, NEXT_STEPS).await?;
-            (body, format!("region {region} is no longer part of the cluster; stop its nodes\n"))
+            let next = after_removal(&body.json()?, "stop its nodes");
+            (body, format!("region {region} is no longer part of the cluster; {next}\n"))
         }
     };
     Ok(if options.door.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
+}
+
+/// The operator's next step: `stop`, unless the control plane still needs a removed node.
+fn after_removal(answer: &Value, stop: &str) -> String {
+    match &answer["still_voting"] {
+        Value::Null => stop.to_owned(),
+        nodes => format!(
+            "keep node {} running, because its vote is needed until most of the remaining nodes are reachable. \
+             `lightcone status` on a remaining node warns of this until then",
+            shown(nodes)
+        ),
+    }
 }
 
 async fn set_jurisdictions(node: &NodeDoor, region: &str, names: &str) -> Result<(Body, String), Error> {

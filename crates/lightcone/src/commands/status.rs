@@ -292,7 +292,11 @@ fn catalogue(control_plane: &Value) -> String {
         control_plane["leader"].as_str().map_or("no leader known".to_owned(), |leader| format!("led by {leader}"));
     match control_plane["trouble"].as_str() {
         Some(trouble) if !trouble.is_empty() => format!("stopped on this node: {trouble}"),
-        _ => format!("catalogue version {}, {leader}", shown(&control_plane["catalogue_version"])),
+        _ => {
+            let warning =
+                control_plane["warning"].as_str().map_or(String::new(), |text| format!("; {}", printable(text)));
+            format!("catalogue version {}, {leader}{warning}", shown(&control_plane["catalogue_version"]))
+        }
     }
 }
 

@@ -7,7 +7,18 @@ use lc_core::{Level, NodeId};
 use lc_policy::{Placement, Primary, Read, Table, Tables, Writers};
 
 use crate::forwarded_write::shown;
-use crate::{Error, LockMode, View, primary_of};
+use crate::{Error, View, primary_of};
+
+/// How current the values that a command reads must be.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Isolation {
+    /// A read below the level `strong`. It takes this node's copy, and ignores locks.
+    Weak,
+    /// A part of a write. It waits for locks, and needs the latest values of tables with `read=strong`.
+    Write,
+    /// A strong read. It waits for locks, and needs the latest values of all tables with a home.
+    Strong,
+}
 
 /// A key whose primary can coordinate a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -83,14 +94,20 @@ pub(crate) fn obstacle(tables: &Tables, keys: &[&[u8]]) -> Option<String> {
     })
 }
 
-/// Refuses a key that a script uses without declaring it, if this node may lack its latest value or cannot write it.
+/// Checks the keys that a script or a pattern of `SORT` uses. No node has routed or locked those that are not `declared`,
+/// so they are refused if this node may lack their latest values or cannot write them.
 pub(crate) fn check_undeclared(view: &View<'_>, keys: &[&[u8]], declared: &[&[u8]], writes: bool) -> Result<(), Error> {
     let Some(tables) = view.tables().filter(|tables| tables.has_primaries() && !declared.is_empty()) else {
         return Ok(());
     };
     let is_coordinated = view.attempt().is_some();
     for key in keys.iter().filter(|key| tables.primary(key) != Ok(Primary::Anybody) && !declared.contains(key)) {
-        if !is_coordinated && !writes && tables.of_key(key).policy.read != Read::Strong {
+        let needs_latest = match view.isolation() {
+            Isolation::Weak => false,
+            Isolation::Write => is_coordinated || writes || tables.of_key(key).policy.read == Read::Strong,
+            Isolation::Strong => true,
+        };
+        if !needs_latest {
             continue;
         }
         let is_apart = |other: &&[u8]| matches!(primary_of(tables, &[other, key]), Err(Error::CrossHome(_)));
@@ -98,21 +115,14 @@ pub(crate) fn check_undeclared(view: &View<'_>, keys: &[&[u8]], declared: &[&[u8
         let is_changing = primary_of(tables, &[declared[0], key]) == Ok(Primary::Changing);
         if is_coordinated || declared.iter().take(if is_changing { usize::MAX } else { 1 }).any(is_apart) {
             return Err(Error::CrossHome(format!(
-                "the script accesses {} without declaring it, and its keys have different primaries; declare every \
-                    key in KEYS",
+                "the command accesses {} without declaring it, and its keys have different primaries; declare every \
+                    key in KEYS, or read the keys of a SORT pattern with MGET",
                 shown(key)
             )));
         }
         primary_of(tables, &[key])?;
     }
-    Ok(())
-}
-
-/// Fails if a read-only script meets a locked key in a table with strong reads.
-pub(crate) fn check_strong_unlocked(view: &View<'_>, keys: &[&[u8]]) -> Result<(), Error> {
-    let Some(tables) = view.tables().filter(|_| view.may_have_locks()) else { return Ok(()) };
-    let mut strong = keys.iter().filter(|key| tables.of_key(key).policy.read == Read::Strong);
-    strong.try_for_each(|key| view.check_unlocked(&[key], LockMode::Shared))
+    view.check_readable(keys)
 }
 
 /// Keys whose primary is changing do not count.

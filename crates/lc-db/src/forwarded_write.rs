@@ -10,7 +10,7 @@ use lc_policy::{Ack, NoHome, Primary, Tables, mark_of};
 
 use crate::command_spec::{Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
-use crate::coordination::{fail_over_separately, needs_coordinator, obstacle};
+use crate::coordination::{Isolation, fail_over_separately, needs_coordinator, obstacle};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{FORWARDED, Queued, run_queue};
 use crate::{Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
@@ -24,7 +24,7 @@ pub struct ForwardedWrite {
     pub is_transaction: bool,
     /// Keys that must be as they were when they were watched, with their [`crate::key_state`] at that time.
     pub watched: Vec<(Bytes, u128)>,
-    /// The vector that the client's node had applied when it began to watch; empty without watched keys.
+    /// A vector that covers no write of a watched key after its `WATCH`; empty without watched keys.
     pub seen: VersionVector,
     /// The `ack` setting that the request chose instead of the table's.
     pub ack: Option<Ack>,
@@ -157,6 +157,9 @@ impl ForwardedWrite {
             let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
             let keys = commands::keys_of(command, &args);
             return run_once(txn, self.id.as_deref(), &keys, |txn| txn.execute(command, &args, run));
+        }
+        if self.is_read() {
+            txn.isolation = Isolation::Strong;
         }
         let replies = run_queue(txn, &queue, &Room::for_reply(FORWARDED), &mut Lookups::default())?;
         Ok(Reply::Array(replies.into_iter().map(|reply| reply.unwrap_or(Reply::Nil)).collect()))

@@ -97,5 +97,5 @@ pub use shard_route::{Combine, Divided, Scan, ShardRoute, ToOwner, Watch, Words}
 pub use streams::{is_total as is_stream_total, readable as readable_stream_op, unpacked as texts_of_entry};
 pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use tracking::{Invalidations, Tracker, TrackingMode, TrackingOptions};
-pub use txn::{CopyMarker, Expiry, Part, Removable, Txn};
+pub use txn::{CopyMarker, Expiry, KeyUses, Part, Removable, Txn};
 pub use view::{Beyond, Lookups, ScoreSpan, View, key_state};

@@ -10,6 +10,7 @@ use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_crdt::Kind;
 use lc_policy::{Table, Writers};
 
+use crate::coordination::Isolation;
 use crate::forwarded_write::shown;
 use crate::{Error, Reply, Txn, View};
 
@@ -124,7 +125,12 @@ impl Lock {
 
     /// Whether `attempt` can become a holder, or is one.
     pub fn admits(&self, mode: LockMode, attempt: AttemptId) -> bool {
-        self.is_held_by(attempt) || !self.mode.conflicts_with(mode) && self.holders.len() < HOLDERS_MAX
+        self.is_held_by(attempt) || self.has_room_for(mode)
+    }
+
+    /// Whether a further attempt can become a holder.
+    pub fn has_room_for(&self, mode: LockMode) -> bool {
+        !self.mode.conflicts_with(mode) && self.holders.len() < HOLDERS_MAX
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -210,6 +216,11 @@ impl View<'_> {
         let decoded = |(field, value): (Bytes, Bytes)| Ok((field.slice(field.len().min(1)..), Lock::decode(value)?));
         let locks: Result<_, Malformed> = self.pairs(&table.locks_key())?.into_iter().map(decoded).collect();
         locks.map_err(|malformed| Error::Rows(malformed.into()))
+    }
+
+    /// Fails if another transaction has locked one of these keys for writing, unless this view ignores locks.
+    pub(crate) fn check_readable(&self, keys: &[&[u8]]) -> Result<(), Error> {
+        if self.isolation() == Isolation::Weak { Ok(()) } else { self.check_unlocked(keys, LockMode::Shared) }
     }
 
     /// Fails if another transaction has locked one of these keys against this use.

@@ -12,6 +12,7 @@ mod trace_parent;
 mod tracking;
 mod transaction;
 mod waiting;
+mod watching;
 
 use std::collections::BTreeSet;
 
@@ -24,6 +25,7 @@ use crate::arguments::{Args, is};
 use crate::channel_scope::literal_prefix;
 use crate::command_spec::{Command, Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, ReadRequirement, Work, held_here};
+use crate::coordination::Isolation;
 use crate::databases::{self, Named};
 use crate::routing::Routing;
 use crate::{Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
@@ -98,10 +100,7 @@ pub struct Session {
     queue_broken: bool,
     queued_bytes: usize,
     watched: Vec<(Bytes, WatchStamp)>,
-    /// Watched keys that one node decides, with their state when they were watched.
-    watched_states: Vec<(Bytes, u128)>,
-    /// The vector that was applied here when the first of them was watched.
-    watched_since: VersionVector,
+    confirmation: watching::Confirmation,
     /// The connection's subscriptions.
     pub(crate) subscribed: [BTreeSet<Bytes>; Topic::ALL.len()],
     /// Set after `CLIENT TRACKING ON`.
@@ -483,10 +482,12 @@ impl Session {
             }
             Run::Read(run) => {
                 let promises = dials.read != Read::Eventual;
-                let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
                 if dials.read == Read::Strong {
+                    let run =
+                        &mut |view: &View<'_>| bounded_at(Isolation::Strong, view, bounds, |view| run(view, args));
                     return self.read_latest(engine, (command, args), keys, dials, run);
                 }
+                let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
                 if let Some(outcome) = self.read_within(engine, sought(command, args), keys, promises, run) {
                     return outcome;
                 }
@@ -731,8 +732,17 @@ fn bounded(
     bounds: Bounds,
     run: impl FnOnce(&View<'_>) -> Result<Reply, Error>,
 ) -> Result<Reply, Error> {
+    bounded_at(view.isolation(), view, bounds, run)
+}
+
+fn bounded_at(
+    isolation: Isolation,
+    view: &View<'_>,
+    bounds: Bounds,
+    run: impl FnOnce(&View<'_>) -> Result<Reply, Error>,
+) -> Result<Reply, Error> {
     let room = Room::for_reply(bounds);
-    let within = view.within(&room);
+    let within = view.within(&room).isolated(isolation);
     let outcome = run(&within);
     view.add_lookups(within.lookups());
     let reply = outcome?;

@@ -13,6 +13,7 @@ use lc_crdt::{
 use lc_policy::{Tables, table_of};
 
 use crate::arguments::float;
+use crate::coordination::Isolation;
 use crate::forwarded_write::kept;
 use crate::quotas::QuotaContext;
 use crate::reply_scope::ReplyScope;
@@ -22,6 +23,7 @@ use crate::{AttemptId, Bounds, Error, Lookups, Message, Reply, Room, View};
 mod events;
 mod field_expiry;
 mod global_copies;
+mod key_uses;
 mod lists;
 mod parts;
 mod patches;
@@ -29,6 +31,7 @@ mod rewriting;
 mod streams;
 
 pub use field_expiry::Removable;
+pub use key_uses::KeyUses;
 pub use parts::{CopyMarker, Part};
 pub(crate) use streams::Kept;
 
@@ -57,6 +60,9 @@ pub struct Txn<'a> {
     pub(crate) reply_scope: ReplyScope,
     /// Set if this is a transaction over several primaries.
     attempt: Option<Box<AttemptId>>,
+    pub(crate) isolation: Isolation,
+    /// Set while the owner wants to know how the commands use their keys.
+    key_uses: Option<Box<KeyUses>>,
     /// True if any table has `partitioned=on` or global fields.
     has_write_rules: bool,
     /// The global copy whose type this entry has set last.
@@ -104,6 +110,8 @@ impl<'a> Txn<'a> {
             has_placements: false,
             reply_scope: ReplyScope::default(),
             attempt: None,
+            isolation: Isolation::Write,
+            key_uses: None,
             has_write_rules: false,
             typed_copy: None,
             events: None,
@@ -194,7 +202,8 @@ impl<'a> Txn<'a> {
         let view = view.with_quotas(self.quotas);
         match self.tables {
             Some(tables) => {
-                view.under(tables).unlisting(&self.reply_scope.unlisted).in_attempt(self.attempt.as_deref())
+                let view = view.under(tables).unlisting(&self.reply_scope.unlisted);
+                view.in_attempt(self.attempt.as_deref()).isolated(self.isolation)
             }
             None => view,
         }

@@ -12,6 +12,7 @@ use lc_crdt::{
 
 use lc_policy::{Tables, is_mark};
 
+use crate::coordination::Isolation;
 use crate::quotas::QuotaContext;
 use crate::{AttemptId, Error, Room};
 
@@ -52,6 +53,7 @@ pub struct View<'a> {
     room: Option<&'a Room>,
     beyond: Option<Box<Beyond>>,
     attempt: Option<&'a AttemptId>,
+    isolation: Isolation,
     quotas: Option<&'a QuotaContext>,
     lookups: StdCell<Lookups>,
     /// The addresses of the last keys that were looked up, so that a command that reads a key twice counts it once.
@@ -95,6 +97,7 @@ impl<'a> View<'a> {
             room: None,
             beyond: None,
             attempt: None,
+            isolation: Isolation::Weak,
             quotas: None,
             lookups: StdCell::default(),
             looked_up: StdCell::default(),
@@ -126,8 +129,17 @@ impl<'a> View<'a> {
     /// The same view, whose key listings leave out the tables with these names.
     pub(crate) fn leaving_out<'b>(&'b self, unlisted: &'b [String]) -> View<'b> {
         let random = StdCell::new(self.random.get());
-        let (tables, room, attempt) = (self.tables, self.room, self.attempt);
-        View { random, tables, unlisted, room, attempt, quotas: self.quotas, ..View::new(self.rows, self.now_ms, 0) }
+        let View { tables, room, attempt, isolation, quotas, .. } = *self;
+        View { random, tables, unlisted, room, attempt, isolation, quotas, ..View::new(self.rows, self.now_ms, 0) }
+    }
+
+    /// Sets how current the values must be.
+    pub(crate) fn isolated(self, isolation: Isolation) -> View<'a> {
+        View { isolation, ..self }
+    }
+
+    pub(crate) fn isolation(&self) -> Isolation {
+        self.isolation
     }
 
     /// Sets the transaction over several primaries that is reading.

@@ -1,7 +1,6 @@
 //! Writes that another node decides: a session passes them on instead of running them.
 
 use bytes::Bytes;
-use lc_core::VersionVector;
 use lc_policy::{Ack, Primary, Read};
 
 use super::{Session, refs};
@@ -128,20 +127,6 @@ impl Session {
         self.once.or(self.overrides).ack
     }
 
-    /// `WATCH` of a key that one node decides, be it this one: the state that this region shows is what the client goes by, wherever its transaction is
-    /// decided then.
-    pub(super) fn watch_state(&mut self, engine: &mut dyn Engine, key: &[u8]) -> Result<(), Error> {
-        if engine.all_plain() || primary_of(&engine.tables(), &[key])? == Primary::Anybody {
-            return Ok(());
-        }
-        if self.watched_states.is_empty() {
-            self.watched_since = engine.applied();
-        }
-        let state = engine.key_state(key)?;
-        self.watched_states.push((Bytes::copy_from_slice(key), state));
-        Ok(())
-    }
-
     /// The queued transaction, if another node decides it. Commands about the connection stay here. `keys` are those of the queued commands.
     ///
     /// # Errors
@@ -163,9 +148,8 @@ impl Session {
         {
             return Ok(None);
         }
-        let watched = self.watched.iter().map(|(key, _)| key.as_ref());
-        let decided: Vec<&[u8]> = watched.filter(|key| tables.primary(key) != Ok(Primary::Anybody)).collect();
-        let keys = &[keys, &decided].concat();
+        let mut watched = self.watched_with_home(&tables);
+        let keys = &[keys, &watched].concat();
         // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
         let is_local = match writes {
             _ if was_refused || self.routing.may_have_run() => false,
@@ -178,29 +162,15 @@ impl Session {
         if is_local {
             return Ok(None);
         }
-        // Keys that every region decides are watched here; the deciding node may not have heard of their changes yet.
-        if !self.routing.may_have_run() && !engine.is_unchanged(&self.watched) {
-            if !decided.is_empty() {
-                // The reply waits until the change is committed.
-                engine.read(&decided, &mut |_| Ok(Reply::Nil))?;
-            }
-            return Ok(Some(Elsewhere::Changed));
+        // Keys without a home are watched here, because a primary may lack their changes. A transaction that has only
+        // such keys stays on this node, and they can change while it waits.
+        if primary_of(&tables, keys) == Ok(Primary::Anybody) {
+            watched = self.watched.iter().map(|(key, _)| key.as_ref()).collect();
         }
-        let state = |key: &&[u8]| self.watched_states.iter().find(|(watched, _)| watched == key).cloned();
-        // A key without a state got its home after it was watched.
-        let Some(watched) = decided.iter().map(state).collect::<Option<Vec<_>>>() else {
-            return Ok(Some(Elsewhere::Changed));
-        };
-        let seen = if watched.is_empty() { VersionVector::new() } else { self.watched_since.clone() };
+        let Some(watching) = self.watching(engine, &watched)? else { return Ok(Some(Elsewhere::Changed)) };
         let queue = queue.iter().filter(|queued| is_of_records(queued));
         let commands: Vec<_> = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
-        Ok(Some(Elsewhere::Write(Box::new(ForwardedWrite {
-            commands: commands.into(),
-            is_transaction: true,
-            seen,
-            watched,
-            ..ForwardedWrite::default()
-        }))))
+        Ok(Some(Elsewhere::Write(Box::new(ForwardedWrite { commands: commands.into(), ..watching }))))
     }
 
     /// The reply of `EXEC` from the replies of the commands that another node ran.
@@ -219,7 +189,7 @@ impl Session {
 }
 
 /// Whether this node can serve a strong read of these keys now.
-fn has_latest(engine: &mut dyn Engine, keys: &[&[u8]]) -> Result<bool, Error> {
+pub(super) fn has_latest(engine: &mut dyn Engine, keys: &[&[u8]]) -> Result<bool, Error> {
     if primary_of(&engine.tables(), keys) == Ok(Primary::Anybody) {
         return Err(Error::caller(NO_LATEST));
     }

@@ -5,14 +5,16 @@ use lc_core::limits::{ENTRY_BYTES_MAX, KEY_BYTES_MAX};
 
 use super::engine::{Engine, WatchStamp};
 use super::forwarding::Elsewhere;
+use super::watching::Confirmation;
 use super::{Session, bounded, counted, publish_all, refs};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group, Run};
 use crate::commands::pubsub::publish::message;
 use crate::consistency::{AckRequirement, Dials};
+use crate::coordination::Isolation;
 use crate::databases::unnamed;
 use crate::forwarded_write::again_for;
-use crate::{Again, Error, ForwardedWrite, LockMode, Lookups, Reply, Room, Txn, View, commands};
+use crate::{Again, Error, ForwardedWrite, Lookups, Reply, Room, Txn, View, commands, primary_of};
 
 /// A command that waits for `EXEC`.
 pub struct Queued {
@@ -53,10 +55,11 @@ pub(crate) fn run_one(
     lookups: &mut Lookups,
 ) -> Result<Option<Reply>, Error> {
     if txn.view().may_have_locks() {
-        txn.view().check_unlocked(&commands::keys_of(command, args), LockMode::Shared)?;
+        txn.view().check_readable(&commands::keys_of(command, args))?;
     }
     match command.run {
         Run::Read(run) => {
+            txn.note_key_uses(command, args, false);
             let (bounds, view) = (*txn.bounds(), txn.view());
             let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
             reply_of(counted(&view, lookups, run))
@@ -89,18 +92,9 @@ fn reply_of(outcome: Result<Reply, Error>) -> Result<Option<Reply>, Error> {
 /// The way in which a transaction runs.
 pub(super) enum Prepared {
     /// It runs here, and its reply waits for these acknowledgements.
-    Here(Option<AckRequirement>),
+    Here(Option<AckRequirement>, Isolation),
     /// Another node decides such writes, and has run it.
     Done(Reply),
-}
-
-impl Prepared {
-    fn ack_requirement(self) -> Option<AckRequirement> {
-        match self {
-            Prepared::Here(ack_requirement) => ack_requirement,
-            Prepared::Done(_) => None,
-        }
-    }
 }
 
 /// Most keys that one connection may watch, because every new key is compared with all others.
@@ -170,7 +164,9 @@ impl Session {
                 if key.len() > KEY_BYTES_MAX {
                     return Err(Error::TooLarge { what: "key", bytes: key.len(), max: KEY_BYTES_MAX });
                 }
-                self.watch_state(engine, key)?;
+                if !engine.all_plain() {
+                    primary_of(&engine.tables(), &[key])?;
+                }
                 self.watched.push((Bytes::copy_from_slice(key), engine.watch(key)));
             }
         }
@@ -179,7 +175,7 @@ impl Session {
 
     /// `UNWATCH`.
     pub(crate) fn unwatch(&mut self, engine: &mut dyn Engine) {
-        self.watched_states.clear();
+        self.confirmation = Confirmation::Due;
         engine.unwatch(&std::mem::take(&mut self.watched));
     }
 
@@ -190,11 +186,12 @@ impl Session {
 
     fn attempt_exec(&mut self, engine: &mut dyn Engine, may_repeat: bool) -> Result<Reply, Error> {
         let plain = self.is_plain(engine);
-        let ack_requirement = match self.queue {
+        let (ack_requirement, isolation) = match self.queue {
             Some(_) if !self.queue_broken && !plain => match self.prepare_exec(engine, !may_repeat) {
                 // After `Later` the same EXEC is executed again. Any other refusal ends the transaction, as the client
                 // will believe.
-                Err(error) if error != Error::Later => {
+                Err(Error::Later) => return Err(Error::Later),
+                Err(error) => {
                     self.discard(engine);
                     return Err(error);
                 }
@@ -203,16 +200,16 @@ impl Session {
                     self.discard(engine);
                     return Ok(self.joined(engine, &queue, reply));
                 }
-                prepared => prepared?.ack_requirement(),
+                Ok(Prepared::Here(ack_requirement, isolation)) => (ack_requirement, isolation),
             },
-            _ => None,
+            _ => (None, Isolation::Write),
         };
         let queue = self.queue.take().ok_or(Error::caller("EXEC without MULTI"))?;
         let watched = std::mem::take(&mut self.watched);
         let broken = std::mem::take(&mut self.queue_broken);
         self.queued_bytes = 0;
         ack_requirement.into_iter().for_each(|ack_requirement| engine.ack_requirement(ack_requirement));
-        let outcome = if broken { Err(Error::ExecAbort) } else { self.exec_queue(engine, &watched, &queue) };
+        let outcome = if broken { Err(Error::ExecAbort) } else { self.exec_queue(engine, &watched, &queue, isolation) };
         if outcome == Err(Error::Later) {
             // Nothing was decided, and the same EXEC is executed again.
             (self.queue, self.watched) = (Some(queue), watched);
@@ -225,7 +222,7 @@ impl Session {
             return self.attempt_exec(engine, false);
         }
         self.names_in = self.database;
-        self.watched_states.clear();
+        self.confirmation = Confirmation::Due;
         engine.unwatch(&watched);
         outcome
     }
@@ -249,6 +246,10 @@ impl Session {
             }
             dials => dials?,
         };
+        let isolation = self.isolation_of_queue(&keys, &dials);
+        if !self.confirm_watched(engine, isolation == Isolation::Weak)? {
+            return Ok(Prepared::Done(Reply::NilArray));
+        }
         let reply = match self.transaction_elsewhere(engine, &keys, was_refused)? {
             None => None,
             Some(Elsewhere::Changed) => Some(Reply::NilArray),
@@ -268,9 +269,8 @@ impl Session {
         }
         let ack_requirement = dials.ack_requirement(engine.region(), engine.zone_count())?;
         let mut requirement = dials.require(&self.required, &keys, true)?;
-        let only_reads = self.queue.iter().flatten().all(|queued| !queued.command.run.writes());
         if let lc_policy::Read::Bounded(ms) = dials.read
-            && only_reads
+            && isolation == Isolation::Weak
             && !keys.is_empty()
         {
             requirement.fresh_ms = Some(ms);
@@ -279,7 +279,15 @@ impl Session {
         if !requirement.is_empty() {
             self.ask(requirement, engine)?;
         }
-        Ok(Prepared::Here(ack_requirement))
+        Ok(Prepared::Here(ack_requirement, isolation))
+    }
+
+    fn isolation_of_queue(&self, keys: &[&[u8]], dials: &Dials) -> Isolation {
+        match self.queue.iter().flatten().any(|queued| queued.command.run.writes()) {
+            true => Isolation::Write,
+            false if dials.read == lc_policy::Read::Strong && !keys.is_empty() => Isolation::Strong,
+            false => Isolation::Weak,
+        }
     }
 
     /// Runs a transaction that was forwarded to a failed primary, after this node has been promoted.
@@ -312,13 +320,15 @@ impl Session {
         engine: &mut dyn Engine,
         watched: &[(Bytes, WatchStamp)],
         queue: &[Queued],
+        isolation: Isolation,
     ) -> Result<Reply, Error> {
         // Commands about the connection do not touch records, so they are answered after the entry is decided.
         let (mut replies, mut lookups, mut messages) = (Vec::new(), Lookups::default(), Vec::new());
         let bounds = engine.host().bounds();
         let outcome = engine.write_if_unchanged(watched, &mut |txn| {
             txn.bound(bounds);
-            watched.iter().try_for_each(|(key, _)| txn.view().check_unlocked(&[key], LockMode::Shared))?;
+            txn.isolation = isolation;
+            watched.iter().try_for_each(|(key, _)| txn.view().check_readable(&[key]))?;
             lookups = Lookups::default();
             replies = run_queue(txn, queue, &Room::for_reply(bounds), &mut lookups)?;
             lookups.add(txn.lookups());

@@ -31,7 +31,10 @@ impl Txn<'_> {
     /// Runs the function of a command that writes.
     #[inline]
     pub(crate) fn execute(&mut self, command: &Command, args: Args<'_>, run: Write) -> Result<Reply, Error> {
-        let reply = run(self, args)?;
+        let before = self.ops.len();
+        let outcome = run(self, args);
+        self.note_key_uses(command, args, self.ops.len() > before);
+        let reply = outcome?;
         if self.events.is_some() {
             self.collect_events(command, args);
         }

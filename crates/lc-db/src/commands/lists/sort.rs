@@ -8,6 +8,7 @@ use bytes::Bytes;
 use lc_crdt::{Kind, Number};
 
 use crate::arguments::{Args, int, is, shown};
+use crate::coordination::check_undeclared;
 use crate::lists::End;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, ScoreSpan, Txn, View};
 
@@ -214,6 +215,10 @@ fn named(view: &View<'_>, sorted: &[u8], pattern: &[u8], element: &[u8]) -> Resu
             "{} belongs to table {table}, which has its own dials; use it to sort a key of that table, or read it separately",
             shown(&key)
         )));
+    }
+    // A key that names no home cannot have been written.
+    if view.tables().is_some_and(|tables| tables.primary(&key).is_ok()) {
+        check_undeclared(view, &[&key], &[sorted], false)?;
     }
     let found = match field {
         Some(field) => view.field(&key, field),

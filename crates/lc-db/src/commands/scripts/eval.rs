@@ -12,7 +12,7 @@ use super::values::{check_depth, reply_of, value_of};
 use crate::arguments::{Args, database, int, shown};
 use crate::commands::pubsub::publish;
 use crate::commands::server::time;
-use crate::coordination::{check_strong_unlocked, check_undeclared};
+use crate::coordination::check_undeclared;
 use crate::databases::{self, Named};
 use crate::permissions::ScriptScope;
 use crate::session::run_one;
@@ -187,7 +187,6 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
             check_in_script(view, command, args, &named)?;
             check_unnamed(view, &used, &named)?;
             check_undeclared(view, &used, &named, false)?;
-            check_strong_unlocked(view, &used)?;
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(view.now_ms())),
                 Run::Read(_) if command.group != Group::Scripts => {

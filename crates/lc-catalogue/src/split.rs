@@ -12,6 +12,9 @@ pub(crate) struct Splits {
     pub running: Option<Split>,
     /// For the version of each completed split, the nodes that it put into the other shard.
     pub completed: BTreeMap<u64, BTreeSet<u16>>,
+    /// For each replica that a split has put into another shard, the replica that has inherited its shares of quotas.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub heirs: BTreeMap<u16, u16>,
 }
 
 impl Splits {

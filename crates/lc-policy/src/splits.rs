@@ -1,6 +1,6 @@
 //! The splits of a shard, as the data path sees them.
 
-use lc_core::VersionVector;
+use lc_core::{ReplicaId, VersionVector};
 
 /// The running split of a node's shard, and its last one.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -9,6 +9,8 @@ pub struct Splits {
     pub pause: Option<SplitPause>,
     /// The catalogue version at which the last completed split began; 0: the shard was never split.
     pub last_version: u64,
+    /// Each replica that a split has put into another shard, and the replica that has inherited its shares of quotas.
+    pub heirs: Vec<(ReplicaId, ReplicaId)>,
 }
 
 /// A split whose outcome is not in force on this node yet.

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::{NodeId, ReplicaId, Slot};
+use lc_core::{Level, NodeId, ReplicaId, Slot};
 use lc_policy::{Shard, SplitPause, Writers};
 
 use super::sharding::refused;
@@ -82,7 +82,8 @@ impl Catalogue {
             SplitPause { version: split.version, cut: self.have_all_stopped(split).then(|| cut.collect()) }
         };
         let last_version = self.splits.completed.keys().next_back().copied().unwrap_or(0);
-        lc_policy::Splits { pause: self.split().map(pause), last_version }
+        let heirs = self.splits.heirs.iter().map(|(gone, heir)| (ReplicaId(*gone), ReplicaId(*heir))).collect();
+        lc_policy::Splits { pause: self.split().map(pause), last_version, heirs }
     }
 
     /// Refuses every change of a catalogue whose split is committed.
@@ -233,12 +234,26 @@ impl Catalogue {
         numbers.find(is_free).ok_or_else(|| refused(format!("a cluster has at most {} shards", Shard::COUNT_MAX)))
     }
 
+    /// Gives the quota shares of a node of the other half, and those that it has inherited, to a node of its region.
+    /// Only the present incarnations count: the cut has all their sales, and may lack those of earlier ones.
+    fn name_heir(&mut self, gone: NodeId) {
+        let replica = |node: &crate::Node| ReplicaId::new(node.id, node.incarnation).0;
+        let Some(gone) = self.node(gone) else { return };
+        let Some(heir) = self.active_nodes().find(|node| node.region == gone.region).map(replica) else { return };
+        let gone = replica(gone);
+        self.splits.heirs.values_mut().filter(|earlier| **earlier == gone).for_each(|earlier| *earlier = heir);
+        self.splits.heirs.insert(gone, heir);
+    }
+
     /// One half, without its hint about the other half. It must not depend on `stopped` or `confirmed`.
     fn divided(&self, split: &Split, leaves: bool) -> Catalogue {
         let mut half = self.clone();
         let active: BTreeSet<u16> = self.active_nodes().map(|node| node.id.0).collect();
         let gone: BTreeSet<u16> = active.iter().copied().filter(|id| split.nodes.contains(id) != leaves).collect();
         gone.iter().for_each(|node| half.retire(NodeId(*node), split.at_ms));
+        if self.level() >= Level::LIFECYCLE {
+            gone.iter().for_each(|node| half.name_heir(NodeId(*node)));
+        }
         half.splits.running = None;
         half.splits.completed.insert(split.version, gone);
         half.version = split.version + REPORTS_MAX;

@@ -56,13 +56,15 @@ pub(super) struct Demand {
     pub need_at_ms: u64,
 }
 
-/// Everything that one replica records about a quota. Only that replica writes it.
+/// Everything that one replica records about a quota. Only that replica writes it, or after a split its heir.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Account {
     /// The units per window of a rate limit; 0 for a counter.
     pub limit: u64,
     pub demand: Demand,
     pub ledgers: BTreeMap<Pool, Ledger>,
+    /// Set if the account has a transfer to this heir that is not stored yet.
+    pub unsaved_for: Option<ReplicaId>,
 }
 
 impl Definition {
@@ -115,7 +117,7 @@ impl Account {
             ledgers.insert(pool, Ledger { claimed, added, spent, forfeited, confirmed, transferred, written_off });
         }
         reader.end("quota")?;
-        Ok(Account { limit, demand: Demand { at_ms, recent, last, need, need_at_ms }, ledgers })
+        Ok(Account { limit, demand: Demand { at_ms, recent, last, need, need_at_ms }, ledgers, unsaved_for: None })
     }
 
     /// Whether these are the bytes of an account that asks for units.
@@ -189,8 +191,8 @@ mod tests {
         let ledger =
             Ledger { claimed: 10, added: 11, spent: 12, forfeited: 13, confirmed: 14, transferred, written_off };
         let demand = Demand { at_ms: 1, recent: 2, last: 3, need: 4, need_at_ms: 5 };
-        let account =
-            Account { limit: 100, demand, ledgers: [(Pool::Window { start_ms: 7, length_ms: 8 }, ledger)].into() };
+        let ledgers = [(Pool::Window { start_ms: 7, length_ms: 8 }, ledger)].into();
+        let account = Account { limit: 100, demand, ledgers, unsaved_for: None };
         assert_eq!((&definition.encode()[..], &account.encode()[..]), (DEFINITION_1, ACCOUNT_1));
         assert_eq!(Definition::decode(Bytes::from_static(DEFINITION_1)), Ok(definition));
         assert_eq!(Account::decode(Bytes::from_static(ACCOUNT_1)), Ok(account));

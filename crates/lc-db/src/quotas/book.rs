@@ -9,6 +9,9 @@ use super::account::{Account, Ledger, Pool, Units};
 /// The accounts of a quota, by their only writer.
 pub(super) type Accounts = BTreeMap<ReplicaId, Account>;
 
+/// Each replica that a split has put into another shard, and the replica that has inherited its shares.
+pub(super) type Heirs = Vec<(ReplicaId, ReplicaId)>;
+
 /// The shares of a counter, or of one window.
 pub(super) struct Book {
     pub accounts: Accounts,
@@ -43,6 +46,19 @@ impl Book {
             }
         }
         book
+    }
+
+    /// Transfers the shares of the replicas in other shards to their heirs. Those replicas never write this quota again,
+    /// and the split has brought all their writes here, so every node computes the same transfers. Only the heir stores
+    /// them, together with its own account.
+    pub(super) fn inherited(mut self, heirs: &[(ReplicaId, ReplicaId)]) -> Book {
+        for &(gone, heir) in heirs {
+            let units = self.share(gone);
+            if units > 0 && self.transfer(gone, heir, units) {
+                self.accounts.entry(gone).or_default().unsaved_for = Some(heir);
+            }
+        }
+        self
     }
 
     /// The units that a replica may still use.

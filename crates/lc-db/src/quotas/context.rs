@@ -8,6 +8,7 @@ use lc_crdt::{Kind, Op};
 use parking_lot::{Mutex, RwLock};
 
 use super::account::Account;
+use super::book::Heirs;
 
 /// A node of the cluster, in its latest known incarnation.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,6 +36,7 @@ impl Holder {
 #[derive(Default)]
 pub struct QuotaContext {
     holders: RwLock<Vec<Holder>>,
+    heirs: RwLock<Heirs>,
     /// Quotas with a refused request, and other changed quotas.
     queues: Mutex<[Queue; 2]>,
 }
@@ -52,6 +54,15 @@ impl QuotaContext {
     pub fn set_holders(&self, mut holders: Vec<Holder>) {
         holders.sort_by_key(|holder| holder.replica.node());
         *self.holders.write() = holders;
+    }
+
+    /// Replaces the replicas that a split has put into another shard, each with the heir of its shares.
+    pub fn set_heirs(&self, heirs: Vec<(ReplicaId, ReplicaId)>) {
+        *self.heirs.write() = heirs;
+    }
+
+    pub(super) fn heirs(&self) -> Heirs {
+        self.heirs.read().clone()
     }
 
     /// The nodes in the regions that `is_held_in` accepts, by node id.

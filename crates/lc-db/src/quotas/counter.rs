@@ -9,7 +9,7 @@ use super::account::{Definition, Pool};
 use super::allocation::share_out;
 use super::book::{Book, equal_shares};
 use super::context::Holder;
-use super::stored::{Stored, own_account, queue, reachable, write_account, write_definition, writer};
+use super::stored::{Stored, own_account, queue, reachable, write_accounts, write_definition, writer};
 use crate::{Error, Reply, Txn, View};
 
 /// A counter that exists.
@@ -24,10 +24,10 @@ impl Counter {
         if stored.is_rate_limit() {
             return Err(Error::WrongType);
         }
-        let Stored { definitions, accounts, holders, .. } = stored;
+        let Stored { definitions, accounts, holders, heirs, .. } = stored;
         let pools: Vec<Pool> = definitions.iter().map(|definition| definition.pool).collect();
         let Some(first) = definitions.first() else { return Ok(None) };
-        Ok(Some(Counter { book: Book::new(accounts, pools.clone(), &first.shares), holders, pools }))
+        Ok(Some(Counter { book: Book::new(accounts, pools.clone(), &first.shares).inherited(&heirs), holders, pools }))
     }
 
     fn for_write(txn: &Txn<'_>, key: &[u8]) -> Result<Counter, Error> {
@@ -40,7 +40,7 @@ impl Counter {
         let account = own_account(&mut self.book.accounts, writer(txn));
         account.ledgers.retain(|pool, _| self.pools.contains(pool));
         account.limit = 0;
-        write_account(txn, key, account)
+        write_accounts(txn, key, &self.book.accounts)
     }
 
     fn holder(&self, replica: ReplicaId) -> Option<&Holder> {

@@ -9,7 +9,7 @@ use super::account::Pool;
 use super::allocation::share_out;
 use super::book::{Accounts, Book, equal_shares};
 use super::context::Holder;
-use super::stored::{Stored, own_account, queue, reachable, write_account, writer};
+use super::stored::{Stored, own_account, queue, reachable, write_accounts, writer};
 use crate::{Error, Txn};
 
 /// At most `limit` units in each window of `length_ms`.
@@ -39,8 +39,9 @@ impl Rule {
         Pool::Window { start_ms: self.start_ms(at_ms), length_ms: self.length_ms }
     }
 
-    fn book(self, accounts: Accounts, holders: &[Holder], at_ms: u64) -> Book {
-        Book::new(accounts, vec![self.pool(at_ms)], &equal_shares(self.limit, holders.iter().map(|it| it.replica)))
+    fn book(self, accounts: Accounts, holders: &[Holder], heirs: &[(ReplicaId, ReplicaId)], at_ms: u64) -> Book {
+        let shares = equal_shares(self.limit, holders.iter().map(|it| it.replica));
+        Book::new(accounts, vec![self.pool(at_ms)], &shares).inherited(heirs)
     }
 
     /// The rule of a replica's account, unless all its windows are over.
@@ -57,7 +58,8 @@ impl Rule {
 
 /// Takes units from the local share of the current window. A refusal takes nothing.
 pub(crate) fn take(txn: &mut Txn<'_>, key: &[u8], rule: Rule, units: u64) -> Result<Verdict, Error> {
-    let (Stored { definitions, accounts, holders, .. }, (me, now_ms)) = (Stored::for_write(txn, key)?, writer(txn));
+    let (Stored { definitions, accounts, holders, heirs, .. }, (me, now_ms)) =
+        (Stored::for_write(txn, key)?, writer(txn));
     if !definitions.is_empty() {
         return Err(Error::WrongType);
     }
@@ -66,7 +68,7 @@ pub(crate) fn take(txn: &mut Txn<'_>, key: &[u8], rule: Rule, units: u64) -> Res
             "the rate limit is in use with a window of {length_ms} ms; use a separate key for each window length"
         )));
     }
-    let mut book = rule.book(accounts, &holders, now_ms);
+    let mut book = rule.book(accounts, &holders, &heirs, now_ms);
     let remaining = book.available().min(rule.limit.saturating_sub(book.spent()));
     let reset_after_ms = rule.start_ms(now_ms) + rule.length_ms - now_ms;
     if remaining < units {
@@ -86,9 +88,9 @@ pub(crate) fn take(txn: &mut Txn<'_>, key: &[u8], rule: Rule, units: u64) -> Res
 }
 
 pub(super) fn rebalance(txn: &mut Txn<'_>, key: &[u8], stored: Stored, refused: u64) -> Result<(), Error> {
-    let (Stored { accounts, holders, .. }, (me, now_ms)) = (stored, writer(txn));
+    let (Stored { accounts, holders, heirs, .. }, (me, now_ms)) = (stored, writer(txn));
     let Some(rule) = rule_in_use(&accounts, me, now_ms) else { return Ok(()) };
-    let (mut book, mut has_changed) = (rule.book(accounts, &holders, now_ms), false);
+    let (mut book, mut has_changed) = (rule.book(accounts, &holders, &heirs, now_ms), false);
     book.settle(me);
     if refused > book.share(me) {
         has_changed = own_account(&mut book.accounts, (me, now_ms)).demand.refuse(refused, now_ms);
@@ -99,7 +101,7 @@ pub(super) fn rebalance(txn: &mut Txn<'_>, key: &[u8], stored: Stored, refused: 
     let mut accounts = book.accounts;
     // Otherwise a busy node would start every window with an equal share, and wait for more.
     if next_ms - now_ms <= PREPARE_MS {
-        let mut next = rule.book(accounts, &holders, next_ms);
+        let mut next = rule.book(accounts, &holders, &heirs, next_ms);
         has_changed |= share_out(&mut next, me, &reachable, rule.length_ms);
         accounts = next.accounts;
     }
@@ -108,11 +110,11 @@ pub(super) fn rebalance(txn: &mut Txn<'_>, key: &[u8], stored: Stored, refused: 
 
 /// Records the rule of a refused request, so that other nodes can transfer units before this node has used any.
 pub(crate) fn announce(txn: &mut Txn<'_>, key: &[u8], rule: Rule) -> Result<(), Error> {
-    let (Stored { accounts, holders, .. }, (me, now_ms)) = (Stored::for_write(txn, key)?, writer(txn));
+    let (Stored { accounts, holders, heirs, .. }, (me, now_ms)) = (Stored::for_write(txn, key)?, writer(txn));
     if Rule::of(&accounts, me, now_ms).is_some_and(|own| own.limit == rule.limit) {
         return Ok(());
     }
-    let mut book = rule.book(accounts, &holders, now_ms);
+    let mut book = rule.book(accounts, &holders, &heirs, now_ms);
     book.settle(me);
     save(txn, key, book.accounts, rule)
 }
@@ -131,9 +133,9 @@ fn save(txn: &mut Txn<'_>, key: &[u8], mut accounts: Accounts, rule: Rule) -> Re
     let (current, next) = (rule.pool(now_ms), rule.pool(now_ms + rule.length_ms));
     account.ledgers.retain(|pool, _| [current, next].contains(pool));
     account.limit = rule.limit;
-    write_account(txn, key, account)?;
-    // Every write sets the expiry, so that an account that survives a concurrent removal expires too.
     let windows = if account.ledgers.contains_key(&next) { 2 } else { 1 };
+    write_accounts(txn, key, &accounts)?;
+    // Every write sets the expiry, so that an account that survives a concurrent removal expires too.
     let end_ms = rule.start_ms(now_ms) + windows * rule.length_ms + LINGER_MS;
     let known_ms = txn.view().head(key)?.and_then(|head| head.expires_ms());
     txn.expire(key, known_ms.max(Some(end_ms)))

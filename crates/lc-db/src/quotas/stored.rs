@@ -7,8 +7,8 @@ use lc_crdt::{Kind, RowError};
 use lc_policy::{Cache, Writers};
 
 use super::account::{Account, Definition};
-use super::book::Accounts;
-use super::context::Holder;
+use super::book::{Accounts, Heirs};
+use super::context::{Holder, QuotaContext};
 use crate::{Error, Txn, View};
 
 /// The elements of one key, and the nodes that store it.
@@ -19,6 +19,7 @@ pub(super) struct Stored {
     pub accounts: Accounts,
     /// Empty if the reader does not know the nodes.
     pub holders: Vec<Holder>,
+    pub heirs: Heirs,
     /// The writes of the definitions.
     created_by: Vec<Dot>,
 }
@@ -43,6 +44,7 @@ impl Stored {
         stored.definitions.sort_by_key(|definition| (Reverse(definition.total()), definition.pool));
         let is_held_in = |region: &str| view.tables().is_none_or(|tables| tables.of_key(key).is_held_in(region));
         stored.holders = view.quotas().map(|context| context.holders(is_held_in)).unwrap_or_default();
+        stored.heirs = view.quotas().map(QuotaContext::heirs).unwrap_or_default();
         Ok(stored)
     }
 
@@ -114,9 +116,13 @@ pub(super) fn own_account(accounts: &mut Accounts, (me, now_ms): (ReplicaId, u64
     account
 }
 
-pub(super) fn write_account(txn: &mut Txn<'_>, key: &[u8], account: &Account) -> Result<(), Error> {
-    let name = txn.stamp().dot.replica.0.to_be_bytes();
-    txn.put_element(key, Kind::Quota, &name, &account.encode()).map(drop)
+/// Stores the writer's account, and those whose shares it has just inherited.
+pub(super) fn write_accounts(txn: &mut Txn<'_>, key: &[u8], accounts: &Accounts) -> Result<(), Error> {
+    let me = txn.stamp().dot.replica;
+    for (owner, account) in accounts.iter().filter(|(owner, it)| **owner == me || it.unsaved_for == Some(me)) {
+        txn.put_element(key, Kind::Quota, &owner.0.to_be_bytes(), &account.encode())?;
+    }
+    Ok(())
 }
 
 /// The definition's name is empty and so comes first: a deletion in several steps removes it before any account.

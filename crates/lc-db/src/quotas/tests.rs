@@ -121,6 +121,42 @@ fn a_new_incarnation_does_not_inherit_the_share() {
     assert_eq!(renewed.run("QUOTA.WRITEOFF stock RETIRED"), "0");
 }
 
+/// Lima goes to another shard, and Paris inherits its shares.
+fn split_off_lima(all: &mut [Replica; 3]) {
+    settle(&mut all.each_mut());
+    for replica in &all[..2] {
+        replica.quotas.set_holders(replica.quotas.holders(|region| region != "lima"));
+        replica.quotas.set_heirs(vec![(ReplicaId(3), ReplicaId(1))]);
+    }
+}
+
+#[test]
+fn after_a_split_the_share_of_the_other_half_is_sold_exactly_once() {
+    let mut all = stocked(300);
+    assert_eq!(all[2].run("QUOTA.RESERVE stock 30"), "270");
+    split_off_lima(&mut all);
+    let [mut paris, mut tokyo, _] = all;
+    assert_has(tokyo.run("QUOTA.RESERVE stock 101"), &["NOSHARE", "has 100 of the 270 left (0 frozen)"]);
+    assert_eq!(tokyo.run("QUOTA.WRITEOFF stock RETIRED"), "0");
+    assert_eq!(tokyo.run("QUOTA.RESERVE stock 100"), "170");
+    assert_has(paris.run("QUOTA.RESERVE stock 171"), &["NOSHARE"]);
+    assert_eq!(paris.run("QUOTA.RESERVE stock 170"), "100");
+    settle(&mut [&mut paris, &mut tokyo]);
+    assert_has(paris.run("QUOTA.RESERVE stock"), &["SOLDOUT"]);
+    // A restored cluster knows of no heirs.
+    tokyo.quotas.set_heirs(Vec::new());
+    assert_has(tokyo.run("QUOTA.INFO stock"), &["total=300 ", "reserved=300 ", "available=0 "]);
+}
+
+#[test]
+fn after_a_split_a_rate_limit_keeps_the_rest_of_its_window() {
+    let mut all = regions();
+    assert!(all.iter_mut().all(|replica| replica.run("RATELIMIT api 30 1000").ends_with("allowed]")));
+    split_off_lima(&mut all);
+    assert_has(all[0].run("RATELIMIT api 30 1000 18"), &["allowed"]);
+    assert_has(all[0].run("RATELIMIT api 30 1000"), &["noshare"]);
+}
+
 #[test]
 fn a_deletion_wins_over_a_concurrent_sale_and_a_new_counter_starts_afresh() {
     for deletion in ["DEL stock", "FLUSHALL", "PEXPIRE stock 0"] {

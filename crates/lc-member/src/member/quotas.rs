@@ -15,6 +15,8 @@ pub(super) struct Quotas {
     context: Arc<QuotaContext>,
     /// The list that the context has, so that an unchanged list is not written again.
     holders: Vec<Holder>,
+    /// The same for the heirs.
+    heirs: Vec<(ReplicaId, ReplicaId)>,
 }
 
 impl Quotas {
@@ -24,8 +26,12 @@ impl Quotas {
 }
 
 impl Member {
-    /// Updates the list of nodes that can hold shares.
+    /// Updates the lists of the nodes that can hold shares, and of the heirs.
     pub(super) fn update_quota_holders(&mut self) {
+        if self.quotas.heirs != self.tables.splits().heirs {
+            self.quotas.heirs.clone_from(&self.tables.splits().heirs);
+            self.quotas.context.set_heirs(self.quotas.heirs.clone());
+        }
         let latest = |node: NodeId| {
             let writers = self.replicator.applied().iter().map(|(replica, _)| replica).filter(|it| it.node() == node);
             writers.max().unwrap_or_else(|| ReplicaId::new(node, 0))

@@ -18,12 +18,12 @@ fn tables(shard: Shard, splits: Splits) -> Arc<Tables> {
 }
 
 fn paused(cut: Option<VersionVector>) -> Arc<Tables> {
-    tables(Shard::WHOLE, Splits { pause: Some(SplitPause { version: SPLIT, cut }), last_version: 0 })
+    tables(Shard::WHOLE, Splits { pause: Some(SplitPause { version: SPLIT, cut }), ..Splits::default() })
 }
 
 fn half(number: u16) -> Arc<Tables> {
     let slots = SlotRange::part(number, 2).expect("one of two parts");
-    tables(Shard { number, slots }, Splits { pause: None, last_version: SPLIT })
+    tables(Shard { number, slots }, Splits { last_version: SPLIT, ..Splits::default() })
 }
 
 /// Stops all members, and returns once each has confirmed the cut.

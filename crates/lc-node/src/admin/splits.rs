@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use lc_api::splits::{NewSplit, ShardHalf, SplitResult};
 use lc_catalogue::{Catalogue, Change, Outcome, Split, SplitChange};
+use lc_core::Level;
 use lc_policy::Shard;
 
 use super::{Refusal, RefusalKind};
@@ -21,6 +22,11 @@ impl Node {
         let catalogue = self.control_plane.catalogue();
         let nodes = if request.nodes.is_empty() { catalogue.newer_half() } else { request.nodes.into_iter().collect() };
         let plan = catalogue.plan_split(&nodes, self.right_ms()).map_err(Refusal::of_catalogue)?;
+        if !self.reaches_level(Level::LIFECYCLE).await {
+            return Err(not_split(
+                "not every node is known to run this release, and earlier ones freeze bounded counters",
+            ));
+        }
         let shard = catalogue.shard().unwrap_or(Shard::WHOLE);
         let staying = catalogue.active_nodes().map(|node| node.id.0).filter(|id| !nodes.contains(id)).collect();
         let mut result = SplitResult {

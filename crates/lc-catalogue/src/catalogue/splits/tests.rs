@@ -141,3 +141,18 @@ fn shards_that_split_without_hearing_of_each_other_choose_different_numbers() {
     assert_eq!(shards.iter().map(|shard| shard.number).collect::<BTreeSet<_>>(), (0..8).collect());
     assert!(shards.windows(2).all(|pair| pair[0].slots.last() + 1 == pair[1].slots.first()));
 }
+
+#[test]
+fn the_shares_of_the_other_half_go_to_a_node_of_the_same_region_also_over_two_splits() {
+    let heirs =
+        |half: &Catalogue| -> Vec<_> { half.tables().splits().heirs.iter().map(|it| (it.0.0, it.1.0)).collect() };
+    assert_eq!(heirs(&halves(shard(6))[0]), [], "earlier releases must compute the same halves");
+    let mut catalogue = shard(12);
+    let level = Change::Level { level: Level::LIFECYCLE.0, nodes: (1..=12).map(NodeId).collect() };
+    apply(&mut catalogue, 12, level).expect("all nodes are named");
+    let [kept, _] = halves(catalogue);
+    assert_eq!(heirs(&kept), [(7, 1), (8, 2), (9, 3), (10, 1), (11, 2), (12, 3)]);
+    let [_, quarter] = halves(kept);
+    assert_eq!(heirs(&quarter), [(1, 4), (2, 5), (3, 6), (7, 4), (8, 5), (9, 6), (10, 4), (11, 5), (12, 6)]);
+    assert_eq!(Catalogue::restore(&quarter.snapshot()), Ok(quarter));
+}

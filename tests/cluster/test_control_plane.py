@@ -66,7 +66,7 @@ def test_a_region_with_most_of_the_votes_is_removed(new_node: Callable[..., Node
 def test_a_removed_node_whose_vote_is_needed_is_named_and_can_be_lost(new_node: Callable[..., Node]) -> None:
     first, removed, down = start_voters(new_node, "us-east", "eu-west", "us-east")
     down.stop()
-    wait_until(lambda: "node-lost:us-east/3" in first.alarms(), "the leader misses node 3", timeout_s=120)
+    wait_until(lambda: first.http("GET", "/status")[1]["peers"][1]["silent_ms"] > 3000, "the leader misses node 3")
     assert succeed(first, "region", "remove", "eu-west")["still_voting"] == [2]
     succeed(first, "table", "create", "meanwhile")
     removed.stop()

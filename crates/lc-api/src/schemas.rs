@@ -393,6 +393,8 @@ fn control() -> Value {
         })),
         "SigningRequest": exact(&["csr"], json!({
             "csr": text("A PKCS #10 request in PEM, for an ECDSA P-256 key. Only its public key is used."),
+            "region": text("The node's region. Needed if several shards have a node with this id."),
+            "link_address": text("The node's link address. Needed if these nodes are in the same region."),
         })),
         "NodeCertificate": object(&["node_id", "region", "certificate", "authority", "trusted"], json!({
             "cluster": cluster(),

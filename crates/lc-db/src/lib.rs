@@ -48,6 +48,7 @@ mod reply_wire;
 mod routing;
 mod session;
 mod shard_route;
+mod shard_scripts;
 mod slots;
 mod streams;
 pub mod testing;
@@ -94,6 +95,7 @@ pub use session::{
     Engine, Host, Outcome, Queued, Session, Tally, Turn, WatchStamp, may_answer, put_back, read_command,
 };
 pub use shard_route::{Combine, Divided, Scan, ShardRoute, ToOwner, Watch, Words};
+pub use shard_scripts::CarriedScripts;
 pub use streams::{is_total as is_stream_total, readable as readable_stream_op, unpacked as texts_of_entry};
 pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use tracking::{Invalidations, Tracker, TrackingMode, TrackingOptions};

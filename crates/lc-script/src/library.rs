@@ -82,6 +82,12 @@ pub fn find(name: &[u8]) -> Option<Bytes> {
     texts.loaded.find(&name).or_else(|| texts.evaluated.find(&name))
 }
 
+/// Whether this text is known.
+pub fn has_text(text: &[u8]) -> bool {
+    let texts = TEXTS.lock();
+    texts.loaded.names.contains_key(text) || texts.evaluated.names.contains_key(text)
+}
+
 /// Forgets all texts.
 pub fn forget_all() {
     *TEXTS.lock() = Texts::default();

@@ -115,6 +115,10 @@ impl Tally {
         if matches!(reply, Reply::Error(Error::Later)) {
             return;
         }
+        // A split has moved the key while the command waited. The command runs again in its new shard.
+        if matches!(reply, Reply::Error(Error::Moved(_))) {
+            self.leaves_shard();
+        }
         let outcome = Outcome::of(reply);
         if let Some(current) = self.current {
             self.counts[current].by_outcome[outcome as usize] += 1;
@@ -246,6 +250,13 @@ mod tests {
         let users = |outcome, count| ("users".to_owned(), outcome, count);
         let counts = vec![users("done", 1), users("failed", 1), ("orders".to_owned(), "refused", 1)];
         assert_eq!(taken(&mut tally), (counts, 1));
+        assert_eq!(taken(&mut tally), (vec![], 0));
+    }
+
+    #[test]
+    fn a_write_that_follows_its_key_to_another_shard_has_not_failed() {
+        let mut tally = Tally::default();
+        run(&mut tally, &["SET", "users:1", "x"], Reply::Error(Error::Moved(9000)));
         assert_eq!(taken(&mut tally), (vec![], 0));
     }
 

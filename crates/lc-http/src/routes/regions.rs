@@ -121,7 +121,7 @@ pub(super) static ROUTES: &[Route] = &[
             meaning: "The certificate and the trusted CAs.",
             body: Body::Json("NodeCertificate"),
         }],
-        problems: &[Kind::NOT_FOUND, Kind::NOT_OFFERED],
+        problems: &[Kind::NOT_FOUND, Kind::CONFLICT, Kind::NOT_OFFERED],
         answer: |asked| Box::pin(certify(asked)),
     },
     Route {

@@ -39,6 +39,9 @@ struct Join {
 #[serde(deny_unknown_fields)]
 struct Certify {
     csr: String,
+    /// The node's region and link address tell it from nodes of other shards that have the same id.
+    region: Option<String>,
+    link_address: Option<String>,
 }
 
 impl Node {
@@ -91,7 +94,7 @@ impl Node {
         // A newcomer without a valid invitation is refused by this node alone, without a proposal.
         self.may_join(&newcomer)?;
         // Find every defect of the request before the token is used up.
-        let host = host_alone(&address, None, &self.nodes());
+        let host = host_alone(&address, &self.nodes());
         let sign = |name: NodeName| authority.sign(&join.csr, &name, host.as_deref());
         let trial = NodeName::new("trial", 1).and_then(sign);
         trial.map_err(|error| Refusal::invalid(format!("csr: {error}")))?;
@@ -118,22 +121,14 @@ impl Node {
         Ok(joined)
     }
 
-    /// Signs a new certificate for an existing node: `{"csr"}`.
+    /// Signs a new certificate for an existing node of any shard: `{"csr", "region"?, "link_address"?}`.
     pub fn certify(&self, node_id: u16, body: &Value) -> Result<Value, Refusal> {
-        let Certify { csr } = read_body(body)?;
+        let Certify { csr, region, link_address } = read_body(body)?;
         let (authority, _) = self.authority()?;
-        let (mut nodes, known) = (self.nodes(), self.known());
-        nodes.extend(known.distant.iter().map(|(peer, _)| Neighbour {
-            node_id: peer.node_id,
-            region: peer.region.clone(),
-            address: peer.address(None),
-            name: None,
-        }));
-        let unknown =
-            || Refusal::new(RefusalKind::NotFound, format!("no node has the id {node_id}: see GET /v1/regions"));
-        let known = nodes.iter().find(|other| other.node_id == node_id).ok_or_else(unknown)?;
+        let mut nodes = self.nodes_of_all_shards();
+        let known = nodes.remove(position_of(&nodes, node_id, region.as_deref(), link_address.as_deref())?);
         let place = known.name.as_ref().unwrap_or(&known.address).parse::<Address>().ok();
-        let host = place.and_then(|place| host_alone(&place, Some(node_id), &nodes));
+        let host = place.and_then(|place| host_alone(&place, &nodes));
         let signed =
             NodeName::new(&known.region, node_id).and_then(|name| authority.sign(&csr, &name, host.as_deref()));
         Ok(json!({
@@ -144,6 +139,16 @@ impl Node {
             "authority": authority.certificate_pem(),
             "trusted": read_file(&self.config.link.authority_file)?,
         }))
+    }
+
+    /// Every node that may have a certificate, those of this shard first.
+    fn nodes_of_all_shards(&self) -> Vec<Neighbour> {
+        let (mut nodes, known, shards) = (self.nodes(), self.known(), self.list_shards());
+        let node = |node_id, region, address| Neighbour { node_id, region, address, name: None };
+        nodes.extend(known.distant.iter().map(|(peer, _)| node(peer.node_id, peer.region.clone(), peer.address(None))));
+        let others = shards.shards.into_iter().filter(|shard| Some(shard.shard) != shards.own);
+        nodes.extend(others.flat_map(|shard| shard.nodes).map(|other| node(other.node, other.region, other.address)));
+        nodes
     }
 
     /// The authority and its certificate's fingerprint, on nodes that have the authority's key.
@@ -161,6 +166,28 @@ impl Node {
     }
 }
 
+/// Finds the node that a certificate is for. Ids repeat between shards; without further details the first node counts.
+fn position_of(nodes: &[Neighbour], id: u16, region: Option<&str>, address: Option<&str>) -> Result<usize, Refusal> {
+    let mut found: Vec<usize> = (0..nodes.len()).filter(|at| nodes[*at].node_id == id).collect();
+    if found.is_empty() {
+        return Err(Refusal::new(RefusalKind::NotFound, format!("no node has the id {id}: see GET /v1/regions")));
+    }
+    if found.len() > 1 {
+        found.retain(|at| region.is_none_or(|region| nodes[*at].region == region));
+    }
+    if found.len() > 1 {
+        let has = |node: &Neighbour, address: &str| node.address == address || node.name.as_deref() == Some(address);
+        found.retain(|at| address.is_none_or(|address| has(&nodes[*at], address)));
+    }
+    found.first().copied().ok_or_else(|| {
+        let text = format!(
+            "several shards have a node {id}, and none of them has this region and link address; if the address has \
+             changed, start the node so that it registers the new one"
+        );
+        Refusal::new(RefusalKind::Conflict, text)
+    })
+}
+
 fn read_body<'a, T: Deserialize<'a>>(body: &'a Value) -> Result<T, Refusal> {
     T::deserialize(body).map_err(|error| Refusal::invalid(error.to_string()))
 }
@@ -174,14 +201,13 @@ fn neighbour(other: Neighbour) -> Value {
 }
 
 /// The host name or IP address of a node's machine, for its certificate. `None` if another node has the same host: a door must not pass for another node's.
-fn host_alone(address: &Address, node_id: Option<u16>, nodes: &[Neighbour]) -> Option<String> {
+fn host_alone(address: &Address, others: &[Neighbour]) -> Option<String> {
     let host = |address: &Address| match address {
         Address::Ip(address) => address.ip().to_string(),
         Address::Name { host, .. } => host.clone(),
     };
     let own = host(address);
-    let others = nodes.iter().filter(|other| Some(other.node_id) != node_id);
-    let mut places = others.flat_map(|other| [Some(&other.address), other.name.as_ref()]).flatten();
+    let mut places = others.iter().flat_map(|other| [Some(&other.address), other.name.as_ref()]).flatten();
     (!places.any(|place| place.parse().is_ok_and(|place| host(&place) == own))).then_some(own)
 }
 
@@ -196,4 +222,28 @@ fn instance(text: &str) -> Result<u64, Refusal> {
 
 fn a_day() -> u64 {
     24 * 60 * 60
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Neighbour, RefusalKind, position_of};
+
+    #[test]
+    fn region_and_address_tell_the_nodes_of_one_id_apart() {
+        let nodes = [(1, "oslo", "a:7"), (3, "oslo", "b:7"), (3, "oslo", "c:7"), (3, "kyiv", "d:7")].map(
+            |(node_id, region, address)| Neighbour {
+                node_id,
+                region: region.to_owned(),
+                address: address.to_owned(),
+                name: None,
+            },
+        );
+        let find = |id, region, address| position_of(&nodes, id, region, address).map_err(|refusal| refusal.kind);
+        assert_eq!(find(1, Some("oslo"), Some("moved:7")), Ok(0));
+        assert_eq!(find(3, None, None), Ok(1));
+        assert_eq!(find(3, Some("oslo"), Some("c:7")), Ok(2));
+        assert_eq!(find(3, Some("kyiv"), Some("moved:7")), Ok(3));
+        assert_eq!(find(3, Some("oslo"), Some("moved:7")), Err(RefusalKind::Conflict));
+        assert_eq!(find(2, None, None), Err(RefusalKind::NotFound));
+    }
 }

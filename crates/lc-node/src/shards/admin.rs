@@ -79,6 +79,7 @@ impl Node {
 
     /// All shards as this node sees them.
     pub fn list_shards(&self) -> api::Shards {
+        self.count_shard_keys();
         let (own, problems) = (self.describe_shard(false), self.shard_problems());
         let map = self.shards.map.read();
         api::Shards {

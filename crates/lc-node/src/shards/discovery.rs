@@ -45,8 +45,8 @@ async fn poll(node: Arc<Node>, address: String, wants_others: bool) -> String {
 /// The leader stores what it knows of the other shards, so that every node finds them after a restart.
 pub(super) async fn store_hints(node: Arc<Node>) {
     while !node.is_stopping() {
+        node.count_shard_keys();
         tokio::time::sleep(INTERVAL).await;
-        node.shards.keys.store(node.member.read().key_count(), Ordering::Relaxed);
         let catalogue = node.control_plane.catalogue();
         let Some(sharding) = catalogue.sharding().filter(|_| node.leads_catalogue()) else { continue };
         let mut news = node.shards.map.read().shards.clone();
@@ -78,6 +78,11 @@ impl Node {
         addresses.extend(self.config.shard.seeds.iter().filter(|_| is_searching).map(ToString::to_string));
         map.contacts.retain(|address, _| addresses.contains(address));
         (addresses, is_searching)
+    }
+
+    /// Updates the count of keys in this node's description.
+    pub(super) fn count_shard_keys(&self) {
+        self.shards.keys.store(self.member.read().key_count(), Ordering::Relaxed);
     }
 
     /// This node's response to a poll; `None` until its catalogue has a shard.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::VersionVector;
 use lc_core::wire::Reader;
-use lc_db::{Engine, Error, Ownership, Receipt, Reply, Session, Watch, Words, put_back};
+use lc_db::{CarriedScripts, Engine, Error, Ownership, Receipt, Reply, Session, Watch, Words, put_back};
 
 use super::command_frames::{Call, Caller, Opening, Response};
 use super::link::{COMMANDS, Link};
@@ -80,6 +80,8 @@ impl Executor {
     }
 
     async fn call(&mut self, link: &mut Link, call: &Call) -> io::Result<Reply> {
+        // First, because later calls of the frame rely on these scripts.
+        let commands = CarriedScripts::receive(&call.commands);
         let own = self.connection.node.shards.ownership();
         if call.slots.is_some_and(|slots| !matches!(own, Ownership::Shard(shard) if shard.slots == slots)) {
             return Ok(Reply::Error(Error::Moved(0)));
@@ -94,13 +96,13 @@ impl Executor {
                 self.transaction = Some(number);
             }
             Watch::Continue(number) if self.transaction != Some(number) => {
-                let is_exec = call.commands.len() > 1;
+                let is_exec = commands.len() > 1;
                 return Ok(if is_exec { Reply::NilArray } else { Reply::OK });
             }
             Watch::Continue(_) | Watch::Unrelated => {}
         }
         let mut reply = Reply::Nil;
-        for words in &call.commands {
+        for words in commands {
             reply = self.execute(link, words).await?;
             if matches!(reply, Reply::Error(_)) && call.watch != Watch::Unrelated {
                 self.session.discard(&mut self.connection);

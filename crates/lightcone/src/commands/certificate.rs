@@ -56,7 +56,7 @@ async fn renew(options: &CertificateOptions, config: &Config, new_key: bool) -> 
     let request = if new_key { SigningRequest::generate()? } else { with_present_key(link)? };
     let signed = match &node.authority_key_file {
         Some(key_file) => sign(config, key_file, &request)?,
-        None => ask(options, node.node_id, &request).await?,
+        None => ask(options, node, &request).await?,
     };
     let identity = Identity::from_pem(&signed.certificate, &request.key_pem(), &signed.trusted)?;
     let own = NodeName::new(&node.region, node.node_id)?;
@@ -111,10 +111,17 @@ fn sign(config: &Config, key_file: &Path, request: &SigningRequest) -> Result<Si
     Ok(Signed { certificate, authority: authority.certificate_pem(), trusted })
 }
 
-async fn ask(options: &CertificateOptions, node_id: u16, request: &SigningRequest) -> Result<Signed, Error> {
+async fn ask(options: &CertificateOptions, node: &lc_node::Config, request: &SigningRequest) -> Result<Signed, Error> {
     let door = NodeDoor::open(&options.door)?;
-    let path = format!("/v1/nodes/{node_id}/certificates");
-    let body = door.ask("POST", &path, Some(&json!({ "csr": request.request_pem() })), NEXT_STEPS).await?;
+    let (path, csr) = (format!("/v1/nodes/{}/certificates", node.node_id), request.request_pem());
+    let detailed = json!({ "csr": csr, "region": node.region, "link_address": node.link.advertised().to_string() });
+    let body = match door.ask("POST", &path, Some(&detailed), NEXT_STEPS).await {
+        // Earlier releases take only `csr`.
+        Err(Error::Asked(why)) if why.contains("unknown field") => {
+            door.ask("POST", &path, Some(&json!({ "csr": csr })), NEXT_STEPS).await?
+        }
+        answer => answer?,
+    };
     Signed::deserialize(body.json()?)
         .map_err(|error| Error::Asked(format!("the response from {} has no certificate: {error}", door.shown())))
 }

@@ -4,9 +4,9 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lc_core::VersionVector;
 use lc_core::wire::Reader;
-use lc_db::Error;
+use lc_core::{Level, VersionVector};
+use lc_db::{CarriedScripts, Error};
 
 use crate::Node;
 use crate::shards::command_frames::{Call, Opening, Response};
@@ -20,6 +20,8 @@ pub(super) struct Upstream {
     /// Calls without a response.
     outstanding: usize,
     is_used: bool,
+    /// False for a shard of an earlier release, which would run a carried script's `SCRIPT LOAD` as the client.
+    takes_scripts: bool,
     /// Whether the other end knows what the client's session has seen.
     pub has_session: bool,
 }
@@ -36,7 +38,18 @@ impl Upstream {
                  another region"
             ))
         })?;
-        Ok(Upstream { shard, address, link: Ok(link), outstanding: 0, is_used: false, has_session: false })
+        let map = node.shards.map.read();
+        let described = map.contacts.get(&address).and_then(|contact| contact.description.as_ref());
+        let takes_scripts = described.is_none_or(|description| description.level >= Level::LIFECYCLE.0);
+        Ok(Upstream {
+            shard,
+            address,
+            link: Ok(link),
+            outstanding: 0,
+            is_used: false,
+            takes_scripts,
+            has_session: false,
+        })
     }
 
     /// `None` if the link has closed, or its node has left the shard.
@@ -54,9 +67,18 @@ impl Upstream {
         let opening = Opening { is_new_client: !self.is_used, session };
         (self.is_used, self.has_session, self.outstanding) = (true, true, self.outstanding + calls.len());
         let Ok(link) = &mut self.link else { return };
+        let (mut scripts, takes_scripts) = (CarriedScripts::default(), self.takes_scripts);
         link.put(COMMANDS, |out| {
             opening.encode(out);
-            calls.iter().for_each(|call| call.encode(out));
+            for &call in calls {
+                let mut commands = scripts.loads_for(&call.commands);
+                if commands.is_empty() || !takes_scripts {
+                    call.encode(out);
+                } else {
+                    commands.extend_from_slice(&call.commands);
+                    Call { commands, caller: call.caller.clone(), ..*call }.encode(out);
+                }
+            }
         });
         if let Err(error) = link.flush().await {
             self.link = Err(error.to_string());

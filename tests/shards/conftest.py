@@ -1,0 +1,3 @@
+"""Fixtures of the shard tests. `LIGHTCONE` names the program under test."""
+
+from harness.fixtures import new_node  # noqa: F401

@@ -99,6 +99,19 @@ def test_a_crash_during_an_outage_loses_no_write(new_node: Callable[..., Node], 
     assert node.redis().get("key:0") == value(1, 600_000)
 
 
+def test_an_idle_node_reports_an_outage_and_its_end(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
+    node = new_node()
+    configure(node, bucket=s3.settings(prefix))
+    node.start()
+    checks = ("/health", "/health?for=reads")
+    with s3.outage():
+        assert "is unavailable" in wait_until(lambda: node.alarms().get("bucket"), "the alarm fires")
+        assert [node.http("GET", path)[0] for path in checks] == [503, 503]
+        assert "uncached keys fail" in node.run("status").stdout.splitlines()[0]
+    wait_until(lambda: not node.alarms(), "the alarm ends")
+    assert [node.http("GET", path)[0] for path in checks] == [200, 200] and status(node)["trouble"] == ""
+
+
 def test_during_an_outage_cached_keys_answer_and_leases_hold(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
 ) -> None:

@@ -1,6 +1,7 @@
 //! SlateDB as the backend of an `lc_store::RemoteStore`.
 
 mod block_cache;
+mod outage;
 mod snapshot;
 
 use std::ops::Bound;
@@ -21,6 +22,7 @@ use tokio::task::JoinHandle;
 
 use crate::background::Background;
 use crate::{Bucket, Options};
+use outage::Outage;
 use snapshot::Snapshot;
 
 struct Engine {
@@ -28,6 +30,7 @@ struct Engine {
     background: Arc<Background>,
     /// A commit that has timed out. SlateDB keeps trying to upload it.
     unfinished: Mutex<Option<Upload>>,
+    outage: Outage,
 }
 
 type Upload = JoinHandle<Result<(), slatedb::Error>>;
@@ -42,7 +45,8 @@ pub(crate) fn open(
     let opened = background.wait(async { tokio::time::timeout(OPEN_TIMEOUT, opening).await });
     let opened = opened.map_err(|_| crate::Error::Unavailable("timed out opening the records".to_owned()))?;
     let db = opened.map_err(|error| crate::Error::Refused(format!("cannot open the records: {error}")))?;
-    let engine = Engine { db: Arc::new(db), background, unfinished: Mutex::default() };
+    let outage = Outage::watch(bucket.clone(), &background.handle);
+    let engine = Engine { db: Arc::new(db), background, unfinished: Mutex::default(), outage };
     Ok(Arc::new(RemoteStore::new(engine, options.memory_bytes / 4)))
 }
 
@@ -184,6 +188,10 @@ impl Store for Engine {
 impl RemoteBackend for Engine {
     fn get_from_memory(&self, key: &[u8]) -> Option<Result<Option<Bytes>, Error>> {
         from_memory(&self.background, self.db.get(key))
+    }
+
+    fn outage(&self) -> Option<String> {
+        self.outage.cause()
     }
 
     fn start(&self, mut load: Load) {

@@ -170,7 +170,7 @@ fn json(value: &impl Serialize) -> String {
 
 /// The file that marks a data directory whose records are in a bucket.
 pub const CLAIM_FILE: &str = "bucket";
-const OWNER_OBJECT: &str = "owner";
+pub(crate) const OWNER_OBJECT: &str = "owner";
 const FORMAT: u32 = 1;
 const ATTEMPTS: u32 = 8;
 const RETRY_AFTER: Duration = Duration::from_secs(1);

@@ -27,13 +27,22 @@ pub struct BucketStatus {
     pub fetches_running: u64,
     /// Fetches for which the node has waited with its lock held, since it began to serve clients.
     pub blocking_fetches: u64,
+    /// The outage of the bucket, in words; null while it responds.
+    pub outage: Option<String>,
 }
 
 impl Node {
     pub(crate) fn bucket_status(&self) -> Option<BucketStatus> {
         let (url, stats) = (self.config.bucket.as_ref()?.url(), self.store.remote_stats()?);
         let blocking_fetches = self.member.read().blocking_fetches();
-        Some(BucketStatus { url, fetches: stats.fetches, fetches_running: stats.fetches_running, blocking_fetches })
+        let (fetches, fetches_running) = (stats.fetches, stats.fetches_running);
+        Some(BucketStatus { url, fetches, fetches_running, blocking_fetches, outage: self.bucket_outage() })
+    }
+
+    /// The outage of this node's bucket, in words; `None` if the bucket responds, or the records are local.
+    pub fn bucket_outage(&self) -> Option<String> {
+        let (bucket, cause) = (self.config.bucket.as_ref()?, self.store.remote_stats()?.outage?);
+        Some(format!("the bucket {} is unavailable ({cause}), so commands on uncached keys fail", bucket.url()))
     }
 }
 

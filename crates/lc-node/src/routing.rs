@@ -137,7 +137,7 @@ impl Node {
     /// Gives the observer this node's state and its measurements of the peers.
     fn observe(&self) {
         let (known, probes) = (self.known(), self.routing.probes.results(self.now()));
-        let missing_shard = self.missing_shard();
+        let missing_keys = self.bucket_outage().or_else(|| self.missing_shard());
         let member = self.member.read();
         let now = self.now();
         let peer = |peer: &crate::Peer| {
@@ -157,7 +157,7 @@ impl Node {
             _ if readiness == Readiness::Stopping => (Health::Draining, "stopping".to_owned()),
             (_, Some(fault), _) => (Health::Degraded, fault.to_owned()),
             (_, _, Err(why)) => (Health::Degraded, why),
-            _ => missing_shard.map_or((Health::Healthy, String::new()), |why| (Health::Degraded, why)),
+            _ => missing_keys.map_or((Health::Healthy, String::new()), |why| (Health::Degraded, why)),
         };
         drop(member);
         let [resp, http] = self.routing.listeners.get().map_or([None, None], |both| both.clone().map(Some));

@@ -307,7 +307,8 @@ pub struct PeerStatus {
 impl Node {
     /// Whether commands that only read are answered; the error says why not.
     pub fn serves_reads(&self) -> Result<(), String> {
-        self.member.read().readable().map_err(|error| error.to_string())
+        self.member.read().readable().map_err(|error| error.to_string())?;
+        self.bucket_outage().map_or(Ok(()), Err)
     }
 
     /// A snapshot of the node's state.
@@ -321,7 +322,8 @@ impl Node {
             self.peer_status(peer, view, link, &snapshot)
         });
         let (filling, diverged, repair) = self.of_records();
-        let trouble = trouble(&snapshot, &diverged).or_else(|| self.control_plane.removal.apart(self.now()));
+        let trouble = trouble(&snapshot, &diverged).or_else(|| self.bucket_outage());
+        let trouble = trouble.or_else(|| self.control_plane.removal.apart(self.now()));
         // Read before the other fields: they read the member, too, and a writer waiting between two nested reads would deadlock both.
         let staleness = self.member.read().staleness(self.now());
         let homes = self.homes_status(&snapshot);

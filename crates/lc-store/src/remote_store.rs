@@ -31,10 +31,15 @@ pub trait RemoteBackend: Store {
 
     /// A thread is about to block until a load has finished.
     fn hurry(&self) {}
+
+    /// Why the rows cannot be reached at the moment; `None` while they can.
+    fn outage(&self) -> Option<String> {
+        None
+    }
 }
 
-/// The counters of a [`RemoteStore`].
-#[derive(Clone, Copy, Default, Debug)]
+/// The counters and the state of a [`RemoteStore`].
+#[derive(Clone, Default, Debug)]
 pub struct RemoteStats {
     /// Fetches that have finished.
     pub fetches: u64,
@@ -42,6 +47,8 @@ pub struct RemoteStats {
     pub fetches_running: u64,
     /// Fetches for which a reader of the table has waited.
     pub blocking_fetches: u64,
+    /// See [`RemoteBackend::outage`].
+    pub outage: Option<String>,
 }
 
 /// See the module's documentation.
@@ -254,6 +261,7 @@ impl<B: RemoteBackend> Store for RemoteStore<B> {
             fetches: self.shared.fetches.load(Relaxed),
             fetches_running: self.shared.state.lock().running.len() as u64,
             blocking_fetches: self.shared.blocking_fetches.load(Relaxed),
+            outage: self.backend.outage(),
         })
     }
 }

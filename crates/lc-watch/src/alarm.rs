@@ -43,6 +43,8 @@ pub enum Kind {
     Clock,
     /// The disk is nearly full, is full, has failed or does not respond.
     Disk,
+    /// The bucket with the node's records is unavailable.
+    Bucket,
     /// Records cannot be read, or an invariant is broken.
     Damage,
     /// Regions have the same writes and other records.
@@ -132,6 +134,7 @@ impl Kind {
             Kind::Promise => "promise",
             Kind::Clock => "clock",
             Kind::Disk => "disk",
+            Kind::Bucket => "bucket",
             Kind::Damage => "damage",
             Kind::Differs => "differs",
             Kind::Certificate => "certificate",

@@ -63,6 +63,8 @@ pub struct Reading {
     pub data_dir: String,
     /// The error or stall because of which the disk takes no writes.
     pub disk_failure: Option<String>,
+    /// The outage of the bucket that has the node's records.
+    pub bucket_outage: Option<String>,
     /// The reason why the node refuses writes; `None`: it takes them.
     pub refuses_writes: Option<String>,
     /// Peers that report a disk that takes no writes.

@@ -45,6 +45,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(failover::findings(reading));
     found.extend(monitoring::findings(reading));
     found.extend(disk(reading));
+    found.extend(bucket(reading));
     found.extend(damage(reading));
     found.extend(reading.archive.as_ref().and_then(archive::finding));
     found.extend(routing::findings(&reading.routing));
@@ -164,6 +165,12 @@ fn disk(reading: &Reading) -> Option<Finding> {
         format!("{free} MB are free on the disk; writes are refused below {reserve} MB")
     };
     (free < near).then(|| Finding::new(Kind::Disk, Severity::Warning, "", text(), action).after(DISK_MS))
+}
+
+fn bucket(reading: &Reading) -> Option<Finding> {
+    let action =
+        "restore access to the bucket, and send clients to another node meanwhile: docs/operate/object-storage.md";
+    Some(Finding::new(Kind::Bucket, Severity::Critical, "", reading.bucket_outage.clone()?, action))
 }
 
 fn damage(reading: &Reading) -> Vec<Finding> {

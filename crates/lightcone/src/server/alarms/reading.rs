@@ -52,6 +52,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         removed_voter: status.control_plane.warning.clone(),
         data_dir: node.config().data_dir.display().to_string(),
         disk_failure: status.disk.failure.clone(),
+        bucket_outage: node.bucket_outage(),
         refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
         broken_disks: broken_disks(&status),
         temporary_primaries: temporary_primaries(&status, &routes),

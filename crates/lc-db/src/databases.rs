@@ -2,10 +2,11 @@
 //!
 //! A command is translated when it comes in, and its reply when it leaves. In between, on disks and on links there are only keys of tables.
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use lc_policy::{FUNCTIONS_KEY, Primary};
+use lc_policy::{FUNCTIONS_KEY, Primary, client_key};
 
 use crate::arguments::{Args, database, is};
 use crate::channel_scope::literal_prefix;
@@ -113,14 +114,17 @@ pub(crate) fn names_another(command: &Command) -> bool {
     matches!(command.name, "copy" | "flushdb" | "move" | "memory")
 }
 
-/// Removes the prefix from the keys that a reply names.
+/// Gives the keys that a reply names the form in which the client knows them: without the prefix, and not escaped.
 pub(crate) fn unnamed(command: &Command, reply: Reply, number: u8) -> Reply {
-    if number == 0 {
+    if number == 0 && !matches!(reply, Reply::Array(_) | Reply::Named(_)) {
         return reply;
     }
     let prefix = prefix(number);
     let key = |reply: Reply| match reply {
-        Reply::Bulk(key) if key.starts_with(prefix) => Reply::Bulk(key.slice(prefix.len()..)),
+        Reply::Bulk(key) if key.starts_with(prefix) => match client_key(&key[prefix.len()..]) {
+            Cow::Borrowed(_) => Reply::Bulk(key.slice(prefix.len()..)),
+            Cow::Owned(name) => Reply::Bulk(name.into()),
+        },
         other => other,
     };
     let names_key = command.group == Group::Blocking && !matches!(command.name, "blmove" | "brpoplpush");

@@ -6,13 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::wire::Reader;
 use lc_core::{NodeId, VersionVector};
-use lc_policy::{Ack, NoHome, Primary, Tables, mark_of};
+use lc_policy::{Ack, NoHome, Primary, Tables};
 
 use crate::command_spec::{Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
 use crate::coordination::{Isolation, fail_over_separately, needs_coordinator, obstacle};
-use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
-use crate::session::{FORWARDED, Queued, run_queue};
+use crate::reply_scope::{reply_key, unlisted};
+use crate::request_id::{RequestId, run_once, run_queue_once};
+use crate::session::{FORWARDED, Queued};
 use crate::{Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
 
 /// One write, as it goes to the node that decides it.
@@ -30,6 +31,8 @@ pub struct ForwardedWrite {
     pub ack: Option<Ack>,
     /// The id by which the client tells the request from others, should it send it again.
     pub id: Option<Bytes>,
+    /// Whether the client's user or region may not read every key, so that the id must not bring it another request's reply.
+    pub is_limited: bool,
     /// Whether it is a blocking command that has waited at the primary before.
     pub has_waited: bool,
     /// Set if the keys have several primaries: the key whose primary coordinates the write.
@@ -119,7 +122,8 @@ impl ForwardedWrite {
 
     /// Whether another node may be asked for it without doing it twice.
     pub fn is_repeatable(&self) -> bool {
-        self.id.is_some() || self.lock.is_some() || self.is_read()
+        // A second execution would find the watched keys changed by the first one, and report that nothing was written.
+        self.id.is_some() && self.watched.is_empty() || self.lock.is_some() || self.is_read()
     }
 
     /// Runs the write where it is decided, and notes the reply for whoever decides next. `mark` is the key of that note; `None`: not every node can read it.
@@ -150,18 +154,19 @@ impl ForwardedWrite {
             txn.reply_scope.unlisted = unlisted(tables, &self.commands.keys());
             txn.reply_scope.is_unstorable = reply_key(tables, &self.keys()).is_none();
         }
+        let id = self.id.as_deref().map(|id| RequestId { id, is_limited: self.is_limited });
         if !self.is_transaction {
             let [Queued { command, args, .. }] = queue.as_slice() else { return Err(Error::Syntax) };
             let Run::Write(run) = command.run else { return Err(Error::Syntax) };
             txn.run_alone();
             let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
             let keys = commands::keys_of(command, &args);
-            return run_once(txn, self.id.as_deref(), &keys, |txn| txn.execute(command, &args, run));
+            return run_once(txn, id, &[(*command, args.as_slice())], &keys, |txn| txn.execute(command, &args, run));
         }
         if self.is_read() {
             txn.isolation = Isolation::Strong;
         }
-        let replies = run_queue(txn, &queue, &Room::for_reply(FORWARDED), &mut Lookups::default())?;
+        let replies = run_queue_once(txn, id, &queue, &Room::for_reply(FORWARDED), &mut Lookups::default())?;
         Ok(Reply::Array(replies.into_iter().map(|reply| reply.unwrap_or(Reply::Nil)).collect()))
     }
 
@@ -239,62 +244,6 @@ pub(crate) fn kept(txn: &Txn<'_>, reply: &Reply) -> Vec<u8> {
     bytes
 }
 
-/// Runs a write unless one with the same id was applied to its keys; returns the stored reply in that case. The reply is
-/// stored as an ordinary record beside the most restricted key, so it replicates together with the write.
-pub(crate) fn run_once(
-    txn: &mut Txn<'_>,
-    id: Option<&[u8]>,
-    keys: &[&[u8]],
-    run: impl FnOnce(&mut Txn<'_>) -> Result<Reply, Error>,
-) -> Result<Reply, Error> {
-    let is_stored = id.is_some() || txn.reply_scope.is_retry;
-    let Some(&(mut key)) = keys.first().filter(|_| is_stored) else { return run(txn) };
-    if let Some(tables) = txn.tables() {
-        let narrowest = reply_key(tables, keys);
-        key = narrowest.unwrap_or(key);
-        txn.reply_scope.is_unstorable = narrowest.is_none();
-        txn.reply_scope.unlisted = unlisted(tables, keys);
-    }
-    let Some(id) = id else { return run(txn) };
-    if let Some(reply) = stored_reply(txn, id, keys)? {
-        return Ok(reply);
-    }
-    let before = txn.op_count();
-    let reply = run(txn)?;
-    if txn.next_part().is_some() {
-        return Err(Error::caller("a value that needs several entries cannot be written with an ID"));
-    }
-    if txn.op_count() > before {
-        if txn.reply_scope.is_unstorable && reply != Reply::OK {
-            return Err(Error::caller(NO_PLACE_FOR_REPLY));
-        }
-        let mut told = Vec::new();
-        reply.encode(&mut told);
-        txn.set_string(&mark_of(key, id), &told, Expiry::At(txn.now_ms() + REMEMBERED_MS))?;
-    }
-    Ok(reply)
-}
-
-/// The reply that an earlier attempt with this id stored.
-fn stored_reply(txn: &mut Txn<'_>, id: &[u8], keys: &[&[u8]]) -> Result<Option<Reply>, Error> {
-    // Placements may have changed since that attempt, and with them the most restricted key.
-    for key in possible_reply_keys(if txn.has_placements { keys } else { &keys[..1] }) {
-        let mark = mark_of(key, id);
-        let Some(told) = txn.view().string(&mark)? else { continue };
-        // The reply waits for this node's last write, which others have only together with all that it saw. A note of another node may be here alone.
-        if !txn.has_written(&mark)? {
-            txn.set_string(&mark, &told, Expiry::Keep)?;
-        }
-        return Reply::decode(&mut Reader::new(told)).map(Some).map_err(|malformed| Error::Rows(malformed.into()));
-    }
-    Ok(None)
-}
-
-const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID must be stored, but the placements of these keys \
-    do not allow that; the write was not applied: put a key first whose regions also store all the other keys, or \
-    write one table at a time";
-/// How long a request with an id is remembered.
-const REMEMBERED_MS: u64 = 3_600_000;
 /// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.
 const REPEATED_MS: u64 = 7 * 24 * 3_600_000;
 /// The longest reply that is kept beside each write. A popped job is in its reply alone, so this has to hold the usual ones.

@@ -6,6 +6,7 @@
 //! Proof: tests beside each command; tests/it/laws and tests/it/truth_tables for several regions at once.
 //! Start: commands.rs (the list), then commands/incr.rs as an example, then txn.rs.
 
+mod access_notes;
 pub mod arguments;
 mod bits;
 mod bounds;
@@ -45,11 +46,13 @@ mod relayed;
 mod reply;
 mod reply_scope;
 mod reply_wire;
+mod request_id;
 mod routing;
 mod session;
 mod shard_route;
 mod shard_scripts;
 mod slots;
+mod stored_keys;
 mod streams;
 pub mod testing;
 mod token;
@@ -57,6 +60,7 @@ mod tracking;
 mod txn;
 mod view;
 
+pub use access_notes::{AccessNotes, SCRIPT_ACCESS, ScriptAccess, TableAccess};
 pub use bounds::{Bounds, Room};
 pub use channel_scope::tables_named_by;
 pub use command_spec::{Arity, Command, Group, KeySpec, Run};
@@ -89,7 +93,7 @@ pub use relayed::check_relayed;
 pub use reply::Reply;
 pub use reply_scope::{possible_reply_keys, reply_key};
 pub use reply_wire::REPLY_DEPTH_MAX;
-pub use session::access::{AccessNotes, TableAccess, UNKNOWN_USER};
+pub use session::access::UNKNOWN_USER;
 pub use session::sharding::{ClientKind, Ownership, SlotOwner};
 pub use session::{
     Engine, Host, Outcome, Queued, Session, Tally, Turn, WatchStamp, may_answer, put_back, read_command,

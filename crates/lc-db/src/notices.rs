@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Address, Entry, Kind, Op};
-use lc_policy::{FUNCTIONS_KEY, is_mark};
+use lc_policy::{FUNCTIONS_KEY, client_key, is_mark};
 
 use crate::databases::{number_of, prefix};
 use crate::{End, Message, pushed_at};
@@ -126,7 +126,7 @@ impl Notices {
             return;
         }
         let number = number_of(key);
-        let key = key.slice(prefix(number).len()..);
+        let key = Bytes::copy_from_slice(&client_key(&key[prefix(number).len()..]));
         let mut add = |channel: Vec<u8>, payload| {
             messages.push(Message { is_sharded: false, channel: channel.into(), payload, database: number });
         };

@@ -215,7 +215,8 @@ impl Grant {
     }
 
     fn allows_key(&self, key: &[u8], need: Need) -> bool {
-        let allows = |it: &KeyPattern| need.is_met_by(it) && glob::matches(it.pattern.as_bytes(), key);
+        let key = lc_policy::client_key(key);
+        let allows = |it: &KeyPattern| need.is_met_by(it) && glob::matches(it.pattern.as_bytes(), &key);
         self.selector.keys.iter().any(allows)
     }
 

@@ -5,6 +5,7 @@ mod engine;
 mod flushing;
 mod forwarding;
 mod outside;
+pub(crate) mod request_options;
 mod sampler;
 pub(crate) mod sharding;
 mod tally;
@@ -30,11 +31,13 @@ use crate::databases::{self, Named};
 use crate::routing::Routing;
 use crate::{Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
 
-use crate::forwarded_write::{ForwardedWrite, check_clears, run_once};
+use crate::forwarded_write::{ForwardedWrite, check_clears};
+use crate::request_id::{RequestId, run_once};
 use forwarding::{forwardable, forwarded};
 
 pub use engine::{Engine, Host, Turn, WatchStamp};
 pub(crate) use flushing::FLUSH_SHARES;
+pub(crate) use forwarding::is_of_records;
 pub use tally::{Outcome, Tally};
 pub(crate) use trace_parent::TraceParent;
 pub use transaction::Queued;
@@ -80,6 +83,10 @@ pub struct Session {
     pub server_name: Option<Box<str>>,
     /// Set by the node while `WAIT` blocks.
     pub waits_for_replicas: bool,
+    /// Whether commands name keys in their stored form, and so may name internal keys.
+    pub has_raw_keys: bool,
+    /// Whether the session runs a request of a region that does not store its tables.
+    serves_other_region: bool,
     /// Set after `MONITOR`.
     pub(crate) is_monitor: bool,
     sharding: sharding::Sharding,
@@ -91,6 +98,8 @@ pub struct Session {
     once: ConsistencyOverride,
     /// The id by which a single request is told from others.
     request_id: Option<Bytes>,
+    /// The id of the open transaction, or of the last one.
+    transaction_id: Option<Bytes>,
     /// A cached result: none of the fields above demands anything. Reset whenever they may have changed.
     usual: bool,
     /// A cached result: the client needs no further authentication. Reset whenever that may have changed.
@@ -273,6 +282,9 @@ impl Session {
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
+        if let Some(stored) = crate::stored_keys::translated(command, args).filter(|_| !self.has_raw_keys) {
+            return self.run_translated(command, &stored, engine);
+        }
         self.check_slots(command, args, engine)?;
         self.tally.begins(command, args, self.queue.is_some());
         if self.tracking.is_some() {
@@ -458,11 +470,13 @@ impl Session {
                     check_clears(&engine.tables())?;
                 }
                 let (id, mut beside) = (self.request_id.clone(), Beside::default());
+                let is_limited = self.has_limited_id(engine);
+                let once = id.as_deref().map(|id| RequestId { id, is_limited });
                 let write = &mut |txn: &mut Txn<'_>| {
                     txn.bound(bounds);
                     txn.run_alone();
                     let run = |txn: &mut Txn<'_>| txn.execute(command, args, run);
-                    counted_write(txn, &mut beside, |txn| run_once(txn, id.as_deref(), keys, run))
+                    counted_write(txn, &mut beside, |txn| run_once(txn, once, &[(command, args)], keys, run))
                 };
                 let waits = self.waiting.is_some().then(|| self.waiting_words(command, args, engine.host().now_ms()));
                 let wait_ms = dials.ack_timeout_ms + if waits.is_some() { WAIT_ELSEWHERE_MS } else { 0 };
@@ -474,7 +488,8 @@ impl Session {
                     }
                     None => forwarded(command, args),
                 };
-                let for_primary = || forwardable(ForwardedWrite { ack, id: id.clone(), ..commands() }, wait_ms);
+                let for_primary =
+                    || forwardable(ForwardedWrite { ack, id: id.clone(), is_limited, ..commands() }, wait_ms);
                 let outcome =
                     self.routing.write(engine, (keys, ack_requirement), write, &for_primary, &mut self.required);
                 self.keep(beside, engine, outcome.is_ok());
@@ -609,27 +624,6 @@ impl Session {
         self.required = VersionVector::new();
         self.glimpsed = VersionVector::new();
         self.sharding.resets += 1;
-    }
-
-    /// `WITH`: runs one command with other consistency levels, or once for each id.
-    pub(crate) fn with(
-        &mut self,
-        overrides: ConsistencyOverride,
-        id: Option<&[u8]>,
-        words: Args<'_>,
-        engine: &mut dyn Engine,
-    ) -> Result<Reply, Error> {
-        if self.queue.is_some() {
-            self.queue_broken = true;
-            return Err(Error::caller(
-                "WITH inside MULTI is not allowed: a transaction is one write; set its level with SESSION ACK before MULTI",
-            ));
-        }
-        let (name, args) = words.split_first().ok_or(Error::Syntax)?;
-        (self.once, self.request_id, self.usual) = (overrides, id.map(Bytes::copy_from_slice), false);
-        let outcome = self.dispatch(name, args, engine);
-        (self.once, self.request_id, self.usual) = (ConsistencyOverride::default(), None, false);
-        outcome
     }
 }
 

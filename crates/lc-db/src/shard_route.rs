@@ -133,7 +133,9 @@ impl ShardRoute {
             return Ok(ShardRoute::Every { words: owned(words), combine });
         }
         if is_divisible(command) && args.len() > 1 {
-            let stored = |key: &[u8]| slot_of(&[databases::prefix(database), key].concat()).unwrap_or(slot);
+            let stored = |key: &[u8]| {
+                slot_of(&[databases::prefix(database), &*lc_policy::stored_key(key)].concat()).unwrap_or(slot)
+            };
             let keys = args.iter().map(|key| (stored(key), Bytes::copy_from_slice(key))).collect();
             return Ok(ShardRoute::Divided(Divided { head: owned(&words[..head]), keys, writes }));
         }

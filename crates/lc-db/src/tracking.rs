@@ -176,6 +176,7 @@ impl Tracker {
         if state.prefixes.is_empty() || lc_policy::is_mark(key) {
             return;
         }
+        let key: &[u8] = &lc_policy::client_key(key);
         // A key of another database has two names, because database 0 shows it with its prefix.
         let short = Some(name_in(databases::number_of(key), key)).filter(|short| short.len() < key.len());
         for name in short.into_iter().chain([key]) {

@@ -10,7 +10,7 @@ use lc_crdt::{
     head_row, head_span, score_bytes, score_of, score_prefix, score_row,
 };
 
-use lc_policy::{Tables, is_mark};
+use lc_policy::{Tables, client_key, is_mark};
 
 use crate::coordination::Isolation;
 use crate::quotas::QuotaContext;
@@ -528,17 +528,17 @@ impl<'a> View<'a> {
         full.map(|()| scores)
     }
 
-    /// Like [`View::each_key`], for a reply that names the keys: skips tables that the reply may not reveal.
+    /// Like [`View::each_key`], for a reply that names the keys: passes them as clients know them, and skips tables
+    /// that the reply may not reveal.
     pub(crate) fn each_listed_key(
         &self,
         cursor: u32,
         visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool,
     ) -> Result<(), Error> {
-        let Some(tables) = self.tables.filter(|_| !self.unlisted.is_empty()) else {
-            return self.each_key(cursor, visit);
-        };
+        let tables = self.tables.filter(|_| !self.unlisted.is_empty());
         self.each_key(cursor, &mut |hash, key, head| {
-            self.unlisted.contains(&tables.of_key(key).name) || visit(hash, key, head)
+            tables.is_some_and(|tables| self.unlisted.contains(&tables.of_key(key).name))
+                || visit(hash, &client_key(key), head)
         })
     }
 

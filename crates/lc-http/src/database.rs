@@ -66,13 +66,16 @@ pub struct Call {
     pub parent: Option<String>,
     /// The signed-in user; `None` for a caller with a token.
     pub user: Option<String>,
+    /// Whether the request's previous command had the same key, so that the audit log has the access already.
+    pub has_same_key: bool,
 }
 
 impl Call {
     /// The command's words, and its options as a node takes them.
     pub(crate) fn parse(self) -> Result<(Vec<Bytes>, Asked), lc_db::Error> {
         let overrides = ConsistencyOverride { ack: dial(self.ack.as_deref())?, read: dial(self.read.as_deref())? };
-        Ok((self.words, Asked { session: self.session, overrides, parent: self.parent, user: self.user }))
+        let Call { words, session, parent, user, has_same_key, .. } = self;
+        Ok((words, Asked { session, overrides, parent, user, has_same_key }))
     }
 }
 

@@ -37,6 +37,8 @@ pub(crate) struct Exchange {
     pub only_runs_commands: bool,
     /// How many writes the request has made, each of which has an id of its own.
     writes: usize,
+    /// The first argument of the previous command.
+    last_key: Option<Bytes>,
     receipt: Option<Receipt>,
     /// Whether the database accepted the session: a forged token is not sent back.
     session_known: bool,
@@ -60,6 +62,7 @@ impl Exchange {
             user,
             only_runs_commands: false,
             writes: 0,
+            last_key: None,
             receipt: None,
             session_known: false,
         })
@@ -100,6 +103,9 @@ impl Exchange {
     }
 
     async fn carry_out(&mut self, words: Vec<Bytes>, read: Option<String>) -> Result<(Reply, Receipt), Problem> {
+        let key = words.get(1).cloned();
+        let has_same_key = key.is_some() && key == self.last_key;
+        self.last_key = key;
         let words = self.with_id(words);
         let call = Call {
             words,
@@ -108,6 +114,7 @@ impl Exchange {
             read,
             parent: self.parent.clone(),
             user: self.user.clone(),
+            has_same_key,
         };
         let done = self.database()?.call(call).await?;
         // The next command of this request, and the next request, see everything that this command saw.

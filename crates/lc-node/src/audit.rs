@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use lc_audit::{Content, Event, Log};
 use lc_catalogue::Catalogue;
-use lc_db::{AccessNotes, Session};
+use lc_db::{AccessNotes, SCRIPT_ACCESS, Session};
 use parking_lot::{Mutex, RwLock};
 
 pub(crate) use changes::note_change;
@@ -79,6 +79,7 @@ impl Audit {
             *self.destinations.write() = flows::destinations(catalogue, region);
         }
         self.is_on.store(is_on, Ordering::Relaxed);
+        SCRIPT_ACCESS.configure(is_on, catalogue.access().active_audit().is_some_and(|audit| audit.keys));
     }
 
     fn push(&self, at_ms: u64, content: Content, bytes: usize) {
@@ -98,8 +99,15 @@ impl Audit {
 
     /// Takes over what a connection has noted.
     pub(crate) fn collect(&self, session: &mut Session) {
-        let Some(AccessNotes { tables, refusals }) = session.take_access_notes() else { return };
+        if let Some(notes) = session.take_access_notes() {
+            self.add(notes);
+        }
+    }
+
+    fn add(&self, notes: AccessNotes) {
+        let AccessNotes { tables, refusals, keys_lost, .. } = notes;
         let totals = &mut *self.totals.lock();
+        totals.keys_lost += keys_lost;
         for access in tables {
             let (counts, keys) = totals.access.entry((access.user, access.table)).or_default();
             counts.iter_mut().zip(access.counts).for_each(|(sum, count)| *sum += count);

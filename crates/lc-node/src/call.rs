@@ -16,6 +16,8 @@ pub struct Asked {
     pub parent: Option<String>,
     /// The signed-in user; `None` for an operator, who may run any command.
     pub user: Option<String>,
+    /// Whether the request's previous command had the same key, so that the audit log has the access already.
+    pub has_same_key: bool,
 }
 
 /// A command that was carried out.
@@ -55,6 +57,7 @@ impl Connection {
     pub async fn transact(&mut self, commands: &[Vec<Bytes>]) -> Result<Reply, Error> {
         let mut session = Session::new(self.id());
         session.act_for(crate::OPERATOR);
+        session.has_raw_keys = true;
         let word = |word: &'static str| vec![Bytes::from_static(word.as_bytes())];
         for words in [word("MULTI")].iter().chain(commands) {
             if let Reply::Error(error) = self.run(&mut session, words).await {
@@ -83,6 +86,11 @@ impl Connection {
         if self.http.is_some() {
             session.client_kind = lc_db::ClientKind::Plain;
         }
+        if asked.has_same_key {
+            session.omit_reads_from_audit();
+        }
+        // The node's own commands name keys as they are stored.
+        session.has_raw_keys = self.http.is_none();
         session.overrides = asked.overrides;
         if let Some(token) = &asked.session {
             session.resume(self, token.as_bytes())?;

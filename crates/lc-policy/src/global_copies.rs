@@ -18,7 +18,7 @@ pub fn global_copy_key(key: &[u8]) -> Vec<u8> {
 /// Whether a key is a [`global_copy_key`] or a [`Table::copy_status_key`].
 #[inline]
 pub fn is_global_copy(key: &[u8]) -> bool {
-    key.ends_with(GLOBAL) && without_mark(key).len() == key.len()
+    key.strip_suffix(GLOBAL).is_some_and(|record| without_mark(record).len() == record.len())
 }
 
 /// The record that a global copy belongs to; any other key as it is.
@@ -52,5 +52,5 @@ impl Table {
     }
 }
 
-const GLOBAL: &[u8] = b"\0global\0";
-const STATUS: &[u8] = b"\0copied\0";
+pub(crate) const GLOBAL: &[u8] = b"\0global\0";
+pub(crate) const STATUS: &[u8] = b"\0copied\0";

@@ -9,6 +9,7 @@
 mod ack;
 mod cache;
 mod change;
+mod client_keys;
 mod consensus;
 mod contradiction;
 mod dial;
@@ -47,6 +48,7 @@ mod writers;
 pub use ack::{Ack, Copies};
 pub use cache::Cache;
 pub use change::PolicyChange;
+pub use client_keys::{client_key, stored_key};
 pub use contradiction::REGIONS_FOR_FAILOVER;
 pub use dial::Dial;
 pub use drain::Drain;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use lc_core::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::{is_copy_status, is_locks, is_stranded, record_key};
+use crate::{client_key, is_copy_status, is_locks, is_stranded, record_key};
 
 /// The hidden key of the function libraries. Every shard has its own copy.
 pub const FUNCTIONS_KEY: &[u8] = b"lightcone:functions";
@@ -45,9 +45,12 @@ impl Shard {
 /// that exist in every shard: locks, stranded writes, lists of erased keys, the copy status and the functions.
 #[inline]
 pub fn slot_of(key: &[u8]) -> Option<u16> {
-    let record = if key.contains(&0) { record_key(key) } else { key };
+    if !key.contains(&0) {
+        return (key != FUNCTIONS_KEY).then(|| Slot::of(key).number());
+    }
+    let record = record_key(key);
     let is_hidden = key.last() == Some(&0) && (is_stranded(record) || is_locks(record) || is_copy_status(key));
-    (!is_hidden && record != FUNCTIONS_KEY).then(|| Slot::of(record).number())
+    (!is_hidden && record != FUNCTIONS_KEY).then(|| Slot::of(&client_key(record)).number())
 }
 
 impl SlotRange {

@@ -545,7 +545,7 @@ pub fn is_mark(key: &[u8]) -> bool {
 /// The client's id of a request, if a key is that of the note about it.
 pub fn id_of_mark(key: &[u8]) -> Option<&[u8]> {
     let key_bytes = without_mark(key).len();
-    let id = key.get(key_bytes + MARK.len()..).filter(|_| key_bytes < key.len());
+    let id = key.get(key_bytes + MARK.len()..).filter(|_| key_bytes < key.len() && !is_global_copy(key));
     id.filter(|id| !id.starts_with(OF_NODE) || id.len() != OF_NODE.len() + 16)
 }
 
@@ -553,15 +553,17 @@ pub fn id_of_mark(key: &[u8]) -> Option<&[u8]> {
 pub(crate) fn without_mark(key: &[u8]) -> &[u8] {
     // Hardly any key has a zero byte.
     let zeros = key.iter().enumerate().filter(|(_, byte)| **byte == 0);
-    let mark = zeros.map(|(at, _)| at).find(|&at| key[at..].starts_with(MARK));
+    // A record's key may end like the beginning of the separator.
+    let is_separator = |&at: &usize| key[at..].starts_with(MARK) && !key[at + MARK.len() - 1..].starts_with(MARK);
+    let mark = zeros.map(|(at, _)| at).find(is_separator);
     mark.map_or(key, |at| &key[..at])
 }
 
-const MARK: &[u8] = b"\0id\0";
+pub(crate) const MARK: &[u8] = b"\0id\0";
 /// Begins the ids that nodes give.
 const OF_NODE: &[u8] = b"\x01";
-const STRANDED: &[u8] = b"\0stranded\0";
-const LOCKS: &[u8] = b"\0locks\0";
+pub(crate) const STRANDED: &[u8] = b"\0stranded\0";
+pub(crate) const LOCKS: &[u8] = b"\0locks\0";
 
 /// The part of a key before its first `:`; empty if there is none.
 pub fn table_of(key: &[u8]) -> &[u8] {

@@ -139,6 +139,7 @@ fn sets_state(name: &[u8], command: &Cmd) -> bool {
     let is = |wanted: &[u8]| word(command, 1).is_some_and(|word| word.eq_ignore_ascii_case(wanted));
     match name {
         b"multi" | b"watch" | b"select" | b"hello" | b"reset" | b"quit" | b"receipt" => true,
+        b"with" => is(b"id") && word(command, 3).is_some_and(|word| word.eq_ignore_ascii_case(b"multi")),
         b"session" => is(b"read") || is(b"ack") || is(b"reset"),
         b"client" => is(b"reply") || is(b"tracking"),
         _ => name.ends_with(b"subscribe"),

@@ -11,6 +11,8 @@ use crate::{Command, Group, KeySpec};
 /// The permission that a command needs on a key. A write needs both if its reply shows stored data.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Need {
+    /// Either permission: the reply shows only that data exists, or its size or type.
+    Any,
     Read,
     Write,
     Both,
@@ -18,12 +20,16 @@ pub(crate) enum Need {
 
 impl Need {
     pub(super) fn is_met_by(self, pattern: &KeyPattern) -> bool {
-        (pattern.read || self == Need::Write) && (pattern.write || self == Need::Read)
+        (pattern.read || matches!(self, Need::Any | Need::Write)) && (pattern.write || !self.writes())
+    }
+
+    pub(crate) fn writes(self) -> bool {
+        matches!(self, Need::Write | Need::Both)
     }
 
     pub(super) fn verb(self) -> &'static str {
         match self {
-            Need::Read => "read",
+            Need::Any | Need::Read => "read",
             Need::Write => "write",
             Need::Both => "read and write",
         }
@@ -64,7 +70,10 @@ pub(crate) fn needed(command: &Command, args: Args<'_>, at: usize) -> Need {
     let has = |from: usize, words: &[&str]| args.iter().skip(from).any(|arg| words.iter().any(|word| is(arg, word)));
     let by_position = |first, others| if at == 0 { first } else { others };
     match command.name {
+        "exists" | "touch" | "type" | "object" | "memory" | "watch" | "hexists" | "sismember" => Need::Any,
+        "strlen" | "hlen" | "hstrlen" | "llen" | "scard" | "zcard" | "xlen" => Need::Any,
         _ if !command.run.writes() => Need::Read,
+        "bitfield" if !has(1, &["set", "incrby"]) => Need::Read,
         _ if command.group == Group::Scripts => Need::Both,
         "set" if has(2, &["get", "ifeq", "ifne"]) => Need::Both,
         "zadd" if has(1, &["incr"]) => Need::Both,
@@ -92,15 +101,15 @@ pub(crate) fn needed(command: &Command, args: Args<'_>, at: usize) -> Need {
 
 /// What a command with one key needs at most.
 pub(super) fn most_needed(command: &Command) -> Need {
-    if matches!(command.name, "set" | "zadd") { Need::Both } else { needed(command, &[], 0) }
+    if matches!(command.name, "set" | "zadd" | "bitfield") { Need::Both } else { needed(command, &[], 0) }
 }
 
 /// What a command needs on all keys, because it uses keys that it does not name.
 pub(crate) fn needed_of_all(command: &Command, args: Args<'_>, can_filter: bool) -> Option<Need> {
     let is_broadcast = || is(args[0], "tracking") && args.iter().any(|arg| is(arg, "bcast"));
     match command.name {
-        "flushall" | "flushdb" => Some(Need::Write),
-        "randomkey" => Some(Need::Read),
+        "flushall" | "flushdb" | "db:flush" => Some(Need::Write),
+        "randomkey" | "db:randomkey" => Some(Need::Read),
         "keys" | "scan" if !can_filter => Some(Need::Read),
         "sort" | "sort_ro" if sort::reads_other_keys(args) => Some(Need::Read),
         "client" if is_broadcast() => Some(Need::Read),

@@ -1,8 +1,8 @@
 //! The database and the permissions with which a script runs.
 //!
 //! A script may run on another node, and only then are its commands known. So both travel with it, as the first
-//! argument of `db:eval` or `db:fcall`: the database's number, and for a restricted user further lines with its name and
-//! with each selector as `OWNER=RULES`.
+//! argument of `db:eval` or `db:fcall`: the database's number, and for a restricted or audited user further lines with its
+//! name and with each selector as `OWNER=RULES`.
 
 use bytes::Bytes;
 use lc_acl::Selector;
@@ -30,8 +30,39 @@ impl ScriptScope {
             let (owner, rules) = line.split_once('=')?;
             Some(Grant { selector: Selector::parse(rules).ok()?, owner: owner.to_owned() })
         };
-        let grants = lines.map(grant).collect::<Option<_>>().ok_or(Error::Syntax)?;
-        Ok(ScriptScope { database, principal: Some(Principal { name: name.into(), grants, ..Principal::default() }) })
+        let grants: Vec<Grant> = lines.map(grant).collect::<Option<_>>().ok_or(Error::Syntax)?;
+        let is_unrestricted = grants.iter().any(Grant::allows_everything);
+        let principal = Principal { name: name.into(), grants, is_unrestricted, ..Principal::default() };
+        Ok(ScriptScope { database, principal: Some(principal) })
+    }
+
+    /// The user for whom the script runs, if the scope names one.
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.principal.as_ref().map(|principal| &*principal.name)
+    }
+
+    /// Splits the arguments of a command that runs a script into a text that stands for the keys which the script may use,
+    /// and the arguments of `EVAL`.
+    pub(crate) fn limits_of<'a>(command: &Command, args: Args<'a>) -> (Vec<u8>, Args<'a>) {
+        let Some((argument, rest)) = args.split_first().filter(|_| command.name.starts_with("db:")) else {
+            return (b"0".to_vec(), args);
+        };
+        match ScriptScope::parse(argument) {
+            Ok(scope) if scope.principal.as_ref().is_none_or(Principal::is_unrestricted) => {
+                (scope.database.to_string().into_bytes(), rest)
+            }
+            _ => (argument.to_vec(), rest),
+        }
+    }
+
+    /// Like [`Principal::confine`] for a user who may call anything, so that the audit log can name that user.
+    pub(crate) fn attribute(
+        user: &str,
+        command: &'static Command,
+        args: Args<'_>,
+        database: u8,
+    ) -> Result<Named, Error> {
+        with_scope(command, args, database, &format!("{user}\nuser=+@all ~* &*"))
     }
 
     pub(crate) fn database_in(argument: &[u8]) -> Result<u8, Error> {
@@ -47,16 +78,25 @@ impl ScriptScope {
 impl Principal {
     /// Translates `EVAL`, `FCALL` or one of their variants into the internal command that carries these permissions.
     pub(crate) fn confine(&self, command: &'static Command, args: Args<'_>, database: u8) -> Result<Named, Error> {
-        let mut named = match database {
-            0 => {
-                let (command, text) = eval::within_database(command, args)?;
-                let rest = args[1..].iter().map(|arg| Bytes::copy_from_slice(arg));
-                Named { command, args: [Bytes::new(), text].into_iter().chain(rest).collect() }
-            }
-            _ => databases::named(command, args, database)?,
-        };
         let grants: String = self.grants.iter().map(|grant| format!("\n{}={}", grant.owner, grant.selector)).collect();
-        named.args[0] = format!("{database}\n{}{grants}", self.name).into();
-        Ok(named)
+        with_scope(command, args, database, &format!("{}{grants}", self.name))
     }
+}
+
+/// `user` has the lines of the scope that follow the database.
+fn with_scope(command: &'static Command, args: Args<'_>, mut database: u8, user: &str) -> Result<Named, Error> {
+    let mut named = match database {
+        _ if command.name.starts_with("db:") => {
+            database = ScriptScope::database_in(args[0])?;
+            databases::named(command, args, 0)?
+        }
+        0 => {
+            let (command, text) = eval::within_database(command, args)?;
+            let rest = args[1..].iter().map(|arg| Bytes::copy_from_slice(arg));
+            Named { command, args: [Bytes::new(), text].into_iter().chain(rest).collect() }
+        }
+        _ => databases::named(command, args, database)?,
+    };
+    named.args[0] = format!("{database}\n{user}").into();
+    Ok(named)
 }

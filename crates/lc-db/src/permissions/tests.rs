@@ -59,6 +59,19 @@ fn every_key_and_channel_must_be_allowed_by_one_selector() {
 }
 
 #[test]
+fn a_command_needs_only_the_access_that_its_arguments_and_its_reply_call_for() {
+    let ann = ann("+@all %R~r %W~w");
+    for line in ["BITFIELD r GET u8 0", "EXISTS r w", "STRLEN w", "TYPE w", "HLEN w", "OBJECT ENCODING w", "WATCH w"] {
+        assert_eq!(verdict(&ann, line, 0), "OK", "{line}");
+    }
+    for line in
+        ["BITFIELD r GET u8 0 SET u8 0 1", "BITFIELD r INCRBY u8 0 1", "BITFIELD w GET u8 0", "EXISTS x", "TTL w"]
+    {
+        assert!(verdict(&ann, line, 0).starts_with("User ann has no permissions to "), "{line}");
+    }
+}
+
+#[test]
 fn a_refusal_names_the_rule_and_no_argument() {
     for (text, line, end) in [
         ("+@all -@write ~*", "SET secret secret", "user ann has the rule -@write"),

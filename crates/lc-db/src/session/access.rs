@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use lc_acl::{DEFAULT_USER, Right};
-use lc_policy::Placement;
 
 use super::{Engine, Host, Session, refs};
+use crate::access_notes::{AccessNotes, Caller};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group};
 use crate::databases::{self, Named};
-use crate::permissions::keys::{self, Need};
-use crate::permissions::{Audited, Principal};
+use crate::permissions::{Audited, Principal, ScriptScope};
 use crate::{Error, Reply};
 
 /// The access control state of one connection.
@@ -31,29 +29,9 @@ pub(super) struct Guard {
     pub is_abandoned: bool,
     /// Whether the user has lost a permission since `MULTI`.
     is_transaction_revoked: bool,
+    /// Whether the session's reads are part of an access that an earlier session has noted.
+    are_reads_noted: bool,
     notes: AccessNotes,
-}
-
-/// What a connection has done since the node last took its notes.
-#[derive(Default)]
-pub struct AccessNotes {
-    /// Commands on restricted tables.
-    pub tables: Vec<TableAccess>,
-    /// Each refusal's user, command and error code.
-    pub refusals: Vec<(String, &'static str, &'static str)>,
-}
-
-/// One user's commands on one table.
-#[derive(Default)]
-pub struct TableAccess {
-    /// The user.
-    pub user: String,
-    /// The table; `*` for commands that use keys without naming them.
-    pub table: String,
-    /// Keys that were read, written and refused.
-    pub counts: [u64; 3],
-    /// The keys that are to be recorded.
-    pub keys: Vec<Bytes>,
 }
 
 impl Session {
@@ -126,6 +104,12 @@ impl Session {
     /// Fails unless the user may fetch records from a region that stores them.
     pub fn check_transit(&self) -> Result<(), Error> {
         self.guard.principal.as_ref().map_or(Ok(()), |principal| principal.check_transit())
+    }
+
+    /// Leaves the session's reads out of the audit log, unless they are refused. An HTTP request takes several commands
+    /// to read one record.
+    pub fn omit_reads_from_audit(&mut self) {
+        self.guard.are_reads_noted = true;
     }
 
     /// Takes the notes for the audit log, if there are any.
@@ -228,7 +212,7 @@ impl Session {
         outcome
     }
 
-    fn restricted_principal(&self) -> Option<&Principal> {
+    pub(super) fn restricted_principal(&self) -> Option<&Principal> {
         self.guard.principal.as_deref().filter(|principal| !principal.is_unrestricted())
     }
 
@@ -251,21 +235,31 @@ impl Session {
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
-        let principal = self.restricted_principal().filter(|_| !matches!(command.name, "script" | "function"));
-        let Some(principal) = principal else { return self.run_admitted(command, args, engine) };
-        let Named { command, args } = match principal.confine(command, args, self.names_in) {
+        let scoped = match self.restricted_principal() {
+            _ if matches!(command.name, "script" | "function") => None,
+            Some(principal) => Some(principal.confine(command, args, self.names_in)),
+            None => self.audits_scripts().then(|| ScriptScope::attribute(self.user(), command, args, self.names_in)),
+        };
+        let Some(scoped) = scoped else { return self.run_admitted(command, args, engine) };
+        let Named { command, args } = match scoped {
             Err(error) if self.queue.is_some() => databases::refused(&error),
             named => named?,
         };
         self.run_command(command, &refs(&args), engine)
     }
 
+    /// Whether the node that runs a script must know its user.
+    fn audits_scripts(&self) -> bool {
+        self.guard.audited.as_ref().is_some_and(|audited| !audited.tables.restricted().is_empty())
+    }
+
     /// Whether a pipelined write may be forwarded before its turn. If not, it is checked in its turn.
     pub(super) fn may_forward_ahead(&self, command: &Command, args: Args<'_>, host: &dyn Host) -> bool {
-        let allows = |principal: &Principal| {
-            command.group != Group::Scripts && principal.check(command, args, self.names_in).is_ok()
-        };
-        self.guard.epoch == host.access_epoch() && self.restricted_principal().is_none_or(allows)
+        let is_script = command.group == Group::Scripts;
+        let allows = |principal: &Principal| !is_script && principal.check(command, args, self.names_in).is_ok();
+        self.guard.epoch == host.access_epoch()
+            && !(is_script && self.audits_scripts())
+            && self.restricted_principal().is_none_or(allows)
     }
 
     /// Notes a command for the audit log, if that is on.
@@ -276,37 +270,16 @@ impl Session {
         database: u8,
         refusal: Option<&'static str>,
     ) {
-        let Guard { audited: Some(audited), notes, user, .. } = &mut self.guard else { return };
+        let Guard { audited: Some(audited), notes, user, are_reads_noted, .. } = &mut self.guard else { return };
         let user = user.as_deref().unwrap_or(DEFAULT_USER);
         notes.refusals.extend(refusal.map(|code| (user.to_owned(), command.name, code)));
-        if audited.tables.restricted().is_empty() {
-            return;
+        let is_refused = refusal.is_some();
+        let is_noted = *are_reads_noted && !is_refused && !command.run.writes();
+        if !is_noted && !audited.tables.restricted().is_empty() {
+            let caller =
+                Caller { user, tables: &audited.tables, database, with_keys: audited.keys, is_refused, noted: &[] };
+            notes.note(caller, command, args);
         }
-        let kind = |is_write: bool| if refusal.is_some() { 2 } else { usize::from(is_write) };
-        keys::each(command, args, database, &mut |at, key| {
-            let table = audited.tables.of_key(key);
-            if table.policy.placement == Placement::Everywhere && table.target.is_none() {
-                return;
-            }
-            let access = notes.of(user, &table.name);
-            access.counts[kind(keys::needed(command, args, at) != Need::Read)] += 1;
-            if audited.keys || refusal.is_some() {
-                access.keys.push(Bytes::copy_from_slice(key));
-            }
-        });
-        if let Some(need) = keys::needed_of_all(command, args, false) {
-            notes.of(user, "*").counts[kind(need != Need::Read)] += 1;
-        }
-    }
-}
-
-impl AccessNotes {
-    fn of(&mut self, user: &str, table: &str) -> &mut TableAccess {
-        let at = self.tables.iter().position(|it| it.table == table && it.user == user).unwrap_or_else(|| {
-            self.tables.push(TableAccess { user: user.to_owned(), table: table.to_owned(), ..TableAccess::default() });
-            self.tables.len() - 1
-        });
-        &mut self.tables[at]
     }
 }
 

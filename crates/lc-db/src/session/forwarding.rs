@@ -67,8 +67,8 @@ impl Session {
         wait_ms: u64,
     ) -> Result<Option<Reply>, Error> {
         self.usual = false;
-        let write =
-            forwardable(ForwardedWrite { ack: self.chosen_ack(), id: self.request_id.clone(), ..write }, wait_ms)?;
+        let (id, is_limited) = (self.request_id.clone(), self.has_limited_id(engine));
+        let write = forwardable(ForwardedWrite { ack: self.chosen_ack(), id, is_limited, ..write }, wait_ms)?;
         self.routing.forward(engine, write, &mut self.required)
     }
 
@@ -88,6 +88,9 @@ impl Session {
         };
         // A blocking command is forwarded repeatedly, and the commands after it must wait for it to end.
         if command.group == Group::Blocking || command.reads_streams() {
+            return false;
+        }
+        if crate::stored_keys::translated(command, args).is_some() {
             return false;
         }
         let is_forwarded =
@@ -170,7 +173,8 @@ impl Session {
         let Some(watching) = self.watching(engine, &watched)? else { return Ok(Some(Elsewhere::Changed)) };
         let queue = queue.iter().filter(|queued| is_of_records(queued));
         let commands: Vec<_> = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
-        Ok(Some(Elsewhere::Write(Box::new(ForwardedWrite { commands: commands.into(), ..watching }))))
+        let (id, is_limited) = (self.request_id.clone(), self.has_limited_id(engine));
+        Ok(Some(Elsewhere::Write(Box::new(ForwardedWrite { commands: commands.into(), id, is_limited, ..watching }))))
     }
 
     /// The reply of `EXEC` from the replies of the commands that another node ran.
@@ -211,7 +215,7 @@ pub(super) fn forwardable(write: ForwardedWrite, wait_ms: u64) -> Result<Forward
     if lacks_script(&write) { Err(no_script()) } else { Ok(Forwardable { write, wait_ms }) }
 }
 
-pub(super) fn is_of_records(queued: &Queued) -> bool {
+pub(crate) fn is_of_records(queued: &Queued) -> bool {
     matches!(queued.command.run, Run::Read(_) | Run::Write(_)) || queued.command.name == "dbsize"
 }
 

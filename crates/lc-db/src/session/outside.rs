@@ -122,6 +122,7 @@ impl Session {
     /// A session that executes another region's request: it has that client's levels, and has seen what that client has.
     pub fn for_fetch(id: u64, fetch: &Fetch) -> Session {
         let mut session = Session { overrides: fetch.overrides, required: fetch.seen.clone(), ..Session::new(id) };
+        session.serves_other_region = true;
         // The client's node has checked the request, and its audit log names the user.
         session.act_for("(forwarded)");
         session

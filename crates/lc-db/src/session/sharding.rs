@@ -157,7 +157,7 @@ impl Session {
             })),
             // Shards were enabled after the first commands were queued.
             () if is_named("exec") && Some(commands.len()) != queued => Err(Error::Moved(slot)),
-            () if is_named("exec") => transaction(slot, commands, watch),
+            () if is_named("exec") => transaction(slot, commands, watch, self.transaction_id.as_ref()),
             () => ShardRoute::of(words, slot, self.database),
         };
         route.map_or_else(|error| Ok(Reply::Error(error)), |route| Err(Box::new(route)))
@@ -267,7 +267,7 @@ impl Session {
     }
 }
 
-fn transaction(slot: u16, queued: Vec<Words>, watch: Watch) -> Result<ShardRoute, Error> {
+fn transaction(slot: u16, mut queued: Vec<Words>, watch: Watch, id: Option<&Bytes>) -> Result<ShardRoute, Error> {
     let is_of_connection = |command: &&Command| {
         matches!(command.run, Run::Session(_))
             && !matches!(command.name, "ping" | "echo" | "time" | "publish" | "spublish")
@@ -277,6 +277,11 @@ fn transaction(slot: u16, queued: Vec<Words>, watch: Watch) -> Result<ShardRoute
         return Err(cross_slot(&format!("{name} cannot be part of a transaction on the keys of another shard")));
     }
     let word = |word: &'static str| vec![Bytes::from_static(word.as_bytes())];
+    // A shard of an earlier release aborts the transaction for an id on a command. It would ignore a MULTI with an id.
+    let write = queued.iter_mut().find(|words| find(&words[0]).is_some_and(|command| command.run.writes()));
+    if let Some((words, id)) = write.zip(id) {
+        *words = [word("WITH"), word("ID"), vec![id.clone()], std::mem::take(words)].concat();
+    }
     let commands = [word("MULTI")].into_iter().chain(queued).chain([word("EXEC")]).collect();
     Ok(ShardRoute::Owner(ToOwner { slot, commands, watch, writes: true, blocks: false }))
 }

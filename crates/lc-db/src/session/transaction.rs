@@ -14,6 +14,7 @@ use crate::consistency::{AckRequirement, Dials};
 use crate::coordination::Isolation;
 use crate::databases::unnamed;
 use crate::forwarded_write::again_for;
+use crate::request_id::{RequestId, run_queue_once};
 use crate::{Again, Error, ForwardedWrite, Lookups, Reply, Room, Txn, View, commands, primary_of};
 
 /// A command that waits for `EXEC`.
@@ -137,6 +138,7 @@ impl Session {
             return Err(Error::caller("MULTI calls can not be nested"));
         }
         self.queue = Some(Vec::new());
+        self.transaction_id = None;
         self.queue_broken = false;
         self.queued_bytes = 0;
         Ok(Reply::OK)
@@ -279,7 +281,8 @@ impl Session {
         if !requirement.is_empty() {
             self.ask(requirement, engine)?;
         }
-        Ok(Prepared::Here(ack_requirement, isolation))
+        let has_id = self.request_id.is_some();
+        Ok(Prepared::Here(ack_requirement.map(|ack| AckRequirement { has_id, ..ack }), isolation))
     }
 
     fn isolation_of_queue(&self, keys: &[&[u8]], dials: &Dials) -> Isolation {
@@ -324,13 +327,14 @@ impl Session {
     ) -> Result<Reply, Error> {
         // Commands about the connection do not touch records, so they are answered after the entry is decided.
         let (mut replies, mut lookups, mut messages) = (Vec::new(), Lookups::default(), Vec::new());
-        let bounds = engine.host().bounds();
+        let (bounds, is_limited) = (engine.host().bounds(), self.has_limited_id(engine));
+        let id = self.request_id.as_deref().map(|id| RequestId { id, is_limited });
         let outcome = engine.write_if_unchanged(watched, &mut |txn| {
             txn.bound(bounds);
             txn.isolation = isolation;
             watched.iter().try_for_each(|(key, _)| txn.view().check_readable(&[key]))?;
             lookups = Lookups::default();
-            replies = run_queue(txn, queue, &Room::for_reply(bounds), &mut lookups)?;
+            replies = run_queue_once(txn, id, queue, &Room::for_reply(bounds), &mut lookups)?;
             lookups.add(txn.lookups());
             messages = txn.take_messages();
             Ok(Reply::Nil)

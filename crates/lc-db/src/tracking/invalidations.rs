@@ -61,6 +61,7 @@ impl Invalidations {
     }
 
     pub(super) fn push_key(&self, key: &[u8]) {
+        let key: &[u8] = &lc_policy::client_key(key);
         self.change(|queue| {
             if queue.is_all || queue.keys.contains(key) {
                 return;

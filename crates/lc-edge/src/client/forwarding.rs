@@ -136,6 +136,9 @@ impl Connection<'_> {
         let (state, name) = (&mut forwarding.state, command.map_or("", |command| command.name));
         match name {
             "multi" => state.in_transaction = true,
+            "with" if is(&"id") && matches!(words, [_, _, _, last] if last.eq_ignore_ascii_case(b"multi")) => {
+                state.in_transaction = true;
+            }
             "exec" | "discard" if state.in_transaction => (state.in_transaction, state.is_watching) = (false, false),
             "watch" | "unwatch" if !state.in_transaction => state.is_watching = name == "watch",
             "session" => state.has_session |= words.len() > 2 && ["resume", "read", "ack"].iter().any(is),

@@ -220,7 +220,7 @@ async fn run(asked: &mut Asked) -> Result<Response, Problem> {
     }
     let words = words.into_iter().map(|Sent(word)| word).collect();
     let (parent, user, node) = (asked.exchange.parent.clone(), asked.exchange.user.clone(), asked.exchange.node()?);
-    let (words, options) = Call { words, session, ack, read, parent, user }.parse()?;
+    let (words, options) = Call { words, session, ack, read, parent, user, has_same_key: false }.parse()?;
     if let Some(region) = region.as_ref().filter(|region| **region != node.config().region) {
         // The other region runs the command as an operator's.
         crate::rights::require(asked, lc_acl::Right::Admin, "a command for another region")?;

@@ -17,6 +17,7 @@ pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
         states: write.watched.iter().map(|(_, state)| Bytes::copy_from_slice(&state.to_le_bytes())).collect(),
         ack: write.ack.map(|ack| ack.to_string()),
         id: write.id.clone(),
+        is_limited: write.is_limited,
         has_waited: write.has_waited,
         seen: pairs(&write.seen),
         asker: *asker,
@@ -61,6 +62,7 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
         watched: watched.collect::<Result<_, Malformed>>()?,
         ack,
         id: message.id,
+        is_limited: message.is_limited,
         has_waited: message.has_waited,
         seen: vector(&message.seen)?,
         anchor: message.anchor,
@@ -164,6 +166,8 @@ pub(super) struct WriteRequestMessage {
     anchor: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = "22")]
     lock: Option<Bytes>,
+    #[prost(bool, tag = "30")]
+    is_limited: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

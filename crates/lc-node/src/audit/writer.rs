@@ -72,6 +72,7 @@ impl Node {
 
     /// Writes the waiting events, and the totals if asked. Blocks.
     pub(super) fn write_audit(&self, with_totals: bool) {
+        self.audit.add(lc_db::SCRIPT_ACCESS.take());
         if with_totals {
             let totals = std::mem::take(&mut *self.audit.totals.lock());
             self.queue_totals(totals);

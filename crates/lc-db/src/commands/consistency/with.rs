@@ -2,8 +2,9 @@
 
 use super::session::{ack, read};
 use crate::arguments::{Args, is};
-use crate::consistency::ConsistencyOverride;
+use crate::request_id::check_id;
 use crate::session::TraceParent;
+use crate::session::request_options::RequestOptions;
 use crate::{Arity, Command, Engine, Error, Group, KeySpec, Reply, Run, Session};
 
 pub(crate) static COMMAND: Command = Command {
@@ -12,25 +13,37 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     // The position of the command depends on the words before it, which a key specification cannot express.
     keys: KeySpec::NONE,
-    syntax: "[ACK level] [READ level] [ID id] [TRACEPARENT value] command [argument ...]",
+    syntax: "[ACK level] [READ level] [ID id] [TRACEPARENT value] [RAWKEYS] command [argument ...]",
     summary: "Runs one read or write command with the given levels, which override those of its tables and its \
         connection. If a write with the same ID and the same first key was executed within the last hour, nothing is \
-        executed and the first reply is returned. TRACEPARENT makes the command a span of the caller's trace.",
+        executed and the first reply is returned, if the client may read it. An ID on MULTI or on a queued command \
+        is the transaction's. TRACEPARENT makes the command a span of the caller's trace. RAWKEYS takes keys in their \
+        stored form, for repairs.",
     concurrent: "",
     run: Run::Transaction(run),
 };
 
 fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result<Reply, Error> {
-    let Asked { overrides, id, parent, words } = parse(args)?;
+    // The other commands of a transaction must not run without this one, or without its id.
+    run_asked(session, engine, args).inspect_err(|_| session.abort_transaction())
+}
+
+fn run_asked(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result<Reply, Error> {
+    let Asked { options, parent, words } = parse(args)?;
     let name = words.first().ok_or(Error::Arity("with".into()))?;
-    let about_records = |command: &Command| matches!(command.run, Run::Read(_) | Run::Write(_));
-    if crate::commands::find(name).is_some_and(|command| !about_records(command)) {
-        return Err(Error::caller("WITH must be followed by a command that reads or writes keys"));
+    let is_allowed = |command: &Command| {
+        matches!(command.run, Run::Read(_) | Run::Write(_))
+            || command.name == "multi" && options.is_only_id() && parent.is_none()
+    };
+    if crate::commands::find(name).is_some_and(|command| !is_allowed(command)) {
+        return Err(Error::caller(
+            "WITH must be followed by a command that reads or writes keys; MULTI takes only an ID",
+        ));
     }
     if let Some(parent) = parent {
         session.tally.set_trace_parent(parent);
     }
-    session.with(overrides, id, words, engine)
+    session.with(options, words, engine)
 }
 
 /// The words of the command behind the options of `WITH`.
@@ -39,29 +52,26 @@ pub(crate) fn command_of(args: Args<'_>) -> Result<Args<'_>, Error> {
 }
 
 struct Asked<'a> {
-    overrides: ConsistencyOverride,
-    id: Option<&'a [u8]>,
+    options: RequestOptions<'a>,
     parent: Option<&'a [u8]>,
     words: Args<'a>,
 }
 
 fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
-    let mut asked = Asked { overrides: ConsistencyOverride::default(), id: None, parent: None, words };
+    let mut asked = Asked { options: RequestOptions::default(), parent: None, words };
     loop {
         match *asked.words {
             [word, level, ref rest @ ..] if is(word, "ack") => {
-                once(asked.overrides.ack.replace(ack(level)?))?;
+                once(asked.options.overrides.ack.replace(ack(level)?))?;
                 asked.words = rest;
             }
             [word, level, ref rest @ ..] if is(word, "read") => {
-                once(asked.overrides.read.replace(read(level)?))?;
+                once(asked.options.overrides.read.replace(read(level)?))?;
                 asked.words = rest;
             }
             [word, id, ref rest @ ..] if is(word, "id") => {
-                if id.is_empty() || id.len() > ID_BYTES_MAX {
-                    return Err(Error::caller(format!("an ID must be 1 to {ID_BYTES_MAX} bytes long")));
-                }
-                once(asked.id.replace(id))?;
+                check_id(id)?;
+                once(asked.options.id.replace(id))?;
                 asked.words = rest;
             }
             [word, value, ref rest @ ..] if is(word, "traceparent") => {
@@ -71,6 +81,7 @@ fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
                 once(asked.parent.replace(value))?;
                 asked.words = rest;
             }
+            [word, ref rest @ ..] if is(word, "rawkeys") => (asked.options.has_raw_keys, asked.words) = (true, rest),
             _ => return Ok(asked),
         }
     }
@@ -79,8 +90,6 @@ fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
 fn once<Level>(earlier: Option<Level>) -> Result<(), Error> {
     if earlier.is_some() { Err(Error::Syntax) } else { Ok(()) }
 }
-
-const ID_BYTES_MAX: usize = 128;
 
 #[cfg(test)]
 mod tests {

@@ -209,7 +209,7 @@ fn named(view: &View<'_>, sorted: &[u8], pattern: &[u8], element: &[u8]) -> Resu
     let (before, after) = (&pattern[..star], &pattern[star + 1..]);
     let arrow = after.windows(2).position(|pair| pair == b"->").filter(|at| at + 2 < after.len());
     let (after, field) = arrow.map_or((after, None), |at| (&after[..at], Some(&after[at + 2..])));
-    let key = [before, element, after].concat();
+    let key = lc_policy::stored_key(&[before, element, after].concat()).into_owned();
     if let Some(table) = view.table_beyond(&[&key], &[sorted]) {
         return Err(Error::caller(format!(
             "{} belongs to table {table}, which has its own dials; use it to sort a key of that table, or read it separately",

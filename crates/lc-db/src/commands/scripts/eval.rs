@@ -9,6 +9,7 @@ use lc_script::{Failure, Limits, Script, library};
 
 use super::fcall::{FCALL_IN, FCALL_RO_IN};
 use super::values::{check_depth, reply_of, value_of};
+use crate::access_notes::ScriptNotes;
 use crate::arguments::{Args, database, int, shown};
 use crate::commands::pubsub::publish;
 use crate::commands::server::time;
@@ -134,6 +135,7 @@ pub(crate) fn write_in(
     // After such an error the records are half changed, so the script must not go on, whatever it catches.
     let (mut fatal, mut lookups) = (None, Lookups::default());
     let has_budget = txn.view().has_budget();
+    let mut notes = ScriptNotes::new(scope, txn.tables(), keys);
     let outcome = run(&text, (&shown_keys(keys, database), arguments), has_budget, &mut |words| {
         if let Some(error) = &fatal {
             return Err(Error::clone(error));
@@ -147,6 +149,7 @@ pub(crate) fn write_in(
             check_unnamed(&txn.view(), &used, &named)?;
             check_undeclared(&txn.view(), &used, &named, command.run.writes())
                 .inspect_err(|error| fatal = Some(error.clone()))?;
+            notes.note(command, args);
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(txn.now_ms())),
                 // It is published once the script's writes are kept, so nobody can be counted yet.
@@ -169,6 +172,7 @@ pub(crate) fn write_in(
         reply
     });
     txn.add_lookups(lookups);
+    notes.finish(fatal.as_ref().or(outcome.as_ref().err()));
     fatal.map_or(outcome, Err).and_then(|reply| check_depth(reply, txn.level()))
 }
 
@@ -181,12 +185,14 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
     let (named, mut selected) = (named_keys(keys, database), database);
     // A script that catches a temporary failure would answer as if the record were something else.
     let mut fatal = None;
+    let mut notes = ScriptNotes::new(scope, view.tables(), keys);
     let outcome = run(&text, (&shown_keys(keys, database), arguments), view.has_budget(), &mut |words| {
         let reply = call_in(words, scope, &mut selected, &mut |command, args| {
             let used = keys_to_check(view, command, args);
             check_in_script(view, command, args, &named)?;
             check_unnamed(view, &used, &named)?;
             check_undeclared(view, &used, &named, false)?;
+            notes.note(command, args);
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(view.now_ms())),
                 Run::Read(_) if command.group != Group::Scripts => {
@@ -203,6 +209,7 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
         }
         reply
     });
+    notes.finish(fatal.as_ref().or(outcome.as_ref().err()));
     let level = view.tables().map_or(Level::NEWEST, lc_policy::Tables::level);
     fatal.map_or(outcome, Err).and_then(|reply| check_depth(reply, level))
 }
@@ -244,10 +251,12 @@ fn call_in(
         _ => {}
     }
     let database = *selected;
-    if database == 0 && !databases::names_another(command) {
+    let stored = crate::stored_keys::translated(command, args);
+    if database == 0 && !databases::names_another(command) && stored.is_none() {
         return run(command, args);
     }
-    let Named { command, args } = databases::named(command, args, database)?;
+    let stored: Option<Vec<&[u8]>> = stored.as_ref().map(|args| args.iter().map(AsRef::as_ref).collect());
+    let Named { command, args } = databases::named(command, stored.as_deref().unwrap_or(args), database)?;
     let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
     let reply = run(command, &args).map_err(|error| databases::unnamed_error(error, database))?;
     Ok(databases::unnamed(command, reply, database))
@@ -305,7 +314,10 @@ fn run(
     if has_budget {
         (limits.time, limits.growth_bytes) = (BUDGET, BUDGET_BYTES);
     }
-    let outcome = lc_script::run(&Script { text, keys, arguments }, limits, &mut |words| value_of(call(words).into()));
+    let names: Vec<_> = keys.iter().map(|key| lc_policy::client_key(key)).collect();
+    let keys: Vec<&[u8]> = names.iter().map(|name| &**name).collect();
+    let outcome =
+        lc_script::run(&Script { text, keys: &keys, arguments }, limits, &mut |words| value_of(call(words).into()));
     if has_budget && matches!(outcome, Err(Failure::TimeUp)) {
         return Err(RowError::over_budget().into());
     }

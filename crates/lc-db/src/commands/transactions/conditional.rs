@@ -94,9 +94,26 @@ impl Conditional {
     /// # Errors
     /// A comparison or a command of either list is invalid.
     pub fn words(&self) -> Result<Vec<Bytes>, Error> {
-        let keys = self.checked_keys()?;
-        let head = [Bytes::from_static(COMMAND.name.as_bytes()), self.encode()];
+        let stored = self.with_stored_keys();
+        let keys = stored.checked_keys()?;
+        let head = [Bytes::from_static(COMMAND.name.as_bytes()), stored.encode()];
         Ok(head.into_iter().chain(keys.into_iter().map(Bytes::copy_from_slice)).collect())
+    }
+
+    /// A session cannot translate the keys inside the encoded transaction. Invalid commands stay as they are.
+    fn with_stored_keys(&self) -> Conditional {
+        let mut stored = self.clone();
+        for comparison in &mut stored.compare {
+            comparison.key = lc_policy::stored_key(&comparison.key).into_owned().into();
+        }
+        for words in stored.then.iter_mut().chain(&mut stored.otherwise) {
+            let args = allowed(words).ok().and_then(|(command, args)| crate::stored_keys::translated(command, &args));
+            if let Some(args) = args {
+                words.truncate(1);
+                words.extend(args);
+            }
+        }
+        stored
     }
 
     /// Visits the commands that an encoded transaction may run, including the reads of its comparisons.

@@ -22,7 +22,7 @@ pub(crate) static EXEC: Command = Command {
     syntax: "",
     summary: "Executes the commands queued since MULTI, as one atomic entry.",
     concurrent: "Each change merges by its own rule; every region applies the transaction atomically.",
-    run: Run::Transaction(|session, engine, _| session.exec(engine)),
+    run: Run::Transaction(|session, engine, _| session.exec_once(engine)),
 };
 
 pub(crate) static DISCARD: Command = Command {

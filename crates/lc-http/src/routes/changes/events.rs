@@ -65,7 +65,7 @@ fn fields_of(event: &Event) -> (&'static str, Fields) {
 fn of_change(change: &Change) -> Fields {
     let (replica, seq) = (change.dot.replica.0, change.dot.seq);
     let mut fields = vec![("id", json!(format!("{replica}-{seq}-{}", change.index))), ("op", json!(change.op))];
-    fields.extend(change.key.as_ref().map(|key| ("key", show(key))));
+    fields.extend(change.key.as_ref().map(|key| ("key", show(&lc_policy::client_key(key)))));
     if let Some(kind) = change.kind {
         let name = change.element.as_deref().unwrap_or_default();
         fields.push(("type", json!(kind.name())));
@@ -82,7 +82,7 @@ fn of_change(change: &Change) -> Fields {
 
 fn of_record(record: &Record) -> Fields {
     let mut fields = vec![
-        ("key", show(&record.key)),
+        ("key", show(&lc_policy::client_key(&record.key))),
         ("type", json!(record.kind.map_or("none", Kind::name))),
         ("replace", json!(record.replaces)),
     ];

@@ -474,7 +474,7 @@ impl Member {
         let messages = std::mem::take(&mut self.exchange.forwarding.primary.messages);
         self.publish_after(&dependency, messages);
         // A request may ask for more copies of the data that it reads, or of the write that it repeats, than the table does.
-        let shows_earlier = write.is_repeatable() || again.is_some();
+        let shows_earlier = write.id.is_some() || write.is_repeatable() || again.is_some();
         let ack_requirement =
             ack_requirement.filter(|ack| dot != before || shows_earlier && self.lacks_copies(&keys, ack));
         let ticket = self.hold_reply(now, (dependency, before), ack_requirement);

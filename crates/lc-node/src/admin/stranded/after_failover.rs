@@ -56,8 +56,12 @@ impl Node {
         let with_id = match (commands.as_slice(), client_id) {
             ([words], None) => Some((format!("stranded-{id}").into(), words.clone())),
             ([words], Some((client_id, key))) if words[1] == key => Some((client_id, words.clone())),
-            // A transaction cannot have an id.
-            ([_, ..], Some((client_id, key))) => Some((client_id, as_script(key, &commands))),
+            // The script's first key finds the client's id, whatever the order of the commands. It reaches no internal key.
+            ([_, ..], Some((client_id, key))) => {
+                let of_client: Vec<_> =
+                    commands.iter().filter(|words| !lc_policy::is_mark(&words[1])).cloned().collect();
+                Some((client_id, as_script(key, &of_client)))
+            }
             _ => None,
         };
         let reply = match with_id {

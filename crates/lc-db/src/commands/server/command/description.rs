@@ -49,6 +49,7 @@ pub(super) fn categories(command: &Command) -> Vec<&'static str> {
 pub(super) fn key_flags(command: &Command, args: &[&[u8]], at: usize) -> Reply {
     let replaces = matches!(command.name, "set" | "setex" | "psetex" | "mset" | "copy" | "sort" | "rename");
     words(match needed(command, args, at) {
+        Need::Any => &["RO"],
         Need::Read => &["RO", "access"],
         Need::Write if matches!(command.name, "del" | "unlink") => &["RM", "delete"],
         Need::Write if replaces || command.name.ends_with("store") => &["OW", "update"],

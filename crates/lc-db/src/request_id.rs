@@ -1,0 +1,193 @@
+//! Writes with an id: a write is executed once, and its retries get the stored reply.
+//!
+//! The reply is an ordinary record beside the request's most restricted key, so it replicates together with the write.
+//! It is followed by a fingerprint of the request. A client that may not read every key gets the reply only for a request
+//! with the same fingerprint: that request has passed the checks of permissions and placement for all that the reply shows.
+
+use lc_core::Level;
+use lc_core::wire::Reader;
+use lc_policy::{id_of_mark, is_locks, is_stranded, mark_of};
+use sha2::{Digest, Sha256};
+
+use crate::arguments::Args;
+use crate::crossing::named_fields;
+use crate::permissions::ScriptScope;
+use crate::permissions::keys::{Need, needed};
+use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
+use crate::session::{Queued, is_of_records, run_queue};
+use crate::{Command, Error, Expiry, Group, Lookups, Reply, Room, Txn, commands};
+
+/// The id that a client has given its request.
+#[derive(Clone, Copy)]
+pub(crate) struct RequestId<'a> {
+    pub id: &'a [u8],
+    /// Whether the client's user or region may not read every key.
+    pub is_limited: bool,
+}
+
+/// The commands of a request, each with its arguments.
+type Commands<'a> = &'a [(&'a Command, Args<'a>)];
+
+/// Refuses an id whose stored reply would be taken for another internal key.
+pub(crate) fn check_id(id: &[u8]) -> Result<(), Error> {
+    if id.is_empty() || id.len() > ID_BYTES_MAX {
+        return Err(Error::caller(format!("an ID must be 1 to {ID_BYTES_MAX} bytes long")));
+    }
+    let mark = mark_of(b"key", id);
+    if id_of_mark(&mark) != Some(id) || is_locks(&mark) || is_stranded(&mark) {
+        return Err(Error::caller("this binary ID is reserved; the command was not executed, send the ID as text"));
+    }
+    Ok(())
+}
+
+/// Runs a write unless one with the same id was applied to its keys; returns the stored reply in that case.
+pub(crate) fn run_once(
+    txn: &mut Txn<'_>,
+    id: Option<RequestId<'_>>,
+    commands: Commands<'_>,
+    keys: &[&[u8]],
+    run: impl FnOnce(&mut Txn<'_>) -> Result<Reply, Error>,
+) -> Result<Reply, Error> {
+    let is_stored = id.is_some() || txn.reply_scope.is_retry;
+    let Some(&(mut key)) = keys.first().filter(|_| is_stored) else { return run(txn) };
+    if let Some(tables) = txn.tables() {
+        let narrowest = reply_key(tables, keys);
+        key = narrowest.unwrap_or(key);
+        txn.reply_scope.is_unstorable |= narrowest.is_none();
+        txn.reply_scope.unlisted = unlisted(tables, keys);
+    }
+    let Some(id) = id else { return run(txn) };
+    if let Some(reply) = stored_reply(txn, id, commands, keys)? {
+        return Ok(reply);
+    }
+    let before = txn.op_count();
+    let reply = run(txn)?;
+    if txn.next_part().is_some() {
+        return Err(Error::caller("a value that needs several entries cannot be written with an ID"));
+    }
+    if txn.op_count() > before {
+        let is_unstorable = txn.reply_scope.is_unstorable;
+        if is_unstorable && !shows_nothing(&reply) {
+            return Err(Error::caller(NO_PLACE_FOR_REPLY));
+        }
+        let mut stored = Vec::new();
+        reply.encode(&mut stored);
+        // The fingerprint depends on all keys of the request, so it needs a place that may hold them.
+        if !is_unstorable && txn.level() >= Level::LIFECYCLE {
+            stored.extend(fingerprint(commands));
+        }
+        txn.set_string(&mark_of(key, id.id), &stored, Expiry::At(txn.now_ms() + REMEMBERED_MS))?;
+    }
+    Ok(reply)
+}
+
+/// Like [`run_queue`], once for each id. A transaction that only reads needs no id.
+pub(crate) fn run_queue_once(
+    txn: &mut Txn<'_>,
+    id: Option<RequestId<'_>>,
+    queue: &[Queued],
+    room: &Room,
+    lookups: &mut Lookups,
+) -> Result<Vec<Option<Reply>>, Error> {
+    if id.is_none() || !queue.iter().any(|queued| queued.command.run.writes()) {
+        return run_queue(txn, queue, room, lookups);
+    }
+    let of_records = || queue.iter().filter(|queued| is_of_records(queued));
+    let args: Vec<Vec<&[u8]>> = of_records().map(|queued| queued.args.iter().map(AsRef::as_ref).collect()).collect();
+    let commands: Vec<(&Command, Args<'_>)> =
+        of_records().zip(&args).map(|(queued, args)| (queued.command, args.as_slice())).collect();
+    let keys: Vec<&[u8]> = commands.iter().flat_map(|(command, args)| commands::keys_of(command, args)).collect();
+    let reply = run_once(txn, id, &commands, &keys, |txn| {
+        Ok(Reply::Array(run_queue(txn, queue, room, lookups)?.into_iter().flatten().collect()))
+    })?;
+    match reply {
+        Reply::Array(replies) if replies.len() == commands.len() => {
+            let mut replies = replies.into_iter();
+            Ok(queue.iter().map(|queued| if is_of_records(queued) { replies.next() } else { None }).collect())
+        }
+        _ => Err(Error::caller(OTHER_COMMANDS)),
+    }
+}
+
+/// The reply that an earlier attempt with this id stored.
+fn stored_reply(
+    txn: &mut Txn<'_>,
+    id: RequestId<'_>,
+    commands: Commands<'_>,
+    keys: &[&[u8]],
+) -> Result<Option<Reply>, Error> {
+    // Placements may have changed since that attempt, and with them the most restricted key.
+    for key in possible_reply_keys(if txn.has_placements { keys } else { &keys[..1] }) {
+        let mark = mark_of(key, id.id);
+        let Some(stored) = txn.view().string(&mark)? else { continue };
+        let mut reader = Reader::new(stored.clone());
+        let reply = Reply::decode(&mut reader).map_err(|malformed| Error::Rows(malformed.into()))?;
+        let of_request = reader.rest();
+        if id.is_limited && !of_request.is_empty() && of_request[..] != fingerprint(commands)[..] {
+            return Err(Error::NoPerm(WITHHELD.to_owned()));
+        }
+        // The client's reply waits for this node's last write. A reply that another node has stored may be here alone.
+        if !txn.has_written(&mark)? {
+            txn.set_string(&mark, &stored, Expiry::Keep)?;
+        }
+        return Ok(Some(reply));
+    }
+    Ok(None)
+}
+
+fn shows_nothing(reply: &Reply) -> bool {
+    *reply == Reply::OK || matches!(reply, Reply::Array(replies) if replies.iter().all(|reply| *reply == Reply::OK))
+}
+
+/// A hash of all words that determine which stored data a request's reply can show. It is the same on the client's node
+/// and on the primary.
+fn fingerprint(commands: Commands<'_>) -> [u8; 16] {
+    let mut hash = Sha256::new();
+    let mut add = |words: &[&[u8]]| {
+        hash.update((words.len() as u64).to_le_bytes());
+        for word in words {
+            hash.update((word.len() as u64).to_le_bytes());
+            hash.update(word);
+        }
+    };
+    for &(command, args) in commands {
+        let keys = commands::keys_of(command, args);
+        let only_writes = !keys.is_empty() && (0..keys.len()).all(|at| needed(command, args, at) == Need::Write);
+        if command.group == Group::Scripts {
+            // A script may use any key that its user may use. It is forwarded as text, even if the client has sent its SHA-1.
+            let (limits, args) = ScriptScope::limits_of(command, args);
+            let script = args.first().copied().unwrap_or_default();
+            let name = match command.name {
+                name if name.contains("fcall") => [b"function ".as_slice(), script].concat(),
+                name if name.starts_with("evalsha") => script.to_ascii_lowercase(),
+                _ => lc_script::library::sha1_of(script).into_bytes(),
+            };
+            add(&[b"script".as_slice(), limits.as_slice(), name.as_slice()]);
+            add(args.get(1..).unwrap_or_default());
+        } else if only_writes || command.group == Group::Blocking || command.reads_streams() {
+            // A retry may write newer values, and a forwarded command waits for less time.
+            add(&[b"keys".as_slice(), command.name.as_bytes()]);
+            add(&keys);
+            add(&named_fields(command, args).unwrap_or_default());
+        } else {
+            add(&[b"arguments".as_slice(), command.name.as_bytes()]);
+            add(args);
+        }
+    }
+    let digest: [u8; 32] = hash.finalize().into();
+    std::array::from_fn(|at| digest[at])
+}
+
+const ID_BYTES_MAX: usize = 128;
+/// How long a request with an id is remembered.
+const REMEMBERED_MS: u64 = 3_600_000;
+const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID must be stored, but the placements of these keys \
+    do not allow that; the write was not applied: put a key first whose regions also store all the other keys, or \
+    write one table at a time";
+const WITHHELD: &str = "a write with this ID was applied already, with other commands or permissions, and its reply may \
+    show keys that this user or region may not read; this request was not executed, use a new ID for each write";
+const OTHER_COMMANDS: &str = "a write with this ID was applied already, with other commands; this transaction was not \
+    executed, use a new ID for each write";
+
+#[cfg(test)]
+mod tests;

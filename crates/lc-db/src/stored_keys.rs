@@ -1,0 +1,85 @@
+//! Translates the keys of a client's command to their [stored form](lc_policy::stored_key), so that no command reaches an
+//! internal key.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use lc_policy::stored_key;
+
+use crate::Command;
+use crate::arguments::Args;
+use crate::commands::key_positions;
+use crate::permissions::keys::has_only_first;
+
+/// The arguments with stored keys; `None` if they are the same, as for nearly all commands.
+#[inline]
+pub(crate) fn translated(command: &Command, args: Args<'_>) -> Option<Vec<Bytes>> {
+    let candidates = if has_only_first(command) { &args[..args.len().min(1)] } else { args };
+    if candidates.iter().any(|arg| arg.contains(&0)) { translate(command, args) } else { None }
+}
+
+fn translate(command: &Command, args: Args<'_>) -> Option<Vec<Bytes>> {
+    let mut words: Option<Vec<Bytes>> = None;
+    // The command itself reports a wrong number of keys.
+    for at in key_positions(command, args).unwrap_or_default() {
+        if let Cow::Owned(key) = stored_key(args[at]) {
+            words.get_or_insert_with(|| args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect())[at] = key.into();
+        }
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use lc_core::Level;
+
+    use crate::Reply;
+    use crate::testing::Replica;
+
+    const KEYS: [&[u8]; 5] = [b"t:a\0id\0r", b"\0locks\0", b"t:a\0global\0", b"t:\0erased\0stranded\0", b"\0id\0id\0"];
+
+    #[test]
+    fn a_key_that_looks_internal_is_written_listed_and_named_like_any_other() {
+        for key in KEYS {
+            for database in ["0", "3"] {
+                let (mut paris, named) = (Replica::new(1), || Reply::bulk(key));
+                paris.run(&format!("SELECT {database}"));
+                assert_eq!(paris.reply(&[b"RPUSH", key, b"x", b"y"]), Reply::Int(2));
+                assert_eq!(paris.reply(&[b"KEYS", key]), Reply::Array(vec![named()]));
+                assert_eq!((paris.reply(&[b"RANDOMKEY"]), paris.run("DBSIZE")), (named(), "1".to_owned()));
+                assert_eq!(paris.reply(&[b"BLPOP", key, b"0"]), Reply::Array(vec![named(), Reply::bulk("x")]));
+                let script = b"return {KEYS[1], redis.call('LLEN', ARGV[1])}";
+                assert_eq!(paris.reply(&[b"EVAL", script, b"1", key, key]), Reply::Array(vec![named(), Reply::Int(1)]));
+                assert_eq!((paris.run("FLUSHDB"), paris.reply(&[b"EXISTS", key])), ("OK".to_owned(), Reply::Int(0)));
+            }
+        }
+    }
+
+    #[test]
+    fn no_command_reads_or_replaces_a_stored_reply() {
+        let mut paris = Replica::new(1);
+        paris.run("RPUSH names r");
+        assert_eq!(paris.run("WITH ID r INCR n"), "1");
+        assert_eq!(paris.run(r#"GET "n\x00id\x00r""#), "nil");
+        assert_eq!(paris.run(r#"EVAL "return redis.call('GET', ARGV[1])" 0 "n\x00id\x00r""#), "nil");
+        assert_eq!(paris.run(r#"SORT names BY nosort GET "n\x00id\x00*""#), "[nil]");
+        assert_eq!(paris.run(r#"SET "n\x00id\x00r" forged"#), "OK");
+        assert_eq!(paris.run("WITH ID r INCR n"), "1");
+    }
+
+    #[test]
+    fn a_key_that_an_earlier_release_has_stored_can_be_recovered() {
+        let mut paris = Replica::new(1);
+        paris.run(r#"WITH RAWKEYS SET "a\x00id\x00b" old"#);
+        assert_eq!(paris.run("KEYS *"), "[]");
+        paris.run(r#"WITH RAWKEYS RENAME "a\x00id\x00b" spare"#);
+        paris.run(r#"RENAME spare "a\x00id\x00b""#);
+        assert_eq!(paris.run(r#"GET "a\x00id\x00b""#), "old");
+    }
+
+    #[test]
+    fn such_a_key_is_refused_while_a_node_would_look_for_it_under_another_name() {
+        let refusal = Replica::new(1).at_level(Level::CONSENSUS).run(r#"SET "a\x00id\x00b" 1"#);
+        assert!(refusal.contains("format level 14"), "{refusal}");
+    }
+}

@@ -180,7 +180,6 @@ def test_bad_requests_erase_nothing_and_repeat_no_key(start_cluster: Callable[..
         (["open"] * 1001, 400, "1 to 1000 keys"),
         (["open", {"base64": name + "!"}], 400, "key number 2 is not valid base64"),
         (["open", name * 2000], 400, "longer than any key"),
-        (["\0stranded\0"], 400, "internal key"),
     ):
         answer = cluster.http("POST", "/v1/erasures", {"keys": keys})
         assert answer[0] == status and problem in answer[1]["detail"] and name not in str(answer), answer

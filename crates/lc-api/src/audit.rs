@@ -37,6 +37,9 @@ pub struct Report {
     pub changes: Vec<Change>,
     /// The number of further events, for which the report has no space.
     pub changes_omitted: u64,
+    /// The regions whose logs are not part of the report, because they are remote from the node that made it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub regions_omitted: Vec<String>,
 }
 
 /// The verification of one node's log.

@@ -34,8 +34,8 @@ pub fn has_checkpoint(disk: &dyn Disk, checkpoint: &Checkpoint) -> Result<bool> 
     }
 }
 
-/// A page of the records that match. `fingerprint` stands for the search's key; the other keys are left out then.
-pub fn search(disk: &dyn Disk, search: &Search, fingerprint: Option<&str>) -> Result<Records> {
+/// A page of the records that match. `fingerprints` stand for the search's key; the other keys are left out then.
+pub fn search(disk: &dyn Disk, search: &Search, fingerprints: &[String]) -> Result<Records> {
     let files = files(disk)?;
     let first = files.iter().rposition(|(first_seq, _)| *first_seq <= search.after).unwrap_or(0);
     let (mut records, mut size) = (Vec::new(), 0);
@@ -43,11 +43,13 @@ pub fn search(disk: &dyn Disk, search: &Search, fingerprint: Option<&str>) -> Re
         for line in lines(&disk.read(name)?) {
             let Ok(mut record) = serde_json::from_slice::<Value>(line) else { continue };
             let (Some(seq), Some(at_ms)) = (record["seq"].as_u64(), record["at_ms"].as_u64()) else { continue };
-            let has_key = |wanted| record["keys"].as_array().is_some_and(|keys| keys.iter().any(|key| key == wanted));
+            let keys = record["keys"].as_array().map(Vec::as_slice).unwrap_or_default();
+            let fingerprint =
+                fingerprints.iter().map(String::as_str).find(|wanted| keys.iter().any(|key| key == wanted));
             let is_match = seq > search.after
                 && (search.from_ms..search.to_ms.unwrap_or(u64::MAX)).contains(&at_ms)
                 && search.user.as_deref().is_none_or(|user| record["user"] == user)
-                && fingerprint.is_none_or(has_key);
+                && (fingerprints.is_empty() || fingerprint.is_some());
             if !is_match {
                 continue;
             }

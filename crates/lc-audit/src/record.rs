@@ -74,6 +74,9 @@ pub struct Event {
     /// For a change of the catalogue, its version afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
+    /// For an erasure, the fingerprints of its keys' hashes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
 }
 
 impl Event {

@@ -108,7 +108,7 @@ pub fn report(summaries: Vec<Summary>, unreachable: Vec<(u16, String)>, period: 
     all.changes.sort_by_key(|change| change.at_ms);
     let Totals { flows, access, refusals, changes, changes_omitted, .. } = all;
     let (from_ms, to_ms) = (period.start, period.end);
-    Report { enabled: None, from_ms, to_ms, nodes, flows, access, refusals, changes, changes_omitted }
+    Report { from_ms, to_ms, nodes, flows, access, refusals, changes, changes_omitted, ..Report::default() }
 }
 
 /// The events of one node. Its summary must fit a frame.

@@ -108,5 +108,5 @@ fn a_report_adds_up_its_period_and_lists_a_change_of_the_catalogue_once() {
     let summary = summarize(&disk, &(1..3)).unwrap();
     let report = report(vec![summary.clone(), summary], Vec::new(), &(1..3));
     assert_eq!((report.access.len(), report.access[0].reads, report.changes.len()), (1, 20, 1));
-    assert_eq!(search(&disk, &Search::default(), Some("k1")).unwrap().records.len(), 2);
+    assert_eq!(search(&disk, &Search::default(), &["k1".to_owned()]).unwrap().records.len(), 2);
 }

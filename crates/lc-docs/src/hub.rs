@@ -67,7 +67,7 @@ pub(crate) async fn run(server: Arc<Server>, key: String, mut events: mpsc::Rece
         Ok(()) => return,
         Err(Error::Deleted) => Close::Deleted,
         Err(error) => {
-            tracing::warn!(%error, "disconnecting the editors of a document");
+            tracing::warn!(error = lc_edge::loggable(&error.to_string()), "disconnecting the editors of a document");
             Close::Retry(error.to_string())
         }
     };

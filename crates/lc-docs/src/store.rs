@@ -176,7 +176,7 @@ impl Store {
     /// Cursors are renewed, so a refused message is only logged.
     pub(crate) async fn publish(&mut self, message: &[u8]) -> Result<(), Error> {
         if let Err(why) = self.client.call(&[&[b"PUBLISH", &self.key, message]]).await? {
-            tracing::debug!(why, "cannot publish cursors");
+            tracing::debug!(why = lc_edge::loggable(&why), "cannot publish cursors");
         }
         Ok(())
     }

@@ -56,6 +56,12 @@ pub(crate) fn text_of(reply: &[u8]) -> String {
     String::from_utf8_lossy(text.strip_prefix(b"txt:").unwrap_or(text)).into_owned()
 }
 
+/// An error's text as a log may have it: only the code of a node's error, because the rest may name a key.
+pub fn loggable(error: &str) -> &str {
+    let is_code = |word: &&str| word.len() > 2 && word.bytes().all(|byte| byte.is_ascii_uppercase());
+    error.split(' ').next().filter(is_code).unwrap_or(error)
+}
+
 pub(crate) fn is_error(reply: &[u8]) -> bool {
     reply.first() == Some(&b'-')
 }

@@ -18,6 +18,7 @@ mod upstream;
 mod write_behind;
 
 pub use edge::Listener;
+pub use frame::loggable;
 pub use node_client::NodeClient;
 pub use settings::{Error, Settings, WriteBehindSettings};
 pub use upstream::Address;

@@ -297,12 +297,14 @@ impl WriteBehind {
         for write in &batch {
             let reply = upstream.replies.next(&mut upstream.stream, Some(SILENCE_MAX)).await?;
             if frame::is_error(&reply) {
-                let error = frame::text_of(&reply);
+                let text = frame::text_of(&reply);
+                let error = frame::loggable(&text);
                 if !PERMANENT.iter().any(|code| error.starts_with(code)) {
-                    outcome = Err(io::Error::other(error));
+                    outcome = Err(io::Error::other(error.to_owned()));
                     continue;
                 }
-                tracing::error!(error, key = %write.key.escape_ascii(), "the node refused a queued write; it is lost");
+                let bytes = write.value.len();
+                tracing::error!(error, bytes, "the node refused a queued write; it is lost");
                 self.queue.lock().dropped += 1;
             }
             // Reads fall back to the cache as soon as the write has left the queue.

@@ -1,7 +1,11 @@
 //! The right that a user needs for each route, and what the audit log records of a request.
 
+use axum::body::{Body, to_bytes};
+use axum::http::header::CONTENT_LENGTH;
+use axum::response::Response;
 use lc_acl::Right;
 use lc_node::AuditEvent;
+use serde_json::Value;
 
 use crate::Problem;
 use crate::asked::Asked;
@@ -57,6 +61,35 @@ pub(crate) fn require(asked: &Asked, right: Right, action: &str) -> Result<(), P
     Err(Problem::new(Kind::FORBIDDEN, format!("{action} needs right:{right}, which user {user} lacks in {region}")))
 }
 
+/// Whether the response needs [`without_keys`]: `/status` has examples of differing keys, which only an admin may see. The
+/// route cannot leave them out itself, because it may run in another shard, which does not know the caller.
+pub(crate) fn hides_keys(route: &Route, asked: &Asked) -> bool {
+    let is_admin = |user: &String| asked.exchange.node().is_ok_and(|node| node.has_right(user, Right::Admin));
+    route.path == "/status" && !asked.exchange.user.as_ref().is_none_or(is_admin)
+}
+
+/// A JSON response with all its lists of `examples` emptied.
+pub(crate) async fn without_keys(response: Response) -> Result<Response, Problem> {
+    let (mut parts, body) = response.into_parts();
+    let unreadable = || Problem::unavailable("the status cannot be read");
+    let bytes = to_bytes(body, usize::MAX).await.map_err(|_| unreadable())?;
+    let mut status: Value = serde_json::from_slice(&bytes).map_err(|_| unreadable())?;
+    clear_examples(&mut status);
+    parts.headers.remove(CONTENT_LENGTH);
+    Ok(Response::from_parts(parts, Body::from(status.to_string())))
+}
+
+fn clear_examples(value: &mut Value) {
+    if let Some(Value::Array(examples)) = value.get_mut("examples") {
+        examples.clear();
+    }
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(clear_examples),
+        Value::Object(fields) => fields.values_mut().for_each(clear_examples),
+        _ => {}
+    }
+}
+
 /// Records a request that has succeeded. The session counts commands on records itself.
 pub(crate) fn record(route: &Route, asked: &Asked, is_change: bool) {
     if needed(route).is_none() {
@@ -95,7 +128,6 @@ const WITHOUT_DATA: &[&str] = &[
     "/v1/canaries",
     "/v1/bdbs",
     "/v1/keys",
-    "/v1/reports",
 ];
 
 /// Paths whose `GET` shows keys or values of any table.

@@ -265,6 +265,7 @@ pub(crate) async fn handle(route: &'static Route, behind: Arc<Behind>, request: 
         return problem.into_response();
     }
     let outcome = match tokio::time::timeout(route.patience(), crate::shard_scope::answer(route, &mut asked)).await {
+        Ok(Ok(response)) if crate::rights::hides_keys(route, &asked) => crate::rights::without_keys(response).await,
         Ok(outcome) => outcome,
         Err(_) => Err(Problem::slow()),
     };

@@ -169,6 +169,10 @@ impl Node {
     /// Flushes and freezes the rows. Safe to drop.
     pub async fn archive_snapshot(&self, location: &str) -> Result<Snapshot, Refusal> {
         let before = self.archive_state(location)?;
+        self.audit(lc_audit::Event::new(
+            "export",
+            format!("copy all records and later writes to an archive in {location}"),
+        ));
         self.flush_for_backup().await?;
         let level = control_plane::of_records(self).0;
         let member = self.member.read();

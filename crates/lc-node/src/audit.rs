@@ -1,6 +1,7 @@
 //! The node's audit log: collects events and counts in memory, and writes them from a background task.
 
 mod changes;
+mod erasures;
 mod fetches;
 mod flows;
 mod reporting;
@@ -93,7 +94,7 @@ impl Audit {
     }
 
     fn push_event(&self, at_ms: u64, event: Event) {
-        let bytes = event.detail.len();
+        let bytes = event.detail.len() + event.keys.len() * FINGERPRINT_BYTES;
         self.push(at_ms, Content::Event(event), bytes);
     }
 
@@ -154,3 +155,5 @@ const EVENTS_BYTES_MAX: usize = 32 << 20;
 /// Keys that wait for their fingerprints. The totals are written early once a quarter of this is used.
 const KEYS_BYTES_MAX: usize = 64 << 20;
 const KEY_OVERHEAD_BYTES: usize = 64;
+/// The memory of a fingerprint that waits for the disk.
+const FINGERPRINT_BYTES: usize = 40;

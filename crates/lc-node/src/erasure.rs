@@ -110,6 +110,10 @@ impl Node {
         drop(self.erasing.requests.write().await);
         let last = self.member.read().last_dot();
         self.sync_journal().await?;
+        if self.audit.is_on() {
+            let lists: Vec<_> = erasures.iter().flat_map(|it| self.listed_keys(it).unwrap_or_default()).collect();
+            crate::run_blocking(|| self.audit_erased(stage, &lists));
+        }
         let ids: BTreeSet<u64> = erasures.iter().map(|erasure| erasure.id).collect();
         let done = ErasureChange::Done { node: self.config.node_id, stage, ids, last: (last.replica.0, last.seq) };
         while self.change_erasures(done.clone()).await.is_err() && !self.stopping.load(Ordering::Relaxed) {

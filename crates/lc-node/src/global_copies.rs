@@ -34,7 +34,8 @@ pub(crate) async fn run(node: Weak<Node>) {
             let outcome = reconcile(&node, &tables).await;
             // A repair can conflict with a concurrent write, so the next scan checks it.
             if outcome != Ok(0) {
-                tracing::debug!(?outcome, "the global copies will be scanned again");
+                // An error's text may name a key.
+                tracing::debug!(outcome = ?outcome.as_ref().map_err(Error::code), "the global copies will be scanned again");
                 (due_at, pause) = (Duration::ZERO, RESCAN_DELAY);
                 continue;
             }

@@ -46,6 +46,7 @@ pub(super) fn audit() -> Value {
             "refusals": rows("`region`, `user`, `action`, `code` and `count`."),
             "changes": rows("`at_ms`, `region`, `kind`, `user`, `detail`, and the catalogue's `version`."),
             "changes_omitted": whole,
+            "regions_omitted": list_of(json!({ "type": "string" })),
         })),
         "AuditSearch": exact(&[], json!({
             "after": { "type": "integer", "description": "`next` of the previous page." },

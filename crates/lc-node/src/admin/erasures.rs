@@ -125,8 +125,7 @@ fn decoded(keys: Vec<Key>) -> Result<BTreeSet<Bytes>, Refusal> {
         };
         match () {
             () if bytes.len() > limits::KEY_BYTES_MAX => Err(invalid("is longer than any key")),
-            () if lc_policy::is_mark(&bytes) => Err(invalid("is an internal key")),
-            () => Ok(Bytes::from(bytes)),
+            () => Ok(Bytes::copy_from_slice(&lc_policy::stored_key(&bytes))),
         }
     };
     keys.into_iter().enumerate().map(decode).collect()

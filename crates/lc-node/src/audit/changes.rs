@@ -50,6 +50,10 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
             format!("enable the audit log, {keys} key fingerprints; keep it for {} days", audit.retain_days)
         }
         Change::Access(AccessChange::Audit(_)) => "disable the audit log".to_owned(),
+        Change::Erasure(step) => match super::erasures::describe(step, after) {
+            Some(text) => text,
+            None => outline(&serde_json::to_value(change).ok()?),
+        },
         other => outline(&serde_json::to_value(other).ok()?),
     })
 }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_catalogue::Catalogue;
+use lc_core::NodeId;
+use lc_member::bundles;
 use lc_member::{Frame, Label, Outgoing, Outline, Outlines, wire};
 use lc_policy::{Placement, Table, Tables, is_global_copy, owner_key};
 
@@ -31,6 +33,16 @@ pub(super) fn destinations(catalogue: &Catalogue, here: &str) -> BTreeMap<u16, (
 }
 
 impl Node {
+    /// Counts a part of a bundle like the frame that a link would have carried.
+    pub(crate) fn audit_bundle_part(&self, to: NodeId, part: &Bytes) {
+        if self.audit.is_on() {
+            self.audit_frame(&match bundles::Part::decode(part.clone()) {
+                Ok(bundles::Part::Entries { frame, .. }) => Outgoing { to, frame, label: Label::Entries },
+                _ => Outgoing { to, frame: part.clone(), label: Label::filtered_by(&self.tables()) },
+            });
+        }
+    }
+
     /// Counts a frame that was handed to its link.
     pub(crate) fn audit_frame(&self, outgoing: &Outgoing) {
         if !self.audit.is_on() || outgoing.label == Label::Metadata {

@@ -1,5 +1,6 @@
 //! Operators' requests about the audit log: its settings, this node's records, and the report of the whole cluster.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,9 @@ use bytes::Bytes;
 use lc_api::audit::{AuditSettings, Records, Report, Search};
 use lc_audit::{Summary, fingerprint, summarize};
 use lc_catalogue::{AccessChange, Secret};
+use lc_db::erasure::hash_of;
 use lc_env::{Random, RealRandom};
+use lc_policy::stored_key;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -47,9 +50,11 @@ impl Node {
             self.write_audit(true);
             let catalogue = self.control_plane.catalogue();
             let secret = catalogue.access().audit.as_ref().map_or(&[0; 32], |audit| audit.secret.bytes());
-            let key = search.key.as_ref().map(|key| fingerprint(secret, key.as_bytes()));
+            // An erasure knows only the hashes of its keys.
+            let of_key = |key: &[u8]| [fingerprint(secret, key), fingerprint(secret, &hash_of(&stored_key(key)))];
+            let fingerprints: Vec<String> = search.key.iter().flat_map(|key| of_key(key.as_bytes())).collect();
             match self.audit_disk()? {
-                Some(disk) => lc_audit::search(disk.as_ref(), &search, key.as_deref()),
+                Some(disk) => lc_audit::search(disk.as_ref(), &search, &fingerprints),
                 None => Ok(Records { records: Vec::new(), next: None }),
             }
         });
@@ -70,7 +75,13 @@ impl Node {
                 None => unreachable.push((response.node, response.region)),
             }
         }
-        Ok(Report { enabled: Some(self.audit.is_on()), ..lc_audit::report(summaries, unreachable, &period) })
+        let remote: BTreeSet<String> = self.known().distant.iter().map(|(peer, _)| peer.region.clone()).collect();
+        let regions_omitted = remote.into_iter().collect();
+        Ok(Report {
+            enabled: Some(self.audit.is_on()),
+            regions_omitted,
+            ..lc_audit::report(summaries, unreachable, &period)
+        })
     }
 
     async fn summarize_audit(self: &Arc<Node>, period: Range<u64>) -> Summary {

@@ -9,7 +9,7 @@ use lc_audit::{Content, Event, Log, LogId, fingerprint};
 use lc_core::NodeId;
 use lc_env::{Disk, RealDisk};
 
-use super::{KEYS_BYTES_MAX, Totals};
+use super::{FINGERPRINT_BYTES, KEYS_BYTES_MAX, Totals};
 use crate::Node;
 
 /// Writes the log and rereads the denied users, until the node stops.
@@ -114,7 +114,8 @@ impl Node {
             let mut keys: Vec<String> = keys.iter().map(|key| fingerprint(settings.secret.bytes(), key)).collect();
             // The order of the keys would tell something about them.
             keys.sort_unstable();
-            let (access, bytes) = (Access { region: region(), user, table, reads, writes, refused }, keys.len() * 40);
+            let (access, bytes) =
+                (Access { region: region(), user, table, reads, writes, refused }, keys.len() * FINGERPRINT_BYTES);
             self.audit.push(now_ms, Content::Access { access, keys }, ROW_BYTES + bytes);
         }
         for ((user, action, code), count) in totals.refusals {

@@ -58,6 +58,7 @@ impl Node {
         let file_name = format!("{here}-to-{region}-{created_ms}-{random:04x}.bundle");
         let header = Header { cluster_id, sender: self.config.node_id, region: region.clone(), created_ms, salt };
         let writer = Some(Writer::new(header, &self.bundle_key(recipient)?));
+        self.audit(lc_audit::Event::new("export", format!("write the bundle {file_name} for {region}")));
         let result = Exported { region, ..Exported::default() };
         let session =
             Session { recipient, export, writer, created_ms, catalogue, outcome: None, blocked: None, result };
@@ -74,6 +75,7 @@ impl Node {
         let Some(mut writer) = session.writer.take() else { return Ok(Bytes::new()) };
         let piece = match self.next_part(&mut session).await? {
             Some(part) => {
+                crate::run_blocking(|| self.audit_bundle_part(NodeId(session.recipient), &part));
                 let piece = crate::run_blocking(|| writer.part(&part))?;
                 session.writer = Some(writer);
                 piece

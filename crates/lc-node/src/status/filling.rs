@@ -44,7 +44,7 @@ pub struct DifferencesStatus {
     pub rows: u64,
     /// Differing keys by table.
     pub tables: BTreeMap<String, u64>,
-    /// Some of the keys; `{"base64": ...}` where a key is no text.
+    /// Some of the keys; `{"base64": ...}` where a key is no text. Empty for a user who is not an admin.
     pub examples: Vec<Value>,
     /// There are too many differences to count them all.
     pub more: bool,
@@ -145,21 +145,20 @@ fn differences(found: &Differences) -> DifferencesStatus {
 }
 
 impl DivergenceStatus {
-    /// The divergence in words, for people and the node's log.
+    /// The divergence in words. It names no key, because it goes to the log, to alarms and to other regions.
     pub fn text(&self) -> String {
         let DivergenceStatus { region, .. } = self;
         let what = match &self.found {
             None => "has different records".to_owned(),
-            Some(DifferencesStatus { records, tables, examples, more, .. }) => {
+            Some(DifferencesStatus { records, tables, more, .. }) => {
                 let least = if *more { "at least " } else { "" };
                 let tables: Vec<&str> = tables.keys().map(String::as_str).collect();
-                let example = examples.first().map_or(String::new(), |key| format!(", such as {key}"));
                 let records = if *records == 1 {
                     "one different record".to_owned()
                 } else {
                     format!("{records} different records")
                 };
-                format!("has {least}{records} in {}{example}", tables.join(", "))
+                format!("has {least}{records} in {}", tables.join(", "))
             }
         };
         format!(

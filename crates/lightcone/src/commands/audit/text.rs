@@ -32,10 +32,19 @@ pub(super) fn verification(report: &Report) -> String {
         }
         text.extend(log.problems.iter().map(|problem| format!("node {}: {}\n", log.node, printable(problem))));
     }
+    text += &omitted(report, "");
     if report.enabled == Some(false) {
         text += "The audit log is off now.\n";
     }
     text
+}
+
+/// A line about the regions that the report leaves out, if there are any.
+fn omitted(report: &Report, bullet: &str) -> String {
+    match printable(&report.regions_omitted.join(", ")) {
+        regions if regions.is_empty() => regions,
+        regions => format!("{bullet}Not included: the logs of {regions}. Run this command there too.\n"),
+    }
 }
 
 /// The whole report.
@@ -88,6 +97,7 @@ fn findings(report: &Report) -> String {
         true => format!("- Logs verified: all {logs}.\n"),
         false => format!("- Logs verified: only {verified} of {logs}. THIS REPORT MAY BE INCOMPLETE OR WRONG.\n"),
     };
+    text += &omitted(report, "- ");
     let crossed = |are_global: bool| {
         let flows = report.flows.iter().filter(|it| it.crosses_border && (it.reason == "global_fields") == are_global);
         let names: BTreeSet<&str> = flows.map(|it| it.table.as_str()).filter(|table| *table != "*").collect();

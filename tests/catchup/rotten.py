@@ -13,6 +13,20 @@ from regions import Scene, status, url
 
 US, EU, AP = "us-east", "eu-west", "ap-northeast"
 
+KNOWN = "has one different record in default"
+
+
+def hidden_from_monitors(scene: Scene, node: Any) -> None:
+    command(scene, 0, "user", "set", "watcher", "on >pw right:monitor", "--at", url(node))
+
+    def page(path: str) -> str:
+        request = urllib.request.Request(url(node) + path, headers={"Authorization": "Bearer watcher:pw"})
+        with urllib.request.urlopen(request, timeout=10) as response:
+            return response.read().decode()
+
+    pages = [page(path) for path in ("/status", "/v1/overview", "/v1/alarms", "/metrics")]
+    scene.hold(KNOWN in pages[0] and "note:17" not in "".join(pages), "a user with right:monitor sees the fault, but no key")
+
 
 def rotten(run: Any) -> None:
     """A byte rots in one of three regions; it is noticed, found and mended while everybody writes."""
@@ -43,12 +57,14 @@ def rotten(run: Any) -> None:
     right = all((it["records"], it["rows"], it["examples"]) == (1, 1, ["note:17"]) for it in each)
     scene.hold(right, f"each found one record, note:17, {time.monotonic() - began:.1f} s after the start {'' if right else each}")
     scene.hold("are corrupt" in told[EU]["trouble"], f"{EU} says that its disk is wrong: {told[EU]['trouble'][:60]}...")
-    scene.hold(EU in told[US]["trouble"] and "note:17" in told[US]["trouble"], f"{US} says: {told[US]['trouble'][:100]}...")
+    scene.hold(EU in told[US]["trouble"] and KNOWN in told[US]["trouble"], f"{US} says: {told[US]['trouble'][:100]}...")
     # The log is written a moment after it is known, and once only however long one looks.
-    scene.wait(lambda: "note:17" in us.log.read_text(errors="replace"), f"{US} logs it", tell=False)
+    scene.wait(lambda: KNOWN in us.log.read_text(errors="replace"), f"{US} logs it", tell=False)
     time.sleep(1)
-    logged = [line for line in us.complaints() if "note:17" in line]
+    logged = [line for line in us.complaints() if KNOWN in line]
     scene.hold(len(logged) == 1, f"{US} logged it once {logged if len(logged) != 1 else ''}")
+    scene.hold(all("note:17" not in node.log.read_text(errors="replace") for node in (us, eu, ap)), "no log names the key")
+    hidden_from_monitors(scene, us)
     metrics = scrape(eu)
     scene.hold(metrics["lightcone_diverged_regions"] == 2 and metrics["lightcone_recounts_differed_total"] == 1, "metrics say so")
     page = command(scene, 0, "status", "--at", url(us))

@@ -144,3 +144,19 @@ def test_a_write_before_a_narrowing_is_imported_where_its_table_is_stored(sites:
     exchange(earth, mars)
     for node in (earth, mars):
         assert node.http("GET", "/v1/remote-regions")[1]["blocked"] == []
+
+
+def test_the_audit_report_has_the_data_that_leaves_in_bundles(sites: Sites) -> None:
+    earth = sites.node("earth")
+    mars = sites.node("mars", earth, remote=True)
+    exchange(earth, mars)
+    for words in ("audit enable", "table create users --placement earth --global-fields plan"):
+        done = earth.run(*words.split())
+        assert done.returncode == 0, done.stderr
+    wait_until(lambda: earth.http("GET", "/v1/tables/users")[0] == 200, "the table exists")
+    earth.redis().hset("users:42", mapping={"plan": "pro", "address": "Dublin"})
+    file = export(earth, "mars")
+    report = earth.http("GET", "/v1/audit/report")[1]
+    assert ("mars", "users", "global_fields") in {(it["to"], it["table"], it["reason"]) for it in report["flows"]}
+    assert any(it["kind"] == "export" and file.name in it["detail"] for it in report["changes"])
+    assert report["regions_omitted"] == ["mars"] and "Not included: the logs of mars" in earth.run("audit", "report").stdout

@@ -194,3 +194,44 @@ def test_a_fetch_is_recorded_before_data_leaves_and_global_fields_are_named(
     wait_until(lambda: cluster.run("audit", "verify").returncode == 0, "every log is reachable and intact")
     events = cluster.json("audit", "report")["changes"]
     assert [it["detail"] for it in events if it["kind"] == "fetch"] == ["people: us-east fetches records"]
+
+
+def test_scripts_and_http_requests_are_counted_by_the_keys_that_they_use(audited: Cluster) -> None:
+    audited.cli("user", "set", "reader", "on >pw +@read %R~people:*")
+    audited.create_table("orders", "--placement", f"{EU},{ASIA}", "--home", ASIA, "--failover", "manual")
+    eu = audited.redis(EU)
+    eu.hset("people:1", "name", SECRET)
+    ann = audited.redis(EU, username="ann", password=SECRET)
+    assert ann.eval("return redis.call('HGET', 'people:1', 'name')", 1, "people:index") == SECRET
+    wait_until(lambda: eu.eval("return redis.call('INCR', 'orders:1')", 1, "orders:index"), "orders has a primary")
+    reader = {"Authorization": "Bearer reader:pw"}
+    assert audited.http("GET", "/v1/tables/people/records/1", node=EU, headers=reader)[0] == 200
+    body = {"then": [["HGET", "people:1", "name"]]}
+    assert audited.http("POST", "/v1/transactions", body, node=EU, headers=reader)[0] == 200
+
+    def users(key: str, node: str) -> set[str]:
+        return {json.loads(line)["user"] for line in audited.cli("audit", "log", "--key", key, node=node).splitlines()}
+
+    assert (users("people:1", EU), users("orders:1", ASIA)) == ({"default", "ann", "reader"}, {"default"})
+    counts = {it["user"]: (it["reads"], it["writes"]) for it in audited.json("audit", "report")["access"]}
+    assert (counts["reader"], counts["ann"]) == ((2, 0), (1, 1))
+
+
+def test_the_log_proves_an_erasure_without_naming_the_person(audited: Cluster) -> None:
+    key = f"people:{SECRET}"
+    audited.redis(EU).set(key, 1)
+    erasure = audited.http("POST", "/v1/erasures", {"keys": [key], "purge_now": True}, node=EU)[1]["id"]
+
+    def steps() -> list[str]:
+        changes = audited.json("audit", "report")["changes"]
+        return [it["detail"] for it in changes if it["kind"] == "policy" and erasure in it["detail"]]
+
+    wait_until(lambda: any(step.endswith("; complete") for step in steps()), "the erasure completes", 120)
+    assert f"erasure {erasure} (tables: people; keys: 1): requested" in steps()
+    for node in (EU, ASIA):
+        records = map(json.loads, audited.cli("audit", "log", "--key", key, node=node).splitlines())
+        proofs = [record["detail"] for record in records if record.get("kind") == "erasure"]
+        assert any(erasure in proof and "purged" in proof for proof in proofs), proofs
+        assert not any(SECRET.encode() in file.read_bytes() for file in directory(audited, node).glob("*.jsonl"))
+    assert audited.cli("audit", "log", "--key", key, node=US) == ""
+    assert audited.cli("audit", "log", "--key", "people:other", node=EU) == ""

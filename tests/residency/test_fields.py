@@ -84,7 +84,7 @@ def test_the_list_of_global_fields_changes_online(start_cluster: Callable[..., C
 
     def is_copied() -> bool:
         """Reads the hidden key, to see what us-east stores."""
-        return bool(outside.hexists("customers:7\0global\0", "city"))
+        return bool(outside.execute_command("WITH", "RAWKEYS", "HEXISTS", "customers:7\0global\0", "city"))
 
     assert is_copied()
     cluster.cli("table", "alter", "customers", "--global-fields", "none", node=OUTSIDE)
@@ -111,7 +111,8 @@ def test_a_failover_discards_a_write_in_the_copy_too(scene: Scene) -> None:
     cluster.fault("heal")
     scene.settle()
     wait_local(scene, "customers:1", "plan", "free")
-    wait_until(lambda: inside.hget("customers:1\0global\0", "plan") == "free", "the old primary rolls its copy back")
+    read_copy = ("WITH", "RAWKEYS", "HGET", "customers:1\0global\0", "plan")
+    wait_until(lambda: inside.execute_command(*read_copy) == "free", "the old primary rolls its copy back")
     wait_until(lambda: "customers:1" in cluster.cli("stranded", "list"), "the write is listed")
     assert "global" not in cluster.cli("stranded", "list")
     cluster.cli("stranded", "replay", node=ALSO_INSIDE)

@@ -53,7 +53,9 @@ def write(world: Cluster, settle: Callable[[], None]) -> None:
     us.function_load(LIBRARY)
     us.execute_command(*REQUEST)
     # A stored reply expires after an hour, and this directory is opened for years.
-    assert us.persist("orders:number\0id\0order-7")
+    # From level 14 on, only RAWKEYS reaches it.
+    reply = "orders:number\0id\0order-7"
+    assert us.persist(reply) or us.execute_command("WITH", "RAWKEYS", "PERSIST", reply)
     settle()
     operate(world, "table", "create", "moved", "--home", HOME, "--failover", "manual")
     fail_over(world)

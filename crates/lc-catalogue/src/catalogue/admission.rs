@@ -43,7 +43,7 @@ impl Catalogue {
             return Err(Refused::bounds("invitation", "already expired", "it must expire in the future"));
         }
         self.check_remote_region(region, remote)?;
-        let node = self.free_node_id(node, command.at_ms)?;
+        let node = self.free_node_id(node, remote.is_some(), command.at_ms)?;
         self.check_room_for(node)?;
         let invitation = Invitation {
             token_hash,
@@ -168,7 +168,7 @@ impl Catalogue {
     }
 
     /// The requested id, or the lowest one that was never used and is not reserved.
-    fn free_node_id(&self, wanted: Option<NodeId>, at_ms: u64) -> Result<NodeId, Refused> {
+    fn free_node_id(&self, wanted: Option<NodeId>, is_remote: bool, at_ms: u64) -> Result<NodeId, Refused> {
         if let Some(node) = wanted {
             match self.node(node) {
                 Some(known) if known.is_active() => return Err(Refused::NodeTaken { node: node.0 }),
@@ -177,7 +177,11 @@ impl Catalogue {
             }
             return Ok(node);
         }
-        let mut ids = (1..=self.node_id_max()).map(NodeId);
+        // A remote node writes before it has registered, so it cannot get a new incarnation of a restored node's id.
+        // Below this level the log must give the same catalogue as in release 7458f05.
+        let restored = self.restored.as_ref().filter(|_| is_remote && self.level() >= Level::LIFECYCLE);
+        let ids = (1..=self.node_id_max()).map(NodeId);
+        let mut ids = ids.filter(|node| restored.is_none_or(|restored| !restored.has_writes_of(*node)));
         ids.find(|node| self.node(*node).is_none() && self.reserved(*node, at_ms).is_none())
             .ok_or(Refused::NoNodeIdLeft { max: self.node_id_max() })
     }

@@ -128,6 +128,21 @@ mod tests {
     }
 
     #[test]
+    fn a_remote_node_never_gets_the_id_of_a_node_that_wrote_restored_records() {
+        let mut catalogue = three_regions();
+        let nodes = [1, 2, 3].map(NodeId).to_vec();
+        apply(&mut catalogue, 11, Change::Level { level: Level::LIFECYCLE.0, nodes }).expect("raised");
+        let restore = crate::Restore { incarnations: vec![(4, 1), (5, 2)], ..crate::Restore::default() };
+        apply(&mut catalogue, 12, Change::Restore(restore)).expect("restored");
+        let remote = Remote { delay_ms: None, absence_max_ms: HOUR_MS, key: Secret::new([0xab; 32]) };
+        let (token_hash, region) = (TokenHash([7; 32]), "mars".to_owned());
+        apply(&mut catalogue, 13, Change::InviteRemote { token_hash, region, expires_ms: HOUR_MS, remote })
+            .expect("new");
+        apply(&mut catalogue, 14, consume(7, 1)).expect("invited");
+        assert_eq!(catalogue.remote_region("mars").expect("joined").0.id, NodeId(6));
+    }
+
+    #[test]
     fn a_placement_can_be_narrowed_but_not_widened_to_everywhere() {
         let mut catalogue = with_mars();
         apply(&mut catalogue, 14, create("t", &[("placement", "kyiv,oslo,paris")])).expect("narrower");

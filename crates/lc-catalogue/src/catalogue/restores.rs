@@ -81,6 +81,11 @@ pub(super) struct Restored {
 }
 
 impl Restored {
+    /// Whether a node of the old cluster with this id wrote restored records.
+    pub(super) fn has_writes_of(&self, node: NodeId) -> bool {
+        self.incarnations.contains_key(&node.0)
+    }
+
     pub(super) fn numbering(&self) -> Numbering {
         numbering_of(self.incarnations.iter().map(|(node, first)| (*node, *first)))
     }

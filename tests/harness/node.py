@@ -30,14 +30,22 @@ class Node:
         self.config, self.log = directory / "node.toml", directory.with_suffix(".log")
         self.url = f"http://127.0.0.1:{port + 1}"
         self.process: subprocess.Popen[bytes] | None = None
+        self.environment: Mapping[str, str] | None = None
         if inviter is None:
             command = ["cluster", "init", "--cluster", "shop", "--region", region]
         else:
-            token = json.loads(inviter.run("region", "invite", region, "--json", *invitation).stdout)["token"]
-            command = ["join", "--to", inviter.url, "--token", token]
+            command = ["join", "--to", inviter.url, "--token", inviter.invite(region, *invitation)]
         command += ["--data", str(directory), "--link-address", f"127.0.0.1:{port + 2}"]
         command += ["--resp", f"127.0.0.1:{port}", "--http", f"127.0.0.1:{port + 1}"]
-        subprocess.run([program, *command, *options], stdout=subprocess.DEVNULL, timeout=60, check=True)
+        self.create_files(*command, *options)
+
+    def create_files(self, *arguments: str) -> None:
+        """Runs `cluster init` or `join`."""
+        subprocess.run([self.program, *arguments], stdout=subprocess.DEVNULL, timeout=60, check=True)
+
+    def invite(self, region: str, *options: str) -> str:
+        """Returns the token of a new invitation."""
+        return json.loads(self.run("region", "invite", region, "--json", *options).stdout)["token"]
 
     def configure(self, text: str) -> None:
         """Appends to node.toml, whose last section is `[http]`."""
@@ -49,8 +57,9 @@ class Node:
 
     def start(self, healthy: bool = True) -> None:
         """Starts the node and waits until it is healthy, or with `healthy=False` until it responds."""
+        command = [self.program, "server", "--config", self.config]
         with self.log.open("a") as log:
-            self.process = process = subprocess.Popen([self.program, "server", "--config", self.config], stderr=log)
+            self.process = process = subprocess.Popen(command, stderr=log, env=self.environment)
 
         def is_up() -> bool:
             assert process.poll() is None, self.log.read_text()

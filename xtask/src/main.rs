@@ -106,6 +106,6 @@ fn print_usage() {
     eprintln!("cargo xtask COMMAND\n");
     let suites = suites::SUITES.iter().map(|suite| (suite.name, suite.usage));
     for (name, purpose) in COMMANDS.iter().map(|(name, purpose, _)| (*name, *purpose)).chain(suites) {
-        eprintln!("  {name:<9}{purpose}");
+        eprintln!("  {name:<13}{purpose}");
     }
 }

@@ -71,6 +71,15 @@ pub const SUITES: &[Suite] = &[
         ..PLAIN
     },
     Suite {
+        name: "lifecycle",
+        usage: "take random operators' steps on a cluster, and compare it with a model; --seeds N, --from S, --jobs N, \
+            --steps NAMES, --upgrade, --json",
+        short: &["--seeds", "1"],
+        long: &["--seeds", "40", "--jobs", "2", "--upgrade"],
+        prepare: previous::tell_latest,
+        ..PLAIN
+    },
+    Suite {
         name: "zones",
         usage: "repeatedly kill one of a region's two nodes under load; --kills N, --seed S",
         long: &["--kills", "50"],

@@ -115,6 +115,11 @@ pub const STEPS: &[Step] = &[
         More("thirty rounds"),
     ),
     suite(
+        "lifecycle",
+        "random restores, splits, removals, erasures and faults lose no data and leak none",
+        More("forty seeds, ten of which begin with the previous release"),
+    ),
+    suite(
         "residency",
         "restricted data stays in its jurisdiction; users, encryption, erasure, the audit log and reports work",
         ALL_TESTS,

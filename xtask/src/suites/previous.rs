@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 use crate::failure::{Failure, While};
 use crate::{cargo, kept, process, workspace};
@@ -14,13 +15,32 @@ pub(super) fn tell(arguments: &[String], suite: &mut Command) -> Result<(), Fail
     if arguments.iter().any(|argument| argument == "--previous" || argument == "--golden") {
         return Ok(());
     }
-    for previous in Previous::all()? {
-        let program = previous.prebuilt().map_or_else(|| previous.built(), Ok)?;
+    let all = Previous::all()?;
+    for (previous, program) in all.iter().zip(programs(&all)?) {
         suite.arg("--previous").arg(program).args(["--called", &previous.name]);
     }
+    Ok(())
+}
+
+/// Adds the program of the latest release, if the arguments ask for an upgrade and name no program.
+pub(super) fn tell_latest(arguments: &[String], suite: &mut Command) -> Result<(), Failure> {
+    let has = |option: &str| arguments.iter().any(|argument| argument == option);
+    if has("--upgrade") && !has("--previous") {
+        let latest = Previous::all()?.pop();
+        suite.arg("--previous").args(programs(latest.as_slice())?);
+    }
+    Ok(())
+}
+
+fn programs(releases: &[Previous]) -> Result<Vec<PathBuf>, Failure> {
+    // Parallel steps share the work tree and the target directory.
+    static BUILDING: Mutex<()> = Mutex::new(());
+    let _building = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
+    let programs = releases.iter().map(|release| release.prebuilt().map_or_else(|| release.built(), Ok));
+    let programs = programs.collect::<Result<_, _>>()?;
     // The releases have shared their compiled dependencies.
     let _ = std::fs::remove_dir_all(workspace::target().join("upgrade/target"));
-    Ok(())
+    Ok(programs)
 }
 
 /// An earlier release.

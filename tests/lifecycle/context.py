@@ -1,0 +1,93 @@
+"""`Run` is what every step, kind of data and check gets: the cluster, the model, randomness and a client."""
+
+import itertools
+import random
+import re
+from collections.abc import Sequence
+from contextlib import ExitStack
+from typing import Any
+from uuid import uuid4
+
+import redis
+from deployment import Deployment
+from model import Canary, Command, Model, Record
+from server import Server
+
+CANARY = re.compile("Cnry[0-9a-f]{12}")
+
+
+class Run:
+    def __init__(self, cluster: Deployment) -> None:
+        self.cluster, self.shell, self.until, self.model = cluster, cluster.shell, cluster.shell.until, Model()
+        # Replaced before each step. Never draw from it in a retry loop or a thread, or the seed would not reproduce.
+        self.random = random.Random(0)
+        # Closing it heals all faults.
+        self.faults = ExitStack()
+        # For names of keys. The same rule applies.
+        self.numbers = itertools.count(1)
+        # The time at which each active alarm was first seen, by node and id.
+        self.alarms_seen: dict[tuple[str, str], float] = {}
+
+    def new_canary(self, table: str) -> str:
+        text = f"Cnry{self.random.getrandbits(48):012x}"
+        self.model.canaries[text] = Canary(table)
+        return text
+
+    def nodes_for(self, key: str) -> list[Server]:
+        """The nodes that must serve a key under the present faults."""
+        table, nodes = self.model.table_of(key), self.cluster.serving
+        if not self.cluster.is_healthy:
+            # A primary with a wrong clock refuses writes but keeps its lease.
+            has_wrong_clock = any(node.fault == "clock" for node in self.cluster.nodes)
+            if table.home and (has_wrong_clock or not table.is_consensus):
+                return []
+            nodes = [node for node in nodes if node.shard == self.cluster.shard_of(key)]
+        return [node for node in nodes if table.allows(node.region)]
+
+    def send(self, node: Server, commands: Sequence[Command], user: str | None = None) -> list[Any]:
+        """Sends a pipeline, and inspects every reply. An error reply is returned as a `ResponseError`."""
+        credentials = {"username": user, "password": password_of(user)} if user else {}
+        connection = redis.Connection("127.0.0.1", node.port, decode_responses=True, socket_timeout=30, **credentials)
+        connection.lib_name = connection.lib_version = None
+        replies = []
+        try:
+            connection.send_packed_command(connection.pack_commands(commands))
+            for command in commands:
+                try:
+                    replies.append(connection.read_response())
+                except redis.ResponseError as error:
+                    replies.append(error)
+                self.inspect(replies[-1], command, node, user)
+        finally:
+            connection.disconnect()
+        return replies
+
+    def inspect(self, reply: object, request: object, node: Server, user: str | None = None) -> None:
+        for canary in CANARY.findall(str(reply)):
+            problem = self.model.reply_problem(canary, node.region, user)
+            assert not problem, f"{node} answers {request} with the canary {canary}, but {problem}"
+
+    def execute(self, node: Server, command: Command, request_id: str | None = None) -> Any:
+        """Retries a write with one request id until the node acknowledges it. Returns the reply."""
+        with_id, replies = ("WITH", "ID", request_id or self.new_id(), *command), []
+
+        def error() -> Any:
+            replies[:] = self.send(node, [with_id])
+            return isinstance(replies[0], redis.ResponseError) and str(replies[0])
+
+        self.until(f"{node} acknowledges {command}", error)
+        return replies[0]
+
+    def write(self, key: str, command: Command, result: Record) -> None:
+        """Writes a key at a random node and updates the model. Does nothing if the faults make the key unavailable."""
+        if nodes := self.nodes_for(key):
+            result.last_write = (self.new_id(), command)
+            self.execute(self.random.choice(nodes), command, result.last_write[0])
+            self.model.records[key] = result
+
+    def new_id(self) -> str:
+        return uuid4().hex
+
+
+def password_of(user: str) -> str:
+    return f"password-of-{user}"

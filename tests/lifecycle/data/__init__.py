@@ -1,0 +1,13 @@
+"""The kinds of data. To add one, subclass `Kind` in a new file, and list it here."""
+
+from .data_types import DataTypes
+from .kind import Kind
+from .notes import Notes
+from .orders import Orders
+from .people import People
+from .stock import Stock
+from .tickets import Tickets
+from .transfers import Transfers
+from .users import Users
+
+KINDS: tuple[Kind, ...] = (DataTypes(), People(), Notes(), Orders(), Stock(), Transfers(), Tickets(), Users())

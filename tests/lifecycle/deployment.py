@@ -1,0 +1,130 @@
+"""The nodes of the cluster under test, created as the manual does it: with `cluster init` and `join`."""
+
+import secrets
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from model import ANCHOR, REGIONS, REMOTE_REGION
+from nemesis import clock_environment
+from redis.crc import key_slot
+from restoring import archive_section
+from server import Server
+from shell import Shell
+
+SLOTS = 16384
+
+
+class Deployment:
+    def __init__(self, shell: Shell, program: Path, base_port: int, is_encrypted: bool) -> None:
+        self.shell, self.program, self.base_port, self.is_encrypted = shell, program, base_port, is_encrypted
+        self.environment = clock_environment(shell.directory)
+        self.nodes: list[Server] = []
+        self.remote: Server | None = None
+        # Every node that has ever existed.
+        self.created: list[Server] = []
+        self.shards = 1
+        # The two regions whose links are cut.
+        self.cut: tuple[str, str] | None = None
+        # Counts restores of the whole cluster. Each cluster has its own archives and backups.
+        self.generation = 0
+
+    @property
+    def regions(self) -> list[str]:
+        return [region for region in REGIONS if self.select(region)]
+
+    @property
+    def with_remote(self) -> list[Server]:
+        return [*self.nodes, self.remote] if self.remote else self.nodes
+
+    @property
+    def serving(self) -> list[Server]:
+        return [node for node in self.nodes if not node.fault]
+
+    @property
+    def is_healthy(self) -> bool:
+        return self.serving == self.nodes and not self.cut
+
+    @property
+    def is_upgraded(self) -> bool:
+        return all(node.program == self.program for node in self.nodes)
+
+    @property
+    def accepts_changes(self) -> bool:
+        """Whether tables and users must be changeable. At most one node has a fault, and every shard is needed."""
+        return self.is_healthy or (self.shards == 1 and len(self.nodes) >= 3)
+
+    def select(self, region: str | None = None, shard: int | None = None) -> list[Server]:
+        return [node for node in self.nodes if region in (None, node.region) and shard in (None, node.shard)]
+
+    def anchor(self, shard: int = 0) -> Server:
+        """A node that stores every table."""
+        return self.select(ANCHOR, shard)[0]
+
+    def shard_of(self, key: str) -> int:
+        return key_slot(key.encode()) * self.shards // SLOTS
+
+    def storage(self, region: str, kind: str = "") -> Path:
+        """A region's directory for `archive` or `backups`."""
+        return self.shell.directory / f"storage-{self.generation}" / region / kind
+
+    def region_key(self, region: str) -> Path:
+        path = self.shell.directory / f"{region}.key"
+        if not path.exists():
+            path.touch(mode=0o600)
+            path.write_text(f"{secrets.token_hex(32)}\n")
+        return path
+
+    def found(self, region: str, shard: int = 0, beside: Server | None = None, program: Path | None = None) -> Server:
+        """Creates the first node of a shard. `beside` is a node of another shard that has the CA key."""
+        node = self.create(region, program or self.program, ["--shard-of", str(beside.directory)] if beside else [])
+        if self.shards > 1:
+            width, seeds = SLOTS // self.shards, f'seeds = "127.0.0.1:{beside.port + 2}"' if beside else ""
+            node.configure(f'[shard]\nnumber = {shard}\nslots = "{shard * width}-{(shard + 1) * width - 1}"\n{seeds}')
+        node.shard = shard
+        self.nodes.append(node)
+        return node
+
+    def join(self, region: str, shard: int = 0) -> Server:
+        signer = self.signer(self.select(shard=shard))
+        node = self.create(region, signer.program, inviter=signer)
+        node.shard = shard
+        self.nodes.append(node)
+        return node
+
+    def join_remote(self) -> Server:
+        self.remote = self.create(REMOTE_REGION, self.program, inviter=self.signer(self.nodes), invitation=["--remote"])
+        return self.remote
+
+    def create(self, region: str, program: Path, options: Sequence[str] = (), **joining: object) -> Server:
+        # wrong_clock.c finds a node's name below `cluster`.
+        directory = self.shell.directory / "cluster" / f"{region}-{len(self.created) + 1}"
+        directory.parent.mkdir(exist_ok=True)
+        port, options = self.base_port + 3 * len(self.created), ["--jurisdictions", region.partition("-")[0], *options]
+        node = Server(self.shell, program, directory, port, region, options=options, **joining)
+        node.environment = self.environment
+        self.created.append(node)
+        if region != REMOTE_REGION:
+            self.storage(region, "archive").mkdir(parents=True, exist_ok=True)
+            node.configure(archive_section(url=self.storage(region, "archive"), location=region, interval_ms=200))
+        if self.is_encrypted:
+            node.configure(f'[encryption]\nprovider = "file"\nkey_file = "{self.region_key(region)}"')
+        return node
+
+    def signer(self, nodes: Sequence[Server]) -> Server:
+        """One of the nodes that has the CA key. If none has it, the first one gets a copy."""
+        if not any(node.has_ca_key for node in nodes):
+            source = next(node for node in self.nodes if node.has_ca_key)
+            self.shell.note(f"# copy authority.key from {source} to {nodes[0]}, and set authority_key_file")
+            shutil.copy(source.directory / "authority.key", nodes[0].directory)
+            config = nodes[0].config.read_text()
+            nodes[0].config.write_text(config.replace("\n[link]\n", '\n[link]\nauthority_key_file = "authority.key"\n'))
+            nodes[0].restart()
+        return next(node for node in nodes if node.has_ca_key)
+
+    def destroy(self, nodes: Sequence[Server]) -> None:
+        self.nodes = [node for node in self.nodes if node not in nodes]
+        if self.remote in nodes:
+            self.remote = None
+        for node in nodes:
+            node.kill()

@@ -1,0 +1,161 @@
+"""What the cluster must contain. The model does no I/O: the workload and the steps update it, and the checks read it."""
+
+import copy
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+Command = tuple[object, ...]
+
+# This region is never removed and stores every table, so one backup always has all records.
+ANCHOR = "eu-west"
+REGIONS = (ANCHOR, "eu-central", "us-east", "ap-south")
+REMOTE_REGION = "mars"
+# One hash tag in each half of the slots, so that both shards of a split have every kind of data.
+TAGS = ("{bar}", "{foo}")
+
+
+@dataclass
+class Record:
+    """A key, as the reply to a command that reads it."""
+
+    read: Command
+    value: Any = None
+    canary: str | None = None
+    # The last acknowledged write, and its request id.
+    last_write: tuple[str, Command] | None = None
+    # A write that changes nothing, however often it is executed.
+    idempotent_write: Command | None = None
+
+    def problem(self, reply: Any) -> str | None:
+        return None if reply == self.value else f"expected {self.value!r}"
+
+
+@dataclass
+class Members(Record):
+    """A set that background clients add to. A member whose write got no reply may be present or absent."""
+
+    acknowledged: set[str] = field(default_factory=set)
+    attempted: set[str] = field(default_factory=set)
+
+    def problem(self, reply: Any) -> str | None:
+        if lost := self.acknowledged - set(reply):
+            return f"acknowledged writes are missing: {sorted(lost)}"
+        if unexpected := set(reply) - self.attempted:
+            return f"these writes should not exist: {sorted(unexpected)}"
+        return None
+
+
+@dataclass
+class Table:
+    # `None` is `everywhere`.
+    placement: frozenset[str] | None = None
+    home: str | None = None
+    # The tables that must have the same home.
+    moves_with: tuple[str, ...] = ()
+    is_consensus: bool = False
+    is_dropped: bool = False
+
+    def allows(self, region: str) -> bool:
+        return self.placement is None or region in self.placement
+
+
+@dataclass
+class Canary:
+    """A unique string that stands for one person's data."""
+
+    table: str
+    # The regions that have been allowed to store it at any time. Their backups and archives may keep it.
+    holders: set[str] = field(default_factory=set)
+    # The regions that have been allowed to store it since the last purge. Their nodes' files may keep it.
+    unpurged: set[str] = field(default_factory=set)
+    is_erased: bool = False
+
+
+@dataclass
+class RestorePoint:
+    records: dict[str, Record]
+    tables: dict[str, Table]
+    regions: list[str]
+    shards: int
+    # A time that the archives cover, or else the backup of each region and shard.
+    time_ms: int | None = None
+    backups: dict[tuple[str, int], Path] = field(default_factory=dict)
+
+
+@dataclass
+class Model:
+    """A restore rewinds `records` and `tables`. Restrictions, users and erasures never go back in time."""
+
+    records: dict[str, Record] = field(default_factory=dict)
+    tables: dict[str, Table] = field(default_factory=lambda: {"default": Table()})
+    canaries: dict[str, Canary] = field(default_factory=dict)
+    # Whether each user is enabled. No user may read a canary.
+    users: dict[str, bool] = field(default_factory=dict)
+    reports: list[str] = field(default_factory=list)
+    # The tables of which no value has ever been allowed in a remote region.
+    private_tables: set[str] = field(default_factory=set)
+    restore_points: list[RestorePoint] = field(default_factory=list)
+    # Counts the steps that the manual allows to freeze shares of a bounded counter.
+    retirements: int = 0
+
+    def table_of(self, key: str) -> Table:
+        return self.tables.get(key.partition(":")[0], self.tables["default"])
+
+    def note_holders(self, regions: Iterable[str]) -> None:
+        self.private_tables = {name for name in self.private_tables if self.tables[name].placement is not None}
+        for region in regions:
+            for canary in self.canaries.values():
+                if self.tables[canary.table].allows(region) and not canary.is_erased:
+                    canary.holders.add(region)
+                    canary.unpurged.add(region)
+
+    def purge(self) -> None:
+        for canary in self.canaries.values():
+            allowed = filter(self.tables[canary.table].allows, canary.unpurged)
+            canary.unpurged = set() if canary.is_erased else set(allowed)
+
+    def keys_with(self, canaries: Iterable[str]) -> list[str]:
+        return [key for key, record in self.records.items() if record.canary in canaries]
+
+    def erase(self, canaries: list[str]) -> None:
+        self.records.update({key: absent(key) for key in self.keys_with(canaries)})
+        for canary in canaries:
+            self.canaries[canary].is_erased = True
+
+    def restore_point(self, regions: list[str], shards: int, **source: Any) -> None:
+        records, tables = copy.deepcopy((self.records, self.tables))
+        self.restore_points.append(RestorePoint(records, tables, regions, shards, **source))
+
+    def rewind(self, point: RestorePoint, is_restored: Callable[[str], bool]) -> None:
+        for key in filter(is_restored, self.records):
+            self.records[key] = point.records.get(key) or absent(key)
+        self.erase([text for text, canary in self.canaries.items() if canary.is_erased])
+        for canary in self.canaries.values():
+            canary.unpurged |= set() if canary.is_erased else canary.holders
+        self.restore_points.clear()
+        self.private_tables.clear()
+        self.retirements += 1
+
+    def rewind_tables(self, point: RestorePoint) -> None:
+        """Tables go back in time, but an archive also knows the latest restrictions."""
+        for name, table in point.tables.items():
+            latest = self.tables[name].placement
+            if point.time_ms and latest is not None:
+                table.placement, table.is_dropped = latest & (table.placement or frozenset(point.regions)), False
+            self.tables[name] = table
+        self.reports.clear()
+
+    def reply_problem(self, text: str, region: str, user: str | None) -> str | None:
+        """The reason why a reply must not contain a canary."""
+        canary = self.canaries[text]
+        if canary.is_erased:
+            return "it was erased"
+        if not self.tables[canary.table].allows(region):
+            return f"the placement of {canary.table} excludes {region}"
+        return f"the user {user} may not read it" if user else None
+
+
+def absent(key: str) -> Record:
+    return Record(("EXISTS", key), 0)

@@ -1,0 +1,121 @@
+"""One seed: a cluster of a random shape, and then random steps, each followed by writes and checks."""
+
+import random
+import shutil
+import time
+import traceback
+from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import invariants
+import workload
+from context import Run
+from data import KINDS
+from deployment import Deployment
+from harness.ports import port_block
+from model import ANCHOR
+from shell import Shell
+from steps import STEPS
+
+# The regions of the nodes that a seed starts with.
+SHAPES = (
+    (ANCHOR, ANCHOR),
+    (ANCHOR, "us-east"),
+    (ANCHOR, "eu-central", ANCHOR),
+    (ANCHOR, "eu-central", "us-east"),
+    (ANCHOR, "eu-central", "us-east"),
+    (ANCHOR, "eu-central", "us-east", "us-east"),
+)
+ENCRYPTED_SHARE = 0.25
+
+
+@dataclass
+class Options:
+    seed: int
+    program: Path
+    directory: Path
+    # A number of random steps, or the names of the steps.
+    steps: int | Sequence[str]
+    timeout_s: float
+    # The release that the cluster starts with.
+    previous: Path | None = None
+
+
+@dataclass
+class Outcome:
+    seed: int
+    steps: list[str] = field(default_factory=list)
+    seconds: float = 0
+    failure: str | None = None
+    commands: list[str] = field(default_factory=list)
+
+
+def run_seed(options: Options) -> Outcome:
+    """Keeps the seed's directory if it fails."""
+    shutil.rmtree(options.directory, ignore_errors=True)
+    options.directory.mkdir(parents=True)
+    shell, outcome, began = Shell(options.directory, options.timeout_s), Outcome(options.seed), time.monotonic()
+    dice = random.Random(options.seed)
+    with port_block() as base_port:
+        run = Run(Deployment(shell, options.program, base_port, is_encrypted=dice.random() < ENCRYPTED_SHARE))
+        try:
+            run.random = random.Random(f"{options.seed} start")
+            start(run, dice.choice(SHAPES), options.previous)
+            for name in plan(run, dice, options.steps):
+                outcome.steps.append(name)
+                shell.note(f"# step {len(outcome.steps)}, after {time.monotonic() - began:.0f} s: {name}")
+                run.random = random.Random(f"{options.seed} step {len(outcome.steps)}")
+                take(run, name)
+            invariants.no_alarm_lasts(run, grace_s=0)
+        except Exception as error:  # noqa: BLE001 - any error fails this seed only
+            outcome.failure = str(error) if isinstance(error, AssertionError) else traceback.format_exc()
+            outcome.commands = list(shell.transcript)
+        finally:
+            run.cluster.destroy(run.cluster.created)
+    outcome.seconds = round(time.monotonic() - began, 1)
+    if not outcome.failure:
+        shutil.rmtree(options.directory)
+    return outcome
+
+
+def start(run: Run, regions: Sequence[str], previous: Path | None) -> None:
+    run.cluster.found(regions[0], program=previous).start(healthy=True)
+    for region in regions[1:]:
+        run.cluster.join(region).start()
+    invariants.nodes_converge(run)
+    for kind in KINDS:
+        kind.create(run)
+    write_and_check(run)
+    STEPS["back_up"].action(run)
+
+
+def plan(run: Run, dice: random.Random, steps: int | Sequence[str]) -> Iterator[str]:
+    """Each choice depends only on the seed and the earlier steps. A seed ends with a healthy cluster."""
+    if isinstance(steps, int):
+        for _ in range(steps):
+            possible = [name for name in sorted(STEPS) if STEPS[name].is_possible(run)]
+            yield dice.choices(possible, [STEPS[name].weight for name in possible])[0]
+    else:
+        for name in steps:
+            assert STEPS[name].is_possible(run), f"the step {name} is not possible here"
+            yield name
+    if not run.cluster.is_healthy:
+        yield "heal"
+
+
+def take(run: Run, name: str) -> None:
+    step = STEPS[name]
+    with workload.background_load(run) if step.under_load else nullcontext():
+        step.action(run)
+    write_and_check(run)
+
+
+def write_and_check(run: Run) -> None:
+    # The next writes go to random nodes, and must follow the earlier ones.
+    invariants.nodes_converge(run)
+    invariants.records_match(run)
+    workload.write_round(run)
+    for check in invariants.CHECKS:
+        check(run)

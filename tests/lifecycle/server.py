@@ -1,0 +1,66 @@
+"""One node of the cluster under test."""
+
+import json
+import tomllib
+from pathlib import Path
+from typing import Any
+
+from harness import Node
+from shell import Shell
+
+
+class Server(Node):
+    def __init__(self, shell: Shell, program: Path, directory: Path, port: int, region: str, **options: Any) -> None:
+        self.shell, self.name, self.region, self.shard = shell, directory.name, region, 0
+        # The active fault, such as "killed". Clients avoid a node that has one.
+        self.fault: str | None = None
+        super().__init__(program, directory, port, region, **options)
+        self.id = tomllib.loads(self.config.read_text())["node_id"]
+        self.config.write_text(f"emulation_allowed = true\n{self.config.read_text()}")
+
+    def __repr__(self) -> str:
+        return self.name
+
+    def create_files(self, *arguments: str) -> None:
+        self.shell.must(self.program, *arguments)
+
+    def invite(self, region: str, *options: str) -> str:
+        return json.loads(self.cli("region", "invite", region, "--json", *options))["token"]
+
+    def cli(self, *arguments: object, is_noted: bool = True) -> str:
+        """Sends an operator's command to this node, until it succeeds."""
+        return self.shell.must(self.program, *arguments, "--at", self.url, is_noted=is_noted)
+
+    def local_cli(self, *arguments: object, is_noted: bool = True) -> str:
+        """Like `cli`, for a command that works on this node's files."""
+        return self.shell.must(self.program, *arguments, "--config", self.config, is_noted=is_noted)
+
+    def get(self, path: str) -> Any:
+        status, body = self.http("GET", path)
+        if status != 200:
+            raise OSError(f"{self} answers GET {path} with {status}: {body}")
+        return body
+
+    def tables(self) -> dict[str, Any]:
+        return {table["name"]: table for table in self.get("/v1/tables")["tables"]}
+
+    @property
+    def has_ca_key(self) -> bool:
+        return (self.directory / "authority.key").exists()
+
+    def start(self, healthy: bool = False) -> None:
+        self.shell.note(f"lightcone server --config {self.config} &")
+        super().start(healthy)
+
+    def restart(self, program: Path | None = None) -> None:
+        self.shell.note(f"# SIGTERM to {self}" + (", and replace its program" if program else ""))
+        self.stop()
+        self.program = program or self.program
+        self.start(healthy=True)
+
+    def kill(self) -> None:
+        if self.process:
+            self.shell.note(f"# SIGKILL to {self}")
+            self.process.kill()
+            self.process.wait()
+            self.process = None

@@ -1,0 +1,106 @@
+"""Faults, which last until the step `heal`. At most one node has a fault, and at most one pair of regions is cut."""
+
+import json
+import struct
+from collections.abc import Sequence
+
+from context import Run
+from model import TAGS, Record
+from server import Server
+
+from .registry import step
+
+
+def victims(run: Run) -> list[Server]:
+    """During a cut, only a node of its two regions may fail, so that a majority stays directly connected."""
+    if run.cluster.serving != run.cluster.nodes:
+        return []
+    return [node for node in run.cluster.nodes if not run.cluster.cut or node.region in run.cluster.cut]
+
+
+def peers(run: Run, node: Server) -> list[Server]:
+    return [other for other in run.cluster.select(shard=node.shard) if other != node]
+
+
+def break_node(run: Run, candidates: Sequence[Server], fault: str) -> Server:
+    node = run.random.choice(candidates)
+    node.fault = fault
+    run.faults.callback(setattr, node, "fault", None)
+    return node
+
+
+def expect_alarm(run: Run, nodes: Sequence[Server], alarm: str) -> None:
+    def silent() -> list[Server]:
+        return [node for node in nodes if not any(name.startswith(alarm) for name in node.alarms())]
+
+    run.until(f"these nodes raise the alarm {alarm}", silent)
+
+
+def expect_loss_alarm(run: Run, node: Server) -> None:
+    """A node with a neighbour is reported only after a minute, which a seed has no time for."""
+    if run.cluster.select(node.region, node.shard) == [node]:
+        expect_alarm(run, peers(run, node), f"region-lost:{node.region}")
+
+
+@step(when=victims, during_faults=True, before_upgrade=True)
+def kill(run: Run) -> None:
+    node = break_node(run, victims(run), "killed")
+    node.kill()
+    run.faults.callback(node.start)
+    expect_loss_alarm(run, node)
+
+
+@step(when=lambda run: len(run.cluster.nodes) > run.cluster.shards, before_upgrade=True)
+def isolate(run: Run) -> None:
+    """The isolated node still accepts a write, which all nodes must have after the partition."""
+    node = break_node(run, [node for node in run.cluster.nodes if peers(run, node)], "isolated")
+    cut_links(run, [node], peers(run, node))
+    key = f"isolated:{TAGS[node.shard]}:{next(run.numbers)}"
+    run.execute(node, ("SET", key, node.name))
+    run.faults.callback(run.model.records.__setitem__, key, Record(("GET", key), node.name))
+    expect_loss_alarm(run, node)
+
+
+@step(when=lambda run: len(run.cluster.regions) >= 3, weight=1.5)
+def cut_link(run: Run) -> None:
+    """The two regions still reach each other through a third."""
+    run.cluster.cut = one, other = tuple(run.random.sample(run.cluster.regions, 2))
+    run.faults.callback(setattr, run.cluster, "cut", None)
+    for shard in range(run.cluster.shards):
+        cut_links(run, run.cluster.select(one, shard), run.cluster.select(other, shard))
+
+
+def cut_links(run: Run, ones: Sequence[Server], others: Sequence[Server]) -> None:
+    def set_links(is_cut: bool) -> None:
+        run.shell.note(f"# {'cut' if is_cut else 'heal'} the links between {ones} and {others}")
+        for senders, receivers in ((ones, others), (others, ones)):
+            body = json.dumps({"links": [{"peer": receiver.id, "cut": is_cut} for receiver in receivers]})
+            for sender in senders:
+                status, answer = sender.http("POST", "/emulation", {"Content-Type": "application/json"}, body)
+                assert status == 204, f"{sender} refuses {body}: {answer}"
+
+    set_links(True)
+    run.faults.callback(set_links, False)
+
+
+def outvoted_clocks(run: Run) -> list[Server]:
+    return [node for node in run.cluster.nodes if len(peers(run, node)) >= 2]
+
+
+@step(when=outvoted_clocks)
+def wrong_clock(run: Run) -> None:
+    node = break_node(run, outvoted_clocks(run), "clock")
+    set_clock(run, node, run.random.choice([-3600, 3600]))
+    run.faults.callback(set_clock, run, node, 0)
+    expect_alarm(run, [node], "clock")
+
+
+def set_clock(run: Run, node: Server, offset_s: int) -> None:
+    run.shell.note(f"# set the clock of {node} to {offset_s:+} s")
+    with (run.shell.directory / node.name).open("r+b") as offset_file:
+        offset_file.write(struct.pack("q", offset_s))
+
+
+@step(when=lambda run: not run.cluster.is_healthy, weight=5, during_faults=True, before_upgrade=True)
+def heal(run: Run) -> None:
+    run.faults.close()

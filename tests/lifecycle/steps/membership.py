@@ -1,0 +1,101 @@
+"""Adding and removing nodes and regions, and splitting a shard."""
+
+import shutil
+
+import tables
+from context import Run
+from model import ANCHOR, REGIONS
+from server import Server
+
+from .erasure import has_remains, purge
+from .registry import NODES_MAX, step
+
+
+def redundant_nodes(run: Run) -> list[Server]:
+    """The nodes whose region has another node of the same shard."""
+    return [node for node in run.cluster.nodes if len(run.cluster.select(node.region, node.shard)) > 1]
+
+
+def removable_regions(run: Run) -> list[str]:
+    needed = 3 if any(table.is_consensus for table in run.model.tables.values()) else 1
+    return run.cluster.regions[1:] if len(run.cluster.regions) > needed else []
+
+
+@step(when=lambda run: len(run.cluster.nodes) < NODES_MAX)
+def add_node(run: Run) -> None:
+    run.cluster.join(run.random.choice(run.cluster.regions), run.random.randrange(run.cluster.shards)).start()
+
+
+@step(when=lambda run: run.cluster.regions != list(REGIONS) and len(run.cluster.nodes) + run.cluster.shards <= NODES_MAX)
+def add_region(run: Run) -> None:
+    region = run.random.choice([region for region in REGIONS if region not in run.cluster.regions])
+    for shard in range(run.cluster.shards):
+        run.cluster.join(region, shard).start()
+
+
+# The manual asks the operator to stop a node's clients before its removal.
+@step(when=redundant_nodes, weight=2, under_load=False)
+def remove_node(run: Run) -> None:
+    node = run.random.choice(redundant_nodes(run))
+    others = [other for other in run.cluster.select(shard=node.shard) if other != node]
+    run.cluster.signer(others)
+    run.random.choice(others).cli("region", "remove-node", node.id)
+    run.cluster.destroy([node])
+    run.model.retirements += 1
+
+
+@step(when=removable_regions, weight=2, under_load=False)
+def remove_region(run: Run) -> None:
+    region = run.random.choice(removable_regions(run))
+    for name in list(run.model.tables):
+        if run.model.tables[name].home == region:
+            tables.move_home(run, name, ANCHOR, run.cluster.anchor())
+    run.cluster.signer([node for node in run.cluster.nodes if node.region != region])
+    run.cluster.anchor().cli("region", "remove", region)
+    run.cluster.destroy(run.cluster.select(region))
+    for table in run.model.tables.values():
+        table.placement = table.placement and table.placement - {region}
+    run.model.retirements += 1
+
+
+def replaceable_disks(run: Run) -> list[Server]:
+    """The nodes without which their shard keeps its majority and all its tables."""
+    nodes = [node for node in run.cluster.nodes if node.region != ANCHOR or node in redundant_nodes(run)]
+    return [node for node in nodes if len(run.cluster.select(shard=node.shard)) >= 3]
+
+
+@step(when=replaceable_disks, under_load=False)
+def replace_disk(run: Run) -> None:
+    node = run.random.choice(replaceable_disks(run))
+    node.kill()
+    run.shell.note(f"rm -r {node.directory / 'data'}")
+    shutil.rmtree(node.directory / "data")
+    other = next(other for other in run.cluster.select(shard=node.shard) if other != node)
+    # Earlier releases know `reinitialize-node` only as `renew-node`.
+    other.cli("region", "renew-node", node.id)
+    node.start()
+    run.model.retirements += 1
+
+
+def can_split(run: Run) -> bool:
+    nodes = sum(max(len(run.cluster.select(region)), 2) for region in run.cluster.regions)
+    return run.cluster.shards == 1 and not run.cluster.remote and nodes <= NODES_MAX
+
+
+@step(when=can_split, weight=3)
+def split(run: Run) -> None:
+    """The manual requires two nodes in each region, no unfinished erasure and no report."""
+    if has_remains(run):
+        purge(run)
+    while run.model.reports:
+        run.cluster.anchor().cli("report", "drop", run.model.reports.pop())
+    for region in run.cluster.regions:
+        if len(run.cluster.select(region)) < 2:
+            run.cluster.join(region).start()
+    moving = [run.random.choice(run.cluster.select(region)) for region in run.cluster.regions]
+    node = run.random.choice([node for node in run.cluster.nodes if node not in moving])
+    node.cli("shard", "enable")
+    node.cli("shard", "split", "--nodes", ",".join(str(it.id) for it in moving))
+    for it in moving:
+        it.shard = 1
+    run.cluster.shards = 2

@@ -1,0 +1,80 @@
+"""Losing all nodes, or one shard's nodes, and restoring them as docs/operate/disaster-recovery.md describes."""
+
+from pathlib import Path
+
+from context import Run
+from data import users
+from model import ANCHOR, RestorePoint
+from restoring import utc
+from server import Server
+from workload import background_load
+
+from .registry import step
+
+
+def backups(run: Run) -> list[RestorePoint]:
+    return [point for point in run.model.restore_points if point.backups]
+
+
+def times(run: Run) -> list[RestorePoint]:
+    return [point for point in run.model.restore_points if point.time_ms]
+
+
+def points_of_present_shards(run: Run) -> list[RestorePoint]:
+    layout = (run.cluster.regions, run.cluster.shards)
+    return [point for point in run.model.restore_points if (point.regions, point.shards) == layout and point.shards > 1]
+
+
+@step(when=times, weight=2, under_load=False)
+def restore_to_time(run: Run) -> None:
+    restore_cluster(run, run.random.choice(times(run)))
+
+
+@step(when=backups, weight=2, under_load=False)
+def restore_backup(run: Run) -> None:
+    """A backup cannot know the later restrictions and users. The operator repeats the changes of users."""
+    restore_cluster(run, run.random.choice(backups(run)))
+    for user, is_enabled in run.model.users.items():
+        users.set_user(run, user, is_enabled)
+
+
+@step(when=points_of_present_shards, weight=4, under_load=False)
+def restore_shard(run: Run) -> None:
+    """The other shard keeps running, so all tables and users stay as they are."""
+    point, shard = run.random.choice(points_of_present_shards(run)), run.random.randrange(run.cluster.shards)
+    survivor = run.cluster.signer(run.cluster.select(shard=1 - shard))
+    run.cluster.destroy(run.cluster.select(shard=shard))
+    run.model.rewind(point, lambda key: run.cluster.shard_of(key) == shard)
+    with background_load(run):
+        rebuild_shard(run, point, shard, survivor, run.cluster.storage(""))
+        wait_until_writable(run)
+
+
+def restore_cluster(run: Run, point: RestorePoint) -> None:
+    """The application keeps sending requests while the nodes start."""
+    old_storage = run.cluster.storage("")
+    run.cluster.destroy(run.cluster.with_remote)
+    run.cluster.generation, run.cluster.shards = run.cluster.generation + 1, point.shards
+    run.model.rewind(point, lambda key: True)
+    run.model.rewind_tables(point)
+    with background_load(run):
+        for shard in range(point.shards):
+            rebuild_shard(run, point, shard, run.cluster.nodes[0] if shard else None, old_storage)
+        wait_until_writable(run)
+
+
+def rebuild_shard(run: Run, point: RestorePoint, shard: int, beside: Server | None, storage: Path) -> None:
+    """Any region comes first. It and the anchor region are restored, and each other region may join empty."""
+    first, *others = run.random.sample(point.regions, len(point.regions))
+    for region in (first, *others):
+        node = run.cluster.found(region, shard, beside) if region == first else run.cluster.join(region, shard)
+        if region in (first, ANCHOR) or run.random.random() < 0.5:
+            if point.time_ms:
+                node.local_cli("restore", "--from", storage / region / "archive", "--to-time", utc(point.time_ms))
+            else:
+                node.local_cli("restore", "--from", point.backups[region, shard])
+        node.start()
+
+
+def wait_until_writable(run: Run) -> None:
+    run.until("all nodes are healthy", lambda: [it for it in run.cluster.nodes if it.http("GET", "/health")[0] != 200])

@@ -1,6 +1,7 @@
 //! The commit point: no reply, notification or message depends on a write that a failover could discard.
 //!
-//! This applies to *guarded* tables: those with a home and an `ack` above `local`.
+//! This applies to *guarded* tables: those with a home and an `ack` above `local`. It also applies to the `writers=any`
+//! keys that a transaction over several primaries has written (unguarded.rs).
 //!
 //! ```text
 //! an entry is applied ──► its keys are uncommitted (uncommitted.rs)
@@ -18,6 +19,7 @@ mod read_leases;
 mod reports;
 pub(crate) mod touched;
 mod uncommitted;
+mod unguarded;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -36,9 +38,11 @@ use points::Points;
 use read_leases::ReadLeases;
 use reports::Reports;
 use uncommitted::Uncommitted;
+use unguarded::Unguarded;
 use waiting::Waiting;
 
 pub use dependency::{CommitState, Dependency};
+pub(super) use unguarded::{AwaitedWrites, UNCOMMITTED};
 
 /// The commit points that this node knows, and everything that waits for them.
 pub(super) struct Commits {
@@ -46,6 +50,7 @@ pub(super) struct Commits {
     /// Tables with equal rules share their commit points.
     points: BTreeMap<CommitRule, Points>,
     uncommitted: Uncommitted,
+    unguarded: Unguarded,
     waiting: Waiting,
     leases: ReadLeases,
     reports: Reports,
@@ -67,6 +72,7 @@ impl Commits {
             guards: BTreeMap::new(),
             points: BTreeMap::new(),
             uncommitted: Uncommitted::default(),
+            unguarded: Unguarded::default(),
             waiting: Waiting::default(),
             leases: ReadLeases::of_process(random),
             reports: Reports::default(),
@@ -75,7 +81,10 @@ impl Commits {
 
     /// True if no table is guarded and nothing waits.
     pub(super) fn is_idle(&self) -> bool {
-        self.guards.is_empty() && self.waiting.is_empty() && self.uncommitted.is_empty()
+        self.guards.is_empty()
+            && self.waiting.is_empty()
+            && self.uncommitted.is_empty()
+            && self.unguarded.writes.is_empty()
     }
 
     /// Whether a reply waits for a commit.
@@ -86,6 +95,11 @@ impl Commits {
     /// Extends the timeout of every waiting reply.
     pub(super) fn delay(&mut self, by: Time) {
         self.waiting.delay(by);
+    }
+
+    /// Whether no reply depends on a write of this table that a failover could discard.
+    pub(super) fn is_guarded(&self, table: &str) -> bool {
+        self.guards.contains_key(table)
     }
 
     fn has_leases(&self, table: &str) -> bool {
@@ -212,6 +226,7 @@ impl Member {
         if self.commits.guards.is_empty() {
             return;
         }
+        self.note_unguarded(entry);
         let (has_many_keys, commits) = (self.has_many_keys(&entry.ops), &mut self.commits);
         let (mut previous, mut previous_table) = (None, None);
         for key in samples.iter().filter(|op| !matches!(op, Op::Answered { .. })).filter_map(Op::key) {
@@ -252,15 +267,19 @@ impl Member {
         }
         self.count_copies();
         let mut uncommitted = std::mem::take(&mut self.commits.uncommitted);
+        let mut unguarded = std::mem::take(&mut self.commits.unguarded.writes);
         let (mut has_own, mut has_own_leased) = (false, false);
-        uncommitted.remove_committed(
-            |table, replica| self.commits.reached(&self.tables, table, replica),
-            |table, replica| {
-                has_own |= replica == self.me;
-                has_own_leased |= replica == self.me && self.commits.has_leases(table);
-            },
-        );
-        self.commits.uncommitted = uncommitted;
+        // Only this record tells which unguarded keys still show a discarded write.
+        for writes in [&mut uncommitted].into_iter().chain(self.has_rolled_back().then_some(&mut unguarded)) {
+            writes.remove_committed(
+                |table, replica| self.commits.reached(&self.tables, table, replica),
+                |table, replica| {
+                    has_own |= replica == self.me;
+                    has_own_leased |= replica == self.me && self.commits.has_leases(table);
+                },
+            );
+        }
+        (self.commits.uncommitted, self.commits.unguarded.writes) = (uncommitted, unguarded);
         // The report goes first, so that the receiver of a forwarded reply can read its key without waiting.
         self.send_commit_reports(now, has_own_leased || has_own && !self.can_count_for_others(), out);
         self.release_waiting(now);

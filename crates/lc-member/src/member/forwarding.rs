@@ -186,8 +186,8 @@ impl Member {
             Message::LargeReply { id, bytes } => forwarding.sender.expect_large_reply(Ticket(id), bytes),
             Message::Received { asker, id } => forwarding.primary.large_replies.release((from.node, asker, id)),
             Message::Released { version, last } => self.on_released(from.node, version, last),
-            Message::LockQuery { process, number, anchor } => {
-                self.on_lock_query(from.node, (process, number), &anchor);
+            Message::LockQuery { process, number, anchor, is_wounded } => {
+                self.on_lock_query(from.node, (process, number), &anchor, is_wounded);
             }
             Message::LockRelease { process, number, covers, failover_version, is_pending } => {
                 let outcome = Outcome { covers, failover_version, is_pending };

@@ -91,6 +91,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         settings,
     };
     begin(&mut member, &recovery.damage, &held);
+    member.restore_unguarded(stored);
     member.read_pinned_rows();
     Ok(member)
 }

@@ -158,13 +158,17 @@ impl Member {
             let must_not_wait =
                 self.records.is_remote && (self.records.budget.is_limited() || self.upkeep.remote.can_repeat);
             let has_notices = self.notices().tell_anything();
+            let checks_sources = part.is_none() && self.has_unguarded_writes();
             let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables).with_events(has_notices);
             let mut txn = txn.in_region(&self.settings.region).with_quotas(self.quotas.context()).resume(part);
+            if checks_sources {
+                txn.record_key_uses();
+            }
             let (mut outcome, fetches) = lc_store::without_waiting_if(must_not_wait, || run(&mut txn));
             if !fetches.is_empty() {
                 (outcome, self.upkeep.remote.of_write) = (Err(lc_crdt::RowError::cold().into()), fetches);
             }
-            let (next, events, ops) = (txn.next_part(), txn.take_events(), txn.into_ops());
+            let (next, events, uses, ops) = (txn.next_part(), txn.take_events(), txn.take_key_uses(), txn.into_ops());
             let is_over_budget = self.records.budget.is_exceeded();
             let outcome = if is_over_budget { Err(lc_crdt::RowError::over_budget().into()) } else { outcome };
             // The member's own reads of rows are not part of the command's work.
@@ -187,6 +191,7 @@ impl Member {
                 continue;
             }
             let checked = self.check_ops(&ops).and_then(|()| self.check_space_for(&ops, (part, next)));
+            let checked = checked.and_then(|()| uses.map_or(Ok(()), |uses| self.check_sources(&ops, &uses)));
             if let Err(error) = checked.and_then(|()| self.check_write_locks(None, Changes::Few(&ops))) {
                 self.records.undo();
                 return Err(error);

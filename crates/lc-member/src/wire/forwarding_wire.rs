@@ -65,6 +65,9 @@ pub enum Forwarding {
         number: u64,
         /// The attempt's anchor table.
         anchor: String,
+        /// True if an older request waits for one of the locks, so that the attempt must not wait for further ones.
+        /// From [`lc_core::Level::LIFECYCLE`] on.
+        is_wounded: bool,
     },
     /// An attempt of the sender has ended. From [`lc_core::Level::CONSENSUS`] on.
     LockRelease {
@@ -110,8 +113,9 @@ pub(super) fn of(message: &Forwarding) -> ForwardingMessage {
             let last = last.iter().map(|(replica, seq)| (replica.0.into(), seq)).collect();
             ForwardingMessage { number: *version, last, ..of_kind(RELEASED) }
         }
-        Forwarding::LockQuery { process, number, anchor } => {
-            ForwardingMessage { process: *process, id: *number, frame: anchor.clone().into(), ..of_kind(LOCK_QUERY) }
+        Forwarding::LockQuery { process, number, anchor, is_wounded } => {
+            let kind = if *is_wounded { LOCK_WOUND } else { LOCK_QUERY };
+            ForwardingMessage { process: *process, id: *number, frame: anchor.clone().into(), ..of_kind(kind) }
         }
         Forwarding::LockRelease { process, number, covers, failover_version, is_pending } => ForwardingMessage {
             process: *process,
@@ -144,8 +148,9 @@ pub(super) fn decoded(message: ForwardingMessage) -> Result<Forwarding, Malforme
             let dot = |(replica, seq): (u32, u64)| node(replica).map(|id| (ReplicaId(id.0), seq));
             Forwarding::Released { version: number, last: last.into_iter().map(dot).collect::<Result<_, _>>()? }
         }
-        LOCK_QUERY => {
-            Forwarding::LockQuery { process, number: id, anchor: String::from_utf8_lossy(&frame).into_owned() }
+        LOCK_QUERY | LOCK_WOUND => {
+            let anchor = String::from_utf8_lossy(&frame).into_owned();
+            Forwarding::LockQuery { process, number: id, anchor, is_wounded: kind == LOCK_WOUND }
         }
         LOCK_RELEASE | LOCK_RELEASE_PENDING => {
             let covers = VersionVector::decode(&mut Reader::new(frame))?;
@@ -197,6 +202,7 @@ const RELEASED: u32 = 7;
 const LOCK_QUERY: u32 = 8;
 const LOCK_RELEASE: u32 = 9;
 const LOCK_RELEASE_PENDING: u32 = 10;
+const LOCK_WOUND: u32 = 11;
 
 #[cfg(test)]
 mod tests {
@@ -218,7 +224,8 @@ mod tests {
             Forwarding::LargeReply { id: 3, bytes: 1 << 20 },
             Forwarding::Received { asker: 8, id: 3 },
             Forwarding::Released { version: 4, last: [(lc_core::ReplicaId(2), 7)].into_iter().collect() },
-            Forwarding::LockQuery { process: 8, number: 3, anchor: "jobs".to_owned() },
+            Forwarding::LockQuery { process: 8, number: 3, anchor: "jobs".to_owned(), is_wounded: false },
+            Forwarding::LockQuery { process: 8, number: 3, anchor: "jobs".to_owned(), is_wounded: true },
             Forwarding::LockRelease {
                 process: 8,
                 number: 3,

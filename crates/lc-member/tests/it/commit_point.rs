@@ -60,7 +60,7 @@ fn read(cluster: &mut Cluster, at: usize, words: &[&str]) -> Call {
     Call { reply, hold: request.take_hold() }
 }
 
-fn waits(cluster: &mut Cluster, at: usize, key: &str) -> bool {
+pub fn waits(cluster: &mut Cluster, at: usize, key: &str) -> bool {
     read(cluster, at, &["EXISTS", key]).hold.is_some()
 }
 

@@ -12,11 +12,11 @@ use lc_policy::{DiscardedRange, Homes, Policy, Table, Tables};
 use crate::cluster::Cluster;
 use crate::homes::{adopt, ask, forwarded, reply};
 
-const ANN: &str = "bank:region-0:ann";
-const BOB: &str = "bank:region-1:bob";
-const EVE: &str = "bank:region-2:eve";
+pub const ANN: &str = "bank:region-0:ann";
+pub const BOB: &str = "bank:region-1:bob";
+pub const EVE: &str = "bank:region-2:eve";
 
-fn tables(version: u64, stock_home: &str, homes: Homes) -> Tables {
+pub fn tables(version: u64, stock_home: &str, homes: Homes) -> Tables {
     let table = |name: &str, home: &str| {
         let policy = Policy::from_words([("writers", format!("consensus({home})").as_str())]).unwrap();
         Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None }
@@ -28,7 +28,7 @@ fn tables(version: u64, stock_home: &str, homes: Homes) -> Tables {
 }
 
 /// The tables after region 2 has replaced the primary of `bank` in region `failed`, whose entries count up to `last`.
-fn after_failover(failed: u16, last: u64) -> Tables {
+pub fn after_failover(failed: u16, last: u64) -> Tables {
     let (replica, bank) = (ReplicaId(failed + 1), || "bank".to_owned());
     let heirs = BTreeMap::from([(format!("region-{failed}"), "region-2".to_owned())]);
     let homes = Homes {
@@ -46,19 +46,19 @@ fn in_five_regions(tables: Tables) -> Tables {
     tables.decided_by(homes)
 }
 
-fn three_regions() -> Cluster {
+pub fn three_regions() -> Cluster {
     let mut cluster = Cluster::of(3);
     adopt(&mut cluster, tables(2, "region-1", Homes::default()));
     cluster.pass(500);
     cluster
 }
 
-fn transaction(lines: &[&str]) -> ForwardedWrite {
+pub fn transaction(lines: &[&str]) -> ForwardedWrite {
     let commands = lines.iter().map(|line| forwarded(line).commands[0].clone()).collect::<Vec<_>>().into();
     ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() }
 }
 
-fn transfer(from: &str, to: &str) -> ForwardedWrite {
+pub fn transfer(from: &str, to: &str) -> ForwardedWrite {
     transaction(&[&format!("DECR {from}"), &format!("INCR {to}")])
 }
 
@@ -74,7 +74,7 @@ fn locked_keys(cluster: &Cluster, index: usize) -> u64 {
     cluster.members[index].transaction_counters().locked_keys
 }
 
-fn answers(cluster: &mut Cluster, index: usize) -> Vec<(Ticket, Reply)> {
+pub fn answers(cluster: &mut Cluster, index: usize) -> Vec<(Ticket, Reply)> {
     let answer = |(ticket, settled)| match settled {
         Settled::Answered(reply, _) => (ticket, reply),
         Settled::Failed(error) => (ticket, Reply::Error(error)),
@@ -84,7 +84,7 @@ fn answers(cluster: &mut Cluster, index: usize) -> Vec<(Ticket, Reply)> {
 }
 
 /// Asserts that the regions are equal and store these many keys, and no lock.
-fn assert_clean(cluster: &mut Cluster, keys: u64) {
+pub fn assert_clean(cluster: &mut Cluster, keys: u64) {
     cluster.pass(1500);
     assert!(cluster.is_settled());
     for member in &cluster.members {
@@ -95,7 +95,7 @@ fn assert_clean(cluster: &mut Cluster, keys: u64) {
 }
 
 /// Starts a transaction in region 0, and runs until region 1 has granted its lock.
-fn lock_at_region_1(cluster: &mut Cluster, write: ForwardedWrite) {
+pub fn lock_at_region_1(cluster: &mut Cluster, write: ForwardedWrite) {
     ask(cluster, 0, write);
     cluster.pass(30);
     assert!(locked_keys(cluster, 1) > 0);
@@ -422,4 +422,61 @@ fn undeclared_keys_and_blocking_commands_are_refused_and_leave_no_lock() {
     let refused = reply(&mut cluster, 0, forwarded(&format!("BLMOVE {ANN} {BOB} LEFT LEFT 1")), 10);
     assert!(matches!(&refused, Err(Error::CrossHome(why)) if why.contains("non-blocking form")), "{refused:?}");
     assert_clean(&mut cluster, 0);
+}
+
+#[test]
+fn a_sort_pattern_reads_no_key_of_another_primary_and_waits_for_locks() {
+    let mut cluster = three_regions();
+    let sort = |pattern: &str| transaction(&[&format!("SORT_RO bank:region-1:names BY nosort GET {pattern}")]);
+    reply(&mut cluster, 2, forwarded("RPUSH bank:region-1:names bob"), 400).unwrap();
+    let refused = reply(&mut cluster, 2, sort("bank:region-0:*"), 400).map(|it| it.0);
+    assert!(matches!(&refused, Ok(Reply::Array(all)) if matches!(all[..], [Reply::Error(Error::CrossHome(_))])));
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    let read = reply(&mut cluster, 2, sort("bank:region-1:*"), 600).map(|it| it.0);
+    assert_eq!(read, Ok(Reply::Array(vec![Reply::Array(vec![Reply::bulk(b"1")])])));
+}
+
+#[test]
+fn a_node_that_knows_that_it_has_no_majority_refuses_at_once() {
+    let mut cluster = three_regions();
+    cluster.cut_off = Some(0);
+    cluster.pass(2200);
+    for write in [forwarded(&format!("INCR {ANN}")), forwarded(&format!("INCR {BOB}")), transfer(ANN, BOB)] {
+        assert!(matches!(reply(&mut cluster, 0, write, 10), Err(Error::NoHome(_))));
+    }
+    ask(&mut cluster, 1, forwarded(&format!("INCR {ANN}")));
+    cluster.pass(1000);
+    assert_eq!(answers(&mut cluster, 1), [], "the majority waits for the failover");
+}
+
+#[test]
+fn a_transaction_waits_while_the_writers_of_one_of_its_tables_change() {
+    let (mut cluster, before) = (three_regions(), tables(3, "region-1", Homes::default()));
+    let table =
+        Table { name: "carts".to_owned(), policy: Policy::default(), ..Table::clone(before.named("stock").unwrap()) };
+    let preparing = lc_policy::Preparing { version: 3, table, placement_changes: false, primary_changes: true };
+    adopt(&mut cluster, before.while_preparing(Some(preparing)));
+    ask(&mut cluster, 2, transfer("carts:ann", "carts:bob"));
+    let spanning = ask(&mut cluster, 0, transaction(&[&format!("DECR {ANN}"), &format!("INCR {BOB}"), "INCR carts:n"]));
+    cluster.pass(6000);
+    adopt(&mut cluster, tables(4, "region-1", Homes::default()));
+    cluster.pass(500);
+    assert!(matches!(cluster.members[2].take_settled()[..], [(_, Settled::Here(_))]));
+    assert_eq!(answers(&mut cluster, 0), [(spanning.unwrap(), ints(&[-1, 1, 1]))]);
+}
+
+#[test]
+fn a_pop_that_a_failover_discards_is_not_counted_as_a_second_one() {
+    let mut cluster = three_regions();
+    reply(&mut cluster, 1, forwarded(&format!("RPUSH {ANN} one two")), 400).unwrap();
+    cluster.cut_off = Some(0);
+    let failed_over = Arc::new(after_failover(0, cluster.members[0].last_dot().seq));
+    assert_eq!(crate::commit_point::write(&mut cluster, 0, &format!("LPOP {ANN}")).reply, Ok(Reply::bulk(b"one")));
+    cluster.members[1..].iter_mut().for_each(|member| member.set_tables(failed_over.clone()));
+    assert_eq!(reply(&mut cluster, 1, forwarded(&format!("LPOP {ANN}")), 2000).map(|it| it.0), Ok(Reply::bulk(b"one")));
+    // The old primary gets the second pop before it learns of the failover.
+    cluster.cut_off = None;
+    cluster.pass(2000);
+    assert!(cluster.members[0].snapshot().applied.get(ReplicaId(3)) > 0);
+    assert!(cluster.members.iter().all(|member| member.popped_twice().is_empty()));
 }

@@ -31,11 +31,22 @@ impl Member {
     pub(crate) fn count_popped_twice(&mut self, entry: &Entry) {
         for list in self.records.popped_twice.take().unwrap_or_default() {
             let table = self.tables.of_key(&list);
-            if !table.is_arriving_in(&self.settings.region) {
-                let counted = self.exchange.popped_twice.entry(table.name.clone()).or_default();
-                counted.elements += 1;
-                counted.last_ms = counted.last_ms.max(entry.hlc.ms());
+            // A guarded table has two pops of an element only if a failover discards one, whose client got nothing.
+            if table.is_arriving_in(&self.settings.region) || self.commits.is_guarded(&table.name) {
+                continue;
             }
+            // Either pop may belong to a transaction that is discarded later.
+            let (table, mut dependency) = (table.name.clone(), self.dependency_on(&[&list[..]]));
+            if entry.anchor().is_some() {
+                dependency.merge(self.dependency_on_entry(entry));
+            }
+            self.count_double_pop_after(dependency, table, entry.hlc.ms());
         }
+    }
+
+    pub(crate) fn add_double_pop(&mut self, table: String, at_ms: u64) {
+        let counted = self.exchange.popped_twice.entry(table).or_default();
+        counted.elements += 1;
+        counted.last_ms = counted.last_ms.max(at_ms);
     }
 }

@@ -48,7 +48,7 @@ impl Dependency {
         self.is_discarded |= later.is_discarded;
     }
 
-    fn add(&mut self, table: &Arc<str>, dot: Dot) {
+    pub(super) fn add(&mut self, table: &Arc<str>, dot: Dot) {
         match self.writes.iter_mut().find(|(other, last)| other == table && last.replica == dot.replica) {
             Some((_, last)) => last.seq = last.seq.max(dot.seq),
             None => self.writes.push((table.clone(), dot)),
@@ -104,13 +104,13 @@ impl Member {
         if self.is_all_committed() {
             Dependency::default()
         } else {
-            self.dependency_of(&Touched::of(&self.tables, keys))
+            self.dependency_of(&self.new_touched().with(&self.tables, keys))
         }
     }
 
     /// Like [`Member::dependency_on`], for a read on a snapshot, which may also use other keys of the same tables.
     pub(crate) fn dependency_on_tables(&self, keys: &[&[u8]]) -> Dependency {
-        self.dependency_of(&Touched::of(&self.tables, keys).whole_tables())
+        self.dependency_of(&self.new_touched().with(&self.tables, keys).whole_tables())
     }
 
     /// The dependency of a notification about an entry.
@@ -128,10 +128,13 @@ impl Member {
         self.under_present_tables(dependency)
     }
 
-    /// True if the rows contain no write to a guarded table that is uncommitted or discarded.
+    /// True if the rows contain no write that is uncommitted or discarded.
     fn is_all_committed(&self) -> bool {
         self.commits.guards.is_empty()
-            || self.commits.uncommitted.is_empty() && self.state_transfer.is_even() && self.has_rolled_back()
+            || self.commits.uncommitted.is_empty()
+                && !self.has_unguarded_writes()
+                && self.state_transfer.is_even()
+                && self.has_rolled_back()
     }
 
     /// The uncommitted writes that the rows of the touched keys include.
@@ -153,11 +156,15 @@ impl Member {
             }
             dependency.is_discarded |= !has_rolled_back;
         }
+        for (_, table, dot) in self.commits.unguarded.writes_to(touched) {
+            dependency.add(table, dot);
+            dependency.is_discarded |= !has_rolled_back;
+        }
         dependency.writes.retain(|(table, dot)| !self.is_reached(table, *dot));
         self.under_present_tables(dependency)
     }
 
-    fn under_present_tables(&self, dependency: Dependency) -> Dependency {
+    pub(super) fn under_present_tables(&self, dependency: Dependency) -> Dependency {
         Dependency { tables: (!dependency.is_empty()).then(|| self.tables.clone()), ..dependency }
     }
 
@@ -172,7 +179,7 @@ impl Member {
         if self.is_all_committed() {
             return self.read(wall_ms, seed, keys, run);
         }
-        let declared = Touched { is_all: false, ..Touched::of(&self.tables, keys) };
+        let declared = Touched { is_all: false, ..self.new_touched().with(&self.tables, keys) };
         let rows = ObservedRows { records: &self.records, touched: RefCell::new(declared) };
         let (outcome, wait) = self.read_rows(&rows, (wall_ms, seed), keys, run);
         if Dependency::applies_to(&outcome) {
@@ -181,12 +188,17 @@ impl Member {
         (outcome, wait)
     }
 
+    /// An empty record of the keys that a command reads.
+    pub(crate) fn new_touched(&self) -> Touched {
+        Touched { includes_unguarded: self.has_unguarded_writes(), ..Touched::default() }
+    }
+
     /// Runs a command that has the member to itself, and records the keys that it reads.
     pub(crate) fn observe<T>(&mut self, run: impl FnOnce(&mut Member) -> T) -> (T, Touched) {
         if !self.tables.has_primaries() {
             return (run(self), Touched::default());
         }
-        self.records.observed = Some(Mutex::default());
+        self.records.observed = Some(Mutex::new(self.new_touched()));
         let outcome = run(self);
         (outcome, self.records.observed.take().map(Mutex::into_inner).unwrap_or_default())
     }

@@ -1,4 +1,4 @@
-//! The keys of tables with a home that a command has really read, whether it has declared them or not.
+//! The keys that a command has really read, whether it has declared them or not.
 //!
 //! Every access to a key reads its head row, because the head says whether the key has expired. Every listing of keys
 //! scans the head rows or asks for their number.
@@ -20,14 +20,16 @@ pub(crate) struct Touched {
     pub keys: Vec<(Arc<Table>, Option<u64>)>,
     /// True if the command may have read any key of any table.
     pub is_all: bool,
+    /// True if keys of `writers=any` tables are recorded too.
+    pub includes_unguarded: bool,
 }
 
 impl Touched {
-    /// These keys; no keys stand for all.
-    pub(crate) fn of(tables: &Tables, keys: &[&[u8]]) -> Touched {
-        let mut touched = Touched { is_all: keys.is_empty(), ..Touched::default() };
-        keys.iter().for_each(|key| touched.key(tables, key));
-        touched
+    /// Adds these keys; no keys stand for all.
+    pub(crate) fn with(mut self, tables: &Tables, keys: &[&[u8]]) -> Touched {
+        self.is_all |= keys.is_empty();
+        keys.iter().for_each(|key| self.key(tables, key));
+        self
     }
 
     /// All keys of the same tables.
@@ -38,7 +40,7 @@ impl Touched {
 
     pub(crate) fn key(&mut self, tables: &Tables, key: &[u8]) {
         let table = tables.of_key(key);
-        if self.is_all || table.policy.writers == Writers::Any {
+        if self.is_all || table.policy.writers == Writers::Any && !self.includes_unguarded {
             return;
         }
         let hash = Some(key_hash(key));

@@ -1,11 +1,11 @@
-//! The keys of guarded tables whose last writes are not known to be committed.
+//! The keys whose last writes are not known to be committed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use lc_core::{Dot, ReplicaId};
+use lc_core::{Dot, ReplicaId, VersionVector};
 
 /// Keys are identified by their hashes. A collision only makes a reply wait for a write to another key.
 #[derive(Default)]
@@ -74,6 +74,21 @@ impl Uncommitted {
             let seq = listed.unwrap_or(0).max(writes.unlisted);
             (seq > 0).then(|| (&writes.ruled_by, Dot::new(writes.replica, seq)))
         })
+    }
+
+    /// The tables that have uncommitted writes.
+    pub(super) fn tables(&self) -> impl Iterator<Item = &str> {
+        self.tables.keys().map(|table| &**table)
+    }
+
+    /// Each replica's first uncommitted write.
+    pub(super) fn first_writes(&self) -> VersionVector {
+        let mut first: BTreeMap<ReplicaId, u64> = BTreeMap::new();
+        for writes in self.tables.values().flatten() {
+            let seq = writes.order.front().map_or(writes.unlisted, |(seq, _)| *seq);
+            first.entry(writes.replica).and_modify(|other| *other = seq.min(*other)).or_insert(seq);
+        }
+        first.into_iter().collect()
     }
 
     /// Forgets the writes up to `reached`, and calls `removed` for each table and replica that had any.

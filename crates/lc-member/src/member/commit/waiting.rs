@@ -40,6 +40,8 @@ enum Output {
     Notices(Vec<Message>),
     /// Messages for the subscribers of all nodes.
     Published(Vec<Message>),
+    /// The table and the time, in Unix ms, of an element's second pop.
+    DoublePop(String, u64),
 }
 
 struct WaitingReply {
@@ -79,6 +81,7 @@ impl Waiting {
                 self.replies += 1;
             }
             Output::Notices(messages) | Output::Published(messages) => self.message_bytes += bytes_of(messages),
+            Output::DoublePop(..) => self.message_bytes += MESSAGE_OVERHEAD_BYTES,
         }
         self.arrivals += 1;
         self.queues.entry((table, dot.replica)).or_default().insert((dot.seq, self.arrivals), item);
@@ -107,6 +110,7 @@ impl Waiting {
             match &item.output {
                 Output::Reply(_) => self.replies -= 1,
                 Output::Notices(messages) | Output::Published(messages) => self.message_bytes -= bytes_of(messages),
+                Output::DoublePop(..) => self.message_bytes -= MESSAGE_OVERHEAD_BYTES,
             }
         }
         due
@@ -183,6 +187,13 @@ impl Member {
         self.queue_messages(dependency, messages, Output::Notices);
     }
 
+    /// Counts an element's second pop once both pops are committed.
+    pub(crate) fn count_double_pop_after(&mut self, dependency: Dependency, table: String, at_ms: u64) {
+        if dependency.is_empty() || self.commits.waiting.message_bytes <= MESSAGE_BYTES_MAX {
+            self.advance_item(self.last_time(), Item { dependency, output: Output::DoublePop(table, at_ms) });
+        }
+    }
+
     fn queue_messages(&mut self, dependency: Dependency, messages: Vec<Message>, output: fn(Vec<Message>) -> Output) {
         if messages.is_empty() {
             return;
@@ -223,6 +234,7 @@ impl Member {
             _ if state == CommitState::Discarded => {}
             (Output::Notices(messages), _) => self.notify(messages),
             (Output::Published(messages), _) => self.commits.waiting.published.extend(messages),
+            (Output::DoublePop(table, at_ms), _) => self.add_double_pop(table, at_ms),
         }
     }
 

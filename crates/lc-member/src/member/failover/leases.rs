@@ -123,6 +123,19 @@ impl Leases {
         self.votes.is_majority(|node| node.0 == self.me || self.hears(now, node) && counts(node))
     }
 
+    /// True if a majority has been silent for a while, and no node within reach grants `primary` its lease.
+    pub(crate) fn has_lost_majority(&self, now: Time, primary: Option<NodeId>) -> bool {
+        // After a pause of its own, this node has yet to read the heartbeats that have queued up.
+        let is_running = self.last_sent.is_some_and(|last| now < last + OWN_PAUSE);
+        let is_live = |peer: &Peer| now < peer.heard.unwrap_or_default().max(self.began) + MAJORITY_LOST_AFTER;
+        let is_granted = |node: NodeId| {
+            !self.suspects(now, node) || self.peers.keys().any(|peer| self.opinion(now, *peer, node) == Some(false))
+        };
+        is_running
+            && !self.votes.is_majority(|node| node.0 == self.me || self.peers.get(&node).is_some_and(is_live))
+            && !primary.is_some_and(is_granted)
+    }
+
     /// The heartbeats that are due. `round_of` gives a node's failover round, and `is_fenced` whether this node has fenced it.
     pub(crate) fn heartbeats(
         &mut self,
@@ -275,6 +288,8 @@ const MARGIN: Time = Time::from_millis(50);
 const HEARD_WITHIN: Time = Time::from_millis(500);
 /// Early enough for the catalogue to elect a leader before the promises expire.
 const SUSPECTED_AFTER: Time = Time::from_millis(550);
+/// Twice the lease, so that writes wait out a short interruption.
+const MAJORITY_LOST_AFTER: Time = Time::from_secs(2);
 /// A longer gap between this node's own heartbeats is a pause of the process.
 const OWN_PAUSE: Time = Time::from_millis(400);
 /// A peer that was paused too needs a round trip to ask for its lease again.
@@ -368,6 +383,18 @@ mod tests {
         assert_eq!(nodes[1].readiness_of(MS(2300), NodeId(1)), Some(Readiness::DiskFailed));
         run(&mut nodes, 2300, 4000, &[3], 0);
         assert!(nodes[1].holds(MS(4000)));
+    }
+
+    #[test]
+    fn only_a_node_that_has_been_isolated_for_two_seconds_has_lost_its_majority() {
+        let mut nodes = three();
+        run(&mut nodes, 0, 1000, &[], 0);
+        run(&mut nodes, 1000, 2500, &[1], 0);
+        assert!(!nodes[0].has_lost_majority(MS(2500), None));
+        run(&mut nodes, 2500, 3100, &[1], 0);
+        assert!(nodes[0].has_lost_majority(MS(3100), None) && nodes[0].has_lost_majority(MS(3100), Some(NodeId(2))));
+        assert!(!nodes[1].has_lost_majority(MS(3100), Some(NodeId(1))));
+        assert!(!nodes[1].has_lost_majority(MS(9000), None), "it was paused itself");
     }
 
     #[test]

@@ -313,7 +313,7 @@ impl Member {
         } else if !self.must_queue(&request.write) {
             self.execute_request((now, wall_ms), origin, request, out);
         } else if self.check_term(&origin, request, out) {
-            self.enqueue((now, wall_ms), origin, (request, Vec::new()), out);
+            self.enqueue((now, wall_ms), (origin, request), (Vec::new(), None), out);
         }
     }
 
@@ -355,6 +355,8 @@ impl Member {
         // A client that has been blocked for a while may be gone by now, so its command pops only after a confirmation.
         let must_confirm = request.write.has_waited && request.target.is_some();
         let was_executed = again.as_ref().is_some_and(|again| again.reply.is_some());
+        // Forgets the refusal of another write.
+        self.take_awaited_writes();
         let outcome = match !was_executed && (must_confirm || request.intent == Intent::Cancel) {
             true => Some(Ok(Executed::without_write(Reply::NilArray))),
             false => {
@@ -376,9 +378,10 @@ impl Member {
                 self.send_outcomes(out);
             }
             // A script or a flush may have met a lock on a key that it has not declared.
-            Err(why) => match self.locked_keys_beside(&request.write) {
-                locked if locked.is_empty() => self.refuse(&origin, request, &why.to_string(), out),
-                locked => self.enqueue((now, wall_ms), origin, (request, locked), out),
+            Err(why) => match (self.take_awaited_writes(), self.locked_keys_beside(&request.write)) {
+                (None, locked) if locked.is_empty() => self.refuse(&origin, request, &why.to_string(), out),
+                (None, locked) => self.enqueue((now, wall_ms), (origin, request), (locked, None), out),
+                (awaited, _) => self.enqueue((now, wall_ms), (origin, request), (Vec::new(), awaited), out),
             },
         }
     }

@@ -46,9 +46,11 @@ impl Member {
         keys.iter().filter(|key| !self.is_locked_for_commit(key, mode)).try_for_each(|key| check_own(&[key]))
     }
 
-    /// Whether this node may execute writes of a key now.
+    /// Whether this node may write a key now of its own accord, for example because it has expired.
     pub(crate) fn executes_writes(&self, key: &[u8]) -> bool {
-        self.tables.may_hold(&self.settings.region, key) && self.check_keys(&[key], LockMode::Exclusive).is_ok()
+        self.tables.may_hold(&self.settings.region, key)
+            && !self.has_unguarded_write(key)
+            && self.check_keys(&[key], LockMode::Exclusive).is_ok()
     }
 
     pub(crate) fn executor_of(&self, keys: &[&[u8]]) -> Result<Executor, lc_db::Error> {
@@ -127,6 +129,12 @@ impl Member {
     pub(crate) fn check_latest(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.check_keys(keys, LockMode::Shared)?;
         if self.holds_lease() { Ok(()) } else { Err(self.no_home(keys)) }
+    }
+
+    /// Whether a split, or a change of a table's `writers`, keeps every node from executing a write of these keys.
+    pub(super) fn is_paused_for(&self, write: &lc_db::ForwardedWrite) -> bool {
+        let is_changing = |key: &&[u8]| self.tables.primary(key) == Ok(Primary::Changing);
+        self.is_paused() || self.tables.preparing().is_some() && write.sample_keys(&self.tables).iter().any(is_changing)
     }
 
     pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {

@@ -266,11 +266,11 @@ impl Member {
 
     fn advance_write(&mut self, now: Time, ticket: Ticket, out: &mut Vec<Outgoing>) {
         self.update_anchor(ticket);
-        if self.is_paused()
+        if self.exchange.forwarding.sender.writes.get(&ticket).is_some_and(|write| self.is_paused_for(&write.write))
             && let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket)
         {
-            // The pause of a split does not count towards the timeout.
-            write.delayed = write.delayed.max(now.saturating_sub(write.since).min(SPLIT_PAUSE_MAX));
+            // A planned pause does not count towards the timeout.
+            write.delayed = write.delayed.max(now.saturating_sub(write.since).min(PLANNED_PAUSE_MAX));
         }
         let Some(write) = self.exchange.forwarding.sender.writes.get(&ticket) else { return };
         match self.next_step_of(now, ticket, write) {
@@ -311,6 +311,7 @@ impl Member {
             Ok(_) if !write.is_in_doubt() && self.blocks_on_separate_tables(&write.write, &keys) => {
                 return Step::Settle(Settled::Failed(Error::CrossHome(NO_BLOCKING.to_owned())));
             }
+            Ok(_) if !write.is_in_doubt() && self.is_paused_for(&write.write) => Executor::Nobody,
             Ok(Executor::Here) if write.after.is_none() && self.needs_lock_queue(&write.write, write.is_in_doubt()) => {
                 Executor::There(self.settings.node, String::new())
             }
@@ -321,7 +322,7 @@ impl Member {
         if write.is_cancelled && !write.is_in_doubt() {
             return Step::Settle(Settled::Answered(Reply::NilArray, write.delivered(now)));
         }
-        if let Some(error) = self.timeout_of(now, write, &keys) {
+        if let Some(error) = self.timeout_of(now, write, &keys).or_else(|| self.lack_of_majority(now, write, &place)) {
             return Step::Settle(Settled::Failed(error));
         }
         let previous = write.after.map(|after| self.exchange.forwarding.sender.writes.get(&after));
@@ -363,6 +364,21 @@ impl Member {
             && (!self.is_heard(now, sent.to)
                 || self.tables.homes().round_of(sent.to) != sent.round
                 || self.addresses_requests() && self.exchange.forwarding.routes.process(sent.to) != sent.process)
+    }
+
+    /// The error for a write whose primary needs a lease, if this node knows that no majority can grant one.
+    fn lack_of_majority(&self, now: Time, write: &Write, place: &Executor) -> Option<Error> {
+        let primary = match place {
+            Executor::There(node, _) if *node != self.settings.node => Some(*node),
+            Executor::Nobody if !self.holds_lease() => None,
+            _ => return None,
+        };
+        if write.is_in_doubt() || !self.failover.leases.lock().has_lost_majority(now, primary) {
+            return None;
+        }
+        let keys = write.write.routing_keys(&self.tables);
+        let needs_lease = keys.iter().any(|key| self.tables.of_key(key).policy.failover.is_auto());
+        (needs_lease || write.write.is_read()).then(|| self.no_home(&keys))
     }
 
     /// The error for a write that has waited long enough.
@@ -530,8 +546,8 @@ const FRAMING_BYTES: usize = 5;
 const RETRY_MARGIN: Time = Time::from_millis(200);
 /// How long an automatic failover takes. Writes wait that much longer.
 pub(super) const FAILOVER_TIME: Time = Time::from_secs(3);
-/// Longer than an attempt to split the shard.
-const SPLIT_PAUSE_MAX: Time = Time::from_secs(5);
+/// With a write's own timeout, longer than an attempt to split the shard or to change a table's `writers`.
+const PLANNED_PAUSE_MAX: Time = Time::from_secs(5);
 const PAUSE_AFTER_REFUSAL: Time = Time::from_millis(20);
 /// A node that refuses with a newer catalogue may have moved the table, and another attempt there would waste a round trip.
 const CATALOGUE_ARRIVES_WITHIN: Time = Time::from_millis(100);

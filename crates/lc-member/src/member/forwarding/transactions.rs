@@ -14,9 +14,11 @@
 //! other. A node sends such requests to itself too. `docs/internals/transactions.md` gives the reasons for each rule.
 
 mod checks;
+mod conflicts;
 mod coordinator;
 mod participant;
 mod queue;
+mod serving;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -126,7 +128,7 @@ impl Member {
     pub(super) fn tick_transactions(&mut self, now: Time, wall_ms: u64, out: &mut Vec<Outgoing>) {
         let transactions = &mut self.exchange.forwarding.transactions;
         transactions.clock = (now, wall_ms);
-        transactions.queue.wake_all();
+        transactions.queue.wake_for_tick(now);
         self.find_inherited_locks(now);
         self.query_coordinators(now, out);
     }

@@ -205,10 +205,13 @@ impl Member {
         self.slices.locking += usize::from(takes_locks);
         let locks = takes_locks.then(|| (self.slices.locks.clone(), id));
         let now_ms = self.clocks.right(wall_ms);
+        let mut rows =
+            Overlay::new((snapshot, &self.records), self.settings.table.hash_seed, locks, attempts.keys.clone());
+        *rows.observed.get_mut() = self.new_touched();
         Begun::Long(Box::new(LongWrite {
             id,
             takes_locks,
-            rows: Overlay::new((snapshot, &self.records), self.settings.table.hash_seed, locks, attempts.keys.clone()),
+            rows,
             tables: self.tables.clone(),
             outlines: self.outlines.clone(),
             slices: self.settings.slices.unwrap_or_default(),
@@ -275,9 +278,9 @@ impl Member {
     ) -> (Result<Option<Reply>, Error>, Option<Position>) {
         let seen = self.write_path.unsynced.wait_for(&[]);
         self.records.note_touched(|touched, tables| {
-            let observed = write.rows.observed.take();
+            let observed = write.rows.observed.borrow();
             touched.is_all |= observed.is_all;
-            touched.keys.extend(observed.keys);
+            touched.keys.extend(observed.keys.iter().cloned());
             watched.iter().for_each(|(key, _)| touched.key(tables, key));
         });
         if !self.is_unchanged(wall_ms, watched) {
@@ -317,6 +320,9 @@ impl Member {
             }
             self.check_ops(&self.ops_to_check(executed, write.attempt.is_some()))?;
             self.check_not_erasing(&executed.ops)?;
+            if write.part.is_none() {
+                self.check_sources_among(&executed.ops, &write.rows.observed.borrow(), &Default::default())?;
+            }
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
             let changes = executed.many_keys.as_ref().map_or(Changes::Few(&executed.ops), Changes::Many);
             self.check_write_locks(Some(write.id), changes)?;

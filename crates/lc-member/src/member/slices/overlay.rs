@@ -29,7 +29,7 @@ pub(super) struct Overlay {
     used: RefCell<KeySet>,
     tables: Arc<Tables>,
     may_have_locks: bool,
-    /// The keys with a home that it has read, whose writes must be committed before its reply leaves.
+    /// The keys that it has read, whose writes must be committed before its reply leaves.
     pub observed: RefCell<Touched>,
     /// Whether a scope is declared, so that accesses lock nothing.
     has_scope: bool,

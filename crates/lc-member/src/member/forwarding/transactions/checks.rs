@@ -37,6 +37,8 @@ impl Member {
         is_in_doubt && self.tables.level() >= Level::CONSENSUS && write.sample_keys(&self.tables).iter().any(may_be_locked)
             // A script may have met a lock on a key that it has not declared.
             || self.exchange.forwarding.transactions.participant.has_locks()
+            // The write may have met a key of an uncommitted transaction.
+            || self.has_unguarded_writes()
             || self.must_queue(write)
     }
 

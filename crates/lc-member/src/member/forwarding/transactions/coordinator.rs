@@ -36,7 +36,7 @@ pub(super) struct Coordinator {
 
 /// One attempt of a transaction.
 pub(super) struct Attempt {
-    id: AttemptId,
+    pub id: AttemptId,
     /// The catalogue version at its start.
     started_at: u64,
     /// The keys that it locks: all with a home, except this node's in the anchor's table.
@@ -50,6 +50,8 @@ pub(super) struct Attempt {
     failover_version: u64,
     granted_at: Time,
     is_aborted: bool,
+    /// True if an older request waits for one of its locks.
+    pub is_wounded: bool,
 }
 
 /// The participants of an attempt, and the entries that they must apply before they unlock.
@@ -98,7 +100,7 @@ impl Member {
         }
     }
 
-    /// An attempt starts when its local keys are free, because it would only block others until then.
+    /// Under wait-die an attempt starts only when its local keys are free, because it would be aborted otherwise.
     fn may_start(&self, now: Time, waiter: &Waiter) -> Next {
         let mut next = if now < waiter.not_before { Next::Wait } else { Next::Execute };
         for (key, mode) in &waiter.keys {
@@ -109,7 +111,7 @@ impl Member {
                     return Next::Refuse;
                 }
                 Ok(Primary::Changing) => return Next::Wait,
-                Ok(Primary::Node(node, _)) if node == self.settings.node => {
+                Ok(Primary::Node(node, _)) if node == self.settings.node && !self.uses_wound_wait() => {
                     if self.check_unlocked(&[key], *mode).is_err() {
                         next = Next::Blocked;
                     }
@@ -151,6 +153,7 @@ impl Member {
             failover_version: 0,
             granted_at: now,
             is_aborted: false,
+            is_wounded: false,
         };
         for keys in groups.into_values() {
             let names = keys.iter().map(|(key, _)| tables.of_key(key).name.clone()).collect();
@@ -177,7 +180,7 @@ impl Member {
             let Some(position) = self.coordinator().requests.remove(&ticket) else { continue };
             let Transactions { queue, coordinator, .. } = &mut self.exchange.forwarding.transactions;
             queue.wake(position);
-            let Some(attempt) = queue.get_mut(position).and_then(|waiter| waiter.attempt.as_mut()) else { continue };
+            let Some(Waiter { attempt: Some(attempt), deadline, .. }) = queue.get_mut(position) else { continue };
             let tables = attempt.unanswered.remove(&ticket).unwrap_or_default();
             match settled {
                 Settled::Answered(Reply::Int(version), delivered) => {
@@ -190,6 +193,8 @@ impl Member {
                         coordinator.uncommitted_grants.extend(grants.map(|grant| (position, grant)));
                     }
                 }
+                // The participant has found that the lock would come too late.
+                Settled::Answered(Reply::Error(Error::NoHome(_)), _) => (attempt.is_aborted, *deadline) = (true, now),
                 _ => attempt.is_aborted = true,
             }
         }
@@ -212,7 +217,7 @@ impl Member {
             return Next::Abort;
         }
         let has_grant = |state| attempt.grants.iter().any(|(table, dot)| self.commit_state(table, *dot) == state);
-        if has_grant(CommitState::Discarded) {
+        if has_grant(CommitState::Discarded) || attempt.is_wounded && !attempt.unanswered.is_empty() {
             return Next::Abort;
         }
         if !attempt.unanswered.is_empty() || has_grant(CommitState::Pending) {
@@ -221,17 +226,31 @@ impl Member {
         if !self.has_locked_records(attempt) {
             return if now < attempt.granted_at + RECORDS_TIMEOUT { Next::Wait } else { Next::Abort };
         }
-        let (view, mut next) = (self.lock_view(), Next::Execute);
+        match self.may_use_own_keys(waiter, attempt) {
+            Next::Blocked if attempt.is_wounded => Next::Abort,
+            next => next,
+        }
+    }
+
+    /// Checks the keys that an attempt has not locked.
+    fn may_use_own_keys(&self, waiter: &Waiter, attempt: &Attempt) -> Next {
+        let (queue, view) = (&self.exchange.forwarding.transactions.queue, self.lock_view());
+        let mut next = Next::Execute;
         for (key, mode) in &waiter.keys {
             match self.tables.primary(key) {
                 Ok(Primary::Node(..)) if attempt.locked.contains_key(key) => continue,
                 Ok(Primary::Node(node, _)) if node == self.settings.node => {}
-                Ok(Primary::Anybody) => continue,
+                Ok(Primary::Anybody) => {
+                    if *mode == LockMode::Exclusive && queue.is_commit_awaited(key) {
+                        next = Next::Blocked;
+                    }
+                    continue;
+                }
                 _ => return Next::Abort,
             }
             let Ok(lock) = view.lock_on(key) else { return Next::Abort };
             let Some(lock) = lock.filter(|lock| lock.blocks(*mode, None)) else { continue };
-            if lock.holders.iter().any(|holder| holder.arrival < waiter.position.0) {
+            if !self.uses_wound_wait() && lock.holders.iter().any(|holder| holder.arrival < waiter.position.0) {
                 return Next::Abort;
             }
             next = Next::Blocked;
@@ -358,8 +377,12 @@ impl Member {
         from: NodeId,
         (process, number): (u64, u64),
         anchor: &str,
+        is_wounded: bool,
     ) {
         let attempt = AttemptId { node: self.settings.node, process, number };
+        if is_wounded {
+            self.exchange.forwarding.transactions.queue.wound(attempt);
+        }
         // A node that has lost its data does not know its last entry.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();
         if knows_last && self.coordinator().running.insert(attempt) {

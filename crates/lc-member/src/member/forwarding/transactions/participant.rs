@@ -31,6 +31,8 @@ struct Holder {
     next_query: Time,
     /// When this node granted or found the first lock.
     since: Time,
+    /// True if an older request waits for one of the locks.
+    is_wounded: bool,
 }
 
 /// What this node must have before it unlocks: the attempt's entry if there is one, or else its rollback.
@@ -65,8 +67,15 @@ impl Participant {
         self.holders.values().map(|holder| holder.since).min()
     }
 
+    /// Makes the next query tell a holder's coordinator of an older waiter. Returns whether that is news.
+    pub(super) fn wound(&mut self, attempt: AttemptId) -> bool {
+        let Some(holder) = self.holders.get_mut(&attempt).filter(|holder| !holder.is_wounded) else { return false };
+        (holder.is_wounded, holder.next_query) = (true, Time::ZERO);
+        true
+    }
+
     fn track(&mut self, holder: &LockHolder, (key, table): (&Bytes, &Table), (since, next_query): (Time, Time)) {
-        let new = || Holder { holder: holder.clone(), keys: BTreeSet::new(), next_query, since };
+        let new = || Holder { holder: holder.clone(), keys: BTreeSet::new(), next_query, since, is_wounded: false };
         self.holders.entry(holder.attempt).or_insert_with(new).keys.insert((key.clone(), table.locks_key().into()));
     }
 }
@@ -114,8 +123,8 @@ impl Member {
         let Participant { holders, released, .. } = &self.exchange.forwarding.transactions.participant;
         let is_open = |attempt| released.get(attempt).is_none_or(|outcome| outcome.is_pending);
         let old = holders.values().filter(|it| now >= it.next_query && is_open(&it.holder.attempt));
-        let old: Vec<LockHolder> = old.map(|it| it.holder.clone()).collect();
-        for holder in old {
+        let old: Vec<(LockHolder, bool)> = old.map(|it| (it.holder.clone(), it.is_wounded)).collect();
+        for (holder, is_wounded) in old {
             let AttemptId { node, process, number } = holder.attempt;
             if self.is_coordinator_replaced(&holder) {
                 self.counts().orphans_released += 1;
@@ -124,7 +133,11 @@ impl Member {
             }
             self.exchange.forwarding.routes.want(now, node);
             if let Some((route, _)) = self.route_to(now, node, &Label::Metadata) {
-                self.send_message(route, &Message::LockQuery { process, number, anchor: holder.anchor }, out);
+                self.send_message(
+                    route,
+                    &Message::LockQuery { process, number, anchor: holder.anchor, is_wounded },
+                    out,
+                );
                 self.participant().holders.entry(holder.attempt).and_modify(|it| it.next_query = now + QUERY_INTERVAL);
             }
         }
@@ -148,6 +161,8 @@ impl Member {
 
     /// The coordinator reports that an attempt has ended.
     pub(in crate::member::forwarding) fn on_lock_release(&mut self, attempt: AttemptId, outcome: Outcome) {
+        // A lock that is granted after its attempt has ended would block its key until the next query.
+        self.exchange.forwarding.transactions.queue.cancel_lock_requests(attempt);
         let Participant { holders, released, .. } = self.participant();
         if holders.contains_key(&attempt) && !(outcome.is_pending && released.contains_key(&attempt)) {
             released.insert(attempt, outcome);
@@ -155,7 +170,7 @@ impl Member {
     }
 
     /// Appends one entry that unlocks the keys of ended attempts, and wakes their waiters.
-    pub(super) fn unlock_released(&mut self, (_, wall_ms): (Time, u64)) {
+    pub(super) fn unlock_released(&mut self, (now, wall_ms): (Time, u64)) {
         let Participant { holders, released, .. } = &self.exchange.forwarding.transactions.participant;
         let (mut ended, mut unlocked) = (Vec::new(), Vec::new());
         for (attempt, outcome) in released {
@@ -182,7 +197,7 @@ impl Member {
                 transactions.participant.holders.remove(&attempt);
                 transactions.participant.released.remove(&attempt);
             }
-            unlocked.iter().for_each(|(key, ..)| transactions.queue.wake_key(key));
+            unlocked.iter().for_each(|(key, ..)| transactions.queue.on_unlock(now, key));
         }
     }
 

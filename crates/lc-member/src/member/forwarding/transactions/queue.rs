@@ -1,22 +1,16 @@
-//! The requests that wait for locks at this primary, oldest first.
-//!
-//! Deadlocks are prevented by wait-die: a request that may hold locks elsewhere waits only for younger holders, and is
-//! aborted otherwise. Its transaction keeps its arrival time for the next attempt, and so becomes the oldest in the end.
-//! A request that holds no locks waits for anyone.
+//! The requests that wait at this primary for locks, or for the commit of a transaction, oldest first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use lc_db::{Arrival, AttemptId, Error, ForwardedWrite, LockMode, Reply};
+use lc_db::{Arrival, AttemptId, LockMode};
 use lc_repl::Time;
 
 use super::coordinator::Attempt;
-use crate::Outgoing;
-use crate::member::Member;
-use crate::member::forwarding::primary::{Executed, Origin};
-use crate::member::forwarding::primary_lookup::Executor;
-use crate::member::forwarding::sender::{COORDINATED_KEYS_MAX, FAILOVER_TIME, request_bytes};
+use crate::member::commit::AwaitedWrites;
+use crate::member::forwarding::primary::Origin;
 use crate::member::slices::long_write::Attempts;
+use crate::unsynced::key_hash;
 use crate::wire::WriteRequest;
 
 /// A request's position in the queue.
@@ -26,12 +20,25 @@ pub(super) type Keys = BTreeMap<Bytes, LockMode>;
 #[derive(Default)]
 pub(super) struct LockQueue {
     waiters: BTreeMap<Position, Waiter>,
-    /// For each key, the waiters that are blocked and need it.
-    blocked: BTreeMap<Bytes, BTreeMap<Position, LockMode>>,
+    /// For each key, the waiters that have reserved it.
+    reserved: BTreeMap<Bytes, BTreeMap<Position, Reservation>>,
+    /// The lock requests of each attempt, and the transactions whose attempts this node coordinates.
+    by_attempt: BTreeSet<(AttemptId, Position)>,
+    /// The hashes of the keys for whose commit waiters wait.
+    awaited: BTreeSet<(u64, Position)>,
     /// The waiters that may be able to go on.
     woken: BTreeSet<Position>,
+    next_full_pass: Time,
+    last_unlock: Option<Time>,
     bytes: usize,
     serial: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Reservation {
+    mode: LockMode,
+    is_blocked: bool,
+    takes_locks: bool,
 }
 
 /// A write, strong read, transaction or lock request.
@@ -42,28 +49,48 @@ pub(super) struct Waiter {
     pub keys: Keys,
     /// Set while this node coordinates an attempt of the request.
     pub attempt: Option<Attempt>,
+    /// Set until the uncommitted writes that it has met in `writers=any` keys are final.
+    pub awaited: Option<AwaitedWrites>,
     /// What its earlier runs on a snapshot have found out.
-    long_attempts: Option<Attempts>,
+    pub long_attempts: Option<Attempts>,
     /// When the next attempt may start.
     pub not_before: Time,
-    since: Time,
-    deadline: Time,
+    pub since: Time,
+    pub deadline: Time,
     /// When it was first blocked.
-    blocked_since: Option<Time>,
-    bytes: usize,
+    pub blocked_since: Option<Time>,
+    /// True if it is a lock request whose attempt has ended.
+    pub is_cancelled: bool,
+    pub bytes: usize,
 }
 
 /// The next step of a waiter.
 pub(super) enum Next {
     /// It waits for a message or a tick.
     Wait,
-    /// It waits for locks.
+    /// It waits for locks, or for a commit.
     Blocked,
     Execute,
-    /// It must not wait for an older transaction.
+    /// Its attempt must end.
     Abort,
     /// This node cannot execute it.
     Refuse,
+}
+
+impl Waiter {
+    /// Whether it is a transaction over several primaries, or a lock request of one.
+    pub(super) fn takes_locks(&self) -> bool {
+        self.request.write.anchor.is_some() || self.request.write.lock.is_some()
+    }
+
+    fn attempt_id(&self) -> Option<AttemptId> {
+        let requested = self.request.write.lock.as_ref().map(|lock| lock.holder.attempt);
+        requested.or(self.attempt.as_ref().map(|attempt| attempt.id))
+    }
+
+    fn awaited_keys(&self) -> impl Iterator<Item = (u64, Position)> {
+        self.awaited.iter().flat_map(|awaited| &awaited.own_keys).map(|hash| (*hash, self.position))
+    }
 }
 
 impl LockQueue {
@@ -75,6 +102,15 @@ impl LockQueue {
         self.waiters.len()
     }
 
+    pub(super) fn has_room_for(&self, bytes: usize) -> bool {
+        self.bytes + bytes <= BYTES_MAX
+    }
+
+    pub(super) fn next_serial(&mut self) -> u64 {
+        self.serial += 1;
+        self.serial
+    }
+
     pub(super) fn get_mut(&mut self, position: Position) -> Option<&mut Waiter> {
         self.waiters.get_mut(&position)
     }
@@ -83,221 +119,109 @@ impl LockQueue {
         self.woken.insert(position);
     }
 
-    pub(super) fn wake_all(&mut self) {
-        self.woken.extend(self.waiters.keys());
+    /// Wakes the oldest waiters, and now and then all. A long queue must not slow down the transactions at its head.
+    pub(super) fn wake_for_tick(&mut self, now: Time) {
+        let is_full_pass = now >= self.next_full_pass;
+        if is_full_pass {
+            self.next_full_pass = now + FULL_PASS_INTERVAL;
+        }
+        self.woken.extend(self.waiters.keys().take(if is_full_pass { usize::MAX } else { WOKEN_BY_EACH_TICK }));
     }
 
-    /// Wakes the waiters that need a key.
+    /// Wakes the blocked waiters that need a key.
     pub(super) fn wake_key(&mut self, key: &[u8]) {
-        self.woken.extend(self.blocked.get(key).into_iter().flat_map(BTreeMap::keys));
+        let waiters = self.reserved.get(key).into_iter().flatten();
+        self.woken.extend(waiters.filter(|(_, reservation)| reservation.is_blocked).map(|(position, _)| *position));
     }
 
-    /// Takes the oldest woken waiter out of the queue, and says whether it was blocked.
-    fn take_woken(&mut self) -> Option<(Waiter, bool)> {
+    pub(super) fn on_unlock(&mut self, now: Time, key: &[u8]) {
+        self.last_unlock = Some(now);
+        self.wake_key(key);
+    }
+
+    /// Whether a lock was released here within this time.
+    pub(super) fn has_moved_within(&self, now: Time, time: Time) -> bool {
+        self.last_unlock.is_some_and(|at| now < at + time)
+    }
+
+    /// Ends the lock requests of an attempt that has ended.
+    pub(super) fn cancel_lock_requests(&mut self, attempt: AttemptId) {
+        self.change_waiters_of(attempt, |waiter| waiter.is_cancelled = waiter.request.write.lock.is_some());
+    }
+
+    /// Notes that an older request waits for a lock of an attempt that this node coordinates.
+    pub(super) fn wound(&mut self, attempt: AttemptId) {
+        self.change_waiters_of(attempt, |waiter| waiter.attempt.iter_mut().for_each(|it| it.is_wounded = true));
+    }
+
+    fn change_waiters_of(&mut self, attempt: AttemptId, change: impl Fn(&mut Waiter)) {
+        let found = self.by_attempt.range((attempt, FIRST)..).take_while(|(other, _)| *other == attempt);
+        for (_, position) in found {
+            self.waiters.get_mut(position).into_iter().for_each(&change);
+            self.woken.insert(*position);
+        }
+    }
+
+    /// Takes the oldest woken waiter out of the queue, and says whether it had reserved its keys.
+    pub(super) fn take_woken(&mut self) -> Option<(Waiter, bool)> {
         let waiter = std::iter::from_fn(|| self.woken.pop_first()).find_map(|at| self.waiters.remove(&at))?;
-        let mut was_blocked = false;
+        let mut had_reserved = false;
         for key in waiter.keys.keys() {
-            let Some(blocked) = self.blocked.get_mut(key) else { continue };
-            was_blocked |= blocked.remove(&waiter.position).is_some();
-            if blocked.is_empty() {
-                self.blocked.remove(key);
+            let Some(reserved) = self.reserved.get_mut(key) else { continue };
+            had_reserved |= reserved.remove(&waiter.position).is_some();
+            if reserved.is_empty() {
+                self.reserved.remove(key);
             }
         }
+        if let Some(attempt) = waiter.attempt_id() {
+            self.by_attempt.remove(&(attempt, waiter.position));
+        }
+        waiter.awaited_keys().for_each(|awaited| _ = self.awaited.remove(&awaited));
         self.bytes -= waiter.bytes;
-        Some((waiter, was_blocked))
+        Some((waiter, had_reserved))
     }
 
-    fn put(&mut self, waiter: Waiter, is_blocked: bool) {
-        for (key, mode) in waiter.keys.iter().filter(|_| is_blocked) {
-            self.blocked.entry(key.clone()).or_default().insert(waiter.position, *mode);
+    /// Adds a waiter. If it `reserves` its keys, younger lock requests for them wait.
+    pub(super) fn put(&mut self, waiter: Waiter, reserves: bool, is_blocked: bool) {
+        for (key, mode) in waiter.keys.iter().filter(|_| reserves) {
+            let reservation = Reservation { mode: *mode, is_blocked, takes_locks: waiter.takes_locks() };
+            self.reserved.entry(key.clone()).or_default().insert(waiter.position, reservation);
         }
+        self.by_attempt.extend(waiter.attempt_id().map(|attempt| (attempt, waiter.position)));
+        self.awaited.extend(waiter.awaited_keys());
         self.bytes += waiter.bytes;
         self.waiters.insert(waiter.position, waiter);
     }
 
-    /// Whether an older waiter needs a key in a conflicting mode. A new lock would make it wait even longer.
-    fn is_wanted_before(&self, position: Position, key: &[u8], mode: LockMode) -> bool {
-        let blocked = self.blocked.get(key);
-        blocked.is_some_and(|blocked| blocked.range(..position).any(|(_, wanted)| wanted.conflicts_with(mode)))
+    /// The reservations of a key by older requests that conflict with this mode.
+    fn older(&self, arrival: Arrival, key: &[u8], mode: LockMode) -> impl Iterator<Item = &Reservation> + use<'_> {
+        let older = self.reserved.get(key).into_iter().flat_map(move |reserved| reserved.range(..(arrival, 0)));
+        older.map(|(_, reservation)| reservation).filter(move |reservation| reservation.mode.conflicts_with(mode))
+    }
+
+    /// Whether an older request needs a key in a conflicting mode. A new lock would make it wait even longer.
+    pub(super) fn is_wanted_before(&self, arrival: Arrival, key: &[u8], mode: LockMode) -> bool {
+        self.older(arrival, key, mode).next().is_some()
+    }
+
+    /// Whether more than `count` older transactions will get a key first.
+    pub(super) fn has_transactions_before(
+        &self,
+        arrival: Arrival,
+        (key, mode): (&[u8], LockMode),
+        count: usize,
+    ) -> bool {
+        self.older(arrival, key, mode).filter(|reservation| reservation.takes_locks).nth(count).is_some()
+    }
+
+    /// Whether a write waits for the commit of this node's transactions on a `writers=any` key.
+    pub(super) fn is_commit_awaited(&self, key: &[u8]) -> bool {
+        let is_awaited = |hash| self.awaited.range((hash, FIRST)..).next().is_some_and(|(other, _)| *other == hash);
+        !self.awaited.is_empty() && is_awaited(key_hash(key))
     }
 }
 
-impl Member {
-    /// Whether a request must pass the lock queue before it is executed.
-    pub(in crate::member::forwarding) fn must_queue(&self, write: &ForwardedWrite) -> bool {
-        let is_locked = |(key, mode): (Bytes, LockMode)| self.check_unlocked(&[&key], mode).is_err();
-        write.anchor.is_some()
-            || write.lock.is_some()
-            || self.records.may_have_locks && self.awaited_keys(write).into_iter().any(is_locked)
-    }
-
-    /// The keys for which a request waits in the queue. One with very many keys waits only for those that are locked now,
-    /// and is queued again if it then meets another lock.
-    fn awaited_keys(&self, write: &ForwardedWrite) -> Keys {
-        let is_large = write.commands.shared_keys().is_some_and(|keys| keys.len() > COORDINATED_KEYS_MAX);
-        if !is_large || write.anchor.is_some() {
-            return write.lock_modes();
-        }
-        let mode = if write.is_read() { LockMode::Shared } else { LockMode::Exclusive };
-        let locked =
-            self.write_keys_to_check(write).into_iter().filter(|key| self.check_unlocked(&[key], mode).is_err());
-        locked.map(|key| (Bytes::copy_from_slice(key), mode)).collect()
-    }
-
-    /// The keys that are locked here in the tables of a write that holds no locks. If it waited for only one of them,
-    /// transactions on the others could starve it.
-    pub(in crate::member::forwarding) fn locked_keys_beside(&self, write: &ForwardedWrite) -> Vec<Bytes> {
-        if write.anchor.is_some() || write.lock.is_some() {
-            return Vec::new();
-        }
-        let samples = write.sample_keys(&self.tables);
-        let tables: BTreeSet<&String> = samples.iter().map(|key| &self.tables.of_key(key).name).collect();
-        let is_locked = |key: &&Bytes| {
-            tables.contains(&self.tables.of_key(key).name) && self.check_unlocked(&[key], LockMode::Exclusive).is_err()
-        };
-        self.exchange.forwarding.transactions.participant.keys().filter(is_locked).cloned().collect()
-    }
-
-    /// Adds a request to the lock queue, which [`Member::advance_transactions`] serves. It also waits for the `undeclared` keys.
-    pub(in crate::member::forwarding) fn enqueue(
-        &mut self,
-        (now, wall_ms): (Time, u64),
-        origin: Origin,
-        (request, undeclared): (&WriteRequest, Vec<Bytes>),
-        out: &mut Vec<Outgoing>,
-    ) {
-        let bytes = request_bytes(&request.write) + undeclared.iter().map(Bytes::len).sum::<usize>() + WAITER_BYTES;
-        let mut keys = self.awaited_keys(&request.write);
-        keys.extend(undeclared.into_iter().map(|key| (key, LockMode::Exclusive)));
-        if self.exchange.forwarding.transactions.queue.bytes + bytes > BYTES_MAX {
-            return self.refuse(&origin, request, "too many commands are waiting for locks", out);
-        }
-        let timeout_ms = keys.keys().map(|key| self.tables.of_key(key).policy.ack_timeout_ms).max().unwrap_or(0);
-        // The holder's coordinator may have failed.
-        let deadline = now + Time::from_millis(timeout_ms) + FAILOVER_TIME;
-        let queue = &mut self.exchange.forwarding.transactions.queue;
-        queue.serial += 1;
-        let here = Arrival { ms: self.clocks.right(wall_ms), node: self.settings.node, serial: queue.serial };
-        let position = (request.write.lock.as_ref().map_or(here, |lock| lock.holder.arrival), queue.serial);
-        self.exchange.forwarding.primary.set_queued(&origin, request.attempt);
-        let (request, attempt, blocked_since) = (request.clone(), None, None);
-        let waiter = Waiter {
-            position,
-            origin,
-            request,
-            keys,
-            attempt,
-            long_attempts: self.exchange.forwarding.primary.long.attempts.take(),
-            not_before: now,
-            since: now,
-            deadline,
-            blocked_since,
-            bytes,
-        };
-        let queue = &mut self.exchange.forwarding.transactions.queue;
-        queue.put(waiter, false);
-        queue.wake(position);
-    }
-
-    /// Advances the woken waiters, oldest first.
-    pub(super) fn serve_lock_queue(&mut self, (now, wall_ms): (Time, u64), out: &mut Vec<Outgoing>) {
-        while let Some((mut waiter, was_blocked)) = self.exchange.forwarding.transactions.queue.take_woken() {
-            let next = self.next_of(now, &mut waiter, out);
-            let is_blocked = matches!(next, Next::Blocked);
-            if is_blocked {
-                waiter.blocked_since.get_or_insert(now);
-            } else if was_blocked {
-                // Lock requests may have waited only because this waiter was older.
-                let queue = &mut self.exchange.forwarding.transactions.queue;
-                waiter.keys.keys().for_each(|key| queue.wake_key(key));
-            }
-            match next {
-                Next::Wait | Next::Blocked if now < waiter.deadline => {
-                    self.exchange.forwarding.transactions.queue.put(waiter, is_blocked);
-                }
-                next => self.dequeue((now, wall_ms), waiter, next, out),
-            }
-        }
-    }
-
-    fn next_of(&mut self, now: Time, waiter: &mut Waiter, out: &mut Vec<Outgoing>) -> Next {
-        let Some(attempt) = self.exchange.forwarding.primary.queued_attempt(&mut waiter.origin) else {
-            // The sender has given up.
-            return Next::Refuse;
-        };
-        waiter.request.attempt = attempt;
-        let write = &waiter.request.write;
-        if !matches!(self.executor_of(&write.routing_keys(&self.tables)), Ok(Executor::Here)) {
-            return Next::Refuse;
-        }
-        if write.anchor.is_some() {
-            return self.coordinate(now, waiter, out);
-        }
-        match &write.lock {
-            Some(lock) => self.next_of_lock_request(waiter, lock.holder.attempt, lock.is_sole),
-            None if waiter.keys.iter().all(|(key, mode)| self.check_unlocked(&[key], *mode).is_ok()) => Next::Execute,
-            None => Next::Blocked,
-        }
-    }
-
-    fn next_of_lock_request(&self, waiter: &Waiter, attempt: AttemptId, is_sole: bool) -> Next {
-        let (queue, view) = (&self.exchange.forwarding.transactions.queue, self.lock_view());
-        let mut next = Next::Execute;
-        for (key, mode) in &waiter.keys {
-            let Ok(lock) = view.lock_on(key) else { return Next::Wait };
-            if lock.as_ref().is_some_and(|lock| lock.is_held_by(attempt)) {
-                continue;
-            }
-            let holders = lock.filter(|lock| !lock.admits(*mode, attempt)).map(|lock| lock.holders).unwrap_or_default();
-            let has_older = queue.is_wanted_before(waiter.position, key, *mode)
-                || holders.iter().any(|holder| holder.arrival < waiter.position.0);
-            if has_older && !is_sole {
-                return Next::Abort;
-            }
-            if has_older || !holders.is_empty() {
-                next = Next::Blocked;
-            }
-        }
-        next
-    }
-
-    /// Executes or refuses a waiter. One that is still waiting has timed out.
-    fn dequeue(&mut self, (now, wall_ms): (Time, u64), mut waiter: Waiter, next: Next, out: &mut Vec<Outgoing>) {
-        if let Some(since) = waiter.blocked_since {
-            self.count_lock_wait(&waiter.request.write.sample_keys(&self.tables), now.saturating_sub(since));
-        }
-        if matches!(next, Next::Execute) {
-            waiter.request.asked_ms += now.saturating_sub(waiter.since).as_millis() as u64;
-            self.exchange.forwarding.primary.long.attempts = waiter.long_attempts.take();
-            match waiter.attempt.take() {
-                Some(attempt) => self.commit((now, wall_ms), waiter, attempt, out),
-                None => {
-                    waiter.request.write.lock.iter().for_each(|lock| self.track_locks(now, lock));
-                    self.execute_request((now, wall_ms), waiter.origin, &waiter.request, out);
-                }
-            }
-            self.exchange.forwarding.primary.long.attempts = None;
-            return;
-        }
-        self.abort_attempt(now, &mut waiter, out);
-        let reply = match next {
-            Next::Abort => Reply::Nil,
-            // An earlier primary may have executed a retried request, so this node cannot say that it was not.
-            Next::Wait | Next::Blocked if self.exchange.forwarding.primary.is_first_recipient(&waiter.request) => {
-                self.counts().lock_timeouts += 1;
-                Reply::Error(Error::NoHome(format!(
-                    "the command did not get its locks within {} ms, because another transaction holds them or a \
-                        primary is unreachable; it was not executed, retry",
-                    now.saturating_sub(waiter.since).as_millis()
-                )))
-            }
-            _ => return self.refuse(&waiter.origin, &waiter.request, "the command did not get its locks", out),
-        };
-        self.exchange.forwarding.primary.finish(waiter.origin, Executed::without_write(reply));
-        self.send_outcomes(out);
-    }
-}
-
-/// The memory of a waiter beside its commands.
-const WAITER_BYTES: usize = 1024;
+const FIRST: Position = (Arrival { ms: 0, node: lc_core::NodeId(0), serial: 0 }, 0);
+const WOKEN_BY_EACH_TICK: usize = 16;
+const FULL_PASS_INTERVAL: Time = Time::from_millis(50);
 const BYTES_MAX: usize = 64 << 20;

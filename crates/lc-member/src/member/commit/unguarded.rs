@@ -1,0 +1,235 @@
+//! The `writers=any` keys that an uncommitted transaction has written.
+//!
+//! A failover discards such a transaction in all its tables, so replies that show these keys wait for its commit. That is
+//! not enough for writes: no failover discards a later write of such a key, which would keep whatever it has copied. A
+//! write is therefore undone and waits in the lock queue, unless its ops are independent of the uncommitted data.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_core::wire::Reader;
+use lc_core::{Dot, Level, VersionVector};
+use lc_crdt::{Address, Entry, Kind, Op};
+use lc_db::{Error, KeyUses};
+use lc_journal::Position;
+use lc_policy::{Writers, is_global_copy};
+
+use super::touched::Touched;
+use super::uncommitted::Uncommitted;
+use super::{CommitState, Dependency};
+use crate::member::Member;
+use crate::unsynced::key_hash;
+
+#[derive(Default)]
+pub(super) struct Unguarded {
+    /// By the hashes of the keys, and of the elements that were added or changed.
+    pub writes: Uncommitted,
+    /// The reason why the last write was refused.
+    refusal: Option<AwaitedWrites>,
+    /// The content of [`FIRST_WRITES_ROW`].
+    stored: VersionVector,
+}
+
+/// The uncommitted writes that a refused write has to wait for.
+pub(in crate::member) struct AwaitedWrites {
+    dependency: Dependency,
+    /// The hashes of the keys that this node's own transactions have written. Further ones must let the write go first.
+    pub own_keys: BTreeSet<u64>,
+}
+
+impl Unguarded {
+    /// The last uncommitted writes of the touched keys: the key's hash, the table whose rule commits the write, and its dot.
+    pub(super) fn writes_to<'a>(&'a self, touched: &'a Touched) -> Vec<(Option<u64>, &'a Arc<str>, Dot)> {
+        if self.writes.is_empty() {
+            return Vec::new();
+        }
+        let all = self.writes.tables().filter(|_| touched.is_all).map(|table| (table, None));
+        let listed = touched.keys.iter().filter(|_| !touched.is_all).map(|(table, key)| (table.name.as_str(), *key));
+        let mut found = Vec::new();
+        for (table, key) in all.chain(listed) {
+            found.extend(self.writes.last_writes(table, key).map(|(ruled_by, dot)| (key, ruled_by, dot)));
+        }
+        found
+    }
+}
+
+impl Member {
+    /// Whether any `writers=any` key has a write of an uncommitted transaction.
+    pub(in crate::member) fn has_unguarded_writes(&self) -> bool {
+        !self.commits.unguarded.writes.is_empty()
+    }
+
+    /// Whether this key is such a key.
+    pub(in crate::member) fn has_unguarded_write(&self, key: &[u8]) -> bool {
+        self.has_unguarded_writes() && self.is_listed(key, key_hash(key))
+    }
+
+    fn is_listed(&self, key: &[u8], hash: u64) -> bool {
+        self.commits.unguarded.writes.last_writes(&self.tables.of_key(key).name, Some(hash)).next().is_some()
+    }
+
+    /// Records the `writers=any` keys of an applied entry, if it is a transaction over several primaries.
+    pub(super) fn note_unguarded(&mut self, entry: &Entry) {
+        let Some((anchor, _)) = entry.anchor().and_then(|anchor| self.commits.guards.get_key_value(anchor)) else {
+            return;
+        };
+        let writes = &mut self.commits.unguarded.writes;
+        for ops in entry.ops.chunk_by(|one, other| one.key() == other.key()) {
+            let Some(key) = ops[0].key().filter(|_| !matches!(ops, [Op::Answered { .. }])) else { continue };
+            let table = self.tables.of_key(key);
+            if table.policy.writers != Writers::Any || is_global_copy(key) {
+                continue;
+            }
+            let name: Arc<str> = table.name.as_str().into();
+            let elements = ops.iter().filter_map(written_element).map(element_hash);
+            for hash in elements.chain([key_hash(key)]) {
+                writes.changed((&name, anchor), hash, entry.dot);
+            }
+        }
+    }
+
+    /// Refuses the ops of an observed write if they may contain data of an uncommitted transaction. Otherwise the reply no
+    /// longer depends on the keys from which the write has popped, because a failed reply would lose committed elements.
+    pub(in crate::member) fn check_sources(&mut self, ops: &[Op], uses: &KeyUses) -> Result<(), Error> {
+        let Some(mut observed) = self.records.observed.take() else { return Ok(()) };
+        let (touched, independent) = (observed.get_mut(), self.independent_keys(ops, uses));
+        let outcome = self.check_sources_among(ops, touched, &independent);
+        let popped: BTreeSet<u64> = hashes(&uses.popped).filter(|hash| independent.contains(hash)).collect();
+        touched.keys.retain(|(table, key)| {
+            table.policy.writers != Writers::Any || !key.is_some_and(|key| popped.contains(&key))
+        });
+        self.records.observed = Some(observed);
+        outcome
+    }
+
+    /// The hashes of the keys whose uncommitted data cannot have got into the ops.
+    fn independent_keys(&self, ops: &[Op], uses: &KeyUses) -> BTreeSet<u64> {
+        let popped: BTreeSet<u64> = hashes(&uses.popped).collect();
+        let is_dependent = |op: &&Op| match op {
+            // A reset names the total of the increments that it has seen.
+            Op::Put { resets, .. } | Op::Remove { resets, .. } if !resets.is_empty() => true,
+            Op::Delete { resets, .. } => !resets.is_empty(),
+            Op::PutOver { .. } | Op::Collapse { .. } => true,
+            Op::Remove { at, .. } => popped.contains(&key_hash(&at.key)) && self.is_listed(&at.key, element_hash(at)),
+            Op::RemoveSpan { key, .. } => popped.contains(&key_hash(key)),
+            _ => false,
+        };
+        let of_ops = ops.iter().filter(is_dependent).filter_map(Op::key).map(|key| key_hash(key));
+        let dependent: BTreeSet<u64> = of_ops.chain(hashes(&uses.read)).collect();
+        hashes(&uses.blind).chain(hashes(&uses.popped)).filter(|hash| !dependent.contains(hash)).collect()
+    }
+
+    /// Refuses ops that were computed from the touched keys, unless those are committed or `independent`.
+    pub(in crate::member) fn check_sources_among(
+        &mut self,
+        ops: &[Op],
+        touched: &Touched,
+        independent: &BTreeSet<u64>,
+    ) -> Result<(), Error> {
+        let (mut dependency, mut own_keys) = (Dependency::default(), BTreeSet::new());
+        for (key, ruled_by, dot) in self.commits.unguarded.writes_to(touched) {
+            // A failover that discards an entry also discards its origin's later entries with the same anchor.
+            let shares_fate = dot.replica == self.me
+                && matches!(ops.first(), Some(Op::Anchor { table }) if &table[..] == ruled_by.as_bytes());
+            let is_final = self.is_reached(ruled_by, dot) && self.has_rolled_back();
+            if !shares_fate && !is_final && !key.is_some_and(|key| independent.contains(&key)) {
+                dependency.add(ruled_by, dot);
+                own_keys.extend(key.filter(|_| dot.replica == self.me));
+            }
+        }
+        if dependency.is_empty() {
+            return Ok(());
+        }
+        let dependency = self.under_present_tables(dependency);
+        self.commits.unguarded.refusal = Some(AwaitedWrites { dependency, own_keys });
+        Err(Error::NoHome(UNCOMMITTED.to_owned()))
+    }
+
+    /// Takes the reason of the last refusal by [`Member::check_sources`].
+    pub(in crate::member) fn take_awaited_writes(&mut self) -> Option<AwaitedWrites> {
+        self.commits.unguarded.refusal.take()
+    }
+
+    /// Whether these writes are committed, or rolled back.
+    pub(in crate::member) fn are_final(&self, awaited: &AwaitedWrites) -> bool {
+        self.state_of(&awaited.dependency) != CommitState::Pending && self.has_rolled_back()
+    }
+
+    /// Adds a row to the next flush that tells a restarted node where the uncommitted writes begin in the journal.
+    pub(in crate::member) fn store_unguarded(&mut self) {
+        let first = self.commits.unguarded.writes.first_writes();
+        if first == self.commits.unguarded.stored || self.tables.level() < Level::LIFECYCLE {
+            return;
+        }
+        let mut row = vec![VERSION];
+        first.encode(&mut row);
+        self.records.table.put(Bytes::from_static(FIRST_WRITES_ROW), (!first.is_empty()).then(|| row.into()));
+        self.commits.unguarded.stored = first;
+    }
+
+    /// Finds the writes again after a restart. The entries from `flushed` on came after the last flush.
+    pub(in crate::member) fn restore_unguarded(&mut self, flushed: Position) {
+        if self.commits.guards.is_empty() {
+            return;
+        }
+        let row = self.records.table.get(FIRST_WRITES_ROW).ok().flatten();
+        let stored = row.and_then(decode).unwrap_or_default();
+        let starts = stored.iter().map(|(replica, seq)| self.write_path.journal.seek(replica.0, seq));
+        let first = starts.fold(flushed, Position::min);
+        self.commits.unguarded.stored = stored;
+        let read = self.note_unguarded_in(first..flushed.min(Position(first.0 + FLUSHED_BYTES_MAX)));
+        self.note_unguarded_in(flushed.max(read)..self.write_path.journal.durable());
+    }
+
+    /// Returns the position at which it has stopped. A part that cannot be read is reported when a peer needs it.
+    fn note_unguarded_in(&mut self, positions: std::ops::Range<Position>) -> Position {
+        let mut from = positions.start;
+        while from < positions.end {
+            let mut entries = Vec::new();
+            let read = self.write_path.journal.read(from, CHUNK_BYTES, |record| {
+                entries.extend(Entry::decode(record.payload).ok().filter(|entry| entry.anchor().is_some()));
+                ControlFlow::Continue(())
+            });
+            entries.iter().for_each(|entry| self.note_unguarded(entry));
+            match read {
+                Ok(next) if next > from => from = next,
+                _ => break,
+            }
+        }
+        from
+    }
+}
+
+fn decode(row: Bytes) -> Option<VersionVector> {
+    let mut reader = Reader::new(row);
+    reader.version(VERSION, "version of the first uncommitted writes").ok()?;
+    VersionVector::decode(&mut reader).ok()
+}
+
+fn hashes(keys: &[Bytes]) -> impl Iterator<Item = u64> {
+    keys.iter().map(|key| key_hash(key))
+}
+
+fn written_element(op: &Op) -> Option<&Address> {
+    match op {
+        Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Add { at, .. } => {
+            (at.kind != Kind::String).then_some(at)
+        }
+        _ => None,
+    }
+}
+
+fn element_hash(at: &Address) -> u64 {
+    key_hash(&at.key) ^ key_hash(&at.field).rotate_left(1)
+}
+
+pub(in crate::member) const UNCOMMITTED: &str = "a transaction that has written one of the keys is not known to be committed; the command was \
+    not executed, retry";
+/// Each replica's first uncommitted write of a `writers=any` key at the last flush.
+const FIRST_WRITES_ROW: &[u8] = b"m\0uncommitted";
+const VERSION: u8 = 1;
+const CHUNK_BYTES: usize = 1 << 20;
+/// A coordinator without a majority loses its lease within a second, so its uncommitted entries lie close together.
+const FLUSHED_BYTES_MAX: u64 = 256 << 20;

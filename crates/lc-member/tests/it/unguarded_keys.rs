@@ -1,0 +1,118 @@
+//! Nothing of a transaction is visible before its commit, not even in its `writers=any` keys. Other keys do not wait.
+
+use std::sync::Arc;
+
+use lc_db::{Error, Reply};
+use lc_member::Settled;
+use lc_policy::Homes;
+
+use crate::cluster::Cluster;
+use crate::commit_point::{waits, write};
+use crate::homes::{adopt, ask, forwarded, reply};
+use crate::transactions::{ANN, after_failover, tables, transaction};
+
+/// Region 0 has executed a checkout, and has been isolated since just before. Also returns its last committed entry.
+fn with_uncommitted_checkout() -> (Cluster, u64) {
+    let mut cluster = Cluster::with(3, |settings| settings.tables = Arc::new(tables(2, "region-1", Homes::default())));
+    for line in ["SET cart full", "SET note old", "SET other 1", "SET visit 1", "RPUSH orders paid"] {
+        write(&mut cluster, 0, line).reply.unwrap();
+    }
+    cluster.pass(500);
+    cluster.lost = Some(0);
+    let last = cluster.members[0].last_dot().seq;
+    let payment = format!("DECR {ANN}");
+    ask(
+        &mut cluster,
+        0,
+        transaction(&[&payment, "DEL cart", "APPEND note +new", "RPUSH orders unpaid", "PEXPIRE visit 50"]),
+    );
+    cluster.pass(20);
+    assert_eq!(cluster.get(0, "cart"), None);
+    (cluster, last)
+}
+
+fn is_refused(cluster: &mut Cluster, line: &str) -> bool {
+    let before = cluster.members[0].last_dot();
+    matches!(write(cluster, 0, line).reply, Err(Error::NoHome(_))) && cluster.members[0].last_dot() == before
+}
+
+#[test]
+fn only_the_keys_that_the_transaction_wrote_wait_until_it_is_committed() {
+    let (mut cluster, _) = with_uncommitted_checkout();
+    assert_eq!(["cart", "orders", "other"].map(|key| waits(&mut cluster, 0, key)), [true, true, false]);
+    assert!(write(&mut cluster, 0, "APPEND other 1").hold.is_none());
+    cluster.lost = None;
+    cluster.pass(1500);
+    assert!(!waits(&mut cluster, 0, "cart") && !is_refused(&mut cluster, "APPEND note !"));
+}
+
+#[test]
+fn a_write_runs_only_if_it_copies_nothing_of_the_transaction() {
+    let (mut cluster, _) = with_uncommitted_checkout();
+    let script = "EVAL redis.call('set','other',redis.call('get','note')) 0";
+    for line in ["APPEND note !", "COPY note copy", "LMOVE orders packed RIGHT LEFT", "SETNX cart new", script] {
+        assert!(is_refused(&mut cluster, line), "{line}");
+    }
+    let pop = write(&mut cluster, 0, "LPOP orders");
+    assert_eq!((pop.reply, pop.hold), (Ok(Reply::bulk(b"paid")), None), "a failed reply would lose this order");
+    assert!(is_refused(&mut cluster, "LPOP orders"));
+    let push = write(&mut cluster, 0, "RPUSH orders next");
+    assert!(push.reply.is_ok() && push.hold.is_some(), "the length shows the transaction");
+}
+
+#[test]
+fn a_waiting_write_runs_after_the_commit_or_times_out_without_an_effect() {
+    let (mut cluster, _) = with_uncommitted_checkout();
+    let ticket = ask(&mut cluster, 0, forwarded("APPEND note !")).unwrap();
+    cluster.pass(2200);
+    let is_refusal = |settled: &Settled| matches!(settled, Settled::Answered(Reply::Error(Error::NoHome(_)), _));
+    assert!(cluster.members[0].take_settled().iter().any(|(other, settled)| *other == ticket && is_refusal(settled)));
+    cluster.lost = None;
+    assert_eq!(reply(&mut cluster, 0, forwarded("APPEND note ?"), 2000).map(|it| it.0), Ok(Reply::Int(8)));
+}
+
+#[test]
+fn nothing_is_left_of_a_discarded_transaction() {
+    let (mut cluster, last) = with_uncommitted_checkout();
+    assert!(is_refused(&mut cluster, "APPEND note !"));
+    // The key `visit` has expired by now, but only according to the transaction.
+    cluster.pass(3000);
+    adopt(&mut cluster, after_failover(0, last));
+    assert!(waits(&mut cluster, 0, "cart") && !waits(&mut cluster, 0, "other"), "the rollback has yet to run");
+    cluster.lost = None;
+    cluster.pass(3000);
+    assert!(cluster.is_settled() && !waits(&mut cluster, 0, "cart"));
+    assert_eq!(["cart", "note", "visit"].map(|key| cluster.get(0, key).unwrap_or_default()), ["full", "old", "1"]);
+}
+
+#[test]
+fn a_restarted_node_still_knows_the_keys() {
+    for is_flushed in [false, true] {
+        let (mut cluster, _) = with_uncommitted_checkout();
+        if is_flushed {
+            let flushed = cluster.members[0].begin_flush(true).unwrap().0.run();
+            cluster.members[0].finish_flush(flushed).unwrap();
+        }
+        cluster.restart(0);
+        cluster.pass(100);
+        assert_eq!(["cart", "other"].map(|key| waits(&mut cluster, 0, key)), [true, false], "{is_flushed}");
+    }
+}
+
+#[test]
+fn a_stream_of_transactions_does_not_starve_a_write_at_their_coordinator() {
+    let mut cluster = crate::transactions::three_regions();
+    let (mut ticket, mut is_answered) = (None, false);
+    for step in 0..40 {
+        ask(&mut cluster, 0, transaction(&[&format!("DECR {ANN}"), "APPEND note x"]));
+        if step == 10 {
+            ticket = ask(&mut cluster, 0, forwarded("APPEND note y"));
+        }
+        cluster.pass(10);
+        for (other, settled) in cluster.members[0].take_settled() {
+            assert!(matches!(settled, Settled::Answered(Reply::Array(_) | Reply::Int(_), _)));
+            is_answered |= Some(other) == ticket;
+        }
+    }
+    assert!(is_answered);
+}

@@ -23,6 +23,7 @@ pub const HELP: &str = "\
 PARAMETERS of --model locks:
   requests=XY,y  up to four concurrent requests. X and Y write a key, x and y read it; the first letter is the anchor
   attempts=1     attempts of each transaction
+  wait_die=0     1: the rule for conflicts below format level 14, instead of wound-wait
 How often faults may happen:
   failovers=1  moves=0  timeouts=0 (or restarts of a coordinator)  duplicates=0 (of lock requests)";
 
@@ -30,6 +31,7 @@ How often faults may happen:
 struct Locks {
     requests: Vec<Request>,
     attempts_max: usize,
+    is_wait_die: bool,
     mistake: Option<Mistake>,
 }
 
@@ -144,13 +146,24 @@ fn search(words: &[&str], mistake: Option<Mistake>) -> Result<Seen, String> {
         timeouts: parameters.number("timeouts", 0)?,
         duplicates: parameters.number("duplicates", 0)?,
     };
-    let model = Locks { requests, attempts_max: parameters.number("attempts", 1)?, mistake };
+    let is_wait_die = parameters.number("wait_die", 0u8)? > 0;
+    let model = Locks { requests, attempts_max: parameters.number("attempts", 1)?, is_wait_die, mistake };
     Ok(explore(&model, &State::new(budget), parameters.into_bounds()?))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Request, search};
+    use super::{Mistake, Request, search};
+
+    #[test]
+    fn both_rules_for_conflicts_prevent_a_deadlock() {
+        for rule in ["wait_die=0", "wait_die=1"] {
+            let words = ["requests=XY,YX", "failovers=0", "attempts=2", rule];
+            let seen = search(&words, None).expect("valid parameters");
+            assert!(seen.is_all && seen.flaw.is_none(), "{rule}: {seen:?}");
+            assert!(search(&words, Some(Mistake::AlwaysWaits)).is_ok_and(|seen| seen.flaw.is_some()), "{rule}");
+        }
+    }
 
     #[test]
     fn the_first_letter_of_a_request_is_its_anchor() {

@@ -45,6 +45,7 @@ const LONG: &[&[&str]] = &[
     &["break", "all", "seconds=1200"],
     &["--model=locks", "check", "requests=Xy,Yx", "timeouts=1", "duplicates=1", "seconds=1200"],
     &["--model=locks", "check", "requests=XY,yx", "failovers=0", "attempts=2", "timeouts=1", "duplicates=1"],
+    &["--model=locks", "check", "requests=XY,YX", "wait_die=1"],
     &["--model=locks", "check", "requests=XY,YX", "failovers=2", "seconds=1200"],
     &["--model=locks", "check", "requests=XY,Y", "moves=1", "timeouts=1", "seconds=1200"],
     &["--model=locks", "check", "requests=XY,X,Y,xy", "failovers=0", "seconds=1200"],

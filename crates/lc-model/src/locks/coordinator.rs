@@ -68,12 +68,12 @@ pub fn execute(node: &Node<'_>, id: usize) -> Option<State> {
     Some(next)
 }
 
-/// T3 and T7: ends an attempt that has lost its term or its lock, or that waits for an older one.
+/// T3 and T7: ends an attempt that has lost its term or its lock, or that must not wait for its anchor key.
 pub fn abort(node: &Node<'_>, id: usize) -> Option<State> {
     let attempt = locking_here(node, id)?;
     let anchor = node.request_of(attempt).anchor;
     let is_unlocked = node.state.count(Op::Unlock { attempt: attempt.id }) > 0;
-    if is_same_term(node, attempt) && !is_unlocked && !(attempt.grant.is_some() && node.dies(attempt, anchor)) {
+    if is_same_term(node, attempt) && !is_unlocked && !(attempt.grant.is_some() && node.must_abort(attempt, anchor)) {
         return None;
     }
     let mut next = node.next();

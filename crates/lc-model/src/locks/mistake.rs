@@ -63,7 +63,7 @@ pub enum Mistake {
     ReadIgnoresLock,
     /// T7: a write ignores a shared lock
     SharedLockIgnored,
-    /// T7: a younger attempt waits for an older one
+    /// T7: no attempt gives way to an older one
     AlwaysWaits,
 }
 

@@ -3,7 +3,7 @@
 //! Replication has no steps of its own. Before each step, a node applies any causally closed set of further entries,
 //! and learns any later version of the catalogue.
 
-use super::state::{Attempt, Dot, Entry, Home, KEYS, NODES, Op, Requests, State, View, bit, covers};
+use super::state::{Attempt, Dot, Entry, Home, KEYS, NODES, Op, Phase, Requests, State, View, bit, covers};
 use super::{Locks, Mistake, Request};
 
 pub struct Node<'a> {
@@ -107,9 +107,32 @@ impl<'a> Node<'a> {
     }
 
     /// T7: true if an attempt must abort instead of waiting for a key. A request with a lower number is older.
-    pub fn dies(&self, attempt: &Attempt, key: usize) -> bool {
-        let is_older = |holder: &Attempt| holder.request < attempt.request;
-        !self.makes(Mistake::AlwaysWaits) && self.conflicts(key, self.request_of(attempt).writes[key]).any(is_older)
+    pub fn must_abort(&self, attempt: &Attempt, key: usize) -> bool {
+        let mut holders = self.conflicts(key, self.request_of(attempt).writes[key]);
+        let gives_way = match self.model.is_wait_die {
+            true => holders.any(|holder| holder.request < attempt.request),
+            false => {
+                let is_wounded = self.state.has_lock(attempt.id) && self.older_rivals(attempt).next().is_some();
+                is_wounded && holders.next().is_some()
+            }
+        };
+        gives_way && !self.makes(Mistake::AlwaysWaits)
+    }
+
+    /// T7: true if an older attempt that this node coordinates has reserved the key that an attempt wants to lock.
+    pub fn is_reserved(&self, attempt: &Attempt) -> bool {
+        let reserves = |older: &Attempt| older.coordinator == self.id && self.key_of(older) != self.key_of(attempt);
+        !self.model.is_wait_die && self.older_rivals(attempt).any(reserves)
+    }
+
+    /// The older attempts that have yet to execute, and conflict with an attempt on the key that it locks.
+    fn older_rivals(&self, attempt: &Attempt) -> impl Iterator<Item = &Attempt> {
+        let (key, request, writes) = (self.key_of(attempt), attempt.request, self.request_of(attempt).writes);
+        self.state.attempts.iter().filter(move |other| {
+            other.request < request
+                && other.phase == Phase::Locking
+                && (writes[key] || self.request_of(other).writes[key])
+        })
     }
 
     /// The state in which the node has this view, for a step to change.

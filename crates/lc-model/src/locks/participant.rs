@@ -9,7 +9,8 @@ pub fn lock(node: &Node<'_>, id: usize) -> Option<State> {
     let (attempt, key) = addressed_here(node, id)?;
     let duplicates = u8::from(node.state.count(Op::Lock { attempt: attempt.id }) > 0);
     let duplicates = node.state.budget.duplicates.checked_sub(duplicates)?;
-    if node.lock_row(attempt).is_some() || node.conflicts(key, node.request_of(attempt).writes[key]).next().is_some() {
+    let is_taken = node.conflicts(key, node.request_of(attempt).writes[key]).next().is_some();
+    if node.lock_row(attempt).is_some() || is_taken || node.is_reserved(attempt) {
         return None;
     }
     let mut next = node.next();
@@ -27,10 +28,10 @@ pub fn grant(node: &Node<'_>, id: usize) -> Option<State> {
     Some(next)
 }
 
-/// T7: aborts an attempt that would wait for an older one.
+/// T7, with wait-die: aborts an attempt that would wait for an older one.
 pub fn refuse(node: &Node<'_>, id: usize) -> Option<State> {
     let (attempt, key) = addressed_here(node, id).filter(|(attempt, _)| awaits_grant(attempt))?;
-    node.dies(attempt, key).then(|| {
+    (node.model.is_wait_die && node.must_abort(attempt, key)).then(|| {
         let mut next = node.next();
         next.attempts[id].phase = Phase::Ended;
         next

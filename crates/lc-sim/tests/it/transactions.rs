@@ -35,6 +35,11 @@ fn half_a_transfer_is_found() {
 }
 
 #[test]
+fn an_order_without_a_payment_is_found() {
+    assert_found(TransactionBug::OrderBeforePayment, "orders");
+}
+
+#[test]
 fn a_lock_that_is_left_behind_is_found() {
     assert_found(TransactionBug::ReleaseIgnored, "lock rows");
 }

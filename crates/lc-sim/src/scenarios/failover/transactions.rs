@@ -1,10 +1,11 @@
-//! The transaction workload: list appends and bank transfers over several primaries of two consensus tables.
+//! The transaction workload: list appends, bank transfers and checkouts over several primaries of two consensus tables.
 //!
 //! It replaces the failover scenario's own clients, and runs under the same faults.
 
 mod appends;
 mod bank;
 mod bug;
+mod checkouts;
 
 use std::time::Duration;
 
@@ -23,12 +24,14 @@ use crate::rng::Rng;
 use crate::settings::region_name;
 use appends::Appends;
 pub use bug::TransactionBug;
+use checkouts::Checkouts;
 
 /// The state of the clients.
 #[derive(Default)]
 pub(super) struct Transactions {
     pub bug: Option<TransactionBug>,
     appends: Appends,
+    checkouts: Checkouts,
 }
 
 /// The purpose of a call.
@@ -46,6 +49,11 @@ pub(crate) enum Purpose {
     Audit {
         is_local: bool,
     },
+    Checkout,
+    /// Takes or reads orders.
+    Worker,
+    /// Reads the payments of all checkouts.
+    Payments,
 }
 
 /// What a client knows about a request after its reply.
@@ -71,6 +79,7 @@ impl FailoverScenario {
             if run.settle() {
                 run.check_lock_rows();
                 run.check_balances();
+                run.check_orders();
                 run.check_equal();
             }
         }
@@ -98,11 +107,13 @@ impl FailoverScenario {
         }
         let is_recent = |call: &&Call<About>| self.sim.now < call.asked_at + CLIENT_PATIENCE;
         let calls_max = CLIENTS.div_ceil(self.places.len());
-        match self.sim.rng.below(20) {
+        match self.sim.rng.below(24) {
             0..2 => self.send_audit(index, true),
+            20..22 => self.send_worker(index),
             _ if self.sim.calls[index].iter().filter(is_recent).count() >= calls_max => {}
             2 => self.send_audit(index, false),
             3..7 => self.send_transfer(index),
+            22.. => self.send_checkout(index),
             _ => self.send_appends(index),
         }
     }
@@ -113,6 +124,9 @@ impl FailoverScenario {
             Purpose::Transfer => self.report.transfers += u64::from(matches!(outcome(&call), Outcome::Done(_))),
             Purpose::WatchedTransfer { from, to } => self.continue_transfer(index, [from, to], call),
             Purpose::Audit { is_local } => self.on_audit_answer(index, is_local, &call),
+            Purpose::Checkout => {}
+            Purpose::Worker => self.on_worker_answer(&call),
+            Purpose::Payments => self.on_payments_answer(&call),
         }
     }
 

@@ -52,6 +52,10 @@ enum Form {
     Script,
     /// The first step is a read of a watched key, before `MULTI`.
     Watch,
+    /// Each key is watched and then read from the node's own rows, and an empty transaction confirms the reads.
+    Confirmed,
+    /// A pattern of `SORT` reads one string.
+    Sort,
 }
 
 impl FailoverScenario {
@@ -72,6 +76,7 @@ impl FailoverScenario {
     pub(super) fn on_appends_answer(&mut self, number: usize, call: &Call<About>) {
         let transaction = self.transactions().appends.sent[number].clone();
         let (kind, lists) = match outcome(call) {
+            Outcome::Done(reply) if transaction.has_failed_read(&reply, &call.replies) => ("fail", Vec::new()),
             Outcome::Done(reply) => match transaction.lists(reply, &call.replies) {
                 Some(lists) => ("ok", lists),
                 None => return self.sim.violation("replies", format!("{}: {:?}", call.shown(), call.replies)),
@@ -125,19 +130,22 @@ impl FailoverScenario {
 
 impl Appends {
     fn draw(&mut self, rng: &Rng) -> Transaction {
-        let form = match rng.below(20) {
+        let form = match rng.below(23) {
             0..7 => Form::Command,
             7..9 => Form::Mget,
             9..14 => Form::Multi,
             14..17 => Form::Script,
-            _ => Form::Watch,
+            17..20 => Form::Watch,
+            20..22 => Form::Confirmed,
+            _ => Form::Sort,
         };
-        let count = if form == Form::Command { 1 } else { 2 + rng.below(3) };
+        let count = if matches!(form, Form::Command | Form::Sort) { 1 } else { 2 + rng.below(3) };
         let (first_group, is_spread) = (rng.below(GROUPS as u64), rng.chance(60.0));
-        let writes_percent = if form == Form::Mget || rng.chance(20.0) { 0.0 } else { 60.0 };
+        let only_reads = matches!(form, Form::Mget | Form::Confirmed | Form::Sort);
+        let writes_percent = if only_reads || rng.chance(20.0) { 0.0 } else { 60.0 };
         let step = |position| {
             let group = if is_spread { rng.below(GROUPS as u64) } else { first_group } as usize;
-            let slot = rng.below(self.slots) & if form == Form::Mget { !1 } else { !0 };
+            let slot = rng.below(self.slots) & if matches!(form, Form::Mget | Form::Sort) { !1 } else { !0 };
             let appends = rng.chance(writes_percent) && (form, position) != (Form::Watch, 0);
             let appended = self.appended.entry((group, slot)).or_default();
             let kind = if slot.is_multiple_of(2) { "string" } else { "list" };
@@ -194,6 +202,27 @@ impl Transaction {
                 let read = [words(&format!("WATCH {}", keys[0]))].into_iter().chain(commands.next());
                 read.chain(multi(commands)).collect()
             }
+            Form::Confirmed => {
+                let read = |(key, command): (&&str, Words)| {
+                    [words(&format!("WATCH {key}")), [words("WITH READ eventual"), command].concat()]
+                };
+                keys.iter().zip(commands).flat_map(read).chain(multi([])).collect()
+            }
+            Form::Sort => {
+                // The names of strings end with a "g". The sorted list often has another primary.
+                let (list, pattern) = (key_in(0, "sorted"), keys[0].trim_end_matches('g'));
+                let sort = format!("SORT {list} BY nosort GET {pattern}*");
+                multi([format!("DEL {list}"), format!("RPUSH {list} g"), sort].map(|line| words(&line)))
+            }
+        }
+    }
+
+    /// Whether a transaction that only reads has succeeded although one of its reads was refused.
+    fn has_failed_read(&self, last: &Reply, replies: &[Reply]) -> bool {
+        match (self.form, last) {
+            (Form::Confirmed, _) => replies.iter().any(is_error),
+            (Form::Sort, Reply::Array(results)) => results.iter().any(is_error),
+            _ => false,
         }
     }
 
@@ -202,6 +231,11 @@ impl Transaction {
         let results = match (self.form, last) {
             (Form::Command, reply) => vec![reply],
             (Form::Watch, Reply::Array(results)) => [vec![replies[1].clone()], results].concat(),
+            (Form::Confirmed, _) => replies.iter().skip(1).step_by(2).take(self.steps.len()).cloned().collect(),
+            (Form::Sort, Reply::Array(mut results)) => match results.pop()? {
+                Reply::Array(values) => values,
+                _ => return None,
+            },
             (_, Reply::Array(results)) => results,
             _ => return None,
         };

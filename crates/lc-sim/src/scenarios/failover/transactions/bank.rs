@@ -50,11 +50,19 @@ impl FailoverScenario {
         let accounts = (0..ACCOUNTS).map(account);
         let counters = (0..GROUPS as u64).map(counter_beside).chain([COUNTER.to_owned()]).filter(|_| is_local);
         let keys: Vec<String> = accounts.chain(counters).collect();
-        let read = words(&format!("{}MGET {}", if is_local { "WITH READ eventual " } else { "" }, keys.join(" ")));
-        self.begin(index, vec![read], About::Transactions(Purpose::Audit { is_local }));
+        let read = format!("MGET {}", keys.join(" "));
+        let steps = match is_local {
+            true if self.sim.rng.chance(50.0) => [vec![words("SESSION READ eventual")], multi([words(&read)])].concat(),
+            true => vec![words(&format!("WITH READ eventual {read}"))],
+            false => vec![words(&read)],
+        };
+        self.begin(index, steps, About::Transactions(Purpose::Audit { is_local }));
     }
 
     pub(super) fn on_audit_answer(&mut self, index: usize, is_local: bool, call: &Call<About>) {
+        if is_local && call.errors().any(|error| error.to_string().contains("a transaction has locked")) {
+            self.sim.violation("locks", format!("a lock has failed a weak read at {index}: {}", call.shown()));
+        }
         let Some(numbers) = balances(call) else { return };
         self.report.audits += 1;
         let (accounts, counters) = numbers.split_at(ACCOUNTS as usize);
@@ -77,9 +85,14 @@ impl FailoverScenario {
     }
 }
 
-/// The reply of a call's `MGET`.
+/// The reply of a call's `MGET`, which may be the only command of a transaction.
 fn balances(call: &Call<About>) -> Option<Vec<i64>> {
     let Outcome::Done(Reply::Array(values)) = outcome(call) else { return None };
+    let values = match values.as_slice() {
+        [Reply::Array(values)] => values,
+        [Reply::Error(_)] => return None,
+        _ => &values,
+    };
     Some(values.iter().map(|value| if let Reply::Bulk(text) = value { number_of(text) } else { 0 }).collect())
 }
 

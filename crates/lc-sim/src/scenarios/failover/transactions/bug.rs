@@ -21,6 +21,8 @@ pub enum TransactionBug {
     WriteWithoutMajority,
     /// A transfer is two writes instead of one transaction.
     TransferInTwoWrites,
+    /// The order of a checkout is visible before its payment is committed.
+    OrderBeforePayment,
     /// A participant grants a shared lock instead of an exclusive one.
     LocksAreShared,
     /// A participant unlocks without waiting for the transaction's entry.
@@ -33,11 +35,12 @@ pub enum TransactionBug {
 
 impl TransactionBug {
     /// All of them.
-    pub const ALL: [TransactionBug; 8] = [
+    pub const ALL: [TransactionBug; 9] = [
         TransactionBug::ReadServedLocally,
         TransactionBug::ReplyBeforeCommit,
         TransactionBug::WriteWithoutMajority,
         TransactionBug::TransferInTwoWrites,
+        TransactionBug::OrderBeforePayment,
         TransactionBug::LocksAreShared,
         TransactionBug::UnlockBeforeEntry,
         TransactionBug::ReleaseIgnored,

@@ -5,6 +5,7 @@ mod decide;
 mod inbound;
 mod keeper;
 mod newcomer;
+mod purge;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};

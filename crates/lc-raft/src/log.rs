@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 
 use lc_core::Fault;
 use lc_env::Disk;
-use lc_journal::{Options, SyncDone};
+use lc_journal::{Options, Position, SyncDone};
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -116,6 +116,19 @@ impl Log {
     pub(crate) async fn all_durable(&self) -> io::Result<()> {
         let appended = self.shared.state.lock().journal.appended().0;
         self.durable(appended).await
+    }
+
+    /// Starts a new segment. Returns the end of the durable records, and an index that no entry in the older segments
+    /// exceeds.
+    pub(crate) async fn end_segment(&self) -> io::Result<(Position, Option<u64>)> {
+        let end = self.change(State::end_segment)?;
+        self.all_durable().await?;
+        Ok((end, self.shared.state.lock().last().map(|id| id.index)))
+    }
+
+    /// Whether the records before `end` are deleted. If not, and the entries up to `last` are purged, begins that.
+    pub(crate) fn drop_segments(&self, end: Position, last: u64) -> io::Result<bool> {
+        self.change(|state| state.drop_segments(end, last))
     }
 
     async fn durable(&self, position: u64) -> io::Result<()> {

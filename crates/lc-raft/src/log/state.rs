@@ -134,6 +134,23 @@ impl State {
         Ok(())
     }
 
+    /// Makes the next record start a segment, and writes the vote again as that record. Returns the end of the durable
+    /// records.
+    pub(super) fn end_segment(&mut self) -> io::Result<Position> {
+        let end = self.journal.end_segment();
+        self.vote.map(|vote| self.write(&Record::Vote(vote))).transpose()?;
+        Ok(end)
+    }
+
+    /// See [`super::Log::drop_segments`].
+    pub(super) fn drop_segments(&mut self, end: Position, last: u64) -> io::Result<bool> {
+        let is_done = self.journal.first() >= end;
+        // A purge from before the end of the segment could not drop it.
+        let purged = self.purged.filter(|purged| !is_done && purged.index >= last && self.checkpoint.is_none());
+        purged.map(|purged| self.purge(purged)).transpose()?;
+        Ok(is_done)
+    }
+
     /// Appends the whole log again if older segments are plaintext or have an earlier data key, so that they can be
     /// dropped. The originals count until the copy is durable, so a torn copy does no harm.
     pub(super) fn copy_under_current_key(&mut self) -> io::Result<()> {

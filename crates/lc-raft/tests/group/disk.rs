@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_env::{MemoryDisk, Random, RealDisk, SeededRandom};
+use lc_env::{Disk, MemoryDisk, Random, RealDisk, SeededRandom};
 use lc_raft::{Carrier, DiskWork, Error, Group, Machine, RAFT_FRAME, Settings};
 
 use crate::post::{CALM, Weather};
@@ -61,6 +61,35 @@ fn a_failed_sync_stops_the_member_with_the_disks_own_words_and_the_others_go_on(
             })
             .await;
         world.groups[&other].propose(b"on".to_vec()).await.unwrap();
+    });
+}
+
+#[test]
+fn a_purge_removes_the_commands_from_the_log_files_while_a_member_is_down() {
+    simulate(async {
+        let mut world = World::with_members(3, CALM, 3, |_| {}).await;
+        let absent = world.follower();
+        world.crash(absent);
+        for me in (1..=3).filter(|me| *me != absent) {
+            world.groups[&me].propose(b"personal".to_vec()).await.unwrap();
+            world.groups[&me].read_barrier().await.unwrap();
+            let disk = world.disks[&me].clone();
+            let has_command = || {
+                let logs = disk.list().unwrap().into_iter().filter(|name| name.ends_with(".journal"));
+                logs.map(|name| disk.read(&name).unwrap()).any(|bytes| bytes.windows(8).any(|it| it == b"personal"))
+            };
+            assert!(has_command());
+            world.groups[&me].purge_log().await.unwrap();
+            assert!(!has_command());
+            world.groups[&me].purge_log().await.expect("a second purge, without new entries");
+        }
+        world.start(absent).await;
+        world.until_equal().await;
+        for me in 1..=3 {
+            world.crash(me);
+            world.start(me).await;
+            assert_eq!(world.story(me).len(), 2);
+        }
     });
 }
 
